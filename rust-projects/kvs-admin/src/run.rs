@@ -136,6 +136,12 @@ fn repair_keys(
 ) -> commands::Result<Vec<integrity::Finding>> {
     let engine = LogEngine::open(dir, Options { files, ..options() })?;
 
+    // Each key of a milestone is one record, so the repair of the files is all that it needs.
+    if storage::strings::exist_in(&engine)? {
+        engine.close()?;
+        return Ok(Vec::new());
+    }
+
     let is_latest = |change: &&LostChange| engine.last_write(&change.key) <= Some(change.seq);
     let damaged = Vec::from_iter(lost.iter().filter(is_latest).map(|it| it.key.clone()));
     let findings = integrity::repair(&engine, &damaged)?;

@@ -11,9 +11,7 @@ use command_line::secrets::Secret;
 use commands::clock::StoreTime;
 use commands::rdb;
 use commands::{Database, LocalState, Pair, keyspace};
-use executor::scripting;
-use executor::scripting::{Interpreter, stored_libraries};
-use executor::{Budget, Effects};
+use executor::{Budget, Effects, Interpreter, stored_libraries};
 use resp::{Client, Reply};
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
@@ -302,7 +300,7 @@ fn execute(
         clock: || Duration::ZERO,
         ..Budget::default()
     };
-    let scripts = Interpreter::new(scripting::system_clock);
+    let scripts = Interpreter::new(executor::coarse_time);
     let view = executor::View {
         scripts: Some(&scripts),
         ..executor::View::new(engine, now, local)

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use commands::messages::Message;
-use commands::{Connections, Context, Host, ServerInfo, keyspace};
+use commands::{Context, Host, keyspace};
 use resp::Reply;
 use resp_server::prometheus::Counter;
-use resp_server::{Clients, Info, REDIS_VERSION};
+use resp_server::{Clients, Info, ServerInfo};
 use storage::{Durability, EngineKind};
 
 use super::backup::Backups;
@@ -71,8 +71,8 @@ impl Host for ServerHost {
 }
 
 impl ServerInfo for ServerHost {
-    fn connections(&self) -> &dyn Connections {
-        &*self.clients
+    fn clients(&self) -> &Clients {
+        &self.clients
     }
 
     fn start_backup(&self) -> Reply {
@@ -124,9 +124,5 @@ impl ServerInfo for ServerHost {
             ),
         ]);
         parameters
-    }
-
-    fn version(&self) -> &'static str {
-        REDIS_VERSION
     }
 }

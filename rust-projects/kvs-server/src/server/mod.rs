@@ -18,9 +18,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use executor::{Backend, ClientHandler, RunningScripts};
+use executor::RunningScripts;
 use resp_server::http::Monitored;
-use resp_server::{Client, Clients, Server};
+use resp_server::{Backend, Client, Clients, Server};
 use storage::EngineKind;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
@@ -163,9 +163,7 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
     let opened = tokio::sync::SetOnce::<Arc<D>>::new();
     let ready = async {
         let data = Arc::clone(opened.wait().await);
-        move |client, session| {
-            ClientHandler::new(Arc::clone(&client), session, data.backend(client))
-        }
+        move |client| data.backend(client)
     };
     let mut serving = std::pin::pin!(server.serve(ready, stop));
     let data = tokio::select! {
@@ -180,7 +178,7 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
         () = async {} => drop(pages.set(data.start(&addr))),
     }
     let own = Arc::clone(&data);
-    tokio::spawn(executor::follow_records(clients, move |client| {
+    tokio::spawn(resp_server::follow_records(clients, move |client| {
         own.backend(client)
     }));
     serving.await;

@@ -11,7 +11,6 @@ mod refusal;
 use std::sync::Arc;
 use std::time::Duration;
 
-use executor::ClientHandler;
 use resp::Limits;
 use resp_server::Server;
 
@@ -50,14 +49,12 @@ pub(crate) async fn serve(
 
     let backend = NodeBackend::factory(Arc::clone(clients), shared.clone(), inbox.clone());
     let own = backend.clone();
-    let records = executor::follow_records(Arc::clone(clients), move |it| own(it).internal());
-    let handler =
-        move |client, session| ClientHandler::new(Arc::clone(&client), session, backend(client));
+    let records = resp_server::follow_records(Arc::clone(clients), move |it| own(it).internal());
     let ready = async {
         while !inbox.is_taken_from() {
             tokio::time::sleep(LOADING_CHECK).await;
         }
-        handler
+        backend
     };
     let close_on_stalls = async {
         let mut stalls = inbox.stalls();
@@ -100,10 +97,7 @@ mod tests {
             Server::bind(&options, limits(), Arc::clone(&inbox.metrics().clients), 0).unwrap();
         let (addr, clients) = (server.tcp_addr().unwrap(), Arc::clone(server.clients()));
         let backend = NodeBackend::factory(clients, Shared::new(ClusterState::default()), inbox);
-        let handler = move |client, session| {
-            ClientHandler::new(Arc::clone(&client), session, backend(client))
-        };
-        tokio::spawn(server.serve(async { handler }, std::future::pending()));
+        tokio::spawn(server.serve(async { backend }, std::future::pending()));
         addr
     }
 

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use commands::ServerInfo;
 use commands::keyspace::PREFETCH_KEYS;
-use executor::{Backend, Budget, Effects, Request, View, Watch};
+use executor::{Budget, Effects, Request, View, Watch, coarse_time};
 use resp::Reply;
-use resp_server::{Client, Memory, coarse_time};
+use resp_server::{Backend, Client, Memory, ServerInfo};
 use storage::Seq;
 
 use super::turn::{Obstacle, Reads, SHORT_SCRIPT_TIME, Turn};

@@ -124,7 +124,7 @@ impl Store {
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
         let local = Arc::new(LocalState::load(engine.latest())?);
         let running_scripts = RunningScripts::default();
-        let executor = Executor::new(Arc::clone(&local), 0, resp_server::coarse_time)
+        let executor = Executor::new(Arc::clone(&local), 0, executor::coarse_time)
             .listed_in(running_scripts.clone());
         let (committer, thread) =
             Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;

@@ -86,15 +86,9 @@ impl TestServer {
                         block();
                     }
                 });
-                let handler = move |client, session| {
-                    executor::ClientHandler::new(
-                        Arc::clone(&client),
-                        session,
-                        served.backend(client),
-                    )
-                };
+                let backend = move |client| served.backend(client);
                 server
-                    .serve(std::future::ready(handler), async { drop(stopped.await) })
+                    .serve(std::future::ready(backend), async { drop(stopped.await) })
                     .await;
             });
         });

@@ -5,9 +5,10 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::{Command, Database, ServerInfo, Session};
-use executor::{Backend, Budget, Refusal, Request};
+use commands::{Command, Database};
+use executor::{Budget, Request};
 use resp::Reply;
+use resp_server::{Backend, Refusal, ServerInfo, Session};
 use tokio::time::{Instant, sleep};
 
 use super::Store;

@@ -22,18 +22,18 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use commands::clock::StoreTime;
-use commands::{Connections, LocalState, ServerInfo, keyspace};
+use commands::{LocalState, keyspace};
 use executor::{Budget, RunningScripts};
+use relay::Relay;
 use resp_server::prometheus::Counter;
-use resp_server::{Client, Clients, REDIS_VERSION};
+use resp_server::{Client, Clients, ServerInfo};
+use scheduler::Scheduler;
 use storage::{Engine, Limits};
 use storage_tikv::{Address, Options, TikvEngine, View};
 
 use super::http::Stateless;
 use super::{Config, Data, ServerError};
 use backend::RemoteBackend;
-use relay::Relay;
-use scheduler::Scheduler;
 
 /// Maximum size of a reply, in bytes.
 const MAX_REPLY_BYTES: usize = 64 << 20;
@@ -189,8 +189,8 @@ fn budget(config: &Config, limits: Limits) -> Budget {
 }
 
 impl ServerInfo for Store {
-    fn connections(&self) -> &dyn Connections {
-        &*self.clients
+    fn clients(&self) -> &Clients {
+        &self.clients
     }
 
     fn start_backup(&self) -> resp::Reply {
@@ -216,9 +216,5 @@ impl ServerInfo for Store {
 
     fn config(&self) -> Vec<(&'static str, String)> {
         self.clients.parameters()
-    }
-
-    fn version(&self) -> &'static str {
-        REDIS_VERSION
     }
 }

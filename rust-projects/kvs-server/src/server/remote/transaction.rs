@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use commands::{Database, Overlay};
 use executor::Error::Storage;
-use executor::{Budget, Effects, Interpreter, Refusal, Request, Result, Version, Watch, Watcher};
+use executor::{Budget, Effects, Interpreter, Request, Result, Version, Watch, Watcher};
 use resp::Reply;
+use resp_server::Refusal;
 use storage::{Batch, Error, Op, Reader};
 use storage_tikv::{Changes, Timestamp, ValueHash, View};
 

@@ -6,12 +6,12 @@
 
 use std::sync::Arc;
 
-use commands::{Command, Connections, REDIS_VERSION, ServerInfo, Session, Topology};
-use executor::{Access, Backend, Budget, Request};
+use commands::Command;
+use executor::{Access, Budget, Request};
 use raft::Refused;
 use redis_replica::Answer;
 use resp::Reply;
-use resp_server::{Client, Clients};
+use resp_server::{Backend, Client, Clients, ServerInfo, Session, Topology};
 
 use super::attest::Attester;
 use super::contact::can_read;
@@ -187,8 +187,8 @@ impl Backend for NodeBackend {
 }
 
 impl ServerInfo for NodeBackend {
-    fn connections(&self) -> &dyn Connections {
-        &*self.clients
+    fn clients(&self) -> &Clients {
+        &self.clients
     }
 
     fn info(&self, sections: &[String]) -> String {
@@ -232,9 +232,5 @@ impl ServerInfo for NodeBackend {
             ("proto-max-bulk-len", MAX_REQUEST_BYTES.to_string()),
         ]);
         parameters
-    }
-
-    fn version(&self) -> &'static str {
-        REDIS_VERSION
     }
 }

@@ -3,12 +3,11 @@
 use std::net::IpAddr;
 
 use commands::messages::{NEW_MASTER, NEW_REPLICA};
-use commands::{Endpoint, Topology};
 use raft::NodeId;
 use redis_replica::Answer;
 use replica::Member;
 use resp::Reply;
-use resp_server::{Client, Clients};
+use resp_server::{Client, Clients, Endpoint, Topology};
 
 use super::refusal::refusal;
 use crate::auth::tls::{is_local, split_address};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use executor::Refusal;
 use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
 use resp::Reply;
+use resp_server::Refusal;
 
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::NodeHandle;

@@ -1,9 +1,9 @@
 //! The error replies for requests without a result.
 
-use executor::Refusal;
 use raft::Refused;
 use redis_replica::Answer;
 use resp::Reply;
+use resp_server::Refusal;
 
 /// Returns the error reply for a request that was refused, or whose outcome is unknown.
 pub(super) fn refusal(answer: &Answer) -> Reply {

@@ -150,8 +150,10 @@ pub(crate) fn refuse<T>(message: &'static str) -> Outcome<T> {
     Err(Stop::Refuse(Reply::error(message)))
 }
 
-pub(crate) const SYNTAX: &str = "ERR syntax error";
-pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+/// The error for arguments that do not follow the syntax of their command.
+pub const SYNTAX: &str = "ERR syntax error";
+/// The error for an argument or a value that must be a 64-bit integer.
+pub const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(crate) const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 pub(crate) const WRONG_TYPE: &str =
     "WRONGTYPE Operation against a key holding the wrong kind of value";

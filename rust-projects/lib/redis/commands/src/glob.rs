@@ -54,7 +54,7 @@ impl Pattern {
     }
 
     /// Returns an upper bound of the memory for the compiled `pattern`, in bytes.
-    pub(crate) fn max_memory_bytes(pattern: &[u8]) -> usize {
+    pub fn max_memory_bytes(pattern: &[u8]) -> usize {
         (pattern.len() / 64 + 1) * 257 * size_of::<u64>()
     }
 

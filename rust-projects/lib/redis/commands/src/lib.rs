@@ -3,8 +3,8 @@
 //! # What it is
 //!
 //! [`execute`] takes a command, the stored data and the time, and returns the reply and the changes
-//! as a [`storage::Batch`]. [`Session`] adds the state of a connection: protocol version,
-//! authentication, MULTI. The crate `executor` combines them into requests.
+//! as a [`storage::Batch`]. The crate `executor` combines commands into requests. The crate
+//! `resp-server` executes the commands about a connection, such as AUTH and MULTI.
 //!
 //! # What it guarantees
 //!
@@ -28,7 +28,6 @@
 //! Each layer uses only the layers below it:
 //!
 //! ```text
-//!   session    connections and transactions
 //!   table      the list of all commands, and the permissions that each one needs
 //!   families   one function for each command: strings, hashes, lists ...
 //!   parse      arguments and options
@@ -37,8 +36,8 @@
 //!   keyspace   the storage format
 //! ```
 //!
-//! [`keyspace`] describes the storage format. `docs/commands.md` lists the commands and the
-//! differences from Redis.
+//! [`keyspace`] describes the storage format, and [`rdb`] the format of DUMP. `docs/commands.md`
+//! lists the commands and the differences from Redis.
 
 mod context;
 mod error;
@@ -50,7 +49,6 @@ pub mod keyspace;
 mod number;
 mod parse;
 pub mod rdb;
-mod session;
 mod table;
 mod types;
 pub mod waiting;
@@ -59,16 +57,14 @@ pub use context::events::KeyspaceEvents;
 pub use context::local::{Host, LocalState};
 pub use context::staged::StagedChanges;
 pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages};
-pub use error::{Error, OUT_OF_MEMORY, Result};
+pub use error::{Error, NOT_AN_INTEGER, OUT_OF_MEMORY, Result, SYNTAX};
 pub use families::serialised::{Pair, stored_pairs};
 pub use families::stored_settings;
 pub use keyspace::Database;
-pub use parse::{Blocking, CommandKind};
-pub use session::{
-    Admitted, Connections, Endpoint, Invalidation, ServerInfo, Session, SessionSummary,
-    SubscriptionKind, Topology, Tracking, TrackingMode,
-};
+pub use number::parse_i64;
+pub use parse::{Blocking, CommandKind, arguments};
 pub use storage::{Overlay, clock};
+pub use table::describe::describe;
 pub use table::{Command, CommandId, acl, execute};
 
 /// The Redis version that clients and scripts see. Some clients choose their commands according to

@@ -7,7 +7,7 @@
 
 /// Parses an integer strictly: returns `None` if the text has spaces, a plus sign or leading zeros,
 /// or is `-0`.
-pub(crate) fn parse_i64(text: &[u8]) -> Option<i64> {
+pub fn parse_i64(text: &[u8]) -> Option<i64> {
     let (is_negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),
         digits => (false, digits),

@@ -1,7 +1,7 @@
 //! Finds the keys for which a blocking command waits, and tries the command again.
 //!
 //! A blocking command such as BLPOP never waits here: it replies with a null if there is nothing
-//! to take. The crate `executor` then lets the client wait, and calls [`retry`].
+//! to take. The crate `resp-server` then lets the client wait, and calls [`retry`].
 
 use bytes::Bytes;
 use resp::Reply;

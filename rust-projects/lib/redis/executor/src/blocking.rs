@@ -1,36 +1,21 @@
-//! A blocking command such as BLPOP, from its first attempt to its reply.
-//!
-//! Each attempt is an ordinary request that does not wait. Between two attempts, the client is only
-//! a [`Waiter`] of its own server. The timeout never interrupts an attempt, so an element that was
-//! taken is also returned.
+//! The requests for a blocking command such as BLPOP. None of them waits: the connection does.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-use bytes::Bytes;
-use commands::waiting::{self, Queue};
-use commands::{Context, Result, Session};
+use commands::{Context, Result, waiting};
 use resp::Reply;
-use resp_server::{Client, Waiter};
 use storage::Batch;
 
-use crate::request::{Body, Call};
-use crate::{Backend, Refusal, Request};
-
-/// Maximum number of keys for which one command can wait.
-const MAX_KEYS: usize = 1 << 16;
-/// Approximate memory for waiting for a key, without the key itself, in bytes.
-const KEY_OVERHEAD_BYTES: usize = 768;
+use crate::request::Call;
 
 /// A request for a blocking command, other than its first attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub enum Stage {
     /// Reads the ids for which the `$` of XREAD stand.
     LastIds,
     /// Makes the first attempt as a read. If it would write, the reply is `OK`.
     Probe,
     /// The same for a retry.
     RetryProbe,
+    /// Makes another attempt, after an awaited key has changed.
     Retry,
 }
 
@@ -56,126 +41,4 @@ impl Stage {
             Reply::OK
         })
     }
-}
-
-/// A blocking command that has no reply yet.
-pub(crate) struct Blocked {
-    call: Call,
-    timeout: Option<Duration>,
-    /// `None` before the first attempt.
-    waiter: Option<Waiter>,
-}
-
-impl Blocked {
-    /// Takes a blocking command. The error is its reply.
-    pub(crate) fn new(mut call: Call, timeout_ms: Option<u64>) -> std::result::Result<Self, Reply> {
-        if call.command().keys().count() > MAX_KEYS {
-            return Err(Reply::error(format!(
-                "ERR a command can wait for at most {MAX_KEYS} keys"
-            )));
-        }
-        // Copy the arguments, because they may keep a large read buffer alive.
-        for arg in &mut call.args {
-            *arg = Bytes::copy_from_slice(arg);
-        }
-        Ok(Self {
-            call,
-            timeout: timeout_ms.map(Duration::from_millis),
-            waiter: None,
-        })
-    }
-
-    pub(crate) fn memory_bytes(&self) -> usize {
-        let size = |arg: &Bytes| KEY_OVERHEAD_BYTES + 2 * arg.len();
-        self.call.args.iter().map(size).sum()
-    }
-
-    /// Returns true if the first attempt has found nothing.
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.waiter.is_some()
-    }
-
-    /// See [`Waiter::alarm`].
-    pub(crate) fn alarm(&self) -> Option<Instant> {
-        self.waiter.as_ref()?.alarm()
-    }
-
-    /// Makes an attempt if one is due. Returns the reply, or `None` if the client must wait.
-    /// Without a `client`, the timeout is over at once.
-    pub(crate) async fn advance(
-        &mut self,
-        client: Option<&Arc<Client>>,
-        session: &Session,
-        backend: &mut impl Backend,
-    ) -> Option<Reply> {
-        let Some(waiter) = &mut self.waiter else {
-            let waiter = client.map(|client| self.register(client, session));
-            let reply = self.begin(session, backend).await;
-            if !waiting::is_nothing(&reply) {
-                return Some(reply);
-            }
-            self.waiter = waiter.inspect(Waiter::block);
-            return self.waiter.is_none().then_some(Reply::NullArray);
-        };
-        if waiter.take_wake_up() {
-            let retry = Body::Blocking(self.call.clone(), Stage::Retry);
-            let reply = attempt(&self.call, Stage::RetryProbe, retry, session, backend).await;
-            // After all other errors, and above all after an unknown outcome, the client decides.
-            if Refusal::is_temporary(&reply) {
-                waiter.retry_later();
-            } else if !waiting::is_nothing(&reply) {
-                return Some(reply);
-            }
-        }
-        waiter.ending()
-    }
-
-    fn register(&self, client: &Arc<Client>, session: &Session) -> Waiter {
-        let command = self.call.command();
-        let keys = waiting::awaited_keys(&command).map(|key| session.database().value_key(key));
-        let (client, queue) = (Arc::clone(client), Queue::of(&command));
-        Waiter::new(client, keys.collect(), queue, self.timeout)
-    }
-
-    /// Replaces each `$` of XREAD by an id, and makes the first attempt.
-    async fn begin(&mut self, session: &Session, backend: &mut impl Backend) -> Reply {
-        let markers = waiting::last_id_markers(&self.call.command());
-        let positions = Vec::from_iter(markers.into_iter().map(|(position, _)| position));
-        if !positions.is_empty() {
-            let read = Body::Blocking(self.call.clone(), Stage::LastIds);
-            let ids = match submit(read, session, backend).await {
-                Reply::Array(ids) => ids,
-                refusal => return refusal,
-            };
-            for (position, id) in positions.into_iter().zip(ids) {
-                if let Reply::Bulk(id) = id {
-                    self.call.args[position] = id;
-                }
-            }
-        }
-        let first = Body::Command(self.call.clone());
-        attempt(&self.call, Stage::Probe, first, session, backend).await
-    }
-}
-
-/// Submits `body`, unless the `probe` for it shows that it would write nothing.
-async fn attempt<B: Backend>(
-    call: &Call,
-    probe: Stage,
-    body: Body,
-    session: &Session,
-    backend: &mut B,
-) -> Reply {
-    if B::COMMITS_EMPTY_WRITES && call.command().is_write() {
-        let reply = submit(Body::Blocking(call.clone(), probe), session, backend).await;
-        if reply != Reply::OK {
-            return reply;
-        }
-    }
-    submit(body, session, backend).await
-}
-
-async fn submit(body: Body, session: &Session, backend: &mut impl Backend) -> Reply {
-    let request = Request::new(session.database(), body).sent_by(session);
-    crate::backend::submit_one(backend, request).await
 }

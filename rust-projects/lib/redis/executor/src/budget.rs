@@ -41,7 +41,7 @@ impl Default for Budget {
             read_time: None,
             scripts: ScriptLimits::default(),
             advice: "",
-            clock: resp_server::coarse_time,
+            clock: crate::coarse_time,
         }
     }
 }

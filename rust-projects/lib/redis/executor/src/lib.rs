@@ -14,12 +14,13 @@
 //!
 //! # Limits
 //!
-//! Isolation and durability are the tasks of the [`Backend`].
+//! Isolation and durability are the tasks of the caller, the *backend*. The crate
+//! `resp-server` connects clients to a backend.
 //!
 //! # How it works
 //!
 //! ```text
-//!   ClientHandler --requests--> Backend::submit
+//!   connection ----requests---> backend
 //!        ^                        1. execute(request, view, budget) -> reply, effects
 //!        |                        2. commit the effects: engine | Raft log | TiKV transaction
 //!        `-------replies--------- 3. return the replies
@@ -28,31 +29,25 @@
 //! A backend knows no command names. If it is the only writer of its data, it calls [`execute`]
 //! through an [`Executor`], which also keeps the watched keys and plans expiry and eviction.
 
-mod backend;
 mod blocking;
 mod budget;
+mod clock;
 mod codec;
 mod execute;
-mod handler;
-mod pipeline;
-mod records;
 mod request;
-pub mod scripting;
+mod scripting;
 mod serial;
-mod servers;
 mod watch;
 
-pub use crate::scripting::{Interpreter, RunningScripts};
-pub use backend::{Backend, MAX_WAIT, Refusal};
+pub use blocking::Stage;
 pub use budget::Budget;
+pub use clock::coarse_time;
 pub use codec::{decode_reply, encode_reply};
 pub use commands::{Error, Result};
 #[cfg(feature = "test-clock")]
 pub use execute::TEST_CLOCK;
 pub use execute::{Effects, View, execute, warm_up};
-pub use handler::ClientHandler;
-pub use pipeline::Pipeline;
-pub use records::follow_records;
-pub use request::{Access, Request};
-pub use serial::{EXPIRY_INTERVAL, Executor};
+pub use request::{Access, Body, Call, Request};
+pub use scripting::{Interpreter, NOT_BUSY, RunningScripts, stored_libraries};
+pub use serial::{EXPIRY_INTERVAL, Executor, MAX_WAIT};
 pub use watch::{Version, Watch, Watcher};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use commands::acl::User;
 use commands::messages::Message;
-use commands::{Command, CommandId, CommandKind, Database, Session, keyspace};
+use commands::{Command, CommandId, CommandKind, Database, keyspace};
 use resp::Reply;
 
 use crate::blocking::Stage;
@@ -24,24 +24,34 @@ pub struct Request {
     pub(crate) noloop_id: Option<u64>,
 }
 
+/// The work that a [`Request`] asks for.
 #[derive(Debug, Clone)]
-pub(crate) enum Body {
+pub enum Body {
+    /// One command or script.
     Command(Call),
+    /// The commands between MULTI and EXEC, and the keys that the client watches.
     Transaction(Vec<Call>, Vec<Watch>),
+    /// One step of a blocking command.
     Blocking(Call, Stage),
     /// WATCH, with the engine keys of the metadata.
     Watch(Vec<Bytes>),
+    /// See [`Request::expire`].
     Expire,
+    /// See [`Request::expire_entries`].
     ExpireEntries(Vec<Bytes>),
+    /// The removal of some keys, because the data exceeds the memory limit.
     Evict,
+    /// See [`Request::reclaim`].
     Reclaim,
 }
 
 /// A parsed command that owns its arguments.
 #[derive(Debug, Clone)]
-pub(crate) struct Call {
-    pub(crate) id: CommandId,
-    pub(crate) args: Vec<Bytes>,
+pub struct Call {
+    /// The id that [`Command::parse`] has found for `args`.
+    pub id: CommandId,
+    /// The arguments, beginning with the command's name.
+    pub args: Vec<Bytes>,
 }
 
 impl Call {
@@ -50,8 +60,9 @@ impl Call {
         Ok(Self { id, args })
     }
 
+    /// Returns the command without parsing it again.
     #[inline]
-    pub(crate) fn command(&self) -> Command<'_> {
+    pub fn command(&self) -> Command<'_> {
         self.id.with_args(&self.args)
     }
 }
@@ -71,8 +82,9 @@ pub enum Access {
 }
 
 impl Request {
+    /// Creates a request of the default user.
     #[inline(always)]
-    pub(crate) fn new(database: Database, body: Body) -> Self {
+    pub fn new(database: Database, body: Body) -> Self {
         let writes = |call: &Call| call.command().is_write();
         let access = match &body {
             Body::Command(call) if writes(call) => Access::Write,
@@ -95,15 +107,20 @@ impl Request {
         }
     }
 
-    /// Gives the request the user and the consistency that `session` has chosen.
+    /// Names the sender. `user` is `None` for the default user. `noloop_id` is the id of the
+    /// connection, if it wants no invalidations for its own changes.
     #[inline]
-    pub(crate) fn sent_by(mut self, session: &Session) -> Self {
-        self.user = session.user().cloned();
-        self.noloop_id = session.noloop_id();
-        if self.access == Access::Read && session.reads_stale() {
+    pub fn set_sender(&mut self, user: Option<Arc<User>>, noloop_id: Option<u64>) {
+        self.user = user;
+        self.noloop_id = noloop_id;
+    }
+
+    /// Lets the request see outdated data, if it only reads.
+    #[inline]
+    pub fn allow_stale_reads(&mut self) {
+        if self.access == Access::Read {
             self.access = Access::StaleRead;
         }
-        self
     }
 
     /// Creates the request for one command or script. `args` begin with the command's name.
@@ -234,7 +251,7 @@ impl Request {
 
     /// Returns the keys whose values the client may cache: those of reads, and those that scripts
     /// declare.
-    pub(crate) fn read_keys(&self) -> impl Iterator<Item = &Bytes> {
+    pub fn read_keys(&self) -> impl Iterator<Item = &Bytes> {
         let commands = self.calls().iter().map(Call::command);
         commands
             .filter(|command| matches!(command.kind(), CommandKind::Read | CommandKind::Script))
@@ -243,7 +260,7 @@ impl Request {
 
     /// Returns true if the request contains ACL SETUSER or ACL DELUSER.
     #[inline]
-    pub(crate) fn changes_users(&self) -> bool {
+    pub fn changes_users(&self) -> bool {
         let changes_users = |command: Command<'_>| command.name() == "ACL" && command.is_write();
         self.writes() && self.calls().iter().map(Call::command).any(changes_users)
     }
@@ -282,9 +299,7 @@ impl Request {
         match &self.body {
             Body::Command(call) | Body::Blocking(call, _) => size(&call.args),
             Body::Transaction(calls, watches) => {
-                let watches = watches
-                    .iter()
-                    .map(|watch| crate::watch::memory_bytes(&watch.key));
+                let watches = watches.iter().map(|watch| Watch::memory_bytes(&watch.key));
                 calls
                     .iter()
                     .map(|call| size(&call.args))
@@ -296,7 +311,13 @@ impl Request {
         }
     }
 
-    pub(crate) fn calls(&self) -> &[Call] {
+    /// Returns the work that the request asks for.
+    pub fn body(&self) -> &Body {
+        &self.body
+    }
+
+    /// Returns the client's commands in this request.
+    pub fn calls(&self) -> &[Call] {
         match &self.body {
             Body::Command(call) | Body::Blocking(call, _) => std::slice::from_ref(call),
             Body::Transaction(calls, _) => calls,

@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::scripting::{Interpreter, RunningScripts};
 use commands::clock::StoreTime;
 use commands::keyspace::ExpiryList;
 use commands::{Database, LocalState, Result};
@@ -13,9 +12,12 @@ use storage::{Op, Reader};
 
 use crate::execute::EXPIRY_STEP_KEYS;
 use crate::request::Body;
+use crate::scripting::{Interpreter, RunningScripts};
 use crate::watch::WatchTable;
 use crate::{Budget, Effects, Request, View, Watch, execute};
 
+/// Time for which a request may wait in a backend's queue. It is then refused with `BUSY`.
+pub const MAX_WAIT: Duration = Duration::from_secs(5);
 /// Interval at which a backend should execute [`Request::expire`].
 pub const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of evicted keys after which a client's request gets its turn. Commands cannot add data

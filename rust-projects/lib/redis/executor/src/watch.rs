@@ -36,6 +36,13 @@ pub struct Watch {
     pub existed: bool,
 }
 
+impl Watch {
+    /// Returns the approximate memory for watching `key`, in bytes.
+    pub fn memory_bytes(key: &[u8]) -> usize {
+        key.len() + 128
+    }
+}
+
 /// A backend's record of writes.
 pub trait Watcher {
     /// Returns the version of the data that the current request sees. `keys` are the engine keys
@@ -101,11 +108,6 @@ fn exists(key: &[u8], context: &Context<'_>) -> Result<bool> {
     }))
 }
 
-/// Returns the approximate memory for watching `key`, in bytes.
-pub(crate) fn memory_bytes(key: &[u8]) -> usize {
-    key.len() + 128
-}
-
 /// The watched keys of all clients, for a backend that sees every write. Forgetting a key is always
 /// safe: it only aborts the transactions that watch it.
 #[derive(Debug, Default)]
@@ -152,7 +154,7 @@ impl WatchTable {
                 watched.watchers -= 1;
                 if watched.watchers == 0 {
                     self.keys.remove(key);
-                    self.bytes -= memory_bytes(key);
+                    self.bytes -= Watch::memory_bytes(key);
                 }
             }
         }
@@ -163,7 +165,7 @@ impl WatchTable {
         let mut positions = Vec::from_iter(self.keys.values().map(|key| key.watched_at));
         let median = *positions.select_nth_unstable(self.keys.len() / 2).1;
         self.keys.retain(|_, key| key.watched_at > median);
-        self.bytes = self.keys.keys().map(|key| memory_bytes(key)).sum();
+        self.bytes = self.keys.keys().map(|key| Watch::memory_bytes(key)).sum();
     }
 }
 
@@ -181,7 +183,7 @@ impl Watcher for RefCell<WatchTable> {
                 .keys
                 .entry(Bytes::copy_from_slice(key))
                 .or_insert_with(|| {
-                    table.bytes += memory_bytes(key);
+                    table.bytes += Watch::memory_bytes(key);
                     WatchedKey {
                         watchers: 0,
                         watched_at: 0,

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
-use commands::SubscriptionKind;
 use commands::messages::{Message, MessageKind, put_field, take_field};
 use tokio::sync::{Notify, oneshot};
 
+use crate::session::SubscriptionKind;
 use crate::subscribers::Table;
 use crate::{Clients, lock};
 

@@ -7,26 +7,30 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
-use commands::{CommandId, Connections, Session, SubscriptionKind, Tracking, TrackingMode};
+use commands::{CommandId, NOT_AN_INTEGER, SYNTAX};
+use executor::coarse_time;
 use resp::Reply;
 
-use crate::{Client, Clients, Memory, coarse_time, integer, lock, parse, tls};
+use crate::session::{Session, Tracking, TrackingMode};
+use crate::{Client, Clients, Memory, integer, lock, parse, tls};
 
-const SYNTAX: &str = "ERR syntax error";
 const NO_SUCH_CLIENT: &str = "ERR No such client";
 
-impl Connections for Clients {
-    fn requires_password(&self) -> bool {
+impl Clients {
+    /// Returns true if clients must authenticate.
+    pub(crate) fn requires_password(&self) -> bool {
         self.password.is_some()
     }
 
-    fn is_default_password(&self, password: &[u8]) -> bool {
+    /// Returns true if the default user can log in with `password`. Compares in constant time.
+    pub(crate) fn is_default_password(&self, password: &[u8]) -> bool {
         self.password
             .as_ref()
             .is_none_or(|expected| expected.get().matches(password))
     }
 
-    fn report_wrong_password(&self, session: &Session) {
+    /// Counts and logs a failed login.
+    pub(crate) fn report_wrong_password(&self, session: &Session) {
         let total = self.stats.auth_failures.fetch_add(1, Ordering::Relaxed) + 1;
         if let Some(client) = self.find(session.id())
             && lock(&self.password_log).allows(Instant::now())
@@ -35,11 +39,9 @@ impl Connections for Clients {
         }
     }
 
-    fn local_addr(&self, session: &Session) -> Option<SocketAddr> {
-        Some(self.find(session.id())?.local)
-    }
-
-    fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply {
+    /// Executes a command such as CLIENT LIST or CONFIG SET. `name` is the command and the
+    /// subcommand in capitals, and `args` follow them.
+    pub(crate) fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply {
         let Some(own) = self.find(session.id()) else {
             return Reply::error(NO_SUCH_CLIENT);
         };
@@ -62,26 +64,6 @@ impl Connections for Clients {
         };
         result.unwrap_or_else(Reply::error)
     }
-
-    fn subscribe(&self, session: &Session, kind: SubscriptionKind, name: &Bytes) {
-        self.add_subscription(session.id(), kind, name);
-    }
-
-    fn unsubscribe(&self, session: &Session, kind: SubscriptionKind, name: &Bytes) {
-        lock(&self.subscribers.table).unsubscribe(session.id(), kind, name);
-    }
-
-    fn is_connected(&self, id: u64) -> bool {
-        self.find(id).is_some()
-    }
-
-    fn set_tracking(
-        &self,
-        session: &Session,
-        options: Option<&Arc<Tracking>>,
-    ) -> Result<(), Reply> {
-        self.set_tracker(session, options)
-    }
 }
 
 /// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`: ends a blocking command. Returns 1 if the client waited.
@@ -94,7 +76,7 @@ fn unblock(clients: &Clients, args: &[Bytes]) -> Result<Reply, &'static str> {
         }
         _ => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
     };
-    let id: i64 = parse(&args[0]).ok_or("ERR value is not an integer or out of range")?;
+    let id: i64 = parse(&args[0]).ok_or(NOT_AN_INTEGER)?;
     let client = clients.find(id.cast_unsigned());
     Ok(integer(client.is_some_and(|client| client.unblock(ending))))
 }
@@ -182,7 +164,7 @@ fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(
         b"ADDR" => clients.retain(|client| client.peer.as_bytes() == value),
         b"LADDR" => clients.retain(|client| Some(client.local) == address),
         b"MAXAGE" => {
-            let seconds: u64 = parse(value).ok_or("ERR value is not an integer or out of range")?;
+            let seconds: u64 = parse(value).ok_or(NOT_AN_INTEGER)?;
             clients.retain(|client| client.age_s() >= seconds);
         }
         b"USER" => {
@@ -200,17 +182,13 @@ fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(
 }
 
 fn describe(clients: &[Arc<Client>]) -> Reply {
-    let text: String = clients.iter().map(|client| client.line()).collect();
-    Reply::Verbatim {
-        format: *b"txt",
-        text: text.into(),
-    }
+    Reply::text(clients.iter().map(|client| client.line()).collect())
 }
 
 impl Client {
     /// Records the state of the session for CLIENT LIST and MONITOR. Call it after the requests
     /// that have arrived together.
-    pub fn record_session(self: &Arc<Self>, session: &Session) {
+    pub(crate) fn record_session(self: &Arc<Self>, session: &Session) {
         let summary = session.summary();
         self.set_monitoring(summary.is_monitoring);
         *lock(&self.last_activity) = (coarse_time(), summary);

@@ -2,9 +2,10 @@
 //!
 //! Each connection reports the memory that it uses beyond its small, fixed buffers. If the sum
 //! exceeds the budget, the server closes connections until the others fit:
-//! first those that have not authenticated, then the largest. Redis does the same with
-//! `maxmemory-clients`. The other connections pause until the closed ones have freed their memory.
-//! This cannot deadlock, because closing a connection does not wait for its client.
+//! first those that have not authenticated, then the largest, and last those with CLIENT NO-EVICT.
+//! Redis has a similar limit, `maxmemory-clients`. The other connections pause until the closed
+//! ones have freed their memory. This cannot deadlock, because closing a connection does not wait
+//! for its client.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -14,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use command_line::secrets::Secret;
-use commands::SessionSummary;
+use executor::coarse_time;
 use storage::Op;
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;
@@ -22,13 +23,14 @@ use tokio::task::AbortHandle;
 use crate::log_limit::LogLimit;
 use crate::mailbox::Mailbox;
 use crate::monitor::{Monitor, Monitors};
+use crate::session::SessionSummary;
 use crate::settings::Setting;
 use crate::slowlog::SlowLog;
 use crate::subscribers::Subscribers;
 use crate::survey::Surveys;
 use crate::tracking::Trackers;
 use crate::waiters::{WaitState, Waiters};
-use crate::{ClientOptions, Event, Reloading, Settings, Stats, coarse_time, lock};
+use crate::{ClientOptions, Reloading, Settings, Stats, lock};
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and
 /// replies takes no lock.
@@ -49,6 +51,14 @@ pub enum Memory {
     Monitor,
     /// Messages and invalidations that the connection has not taken yet.
     Messages,
+}
+
+/// The turn of a connection when the budget is exceeded. No connection is exempt, because all
+/// others pause until the memory is free.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EvictionOrder {
+    BySize,
+    Last,
 }
 
 /// The open connections of a server.
@@ -94,6 +104,7 @@ struct Entry {
     /// True once the client has finished the TLS handshake and sent the password, if the server
     /// requires them.
     is_authenticated: bool,
+    eviction_order: EvictionOrder,
 }
 
 impl Entry {
@@ -157,6 +168,7 @@ impl Clients {
             client,
             task,
             is_authenticated: false,
+            eviction_order: EvictionOrder::BySize,
         };
         let mut list = lock(&self.list);
         list.entries.insert(entry.client.id, entry);
@@ -221,6 +233,16 @@ impl Clients {
         let list = lock(&self.list);
         let all = list.entries.values().map(|entry| &entry.client);
         all.filter(|client| !client.is_closing()).cloned().collect()
+    }
+
+    pub(crate) fn is_connected(&self, id: u64) -> bool {
+        self.find(id).is_some()
+    }
+
+    pub(crate) fn set_eviction_order(&self, id: u64, order: EvictionOrder) {
+        if let Some(entry) = lock(&self.list).entries.get_mut(&id) {
+            entry.eviction_order = order;
+        }
     }
 
     /// Closes a connection without sending its remaining replies.
@@ -290,7 +312,10 @@ impl Clients {
             .collect();
         let mut used: usize = open.iter().copied().map(size).sum();
         // The sort is stable, so the oldest of equal connections is closed first.
-        open.sort_by_key(|entry| (!entry.is_authenticated, size(entry)));
+        open.sort_by_key(|entry| {
+            let is_unprotected = entry.eviction_order == EvictionOrder::BySize;
+            (!entry.is_authenticated, is_unprotected, size(entry))
+        });
         while used > self.options.client_memory_bytes()
             && let Some(entry) = open.pop()
         {
@@ -401,16 +426,13 @@ impl Client {
         std::future::pending::<()>().await;
     }
 
-    /// Returns an event that occurs when the client gets a message or is woken, or at `alarm`.
-    pub fn next_news(self: &Arc<Self>, alarm: Option<Instant>) -> Event {
-        let client = Arc::clone(self);
-        Box::pin(async move {
-            let news = client.news.notified();
-            match alarm {
-                Some(at) => drop(tokio::time::timeout_at(at.into(), news).await),
-                None => news.await,
-            }
-        })
+    /// Waits until the client gets a message or is woken, or until `alarm`.
+    pub(crate) async fn next_event(&self, alarm: Option<Instant>) {
+        let event = self.news.notified();
+        match alarm {
+            Some(at) => drop(tokio::time::timeout_at(at.into(), event).await),
+            None => event.await,
+        }
     }
 
     /// Reports that the connection now uses `bytes` for `purpose`. If the budget is then exceeded,
@@ -483,6 +505,30 @@ pub(crate) mod tests {
 
     const MIB: usize = 1 << 20;
 
+    /// Returns the empty list of a server that does not listen.
+    pub(crate) fn without_sockets(options: ClientOptions) -> Arc<Clients> {
+        let settings = Settings::new(&options);
+        let password = options.read_password().unwrap();
+        let limits = resp::Limits::default();
+        Arc::new(Clients::new(
+            options,
+            settings,
+            limits,
+            password,
+            Arc::default(),
+        ))
+    }
+
+    /// Adds a connection that has no socket. Needs a Tokio runtime.
+    pub(crate) fn connect(clients: &Arc<Clients>, id: u64) -> Arc<Client> {
+        clients.next_id.store(id, Ordering::Relaxed);
+        let local = SocketAddr::from(([10, 0, 0, 1], 4000));
+        let client = Arc::new(Client::new("10.0.0.2:1".into(), local, Arc::clone(clients)));
+
+        clients.insert(Arc::clone(&client), tokio::spawn(async {}).abort_handle());
+        client
+    }
+
     /// Returns a list with this budget, and its connections 0 to 3. Connection 0 has not
     /// authenticated.
     pub(crate) fn four_clients(budget_mib: u32) -> (Arc<Clients>, [Arc<Client>; 4]) {
@@ -490,19 +536,9 @@ pub(crate) mod tests {
             max_client_memory_mib: budget_mib,
             ..ClientOptions::default()
         };
-        let settings = Settings::new(&options);
-        let clients = Arc::new(Clients::new(
-            options,
-            settings,
-            resp::Limits::default(),
-            None,
-            Arc::default(),
-        ));
-        clients.next_id.store(0, Ordering::Relaxed);
+        let clients = without_sockets(options);
         let all = [0, 1, 2, 3].map(|id| {
-            let peer = SocketAddr::from(([127, 0, 0, 1], 1));
-            let client = Arc::new(Client::new(peer.to_string(), peer, Arc::clone(&clients)));
-            clients.insert(Arc::clone(&client), tokio::spawn(async {}).abort_handle());
+            let client = connect(&clients, id);
             if id > 0 {
                 client.set_authenticated();
             }

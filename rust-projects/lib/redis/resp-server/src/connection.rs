@@ -10,17 +10,18 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, BytesMut};
-use resp::{Limits, Protocol, ProtocolError, Request, RequestParser};
+use resp::{Protocol, ProtocolError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 
-use crate::{Client, Handler, Memory, Next, lock};
+use crate::handler::Next;
+use crate::loading::LoadingHandler;
+use crate::pipeline::Pipeline;
+use crate::requests::{MAX_READ_BYTES, Requests};
+use crate::{Backend, Client, Memory, lock};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
-/// Maximum buffer space for one read, in bytes. A read has more space only while a large argument
-/// arrives.
-const MAX_READ_BYTES: usize = 64 << 10;
 /// Before the server closes a connection, it discards input for up to this time, and up to
 /// [`LINGER_BYTES`]. Closing with unread input would reset the connection, and the client might
 /// never see the last reply.
@@ -29,96 +30,13 @@ const LINGER_BYTES: u64 = 16 << 20;
 /// Maximum size of the buffer for replies that a busy connection keeps after sending them, in
 /// bytes.
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
-/// Maximum size of one read from a client without the password. Replies can be 30 times as large.
-const UNAUTHENTICATED_READ_BYTES: usize = 512;
 /// Number of bytes, received and sent, at which the server closes a connection that has not
 /// authenticated. This bounds its work, its memory and its guesses.
 const UNAUTHENTICATED_BYTES: usize = 32 << 10;
 
-/// The requests that a client has sent and that the handler has not taken yet.
-#[derive(Debug)]
-pub struct Requests {
-    parser: RequestParser,
-    input: BytesMut,
-    /// Largest amount of input since the buffer was last released, in bytes. Taking a request from
-    /// the buffer does not free its memory.
-    peak_bytes: usize,
-    /// True while the client may send only small requests, because it has not authenticated.
-    is_restricted: bool,
-    client: Arc<Client>,
-    error: Option<ProtocolError>,
-}
-
-impl Requests {
-    fn new(client: Arc<Client>) -> Self {
-        let requires_password = client.clients.password.is_some();
-        let first = if requires_password {
-            Limits::UNAUTHENTICATED
-        } else {
-            client.clients.limits
-        };
-        Self {
-            parser: RequestParser::new(first),
-            input: BytesMut::new(),
-            peak_bytes: 0,
-            is_restricted: requires_password,
-            client,
-
-            error: None,
-        }
-    }
-
-    /// Returns the memory for received requests, in bytes.
-    fn memory_bytes(&mut self) -> usize {
-        self.peak_bytes = self.peak_bytes.max(self.needed_bytes());
-        self.peak_bytes
-    }
-
-    /// Returns the maximum number of bytes for one read.
-    fn read_limit(&self) -> usize {
-        if self.is_restricted {
-            UNAUTHENTICATED_READ_BYTES
-        } else {
-            usize::MAX
-        }
-    }
-
-    fn needed_bytes(&self) -> usize {
-        self.input.len() + self.parser.incomplete_bytes()
-    }
-
-    /// Frees the memory of executed requests if they take most of a large buffer. Call it when the
-    /// handler holds no request.
-    fn shrink(&mut self) {
-        let needed = self.needed_bytes();
-        if self.peak_bytes > 2 * MAX_READ_BYTES && needed < self.peak_bytes / 2 {
-            self.parser.release_buffer(&mut self.input);
-            self.peak_bytes = needed;
-        }
-    }
-
-    /// Returns the next request; `None` if it has not arrived completely.
-    #[inline]
-    pub fn take(&mut self) -> Option<Request> {
-        self.parser.parse(&mut self.input).unwrap_or_else(|error| {
-            // The connection reports the error after the replies to the earlier requests.
-            self.error = Some(error);
-            None
-        })
-    }
-
-    /// Allows large requests. Call it when the client has authenticated.
-    pub fn lift_restrictions(&mut self) {
-        if self.is_restricted {
-            self.parser.set_limits(self.client.clients.limits);
-            self.is_restricted = false;
-        }
-    }
-}
-
-pub(crate) struct Connection<'a, S, H> {
+pub(crate) struct Connection<'a, S, B: Backend> {
     stream: S,
-    handler: H,
+    handler: LoadingHandler<B>,
     client: &'a Client,
     requests: Requests,
     output: Vec<u8>,
@@ -127,9 +45,9 @@ pub(crate) struct Connection<'a, S, H> {
     restricted_bytes: usize,
 }
 
-impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
+impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
     /// Creates a connection whose handshake is complete.
-    pub(crate) fn new(stream: S, handler: H, client: &'a Arc<Client>) -> Self {
+    pub(crate) fn new(stream: S, handler: LoadingHandler<B>, client: &'a Arc<Client>) -> Self {
         let requests = Requests::new(Arc::clone(client));
         if !requests.is_restricted {
             client.set_authenticated();
@@ -245,25 +163,19 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// stream, or when the server stops.
     async fn receive(&mut self, stopped: Pin<&mut impl Future>) -> io::Result<bool> {
         let monitor = &self.client.monitor;
-        let message = self.handler.next_message();
-        let _idle = self
-            .client
-            .begin_idle_time(!monitor.is_on() && message.is_none());
+        let pipeline = self.handler.pipeline();
+        let is_waiting = pipeline.is_some_and(Pipeline::is_waiting);
+        let alarm = pipeline.and_then(Pipeline::alarm);
+        let _idle = self.client.begin_idle_time(!monitor.is_on() && !is_waiting);
 
         // Any client can get invalidations, because another one can redirect them.
-        let client = self.client;
-        let news = async {
-            match message {
-                Some(event) => event.await,
-                None => client.news.notified().await,
-            }
-        };
+        let event = self.client.next_event(alarm);
         let received = tokio::select! {
             biased;
             received = poll_fn(|context| self.poll_receive(context)) => received?,
             _ = stopped => return Ok(false),
             () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
-            () = news => return Ok(true),
+            () = event => return Ok(true),
         };
         if self.requests.is_restricted {
             self.restricted_bytes += received;

@@ -1,11 +1,11 @@
-//! Accepts connections of Redis clients and passes their requests to a [`Handler`].
+//! Accepts connections of Redis clients and passes their requests to a [`Backend`].
 //!
 //! # What it is
 //!
 //! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the
-//! execution of a request. This includes TLS, the options and CONFIG SET, the commands about all
-//! connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers, of blocked clients and
-//! of tracked keys, and the common fields of INFO and `/metrics`.
+//! execution of a request. This includes TLS, logins, MULTI, the options and CONFIG SET, the
+//! commands about all connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers, of
+//! blocked clients and of tracked keys, and the common fields of INFO and `/metrics`.
 //!
 //! # What it guarantees
 //!
@@ -24,16 +24,23 @@
 //! # How it works
 //!
 //! ```text
-//!   accept -> handshake -> .-> Handler::handle -> send replies -> receive -.
-//!                          '-----------------------------------------------'
+//!   server       accepts a connection, and performs the TLS handshake
+//!   connection   receives bytes, and sends the replies
+//!   loading      answers LOADING until the data is open
+//!   handler      decides when to take more commands, and when to send the replies
+//!   pipeline     turns commands into requests, and keeps their replies in order
+//!     session      checks each command, and executes those about the connection
+//!     backend      executes all other commands with the crate `executor`, and commits them
 //! ```
 
+mod backend;
+mod blocking;
 mod census;
 mod client_commands;
 mod clients;
-mod clock;
 mod config;
 mod connection;
+mod handler;
 pub mod http;
 mod info;
 mod listener;
@@ -44,78 +51,45 @@ mod logins;
 mod mailbox;
 mod monitor;
 mod open_files;
+mod pipeline;
 mod process;
 pub mod prometheus;
 mod records;
 mod reloading;
+mod requests;
 mod script_host;
 mod server;
+mod session;
 mod settings;
 mod slowlog;
 mod stats;
 mod subscribers;
 mod survey;
+#[cfg(test)]
+mod tests;
 pub mod tls;
 mod tracking;
 mod waiters;
 
-use std::pin::Pin;
 use std::str::FromStr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub use backend::{Backend, Refusal};
 pub use census::CensusReport;
 pub use clients::{Client, Clients, Memory};
-pub use clock::coarse_time;
-pub use commands::REDIS_VERSION;
 pub use config::{ClientOptions, DEFAULT_ADDR};
-pub use connection::Requests;
 pub use info::Info;
 pub use listener::{Address, bind};
 pub use log::LogThread;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use process::{ignore_hangup, stop_signal};
-pub use records::Records;
+pub use records::follow_records;
 pub use reloading::Reloading;
 pub use server::{Server, StartError};
+pub use session::{Endpoint, ServerInfo, Session, Topology};
 pub use settings::Settings;
 pub use stats::Stats;
-pub use waiters::{Waiter, Waiters};
-
-/// Executes the requests of one connection.
-pub trait Handler: Send + 'static {
-    /// Takes complete requests from `requests`, in order, and appends their replies to `replies`.
-    /// The replies are sent only after this method returns, so return [`Next::Again`] before
-    /// they take much memory or time. Only then can the server notice that the client has gone.
-    ///
-    /// Report memory that the handler keeps with [`Client::set_memory`]. The server may close the
-    /// connection at any `await`.
-    fn handle(
-        &mut self,
-        requests: &mut Requests,
-        replies: &mut Vec<u8>,
-    ) -> impl Future<Output = Next> + Send;
-
-    /// Returns an event if the client waits for messages, or in a blocking command. After the
-    /// event, [`Handler::handle`] is called without a request. The idle timeout does not apply to
-    /// such a client.
-    fn next_message(&self) -> Option<Event> {
-        None
-    }
-}
-
-/// A future that completes when a handler has a message for its client.
-pub type Event = Pin<Box<dyn Future<Output = ()> + Send>>;
-
-/// The connection's next action after sending the replies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Next {
-    /// Wait for more input: all complete requests were executed, or a blocking command waits.
-    Read,
-    /// Call the handler again: there may be more complete requests.
-    Again,
-    /// Close the connection.
-    Close,
-}
+pub use waiters::Waiters;
 
 /// Locks a mutex, also after a panic of another connection: one connection must not stop all
 /// others.

@@ -3,31 +3,68 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commands::{Admitted, Command, Connections, REDIS_VERSION, ServerInfo, Session};
+use commands::Command;
 use resp::Reply;
 use tokio::sync::SetOnce;
 
-use crate::{Client, Clients, Event, Handler, Next, Requests};
+use crate::handler::{ClientHandler, Next};
+use crate::pipeline::Pipeline;
+use crate::requests::Requests;
+use crate::session::{Admitted, ServerInfo, Session};
+use crate::{Backend, Client, Clients};
 
 /// Client libraries recognise this error by its whole text.
 const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 
+/// A function that creates the backend of a connection.
+pub(crate) type MakeBackend<B> = Box<dyn Fn(Arc<Client>) -> B + Send + Sync>;
+
 /// A handler that passes its session to the real handler as soon as the server is ready.
-pub(crate) struct Loading<F, H> {
+pub(crate) struct LoadingHandler<B: Backend> {
     client: Arc<Client>,
     session: Session,
-    make_handler: Arc<SetOnce<F>>,
-    handler: Option<H>,
+    make_backend: Arc<SetOnce<MakeBackend<B>>>,
+    handler: Option<ClientHandler<B>>,
 }
 
-impl<F, H> Loading<F, H> {
-    pub(crate) fn new(client: Arc<Client>, make_handler: Arc<SetOnce<F>>) -> Self {
+impl<B: Backend> LoadingHandler<B> {
+    pub(crate) fn new(client: Arc<Client>, make_backend: Arc<SetOnce<MakeBackend<B>>>) -> Self {
         Self {
             session: Session::new(client.id()),
             client,
-            make_handler,
+            make_backend,
             handler: None,
         }
+    }
+
+    /// Works like [`ClientHandler::handle`].
+    pub(crate) async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+        if self.handler.is_none()
+            && let Some(make_backend) = self.make_backend.get()
+        {
+            let session = std::mem::replace(&mut self.session, Session::new(0));
+            let backend = make_backend(Arc::clone(&self.client));
+            self.handler = Some(ClientHandler::new(
+                Arc::clone(&self.client),
+                session,
+                backend,
+            ));
+        }
+        if let Some(handler) = &mut self.handler {
+            return handler.handle(requests, replies).await;
+        }
+        let next = requests
+            .take()
+            .map_or(Next::Read, |request| self.answer(&request.args, replies));
+        if self.session.is_authenticated() {
+            requests.lift_restrictions();
+        }
+        next
+    }
+
+    /// Returns the connection's pipeline; `None` until the server is ready.
+    pub(crate) fn pipeline(&self) -> Option<&Pipeline<B>> {
+        Some(&self.handler.as_ref()?.pipeline)
     }
 
     /// Answers one request.
@@ -51,39 +88,10 @@ impl<F, H> Loading<F, H> {
     }
 }
 
-impl<F, H> Handler for Loading<F, H>
-where
-    F: Fn(Arc<Client>, Session) -> H + Send + Sync + 'static,
-    H: Handler,
-{
-    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        if self.handler.is_none()
-            && let Some(make_handler) = self.make_handler.get()
-        {
-            let session = std::mem::replace(&mut self.session, Session::new(0));
-            self.handler = Some(make_handler(Arc::clone(&self.client), session));
-        }
-        if let Some(handler) = &mut self.handler {
-            return handler.handle(requests, replies).await;
-        }
-        let next = requests
-            .take()
-            .map_or(Next::Read, |request| self.answer(&request.args, replies));
-        if self.session.is_authenticated() {
-            requests.lift_restrictions();
-        }
-        next
-    }
-
-    fn next_message(&self) -> Option<Event> {
-        self.handler.as_ref()?.next_message()
-    }
-}
-
 struct Host<'a>(&'a Clients);
 
 impl ServerInfo for Host<'_> {
-    fn connections(&self) -> &dyn Connections {
+    fn clients(&self) -> &Clients {
         self.0
     }
 
@@ -95,9 +103,5 @@ impl ServerInfo for Host<'_> {
 
     fn config(&self) -> Vec<(&'static str, String)> {
         self.0.parameters()
-    }
-
-    fn version(&self) -> &'static str {
-        REDIS_VERSION
     }
 }

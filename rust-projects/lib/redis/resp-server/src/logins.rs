@@ -11,11 +11,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use commands::acl::User;
 use commands::messages::Message;
-use commands::{Session, SubscriptionKind};
+use resp::Reply;
 
-use crate::records::load_user;
+use crate::records::{Records, load_user};
+use crate::session::{Session, SubscriptionKind};
 use crate::subscribers::Table;
-use crate::{Client, Clients, Records, lock};
+use crate::{Backend, Client, Clients, lock};
 
 /// A connection of a user other than `default`, with the rights that it uses at some moment.
 struct Login {
@@ -71,7 +72,7 @@ impl Clients {
     }
 
     /// Compares all connections with their users in `records`.
-    pub(crate) async fn check_logins(&self, records: &mut impl Records) {
+    pub(crate) async fn check_logins(&self, records: &mut Records<'_, impl Backend>) {
         // Look at the connections first, so that the users are at least as new.
         let mut by_name = BTreeMap::<_, Vec<_>>::new();
         for login in self.logins(&lock(&self.subscribers.table), |_| true) {
@@ -119,26 +120,37 @@ impl Clients {
 impl Client {
     /// Announces a request that changes users. If it ends the client's own login, the client still
     /// gets the reply. Call [`Client::finish_user_change`] before that reply is sent.
-    pub fn begin_user_change(&self) {
+    pub(crate) fn begin_user_change(&self) {
         self.is_changing_users.store(true, Relaxed);
     }
 
-    /// Waits until this server and `others` other servers have closed the connections that the
-    /// change forbids.
-    pub async fn finish_user_change(&self, others: usize, records: &mut impl Records) {
+    /// Waits until all servers have closed the connections that the change forbids. `reply` is the
+    /// reply to that change.
+    pub(crate) async fn finish_user_change(&self, reply: &Reply, backend: &mut impl Backend) {
+        let others = match reply {
+            Reply::Error(_) => 0,
+            _ => backend.other_servers().await.unwrap_or(0),
+        };
+
         self.clients.deliver_posted();
         self.is_changing_users.store(false, Relaxed);
 
         // An answer shows that a server has handled all earlier messages. The change is committed,
         // so the client gets its reply even if the question fails.
+        let records = &mut Records::local(backend);
         let _ = self.clients.ask_others(&[], others, records).await;
     }
 
     /// Finishes a command such as SUBSCRIBE, which starts or ends messages to the client.
-    pub async fn confirm_messages(self: &Arc<Self>, session: &Session, records: &mut impl Records) {
+    pub(crate) async fn confirm_messages(
+        self: &Arc<Self>,
+        session: &Session,
+        backend: &mut impl Backend,
+    ) {
         self.record_session(session);
 
         // The user may have changed between the check of the permission and the start of messages.
+        let records = &mut Records::local(backend);
         if let Some(user) = session.user()
             && let Ok(current) = load_user(user.name().as_bytes(), records).await
             && current.as_ref() != Some(user)

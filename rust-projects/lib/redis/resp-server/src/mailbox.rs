@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use commands::messages::Message;
-use commands::{Invalidation, Session, SubscriptionKind};
 
+use crate::session::{Invalidation, Session, SubscriptionKind};
 use crate::{Client, Memory, lock};
 
 /// Size of a client's unsent messages, in bytes, above which it is too slow.
@@ -55,13 +55,13 @@ impl Letter {
 impl Client {
     /// Returns true if [`Client::take_messages`] has something to do.
     #[inline]
-    pub fn has_messages(&self) -> bool {
+    pub(crate) fn has_messages(&self) -> bool {
         self.has_mail.load(Relaxed) && !self.closes_after_reply.load(Relaxed)
     }
 
     /// Appends the oldest messages for this client to `output`. Drops those of subscriptions that
     /// have ended.
-    pub fn take_messages(&self, session: &Session, output: &mut Vec<u8>) {
+    pub(crate) fn take_messages(&self, session: &Session, output: &mut Vec<u8>) {
         if !self.has_messages() {
             return;
         }

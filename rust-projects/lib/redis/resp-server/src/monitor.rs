@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use commands::Session;
 use tokio::sync::Notify;
 
+use crate::session::Session;
 use crate::{Client, Memory, lock};
 
 /// Memory for one element of the queue of unsent lines, in bytes.
@@ -55,7 +55,7 @@ impl Client {
     /// Counts the request `args` and shows it to the monitors, unless `session` has refused it.
     /// Call it after the session has seen the request.
     #[inline]
-    pub fn record_command(&self, session: &Session, args: &[Bytes]) {
+    pub(crate) fn record_command(&self, session: &Session, args: &[Bytes]) {
         let Some(command) = session.last_command() else {
             return;
         };

@@ -5,29 +5,82 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use commands::acl::{self, User};
-use commands::{Session, stored_settings};
+use commands::{Database, stored_settings};
+use executor::Request;
 use resp::Reply;
 
+use crate::backend::submit_one;
+use crate::session::Session;
 use crate::settings::Setting;
-use crate::{Client, Clients, Settings};
+use crate::{Backend, Client, Clients, Settings};
 
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Access to the data.
-pub trait Records: Send {
+/// Once per second, reads the replicated settings and checks the logins. In between, answers the
+/// questions of other servers. Each server must run this future, which never completes.
+pub async fn follow_records<B: Backend>(
+    clients: Arc<Clients>,
+    make_backend: impl FnOnce(Arc<Client>) -> B,
+) {
+    let mut backend = make_backend(clients.internal_client());
+    let records = &mut Records::local(&mut backend);
+
+    loop {
+        if clients.settings().is_replicated() {
+            load_settings(clients.settings(), records).await;
+        }
+        clients.check_logins(records).await;
+
+        let next = tokio::time::Instant::now() + FOLLOW_INTERVAL;
+        clients.send_answers(records, next).await;
+    }
+}
+
+/// The server's own access to the data.
+pub(crate) struct Records<'a, B> {
+    backend: &'a mut B,
+    allows_stale_reads: bool,
+}
+
+impl<'a, B: Backend> Records<'a, B> {
+    /// Returns an access whose reads see all acknowledged writes.
+    fn latest(backend: &'a mut B) -> Self {
+        Self {
+            backend,
+            allows_stale_reads: false,
+        }
+    }
+
+    /// Returns an access that reads this server's copy of the data. The copy contains all changes
+    /// whose messages the server has handled.
+    pub(crate) fn local(backend: &'a mut B) -> Self {
+        Self {
+            backend,
+            allows_stale_reads: true,
+        }
+    }
+
     /// Executes one command as the default user, and returns its reply.
-    fn run(&mut self, args: Vec<Bytes>) -> impl Future<Output = Reply> + Send;
+    pub(crate) async fn run(&mut self, args: Vec<Bytes>) -> Reply {
+        let mut request =
+            Request::command(Database::default(), args).expect("internal commands are valid");
+        if self.allows_stale_reads {
+            request.allow_stale_reads();
+        }
+        submit_one(self.backend, request).await
+    }
 }
 
 impl Client {
-    /// Prepares a request for which [`Session::needs_records`] is true. `records` must see all
-    /// acknowledged writes. If it fails, the session will refuse the request.
-    pub async fn exchange_records(
+    /// Prepares a request for which [`Session::needs_records`] is true. If the backend fails, the
+    /// session will refuse the request.
+    pub(crate) async fn exchange_records(
         &self,
         session: &mut Session,
         args: &[Bytes],
-        records: &mut impl Records,
+        backend: &mut impl Backend,
     ) {
+        let records = &mut Records::latest(backend);
         if let Some(name) = session.user_to_load(args) {
             match load_user(name, records).await {
                 Ok(user) => session.set_loaded_user(args, user),
@@ -42,7 +95,7 @@ impl Client {
             && name.eq_ignore_ascii_case(b"CONFIG")
             && settings.is_replicated()
             && rest.iter().any(|name| may_be_replicated(verb, name))
-            && session.allows(args, self.clients.password.is_some())
+            && session.allows(args, self.clients.requires_password())
         {
             if !verb.eq_ignore_ascii_case(b"SET") {
                 load_settings(settings, records).await;
@@ -66,20 +119,6 @@ impl Clients {
             Arc::clone(self),
         ))
     }
-
-    /// Once per second, reads the replicated settings and checks the logins. In between, answers
-    /// the questions of other servers. `records` may read this server's own copy of the data. Never
-    /// completes.
-    pub async fn follow_records(&self, records: &mut impl Records) {
-        loop {
-            if self.settings().is_replicated() {
-                load_settings(self.settings(), records).await;
-            }
-            self.check_logins(records).await;
-            let next = tokio::time::Instant::now() + FOLLOW_INTERVAL;
-            self.send_answers(records, next).await;
-        }
-    }
 }
 
 /// Returns true if the argument `name` of `CONFIG verb` can mean a replicated setting.
@@ -101,7 +140,7 @@ fn record(reply: Reply) -> Result<Option<Bytes>, Reply> {
 /// Reads the user `name`; `None` if it does not exist. The error is a reply for the client.
 pub(crate) async fn load_user(
     name: &[u8],
-    records: &mut impl Records,
+    records: &mut Records<'_, impl Backend>,
 ) -> Result<Option<Arc<User>>, Reply> {
     let reply = records.run(acl::load_command(name)).await;
     let user = record(reply)?.map(User::from_record).transpose();
@@ -109,7 +148,7 @@ pub(crate) async fn load_user(
 }
 
 /// Keeps the last known values if the data cannot be read.
-async fn load_settings(settings: &Settings, records: &mut impl Records) {
+async fn load_settings(settings: &Settings, records: &mut Records<'_, impl Backend>) {
     for setting in Setting::REPLICATED {
         let Ok(stored) = record(
             records
@@ -125,7 +164,7 @@ async fn load_settings(settings: &Settings, records: &mut impl Records) {
 async fn store_settings(
     settings: &Settings,
     args: &[Bytes],
-    records: &mut impl Records,
+    records: &mut Records<'_, impl Backend>,
 ) -> Result<(), Reply> {
     let mut pairs = Vec::new();
     for (setting, value) in settings.check(args)? {

@@ -4,10 +4,11 @@
 use bytes::Bytes;
 use commands::keyspace::Summary;
 use commands::messages::Message;
-use commands::{Command, Connections, Context, Host, REDIS_VERSION, ServerInfo, Session};
+use commands::{Command, Context, Host};
 use resp::Reply;
 
 use crate::Clients;
+use crate::session::{ServerInfo, Session};
 
 impl Host for Clients {
     fn receivers(&self, message: &Message) -> i64 {
@@ -42,7 +43,7 @@ struct ScriptServer<'a> {
 }
 
 impl ServerInfo for ScriptServer<'_> {
-    fn connections(&self) -> &dyn Connections {
+    fn clients(&self) -> &Clients {
         self.clients
     }
 
@@ -56,9 +57,5 @@ impl ServerInfo for ScriptServer<'_> {
 
     fn config(&self) -> Vec<(&'static str, String)> {
         self.clients.parameters()
-    }
-
-    fn version(&self) -> &'static str {
-        REDIS_VERSION
     }
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use commands::Session;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{SetOnce, oneshot};
 use tokio::task::JoinSet;
@@ -16,9 +15,9 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::connection::Connection;
 use crate::listener::{Bound, Listener, Stream};
-use crate::loading::Loading;
+use crate::loading::{LoadingHandler, MakeBackend};
 use crate::{
-    Address, Client, ClientOptions, Clients, Handler, OpenFileLimitError, Reloading, Settings,
+    Address, Backend, Client, ClientOptions, Clients, OpenFileLimitError, Reloading, Settings,
     Stats,
 };
 
@@ -130,18 +129,18 @@ impl Server {
     /// Serves clients until `stop` completes, then lets every connection finish the requests that
     /// it is executing.
     ///
-    /// `ready` returns the function that makes the handler of a connection. Until then, commands
+    /// `ready` returns the function that makes the backend of a connection. Until then, commands
     /// that need the data get the error `LOADING`.
-    pub async fn serve<F, H>(self, ready: impl Future<Output = F>, stop: impl Future<Output = ()>)
+    pub async fn serve<F, B>(self, ready: impl Future<Output = F>, stop: impl Future<Output = ()>)
     where
-        F: Fn(Arc<Client>, Session) -> H + Send + Sync + 'static,
-        H: Handler,
+        F: Fn(Arc<Client>) -> B + Send + Sync + 'static,
+        B: Backend,
     {
         let mut tasks = self.background_tasks();
         let acceptor = Arc::new(Acceptor {
             clients: self.clients,
             tls: self.tls,
-            make_handler: Arc::default(),
+            make_backend: Arc::default(),
         });
         for socket in self.sockets {
             tasks.spawn(Arc::clone(&acceptor).accept_all(socket));
@@ -149,8 +148,8 @@ impl Server {
         let mut stop = pin!(stop);
         tokio::select! {
             () = stop.as_mut() => {}
-            make_handler = ready => {
-                let _ = acceptor.make_handler.set(make_handler);
+            make_backend = ready => {
+                let _ = acceptor.make_backend.set(Box::new(make_backend));
                 stop.await;
             }
         }
@@ -183,19 +182,15 @@ impl Server {
 }
 
 /// What the tasks of all listening sockets share.
-struct Acceptor<F> {
+struct Acceptor<B> {
     clients: Arc<Clients>,
     tls: Option<Reloading<TlsAcceptor>>,
-    make_handler: Arc<SetOnce<F>>,
+    make_backend: Arc<SetOnce<MakeBackend<B>>>,
 }
 
-impl<F, H> Acceptor<F>
-where
-    F: Fn(Arc<Client>, Session) -> H + Send + Sync + 'static,
-    H: Handler,
-{
+impl<B: Backend> Acceptor<B> {
     async fn accept_all(self: Arc<Self>, socket: Bound) {
-        let _ = time::timeout(FAST_START, self.make_handler.wait()).await;
+        let _ = time::timeout(FAST_START, self.make_backend.wait()).await;
         loop {
             let error = match socket.register() {
                 Ok(listener) => loop {
@@ -246,7 +241,7 @@ where
     }
 
     fn spawn(&self, stream: Box<dyn Stream>, tls: Option<Arc<TlsAcceptor>>, client: Arc<Client>) {
-        let handler = Loading::new(Arc::clone(&client), Arc::clone(&self.make_handler));
+        let handler = LoadingHandler::new(Arc::clone(&client), Arc::clone(&self.make_backend));
         let (listed, is_listed) = oneshot::channel::<Listed>();
         let task = tokio::spawn(async move {
             let Ok(listed) = is_listed.await else { return };

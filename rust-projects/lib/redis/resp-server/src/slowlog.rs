@@ -5,10 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use commands::{Command, Session};
+use commands::Command;
 use resp::Reply;
 
 use crate::monitor::shown_arguments;
+use crate::session::Session;
 use crate::settings::Setting;
 use crate::{Client, integer, lock, parse};
 
@@ -52,7 +53,7 @@ impl SlowLog {
 impl Client {
     /// Records the duration of the request `args` for the statistics and the slow log. `others` is
     /// the number of further commands that were executed together with it in this time.
-    pub fn record_duration(
+    pub(crate) fn record_duration(
         &self,
         session: &Session,
         args: &[Bytes],

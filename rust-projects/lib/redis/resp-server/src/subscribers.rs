@@ -11,12 +11,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use commands::SubscriptionKind;
 use commands::glob::{Case, Pattern};
 use commands::messages::{Message, MessageKind};
 use tokio::sync::Notify;
 
 use crate::census::Census;
+use crate::session::SubscriptionKind;
 use crate::{Client, Clients, lock};
 
 /// Size of the posted messages, in bytes, above which the server itself is too slow.
@@ -252,6 +252,10 @@ impl Clients {
         let table = &mut lock(&self.subscribers.table);
         self.deliver_to(table);
         table.subscribe(client, kind, name);
+    }
+
+    pub(crate) fn remove_subscription(&self, id: u64, kind: SubscriptionKind, name: &Bytes) {
+        lock(&self.subscribers.table).unsubscribe(id, kind, name);
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
-use commands::SubscriptionKind;
+use commands::Command;
 use commands::glob::{Case, Pattern};
 use commands::messages::{
     MAX_PATTERN_BYTES, Message, MessageKind, put_field, send_command, take_field,
@@ -19,8 +19,10 @@ use resp::Reply;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, timeout_at};
 
+use crate::records::Records;
+use crate::session::SubscriptionKind;
 use crate::subscribers::{Audience, Table};
-use crate::{Client, Clients, Records, client_commands, integer, lock};
+use crate::{Backend, Client, Clients, client_commands, integer, lock};
 
 /// Time after which a server that has not answered counts as one without clients.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -85,7 +87,7 @@ impl Clients {
     }
 
     /// Publishes the answers of this server until `end`.
-    pub(crate) async fn send_answers(&self, records: &mut impl Records, end: Instant) {
+    pub(crate) async fn send_answers(&self, records: &mut Records<'_, impl Backend>, end: Instant) {
         let surveys = &self.surveys;
         while Instant::now() < end && timeout_at(end, surveys.has_unsent.notified()).await.is_ok() {
             let unsent = std::mem::take(&mut *lock(&surveys.unsent));
@@ -103,7 +105,7 @@ impl Clients {
         &self,
         args: &[Bytes],
         others: usize,
-        records: &mut impl Records,
+        records: &mut Records<'_, impl Backend>,
     ) -> Result<Vec<Bytes>, Reply> {
         if others == 0 {
             return Ok(Vec::new());
@@ -222,9 +224,47 @@ impl Clients {
 }
 
 impl Client {
+    /// Completes `command` with the answers of the other servers, if it needs them. `reply` is the
+    /// session's reply. Returns the reply for the client.
+    pub(crate) async fn include_other_servers<B: Backend>(
+        &self,
+        command: &Command<'_>,
+        mut reply: Reply,
+        backend: &mut B,
+    ) -> Reply {
+        let args = command.args();
+        let has_word = |position: usize, word: &str| {
+            let arg = args.get(position);
+            arg.is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+        };
+
+        match command.name() {
+            "PUBSUB" if !has_word(1, "HELP") => match backend.other_servers().await {
+                Ok(others) => {
+                    self.pubsub(args, others, &mut Records::local(backend))
+                        .await
+                }
+                Err(refusal) => refusal,
+            },
+            "CLIENT" if B::LISTS_REMOTE_CLIENTS && has_word(1, "LIST") && !has_word(2, "ID") => {
+                if let Reply::Verbatim { text, .. } = &mut reply {
+                    let remote = self.list_remote_clients(args, backend).await;
+                    *text = [&text[..], &remote].concat().into();
+                }
+                reply
+            }
+            _ => reply,
+        }
+    }
+
     /// Executes the command `args`, which is PUBSUB. `others` is the number of other servers that
     /// can answer.
-    pub async fn pubsub(&self, args: &[Bytes], others: usize, records: &mut impl Records) -> Reply {
+    async fn pubsub(
+        &self,
+        args: &[Bytes],
+        others: usize,
+        records: &mut Records<'_, impl Backend>,
+    ) -> Reply {
         let Some(query) = Query::parse(&args[1..]) else {
             return invalid_query();
         };
@@ -242,14 +282,11 @@ impl Client {
         query.reply(counts)
     }
 
-    /// Returns the lines of `others` other servers for the command `args`, which is CLIENT LIST.
+    /// Returns the lines of the other servers for the command `args`, which is CLIENT LIST.
     /// Returns none if they cannot be asked: an operator needs the list then, too.
-    pub async fn list_remote_clients(
-        &self,
-        args: &[Bytes],
-        others: usize,
-        records: &mut impl Records,
-    ) -> Vec<u8> {
+    async fn list_remote_clients(&self, args: &[Bytes], backend: &mut impl Backend) -> Vec<u8> {
+        let others = backend.other_servers().await.unwrap_or(0);
+        let records = &mut Records::local(backend);
         let answers = self.clients.ask_others(args, others, records).await;
         answers.unwrap_or_default().concat()
     }

@@ -13,12 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use commands::Database;
 use commands::acl::User;
 use commands::messages::{Message, MessageKind, take_field};
-use commands::{Database, Invalidation, Session, Tracking, TrackingMode};
 use resp::Reply;
 use storage::Op;
 
+use crate::session::{Invalidation, Session, Tracking, TrackingMode};
 use crate::{Client, Clients, lock, parse};
 
 /// Approximate memory for a registration without its key, in bytes.
@@ -278,7 +279,8 @@ impl Clients {
         self.trackers.is_forbidden.store(true, Relaxed);
     }
 
-    /// See [`commands::Connections::set_tracking`].
+    /// Begins to send invalidations with these `options`, and with the rights of the session's
+    /// current user. `None` stops them, and never fails. The error is the reply for the client.
     pub(crate) fn set_tracker(
         &self,
         session: &Session,
@@ -309,7 +311,7 @@ impl Clients {
 impl Client {
     /// Registers the client for the next change of each key. Call it before the keys are read, and
     /// do not call [`Client::take_messages`] before the replies are in the output.
-    pub fn track<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
+    pub(crate) fn track<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
         let max_bytes = self.clients.options.client_memory_bytes() / BUDGET_DIVISOR;
 
         let mut table = lock(&self.clients.trackers.table);

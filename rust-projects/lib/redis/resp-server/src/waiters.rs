@@ -108,7 +108,7 @@ pub(crate) struct WaitState {
 
 /// The registration of a client for some keys. Dropping it ends the registration.
 #[derive(Debug)]
-pub struct Waiter {
+pub(crate) struct Waiter {
     client: Arc<Client>,
     keys: Vec<Bytes>,
     place: (Queue, u64),
@@ -118,7 +118,7 @@ pub struct Waiter {
 
 impl Waiter {
     /// Registers `client` for the engine keys `keys`. The timeout begins now.
-    pub fn new(
+    pub(crate) fn new(
         client: Arc<Client>,
         keys: Vec<Bytes>,
         queue: Queue,
@@ -143,31 +143,31 @@ impl Waiter {
     }
 
     /// Counts the client as blocked. Call it once, when the first attempt has found nothing.
-    pub fn block(&self) {
+    pub(crate) fn block(&self) {
         lock(&self.client.wait_state).is_blocked = true;
         self.client.clients.waiters().blocked.fetch_add(1, Relaxed);
     }
 
     /// Returns true if the client must try again. A change from now on wakes it once more.
-    pub fn take_wake_up(&mut self) -> bool {
+    pub(crate) fn take_wake_up(&mut self) -> bool {
         let is_due = self.retry_at.take_if(|at| *at <= Instant::now()).is_some();
         std::mem::take(&mut lock(&self.client.wait_state).is_woken) || is_due
     }
 
     /// Lets the client try again after a pause.
-    pub fn retry_later(&mut self) {
+    pub(crate) fn retry_later(&mut self) {
         self.retry_at = Some(Instant::now() + RETRY_PAUSE);
     }
 
     /// Returns the reply if the timeout is over, or if CLIENT UNBLOCK has ended the wait.
-    pub fn ending(&self) -> Option<Reply> {
+    pub(crate) fn ending(&self) -> Option<Reply> {
         let is_over = self.deadline.is_some_and(|at| at <= Instant::now());
         let chosen = lock(&self.client.wait_state).ending.take();
         chosen.or(is_over.then_some(Reply::NullArray))
     }
 
     /// Returns the time at which the client must look at its registration, even without a change.
-    pub fn alarm(&self) -> Option<Instant> {
+    pub(crate) fn alarm(&self) -> Option<Instant> {
         self.deadline.into_iter().chain(self.retry_at).min()
     }
 }

@@ -98,6 +98,22 @@ impl Reply {
         Self::Bulk(bytes.into())
     }
 
+    /// Creates a verbatim string that contains plain text.
+    pub fn text(text: String) -> Self {
+        Self::Verbatim {
+            format: *b"txt",
+            text: text.into(),
+        }
+    }
+
+    /// Creates a map of named fields.
+    pub fn map(fields: impl IntoIterator<Item = (&'static str, Self)>) -> Self {
+        let pairs = fields
+            .into_iter()
+            .map(|(name, value)| (Self::bulk(name), value));
+        Self::Map(pairs.collect())
+    }
+
     /// Returns the memory that the reply takes, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let beyond = match self {

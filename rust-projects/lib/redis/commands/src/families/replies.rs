@@ -88,21 +88,3 @@ impl Items {
 pub(crate) fn count(number: impl TryInto<i64>) -> Reply {
     Reply::Integer(number.try_into().unwrap_or(i64::MAX))
 }
-
-/// Returns `text` as a reply of the RESP3 type "verbatim string".
-pub(crate) fn text(text: String) -> Reply {
-    Reply::Verbatim {
-        format: *b"txt",
-        text: text.into(),
-    }
-}
-
-/// Returns named fields as a map.
-pub(crate) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
-    let pairs = fields.into_iter();
-    Reply::Map(
-        pairs
-            .map(|(name, value)| (Reply::bulk(name), value))
-            .collect(),
-    )
-}

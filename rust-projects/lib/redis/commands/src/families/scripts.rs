@@ -1,4 +1,4 @@
-//! Passes the commands about scripts to the interpreter, which is in the crate `scripting`.
+//! Passes the commands about scripts to the interpreter, which is in the crate `executor`.
 
 use bytes::Bytes;
 use storage::Batch;

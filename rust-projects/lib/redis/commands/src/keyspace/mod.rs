@@ -79,9 +79,9 @@ pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<
     }
 }
 
-/// First byte of the engine keys under which the crate `scripting` stores scripts.
+/// First byte of the engine keys under which the crate `executor` stores scripts.
 pub const SCRIPT_COLUMN: u8 = b'x';
-/// First byte of the engine keys under which the crate `scripting` stores functions.
+/// First byte of the engine keys under which the crate `executor` stores functions.
 pub const FUNCTION_COLUMN: u8 = b'F';
 /// First byte of the engine keys of [users](crate::acl). The name follows.
 pub const USER_COLUMN: u8 = b'U';

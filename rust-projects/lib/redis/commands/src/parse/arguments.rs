@@ -11,7 +11,7 @@ use crate::error::{NOT_A_FLOAT, NOT_AN_INTEGER, Outcome, SYNTAX, refuse};
 use crate::number::parse_i64;
 
 /// Maximum number of bytes of a request that an error message repeats.
-pub(crate) const MAX_QUOTED_BYTES: usize = 128;
+pub const MAX_QUOTED_BYTES: usize = 128;
 
 pub(crate) fn integer(text: &[u8]) -> Outcome<i64> {
     parse_i64(text).map_or_else(|| refuse(NOT_AN_INTEGER), Ok)
@@ -91,14 +91,18 @@ impl<'a, Side> MultiPop<'a, Side> {
     }
 }
 
-/// Parses the number of a database. The error is the reply for the client.
-pub(crate) fn database(index: &[u8]) -> Result<Database, Reply> {
+/// Parses the number of a database.
+///
+/// # Errors
+/// The reply for the client.
+pub fn database(index: &[u8]) -> Result<Database, Reply> {
     let number = parse_i64(index).ok_or_else(|| Reply::error(NOT_AN_INTEGER))?;
     let database = u8::try_from(number).ok().and_then(Database::new);
     database.ok_or_else(|| Reply::error("ERR DB index is out of range"))
 }
 
-pub(crate) fn capitals(name: &[u8]) -> String {
+/// Converts the name of a subcommand or an option to capitals. Cuts a long name.
+pub fn capitals(name: &[u8]) -> String {
     short_text(name).to_ascii_uppercase()
 }
 
@@ -130,7 +134,7 @@ pub(crate) fn unknown_command(args: &[Bytes]) -> Reply {
 
 /// Returns the start of `bytes` up to the first zero byte, at most `max` bytes. Error messages of
 /// Redis also end there.
-pub(crate) fn quoted(bytes: &[u8], max: usize) -> &[u8] {
+pub fn quoted(bytes: &[u8], max: usize) -> &[u8] {
     let end = bytes.len().min(max);
     let end = bytes[..end]
         .iter()
@@ -141,7 +145,7 @@ pub(crate) fn quoted(bytes: &[u8], max: usize) -> &[u8] {
 
 /// Converts `bytes` to text for an error reply. Line breaks become spaces, because an error reply
 /// ends at the first line break.
-pub(crate) fn one_line(bytes: &[u8]) -> String {
+pub fn one_line(bytes: &[u8]) -> String {
     short_text(bytes).replace(['\r', '\n'], " ")
 }
 

@@ -1,6 +1,6 @@
 //! Reads the arguments of a command, and says what kind of call they describe.
 
-pub(crate) mod arguments;
+pub mod arguments;
 pub(crate) mod options;
 pub(crate) mod subcommand;
 pub(crate) mod syntax;
@@ -22,6 +22,6 @@ pub enum CommandKind {
     Write,
     /// The command runs or stores a script, and may write data; [`crate::Scripts`] executes it.
     Script,
-    /// The command concerns only the connection; [`crate::Session`] executes it.
+    /// The command concerns only the connection; the server executes it.
     Connection,
 }

@@ -37,7 +37,7 @@ pub(crate) fn help(command: &str) -> Reply {
     Reply::Array(lines.map(|line| Reply::Simple(line.into())).collect())
 }
 
-pub(crate) fn unknown(subcommand: &[u8], command: &str) -> Reply {
+fn unknown(subcommand: &[u8], command: &str) -> Reply {
     let subcommand = one_line(quoted(subcommand, MAX_QUOTED_BYTES));
     Reply::error(format!(
         "ERR unknown subcommand '{subcommand}'. Try {command} HELP."

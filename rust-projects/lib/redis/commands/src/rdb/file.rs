@@ -4,9 +4,9 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Take};
 
 use bytes::Bytes;
 
-use crate::rdb::input::{Input, Numbers};
-use crate::rdb::libraries::LIBRARY;
-use crate::rdb::{CRC, Error, Result, Value, ensure};
+use super::input::{Input, Numbers};
+use super::libraries::LIBRARY;
+use super::{CRC, Error, Result, Value, ensure};
 
 const SLOT_SIZES: u8 = 0xf4;
 const MODULE_DATA: u8 = 0xf7;

@@ -13,13 +13,13 @@ use std::io::{self, Read};
 
 use bytes::Bytes;
 
-use crate::rdb::{CRC, Error, Result, ensure};
+use super::{CRC, Error, Result, ensure};
 
 /// Memory that a string of a value takes in addition to its bytes.
 const STRING_OVERHEAD_BYTES: usize = size_of::<Bytes>();
 
 /// Reads numbers of a fixed size.
-pub(crate) trait Numbers: Read {
+pub(super) trait Numbers: Read {
     fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
         let mut bytes = [0; N];
         self.read_exact(&mut bytes)?;
@@ -41,13 +41,13 @@ pub(crate) trait Numbers: Read {
 impl<R: Read + ?Sized> Numbers for R {}
 
 /// Removes the first `len` bytes from `input`, and returns them.
-pub(crate) fn split<'a>(input: &mut &'a [u8], len: usize) -> Result<&'a [u8]> {
+pub(super) fn split<'a>(input: &mut &'a [u8], len: usize) -> Result<&'a [u8]> {
     let start = input.split_off(..len);
     start.ok_or(Error::Damaged("a length is too large"))
 }
 
 /// Verifies the checksum of `payload`, and returns the bytes before its version.
-pub(crate) fn payload_body(payload: &[u8]) -> Result<&[u8]> {
+pub(super) fn payload_body(payload: &[u8]) -> Result<&[u8]> {
     let (checked, sum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
     if CRC.checksum(checked) != u64::from_le_bytes(*sum) {
         return Err(Error::Checksum);
@@ -58,21 +58,21 @@ pub(crate) fn payload_body(payload: &[u8]) -> Result<&[u8]> {
 }
 
 /// The bytes of a payload or a file.
-pub(crate) struct Input<'a> {
-    pub(crate) bytes: &'a mut dyn Read,
+pub(super) struct Input<'a> {
+    pub(super) bytes: &'a mut dyn Read,
     /// Memory that the value may still take, in bytes. A short input can hold a large value.
-    pub(crate) free_bytes: usize,
+    pub(super) free_bytes: usize,
 }
 
 impl Input<'_> {
     /// Counts the memory for a string of `len` bytes.
-    pub(crate) fn charge(&mut self, len: usize) -> Result<()> {
+    pub(super) fn charge(&mut self, len: usize) -> Result<()> {
         let cost = len.saturating_add(STRING_OVERHEAD_BYTES);
         self.free_bytes = self.free_bytes.checked_sub(cost).ok_or(Error::TooLarge)?;
         Ok(())
     }
 
-    pub(crate) fn length(&mut self) -> Result<u64> {
+    pub(super) fn length(&mut self) -> Result<u64> {
         let first = self.bytes.byte()?;
         self.length_after(first)
     }
@@ -87,7 +87,7 @@ impl Input<'_> {
         })
     }
 
-    pub(crate) fn string(&mut self) -> Result<Bytes> {
+    pub(super) fn string(&mut self) -> Result<Bytes> {
         let string = match self.bytes.byte()? {
             first @ 0xc0..=0xc2 => self.bytes.signed(1 << (first & 3))?.to_string().into(),
             0xc3 => {

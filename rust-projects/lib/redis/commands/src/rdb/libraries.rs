@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 
-use crate::rdb::input::{Input, Numbers, payload_body};
-use crate::rdb::output::Output;
-use crate::rdb::{Error, Result};
+use super::input::{Input, Numbers, payload_body};
+use super::output::Output;
+use super::{Error, Result};
 
 /// The byte before the code of a library, in a payload and in a file.
-pub(crate) const LIBRARY: u8 = 0xf5;
+pub(super) const LIBRARY: u8 = 0xf5;
 
 /// Encodes the code of libraries of stored functions for FUNCTION RESTORE.
 pub fn libraries_to_payload(libraries: &[Bytes]) -> Vec<u8> {

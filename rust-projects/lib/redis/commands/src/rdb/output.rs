@@ -2,7 +2,7 @@
 
 use bytes::BufMut;
 
-use crate::rdb::CRC;
+use super::CRC;
 
 /// The version of the format in Redis 7.0. It is not checked when reading, because a new encoding
 /// always gets a new type.
@@ -10,10 +10,10 @@ const VERSION: u16 = 10;
 
 /// A payload that is being written.
 #[derive(Default)]
-pub(crate) struct Output(pub(crate) Vec<u8>);
+pub(super) struct Output(pub(super) Vec<u8>);
 
 impl Output {
-    pub(crate) fn length(&mut self, len: u64) {
+    pub(super) fn length(&mut self, len: u64) {
         match len {
             0..0x40 => self.0.put_u8(len as u8),
             0x40..0x4000 => self.0.put_u16(0x4000 | len as u16),
@@ -25,13 +25,13 @@ impl Output {
         }
     }
 
-    pub(crate) fn string(&mut self, string: &[u8]) {
+    pub(super) fn string(&mut self, string: &[u8]) {
         self.length(string.len() as u64);
         self.0.extend_from_slice(string);
     }
 
     /// Appends the version and the checksum.
-    pub(crate) fn into_payload(self) -> Vec<u8> {
+    pub(super) fn into_payload(self) -> Vec<u8> {
         let Self(mut payload) = self;
         payload.put_u16_le(VERSION);
         payload.put_u64_le(CRC.checksum(&payload));

@@ -9,15 +9,15 @@
 
 use bytes::{BufMut, Bytes};
 
-use crate::rdb::input::{Input, Numbers, split};
-use crate::rdb::{Error, Result, ensure};
+use super::input::{Input, Numbers, split};
+use super::{Error, Result, ensure};
 
 const END: u8 = 0xff;
 const UNKNOWN_FORM: Error = Error::Damaged("an element has an unknown form");
 const WRONG_SIZE: &str = "a sequence has a wrong size";
 
 impl Input<'_> {
-    pub(crate) fn intset(&mut self) -> Result<Vec<Bytes>> {
+    pub(super) fn intset(&mut self) -> Result<Vec<Bytes>> {
         let packed = self.string()?;
         let mut rest = &packed[..];
         let (width, count) = (rest.signed(4)?, rest.signed(4)?);
@@ -26,11 +26,11 @@ impl Input<'_> {
         self.items(rest, |rest| rest.signed(width as usize).map(digits))
     }
 
-    pub(crate) fn ziplist(&mut self) -> Result<Vec<Bytes>> {
+    pub(super) fn ziplist(&mut self) -> Result<Vec<Bytes>> {
         self.sequence(4, ziplist_item)
     }
 
-    pub(crate) fn listpack(&mut self) -> Result<Vec<Bytes>> {
+    pub(super) fn listpack(&mut self) -> Result<Vec<Bytes>> {
         self.sequence(0, listpack_item)
     }
 
@@ -124,20 +124,20 @@ fn listpack_item(rest: &mut &[u8]) -> Result<Bytes> {
 
 /// A listpack that is being written.
 #[derive(Default)]
-pub(crate) struct Listpack {
+pub(super) struct Listpack {
     items: Vec<u8>,
     count: u16,
 }
 
 impl Listpack {
-    pub(crate) fn integer(&mut self, integer: u64) {
+    pub(super) fn integer(&mut self, integer: u64) {
         match integer {
             0..0x80 => self.item(&[integer as u8], &[]),
             _ => self.item(&[0xf4], &integer.to_le_bytes()),
         }
     }
 
-    pub(crate) fn string(&mut self, string: &[u8]) {
+    pub(super) fn string(&mut self, string: &[u8]) {
         let [a, b, c, d] = (string.len() as u32).to_le_bytes();
         match string.len() {
             0..0x40 => self.item(&[0x80 | a], string),
@@ -159,7 +159,7 @@ impl Listpack {
         self.count = self.count.saturating_add(1);
     }
 
-    pub(crate) fn finish(self) -> Vec<u8> {
+    pub(super) fn finish(self) -> Vec<u8> {
         let size = self.items.len() + 7;
         let mut packed = Vec::with_capacity(size);
         packed.put_u32_le(size as u32);

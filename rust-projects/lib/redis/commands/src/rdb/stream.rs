@@ -15,10 +15,10 @@ use std::fmt;
 
 use bytes::{BufMut, Bytes};
 
-use crate::rdb::input::{Input, Numbers};
-use crate::rdb::output::Output;
-use crate::rdb::packed::Listpack;
-use crate::rdb::{Error, Result, ensure};
+use super::input::{Input, Numbers};
+use super::output::Output;
+use super::packed::Listpack;
+use super::{Error, Result, ensure};
 
 const FLAG_DELETED: u64 = 1;
 /// Flag of an entry that has the common fields of its node, and lists only their values.
@@ -129,7 +129,7 @@ fn small(number: u64) -> Result<u64> {
 }
 
 impl Input<'_> {
-    pub(crate) fn stream(&mut self, version: u8) -> Result<Box<Stream>> {
+    pub(super) fn stream(&mut self, version: u8) -> Result<Box<Stream>> {
         let mut stream = Box::<Stream>::default();
         for _ in 0..self.length()? {
             self.node(&mut stream)?;
@@ -238,7 +238,7 @@ type Entry<'a> = (&'a StreamId, &'a Vec<Bytes>);
 
 impl Output {
     /// Writes `stream` in version 2.
-    pub(crate) fn stream(&mut self, stream: &Stream) {
+    pub(super) fn stream(&mut self, stream: &Stream) {
         let (mut nodes, mut bytes) = (Vec::<Vec<Entry<'_>>>::new(), 0);
         for entry in &stream.entries {
             match nodes.last_mut() {

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes};
 
-use crate::rdb::input::{Input, Numbers, payload_body};
-use crate::rdb::output::Output;
-use crate::rdb::{Error, Result, Stream, ensure};
+use super::input::{Input, Numbers, payload_body};
+use super::output::Output;
+use super::{Error, Result, Stream, ensure};
 
 const STRING: u8 = 0;
 const LIST: u8 = 1;
@@ -133,7 +133,7 @@ impl Value {
 
 impl Input<'_> {
     /// Reads the value that follows the type `kind`.
-    pub(crate) fn value(&mut self, kind: u8) -> Result<Value> {
+    pub(super) fn value(&mut self, kind: u8) -> Result<Value> {
         match kind {
             STRING => self.string().map(Value::String),
             LIST => self.counted(Self::string).map(Value::List),

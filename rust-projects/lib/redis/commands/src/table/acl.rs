@@ -20,7 +20,8 @@ use crate::keyspace::USER_COLUMN;
 use crate::parse::arguments::{capitals, one_line};
 use crate::{Command, CommandKind, Context, Error, Result};
 
-pub(crate) use super::permissions::{all_commands, categories, is_in, key_flags, list_category};
+pub use super::permissions::list_category;
+pub(crate) use super::permissions::{all_commands, categories, is_in, key_flags};
 pub use crate::context::user::{DEFAULT_USER, User};
 
 /// The engine key of the last [`User::generation`] that was handed out.

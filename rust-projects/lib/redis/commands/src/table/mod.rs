@@ -3,6 +3,7 @@
 pub mod acl;
 #[cfg(test)]
 mod costs;
+pub(crate) mod describe;
 #[cfg(test)]
 mod page;
 mod permissions;
@@ -728,7 +729,8 @@ impl CommandId {
         self.0
     }
 
-    pub(crate) fn name(self) -> &'static str {
+    /// Returns the name of the command in capitals.
+    pub fn name(self) -> &'static str {
         COMMANDS[self.0].name
     }
 
@@ -906,6 +908,12 @@ impl<'a> Command<'a> {
         Some(Message::from_args(kind, self.args))
     }
 
+    /// Returns the list of subcommands if this call is the subcommand HELP.
+    pub fn help(&self) -> Option<Reply> {
+        let is_help = self.spec.has_subcommands && self.args.get(1)?.eq_ignore_ascii_case(b"HELP");
+        is_help.then(|| subcommand::help(self.name()))
+    }
+
     /// Returns the subcommand, if there is one. Fails like [`subcommand::check`].
     #[inline]
     pub(crate) fn subcommand(&self) -> std::result::Result<Option<&'static Syntax>, Reply> {
@@ -1016,7 +1024,7 @@ const fn first_slot(mut name: &[u8]) -> usize {
 }
 
 /// Refuses a command about the connection, because [`crate::execute`] can't execute it: only
-/// [`crate::Session`] can.
+/// the server can.
 fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
     Err(Stop::Refuse(Reply::error(format!(
         "ERR {} needs a connection",

@@ -90,7 +90,7 @@ fn full_name(spec: &Spec, subcommand: Option<&Syntax>) -> String {
 }
 
 /// `ACL CAT [category]`: returns the categories, or the commands in one.
-pub(crate) fn list_category(category: Option<&Bytes>) -> Reply {
+pub fn list_category(category: Option<&Bytes>) -> Reply {
     let Some(category) = category.map(|name| one_line(name).to_ascii_lowercase()) else {
         return Reply::Array(CATEGORIES.map(Reply::bulk).into());
     };

@@ -4,7 +4,7 @@ use mlua::{Lua, Result, Table, Variadic};
 
 type Binary = fn(i32, i32) -> i32;
 
-pub(crate) fn library(lua: &Lua) -> Result<Table> {
+pub(super) fn library(lua: &Lua) -> Result<Table> {
     let library = lua.create_table()?;
     for (name, operation) in [
         ("tobit", (|x| x) as fn(i32) -> i32),

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use commands::keyspace::SCRIPT_COLUMN;
 use storage::{Batch, KeyRange, Reader, Result};
 
-use crate::scripting::script::Script;
+use super::script::Script;
 
 const MAX_BYTES: u64 = 8 << 20;
 /// Number of bytes added to the size of each script when the cache's size limit is checked. This
@@ -24,7 +24,7 @@ const HASH_DIGITS: usize = 40;
 /// The command that added a script. Each has its own limit, so that many different scripts from
 /// EVAL do not remove those from SCRIPT LOAD.
 #[derive(Clone, Copy)]
-pub(crate) enum Source {
+pub(super) enum Source {
     Load = 0,
     Eval = 1,
 }
@@ -38,7 +38,7 @@ fn key(source: Source, sha: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the text of the script with the hash `sha`.
-pub(crate) fn get(reader: &dyn Reader, sha: &[u8]) -> Result<Option<Bytes>> {
+pub(super) fn get(reader: &dyn Reader, sha: &[u8]) -> Result<Option<Bytes>> {
     if sha.len() != HASH_DIGITS {
         return Ok(None);
     }
@@ -49,13 +49,13 @@ pub(crate) fn get(reader: &dyn Reader, sha: &[u8]) -> Result<Option<Bytes>> {
 }
 
 /// Returns true if the script with the hash `sha` is stored. Does not read its text.
-pub(crate) fn contains(reader: &dyn Reader, sha: &[u8]) -> Result<bool> {
+pub(super) fn contains(reader: &dyn Reader, sha: &[u8]) -> Result<bool> {
     Ok(sha.len() == HASH_DIGITS
         && (reader.contains(&key(Source::Load, sha))?
             || reader.contains(&key(Source::Eval, sha))?))
 }
 
-pub(crate) fn add(
+pub(super) fn add(
     reader: &dyn Reader,
     script: &Script,
     source: Source,
@@ -79,6 +79,6 @@ pub(crate) fn add(
     Ok(())
 }
 
-pub(crate) fn clear(batch: &mut Batch) {
+pub(super) fn clear(batch: &mut Batch) {
     batch.delete_range(KeyRange::prefix(&[SCRIPT_COLUMN]));
 }

@@ -6,13 +6,13 @@ use mlua::{MultiValue, Value};
 use resp::Reply;
 use storage::Batch;
 
-use crate::scripting::limits::{Guard, ITEM_BYTES, Limit};
-use crate::scripting::sandbox::error_reply;
+use super::limits::{Guard, ITEM_BYTES, Limit};
+use super::sandbox::error_reply;
 
 const INVALID_ARGUMENT: &str = "ERR Lua redis lib command arguments must be strings or integers";
 
 /// The data as one script sees it, and the script's changes.
-pub(crate) struct Calls<'a> {
+pub(super) struct Calls<'a> {
     context: Context<'a>,
     is_read_only: bool,
     changes: StagedChanges<'a>,
@@ -22,7 +22,7 @@ pub(crate) struct Calls<'a> {
 }
 
 impl<'a> Calls<'a> {
-    pub(crate) fn new(context: &Context<'a>, is_read_only: bool) -> Self {
+    pub(super) fn new(context: &Context<'a>, is_read_only: bool) -> Self {
         Self {
             context: *context,
             is_read_only,
@@ -34,7 +34,7 @@ impl<'a> Calls<'a> {
 
     /// Executes the command with the arguments `values`. Returns an error only if the script must
     /// stop.
-    pub(crate) fn call(&mut self, values: MultiValue, guard: &Guard) -> mlua::Result<Reply> {
+    pub(super) fn call(&mut self, values: MultiValue, guard: &Guard) -> mlua::Result<Reply> {
         guard.check()?;
         let Some(args) = arguments(values, guard)? else {
             return Ok(Reply::error(INVALID_ARGUMENT));
@@ -48,7 +48,7 @@ impl<'a> Calls<'a> {
     }
 
     /// `redis.acl_check_cmd`: returns true if the user may send the command `values`.
-    pub(crate) fn is_permitted(&self, values: MultiValue, guard: &Guard) -> mlua::Result<bool> {
+    pub(super) fn is_permitted(&self, values: MultiValue, guard: &Guard) -> mlua::Result<bool> {
         let args = arguments(values, guard)?.ok_or_else(|| error_reply(INVALID_ARGUMENT))?;
         let if_unknown = "ERR Invalid command passed to redis.acl_check_cmd()";
         let command = find(&args, if_unknown).map_err(error_reply)?;
@@ -92,7 +92,7 @@ impl<'a> Calls<'a> {
     }
 
     /// Returns the changes of all commands, or the error if one of them could not read the data.
-    pub(crate) fn finish(self) -> commands::Result<Batch> {
+    pub(super) fn finish(self) -> commands::Result<Batch> {
         if let Some(error) = self.failure {
             return Err(error);
         }

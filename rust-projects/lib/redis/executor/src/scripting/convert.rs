@@ -4,13 +4,13 @@ use bytes::Bytes;
 use mlua::{IntoLua, Lua, Result, Table, Value};
 use resp::{Protocol, Reply};
 
-use crate::scripting::limits::{Guard, ITEM_BYTES, Limit, MAX_DEPTH};
+use super::limits::{Guard, ITEM_BYTES, Limit, MAX_DEPTH};
 
 /// Maximum length of a status or an error message from a script. The rest is cut off.
 const MAX_LINE_BYTES: usize = 4096;
 
 /// Converts the reply to a command to the value that a script with `protocol` gets.
-pub(crate) fn to_lua(lua: &Lua, reply: Reply, protocol: Protocol) -> Result<Value> {
+pub(super) fn to_lua(lua: &Lua, reply: Reply, protocol: Protocol) -> Result<Value> {
     match protocol {
         Protocol::Resp2 => from_resp2(lua, reply),
         Protocol::Resp3 => from_resp3(lua, reply),
@@ -87,7 +87,7 @@ fn pair_as_array((key, value): (Reply, Reply)) -> Reply {
 }
 
 /// Converts `items` to a Lua table, by the rules for RESP2.
-pub(crate) fn list(lua: &Lua, items: impl IntoIterator<Item = Reply>) -> Result<Value> {
+pub(super) fn list(lua: &Lua, items: impl IntoIterator<Item = Reply>) -> Result<Value> {
     let items = items.into_iter().map(Resp2);
     lua.create_sequence_from(items).map(Value::Table)
 }
@@ -111,7 +111,7 @@ impl IntoLua for Resp3 {
 }
 
 /// Converts the result of a script with `protocol` to its reply. Calls no metamethods.
-pub(crate) fn to_reply(value: Value, protocol: Protocol, guard: &Guard) -> Result<Reply> {
+pub(super) fn to_reply(value: Value, protocol: Protocol, guard: &Guard) -> Result<Reply> {
     let mut builder = ReplyBuilder {
         guard,
         protocol,
@@ -121,7 +121,7 @@ pub(crate) fn to_reply(value: Value, protocol: Protocol, guard: &Guard) -> Resul
 }
 
 /// Converts `text` to a status or an error message.
-pub(crate) fn line(text: &[u8]) -> String {
+pub(super) fn line(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(MAX_LINE_BYTES)]).into_owned()
 }
 

@@ -4,10 +4,10 @@ use std::io::Write;
 
 use mlua::{Error, FromLua, Function, Lua, LuaString, Result, Table, Value};
 
-use crate::scripting::limits::Guard;
+use super::limits::Guard;
 
 /// Maximum nesting of arrays and objects. Each level needs about 2 kB of stack.
-pub(crate) const MAX_DEPTH: usize = 128;
+pub(super) const MAX_DEPTH: usize = 128;
 /// Number of digits to which Lua rounds a number when it converts it to text.
 const LUA_PRECISION: u8 = 14;
 /// The bytes that have a short escape sequence.
@@ -17,7 +17,7 @@ const ESCAPE_LETTERS: &[u8] = b"\"\\/bfnrt";
 
 /// The settings that a script can change: see `cjson.lua`.
 #[derive(Clone, Copy)]
-pub(crate) struct Settings {
+pub(super) struct Settings {
     /// True if a sparse array becomes an object, instead of causing an error.
     converts_sparse: bool,
     /// An array is sparse if its length exceeds its number of items times this ratio. 0 means
@@ -75,7 +75,7 @@ impl FromLua for Settings {
 }
 
 /// `cjson.encode`. Calls no metamethods.
-pub(crate) fn encode(
+pub(super) fn encode(
     lua: &Lua,
     (value, settings): (Value, Settings),
     guard: &Guard,
@@ -226,7 +226,7 @@ fn array_length(table: &Table, settings: &Settings) -> Result<i64> {
 }
 
 /// `cjson.decode`. It creates the Lua values directly, so Lua's limit on memory covers them.
-pub(crate) fn decode(lua: &Lua, (text, settings): (LuaString, Settings)) -> Result<Value> {
+pub(super) fn decode(lua: &Lua, (text, settings): (LuaString, Settings)) -> Result<Value> {
     let text = text.as_bytes();
     let mut decoder = Decoder {
         lua,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use commands::{Error, ScriptLimits};
 
-use crate::scripting::Clock;
+use super::Clock;
 
 /// The error reply to SCRIPT KILL if no script runs.
 pub const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
@@ -14,13 +14,13 @@ pub const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
 const WARNING_TIME: Duration = Duration::from_secs(5);
 /// Number of bytes added to the size of each change, argument and reply item when the limit on
 /// memory is checked.
-pub(crate) const ITEM_BYTES: usize = 32;
+pub(super) const ITEM_BYTES: usize = 32;
 /// Maximum nesting depth of the tables in a reply.
-pub(crate) const MAX_DEPTH: usize = 30;
+pub(super) const MAX_DEPTH: usize = 30;
 
 /// The reason why a script was stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Limit {
+pub(super) enum Limit {
     Killed,
     Time,
     /// The script's text has this many bytes.
@@ -36,7 +36,7 @@ pub(crate) enum Limit {
 
 impl Limit {
     /// Returns the error for the client, which names the option for the exceeded one of `limits`.
-    pub(crate) fn to_error(self, limits: ScriptLimits) -> Error {
+    pub(super) fn to_error(self, limits: ScriptLimits) -> Error {
         let too_large = |subject: &str| {
             format!(
                 "{subject} more than {} bytes of memory; process less at a time, or raise --max-script-memory",
@@ -81,7 +81,7 @@ impl RunningScripts {
     }
 
     /// Lists the script of `guard` until the result is dropped.
-    pub(crate) fn add<'a>(&'a self, guard: &'a Arc<Guard>) -> impl Drop + use<'a> {
+    pub(super) fn add<'a>(&'a self, guard: &'a Arc<Guard>) -> impl Drop + use<'a> {
         struct Listed<'a> {
             list: &'a RunningScripts,
             guard: &'a Arc<Guard>,
@@ -105,7 +105,7 @@ impl RunningScripts {
 
 /// Decides whether a script may continue. After the first exceeded limit, every check fails.
 #[derive(Debug)]
-pub(crate) struct Guard {
+pub(super) struct Guard {
     clock: Clock,
     deadline_us: AtomicU64,
     /// The time at which the server warns about the script.
@@ -119,7 +119,7 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    pub(crate) fn new(clock: Clock) -> Self {
+    pub(super) fn new(clock: Clock) -> Self {
         Self {
             clock,
             deadline_us: AtomicU64::new(u64::MAX),
@@ -133,18 +133,18 @@ impl Guard {
 
     /// Counts an error of a Rust function. Its stack trace contains names that the script has
     /// chosen, so it can be long.
-    pub(crate) fn count_error(&self, error: &mlua::Error) {
+    pub(super) fn count_error(&self, error: &mlua::Error) {
         self.error_bytes
             .fetch_add(error.to_string().len(), Ordering::Relaxed);
     }
 
     /// Returns the memory of `lua` and of its errors, in bytes.
-    pub(crate) fn memory_bytes(&self, lua: &mlua::Lua) -> usize {
+    pub(super) fn memory_bytes(&self, lua: &mlua::Lua) -> usize {
         lua.used_memory() + self.error_bytes.load(Ordering::Relaxed)
     }
 
     /// Sets the limits of the next script. `deadline` replaces their time.
-    pub(crate) fn begin(&self, limits: ScriptLimits, deadline: Duration) {
+    pub(super) fn begin(&self, limits: ScriptLimits, deadline: Duration) {
         let warning = (self.clock)() + WARNING_TIME;
         self.deadline_us.store(micros(deadline), Ordering::Relaxed);
         self.warning_us.store(micros(warning), Ordering::Relaxed);
@@ -154,31 +154,31 @@ impl Guard {
     }
 
     /// Returns [`ScriptLimits::memory_bytes`].
-    pub(crate) fn max_bytes(&self) -> usize {
+    pub(super) fn max_bytes(&self) -> usize {
         self.max_bytes.load(Ordering::Relaxed)
     }
 
     /// Refuses a text that is too long. Lua's compiler cannot be interrupted, and its time can grow
     /// with the square of the length.
-    pub(crate) fn check_text(&self, text: &[u8]) -> Result<(), Limit> {
+    pub(super) fn check_text(&self, text: &[u8]) -> Result<(), Limit> {
         if text.len() > self.max_text_bytes.load(Ordering::Relaxed) {
             return Err(Limit::Text(text.len()));
         }
         Ok(())
     }
 
-    pub(crate) fn exceeded(&self) -> Option<Limit> {
+    pub(super) fn exceeded(&self) -> Option<Limit> {
         self.exceeded.get().copied()
     }
 
     /// Records that the script has exceeded `limit`, and returns the error that ends the script.
-    pub(crate) fn stop(&self, limit: Limit) -> mlua::Error {
+    pub(super) fn stop(&self, limit: Limit) -> mlua::Error {
         let _ = self.exceeded.set(limit);
         mlua::Error::runtime("the script was stopped")
     }
 
     /// Returns an error if the time is over, or if the script has exceeded another limit before.
-    pub(crate) fn check(&self) -> mlua::Result<()> {
+    pub(super) fn check(&self) -> mlua::Result<()> {
         if let Some(limit) = self.exceeded() {
             return Err(self.stop(limit));
         }
@@ -199,7 +199,7 @@ impl Guard {
 
     /// Checks the time, and the size of a string that a library is building. A small table can
     /// contain the same string or table many times.
-    pub(crate) fn check_output(&self, output: &[u8]) -> mlua::Result<()> {
+    pub(super) fn check_output(&self, output: &[u8]) -> mlua::Result<()> {
         if output.len() > self.max_bytes() {
             return Err(self.stop(Limit::Memory));
         }

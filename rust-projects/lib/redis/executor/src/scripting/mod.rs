@@ -4,8 +4,7 @@
 //! # What it is
 //!
 //! [`Interpreter`] implements [`commands::Scripts`] with Lua 5.1. Like every other command, a
-//! script reads the data and returns a reply and changes. This is a crate of its own because Lua is
-//! written in C: programs without scripts need not compile it.
+//! script reads the data and returns a reply and changes.
 //!
 //! # What it guarantees
 //!
@@ -44,8 +43,7 @@ mod structs;
 mod tests;
 
 use std::cell::Cell;
-use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use commands::{Context, ScriptLimits, Scripts};
@@ -62,13 +60,7 @@ pub use functions::stored_libraries;
 pub use limits::{NOT_BUSY, RunningScripts};
 
 /// A function that returns the time since a fixed moment. The time never decreases.
-pub type Clock = fn() -> Duration;
-
-/// Returns the time since the first call, from the monotonic clock of the operating system.
-pub fn system_clock() -> Duration {
-    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    START.elapsed()
-}
+type Clock = fn() -> Duration;
 
 /// Executes scripts, one at a time.
 pub struct Interpreter {
@@ -157,7 +149,7 @@ impl Scripts for Interpreter {
 
 impl Interpreter {
     /// Creates an interpreter that measures the time of scripts with `clock`.
-    pub fn new(clock: Clock) -> Self {
+    pub fn new(clock: fn() -> Duration) -> Self {
         Self {
             clock,
             sandbox: Cell::new(None),
@@ -247,7 +239,7 @@ impl Interpreter {
             (b"FLUSH", _) => refuse("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
             // Only a transaction gets here. The connection handles this command otherwise.
             (b"KILL", []) => refuse(NOT_BUSY),
-            _ => refuse("ERR syntax error"),
+            _ => refuse(commands::SYNTAX),
         }
     }
 
@@ -328,7 +320,7 @@ fn is_flush_mode(arg: &Bytes) -> bool {
 /// Splits `args` into the first `count` arguments, which are keys, and the others.
 fn split_keys<'a>(count: &[u8], args: &'a [Bytes]) -> Result<(&'a [Bytes], &'a [Bytes])> {
     let Ok(Ok(count)) = str::from_utf8(count).map(str::parse::<i64>) else {
-        return refuse("ERR value is not an integer or out of range");
+        return refuse(commands::NOT_AN_INTEGER);
     };
     match usize::try_from(count).map(|count| args.split_at_checked(count)) {
         Ok(Some(parts)) => Ok(parts),

@@ -4,7 +4,7 @@
 use mlua::{Error, Lua, LuaString, MultiValue, Result, Table, Value};
 use rmp::{Marker, decode, encode};
 
-use crate::scripting::limits::Guard;
+use super::limits::Guard;
 
 /// As in Redis, a table inside this many other tables is packed as nil.
 const MAX_PACKED_DEPTH: usize = 16;
@@ -12,7 +12,7 @@ const MAX_PACKED_DEPTH: usize = 16;
 const MAX_UNPACKED_DEPTH: usize = 128;
 
 /// `cmsgpack.pack`. Calls no metamethods.
-pub(crate) fn pack(lua: &Lua, values: MultiValue, guard: &Guard) -> Result<LuaString> {
+pub(super) fn pack(lua: &Lua, values: MultiValue, guard: &Guard) -> Result<LuaString> {
     if values.is_empty() {
         return Err(Error::runtime("MessagePack pack needs input."));
     }
@@ -71,7 +71,7 @@ fn write_table(bytes: &mut Vec<u8>, table: &Table, depth: usize, guard: &Guard) 
 
 /// Unpacks at most `limit` values, which begin `offset` bytes into `bytes`. Returns a table of the
 /// values, their number, and the offset of the next value or -1.
-pub(crate) fn unpack(
+pub(super) fn unpack(
     lua: &Lua,
     (bytes, limit, offset): (LuaString, usize, usize),
     guard: &Guard,

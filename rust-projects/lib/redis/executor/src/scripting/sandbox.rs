@@ -15,10 +15,10 @@ use mlua::{
 use resp::{Protocol, Reply};
 use storage::Batch;
 
-use crate::scripting::calls::Calls;
-use crate::scripting::limits::{Guard, Limit};
-use crate::scripting::script::{Kind, Script, sha1_hex};
-use crate::scripting::{Clock, Failure, Result, bit, convert, json, msgpack, refuse, structs};
+use super::calls::Calls;
+use super::limits::{Guard, Limit};
+use super::script::{Kind, Script, sha1_hex};
+use super::{Clock, Failure, Result, bit, convert, json, msgpack, refuse, structs};
 
 /// Number of Lua instructions between two checks of the time.
 const CHECK_INSTRUCTIONS: u32 = 1000;
@@ -34,12 +34,12 @@ const MAX_SEARCHED_CALLS: usize = 16;
 struct CommandError(String);
 
 /// Returns a Lua error whose `message` begins with an error code.
-pub(crate) fn error_reply(message: impl Into<String>) -> Error {
+pub(super) fn error_reply(message: impl Into<String>) -> Error {
     Error::external(CommandError(message.into()))
 }
 
 /// The compiled code that [`Sandbox::run`] calls.
-pub(crate) enum Entry<'a> {
+pub(super) enum Entry<'a> {
     Script {
         script: Function,
         sha: &'a str,
@@ -56,8 +56,8 @@ pub(crate) enum Entry<'a> {
 /// error and its line.
 type Ending = (bool, Value, Option<usize>);
 
-pub(crate) struct Sandbox {
-    pub(crate) guard: Arc<Guard>,
+pub(super) struct Sandbox {
+    pub(super) guard: Arc<Guard>,
     /// The function `run` of `sandbox.lua`.
     run: Function,
     /// The function `register_functions` of `sandbox.lua`.
@@ -71,7 +71,7 @@ pub(crate) struct Sandbox {
 }
 
 impl Sandbox {
-    pub(crate) fn new(clock: Clock) -> mlua::Result<Self> {
+    pub(super) fn new(clock: Clock) -> mlua::Result<Self> {
         let libraries = StdLib::STRING | StdLib::TABLE | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new())?;
         let guard = Arc::new(Guard::new(clock));
@@ -109,7 +109,7 @@ impl Sandbox {
     }
 
     /// Sets the limits of the next script. `deadline` replaces their time.
-    pub(crate) fn limit(&self, limits: ScriptLimits, deadline: Duration) -> mlua::Result<()> {
+    pub(super) fn limit(&self, limits: ScriptLimits, deadline: Duration) -> mlua::Result<()> {
         self.guard.begin(limits, deadline);
 
         // For `mlua`, 0 means no limit.
@@ -117,23 +117,23 @@ impl Sandbox {
         self.lua.set_memory_limit(max_bytes).map(drop)
     }
 
-    pub(crate) fn is_reusable(&self) -> bool {
+    pub(super) fn is_reusable(&self) -> bool {
         self.guard.exceeded().is_none() && self.guard.memory_bytes(&self.lua) <= MAX_KEPT_BYTES
     }
 
     /// Returns the compiled script or library with the hash `sha`, if this state has it.
-    pub(crate) fn compiled(&self, sha: &str) -> Result<Option<Function>> {
+    pub(super) fn compiled(&self, sha: &str) -> Result<Option<Function>> {
         Ok(self.compiled.raw_get(sha)?)
     }
 
-    pub(crate) fn compile(&self, script: &Script) -> Result<Function> {
+    pub(super) fn compile(&self, script: &Script) -> Result<Function> {
         self.guard.check_text(&script.text)?;
         self.compile_stored(script)
     }
 
     /// Works like [`Sandbox::compile`], but accepts any length. So a stored function still works if
     /// the limit is lowered.
-    pub(crate) fn compile_stored(&self, script: &Script) -> Result<Function> {
+    pub(super) fn compile_stored(&self, script: &Script) -> Result<Function> {
         if let Some(function) = self.compiled(&script.sha)? {
             return Ok(function);
         }
@@ -159,7 +159,7 @@ impl Sandbox {
     }
 
     /// Runs a library, and passes the arguments of each `redis.register_function` to `register`.
-    pub(crate) fn register_functions(
+    pub(super) fn register_functions(
         &self,
         library: Function,
         register: impl FnMut(&Lua, MultiValue) -> mlua::Result<()>,
@@ -178,7 +178,7 @@ impl Sandbox {
 
     /// Runs a script or a function with `args` as its keys and its other arguments. Returns its
     /// reply and its changes. As in Redis, the changes before an error in the script are kept.
-    pub(crate) fn run(
+    pub(super) fn run(
         &self,
         entry: Entry<'_>,
         args: [&[Bytes]; 2],

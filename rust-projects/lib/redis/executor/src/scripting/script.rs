@@ -2,21 +2,21 @@
 
 use bytes::Bytes;
 
-use crate::scripting::{Result, refuse};
+use super::{Result, refuse};
 
-pub(crate) struct Script {
-    pub(crate) text: Bytes,
+pub(super) struct Script {
+    pub(super) text: Bytes,
     /// The text without a first line such as `#!lua flags=no-writes`.
-    pub(crate) code: Bytes,
+    pub(super) code: Bytes,
     /// SHA-1 hash of the text in lower-case hexadecimal digits.
-    pub(crate) sha: String,
+    pub(super) sha: String,
     /// `None` for a library, and if the script has no `#!` line.
-    pub(crate) flags: Option<Flags>,
-    pub(crate) kind: Kind,
+    pub(super) flags: Option<Flags>,
+    pub(super) kind: Kind,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum Kind {
+pub(super) enum Kind {
     /// A script for EVAL.
     Script,
     /// A library of stored functions.
@@ -25,7 +25,7 @@ pub(crate) enum Kind {
 
 impl Kind {
     /// Returns the name of the code in error messages, as in Redis.
-    pub(crate) const fn chunk_name(self) -> &'static str {
+    pub(super) const fn chunk_name(self) -> &'static str {
         match self {
             Self::Script => "@user_script",
             Self::Library => "@user_function",
@@ -35,9 +35,9 @@ impl Kind {
 
 /// The flags of a script or a function. Only the first two of [`Flags::NAMES`] have an effect.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Flags {
+pub(super) struct Flags {
     /// One bit for each of [`Flags::NAMES`], beginning with the lowest one.
-    pub(crate) bits: u8,
+    pub(super) bits: u8,
 }
 
 impl Flags {
@@ -50,28 +50,28 @@ impl Flags {
     ];
 
     /// Returns these flags and the one called `name`; `None` if there is no such flag.
-    pub(crate) fn with(self, name: &str) -> Option<Self> {
+    pub(super) fn with(self, name: &str) -> Option<Self> {
         let position = Self::NAMES.iter().position(|known| *known == name)?;
         let bits = self.bits | 1 << position;
         Some(Self { bits })
     }
 
-    pub(crate) fn has(self, name: &str) -> bool {
+    pub(super) fn has(self, name: &str) -> bool {
         self.with(name) == Some(self)
     }
 
-    pub(crate) fn names(self) -> impl Iterator<Item = &'static str> {
+    pub(super) fn names(self) -> impl Iterator<Item = &'static str> {
         Self::NAMES.into_iter().filter(move |name| self.has(name))
     }
 }
 
 impl Script {
-    pub(crate) fn parse(text: Bytes) -> Result<Self> {
+    pub(super) fn parse(text: Bytes) -> Result<Self> {
         Self::with_hash(sha1_hex(&text), text)
     }
 
     /// Parses a script whose hash is known. Hashing a long script takes longer than running it.
-    pub(crate) fn with_hash(sha: String, text: Bytes) -> Result<Self> {
+    pub(super) fn with_hash(sha: String, text: Bytes) -> Result<Self> {
         let (mut code, mut flags) = (text.clone(), None);
         if text.starts_with(b"#!") {
             let Some(end) = memchr::memchr(b'\n', &text) else {
@@ -89,7 +89,7 @@ impl Script {
     }
 
     /// Returns the script of a library, whose first line has `first_line_bytes`.
-    pub(crate) fn library(text: Bytes, first_line_bytes: usize) -> Self {
+    pub(super) fn library(text: Bytes, first_line_bytes: usize) -> Self {
         Self {
             sha: sha1_hex(&text),
             code: text.slice(first_line_bytes..),
@@ -121,6 +121,6 @@ fn parse_flags(line: &str) -> Result<Flags> {
     Ok(found)
 }
 
-pub(crate) fn sha1_hex(bytes: &[u8]) -> String {
+pub(super) fn sha1_hex(bytes: &[u8]) -> String {
     sha1_smol::Sha1::from(bytes).digest().to_string()
 }

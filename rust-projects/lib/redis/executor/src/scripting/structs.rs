@@ -14,7 +14,7 @@
 
 use mlua::{Error, FromLua, Lua, LuaString, MultiValue, Result, Table, Value};
 
-use crate::scripting::limits::Guard;
+use super::limits::Guard;
 
 const MAX_INTEGER_BYTES: usize = 32;
 
@@ -154,7 +154,7 @@ fn fail<T>(message: impl Into<String>) -> Result<T> {
 }
 
 /// `struct.pack`.
-pub(crate) fn pack(
+pub(super) fn pack(
     lua: &Lua,
     (format, mut values): (LuaString, MultiValue),
     guard: &Guard,
@@ -192,7 +192,7 @@ pub(crate) fn pack(
 
 /// Unpacks the record that begins at position `first` of `bytes`, counted from 1. Returns a table
 /// of the values and of the position after the record.
-pub(crate) fn unpack(
+pub(super) fn unpack(
     lua: &Lua,
     (format, bytes, first): (LuaString, LuaString, Option<usize>),
     guard: &Guard,
@@ -239,7 +239,7 @@ pub(crate) fn unpack(
 }
 
 /// `struct.size`.
-pub(crate) fn size(format: &[u8], guard: &Guard) -> Result<usize> {
+pub(super) fn size(format: &[u8], guard: &Guard) -> Result<usize> {
     let (mut format, mut end) = (Format::new(format), 0);
     while let Some(Field { start, size, .. }) = format.field(end)? {
         guard.check()?;

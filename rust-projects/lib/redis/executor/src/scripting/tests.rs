@@ -1,7 +1,6 @@
-use bytes::BytesMut;
 use commands::{Command, Database, LocalState};
 use proptest::prelude::*;
-use resp::{Protocol, RequestParser};
+use resp::Protocol;
 use storage::{Direction, Engine, KeyRange, Limits, MemoryEngine, Reader};
 
 use super::*;
@@ -90,27 +89,6 @@ impl Store {
         assert!(is_stopped_by(&reply, limit), "{code}: {reply}");
         assert_eq!(self.eval("return redis.call('exists', 'written')"), ":0");
     }
-}
-
-#[test]
-fn scripts_get_the_same_replies_as_in_redis() {
-    test_support::check_scenarios(env!("CARGO_MANIFEST_DIR"), |scenario| {
-        let store = Store::new(stopped_clock);
-        let play = |line: &str| match line.split_once("> ") {
-            Some(("lua", code)) => format!("{line}\n  {}\n", store.eval(code)),
-            Some(("", request)) => {
-                let mut bytes = BytesMut::from(&*format!("{request}\r\n"));
-                let parsed = RequestParser::new(resp::Limits::default()).parse(&mut bytes);
-                format!("{line}\n  {}\n", store.send(&parsed.unwrap().unwrap().args))
-            }
-            _ => format!("{line}\n"),
-        };
-        scenario
-            .lines()
-            .filter(|line| !line.starts_with("  "))
-            .map(play)
-            .collect()
-    });
 }
 
 #[test]

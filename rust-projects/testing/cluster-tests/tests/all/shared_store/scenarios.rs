@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 use commands::clock::StoreTime;
-use commands::{REDIS_VERSION, keyspace};
+use commands::keyspace;
 use resp::Reply;
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use storage_tikv::TikvEngine;
@@ -226,12 +226,11 @@ impl<'a> Player<'a> {
         (!is_right).then_some(reply)
     }
 
-    /// Replaces the version, the address and the setting `appendonly` of the scenarios' fake server
+    /// Replaces the address and the setting `appendonly` of the scenarios' fake server
     /// by those of the real one.
     fn with_own_settings(&mut self, request: &str, expected: &str) -> String {
-        let expected = expected
-            .replace("\"7.0.15\"", &format!("\"{REDIS_VERSION}\""))
-            .replace("\"appendonly\"\n    \"no\"", "\"appendonly\"\n    \"yes\"");
+        let expected =
+            expected.replace("\"appendonly\"\n    \"no\"", "\"appendonly\"\n    \"yes\"");
         if request.starts_with("CLUSTER") || request.starts_with("SENTINEL") {
             expected
                 .replace("4000", &self.port().to_string())

@@ -8,7 +8,7 @@ use super::groups::{invalid_options, no_group};
 use super::{NO_SUCH_KEY, entries_reply, entry_reply, id_reply, read};
 use crate::Context;
 use crate::error::{Outcome, Stop, refuse};
-use crate::families::replies::{Items, count, map};
+use crate::families::replies::{Items, count};
 use crate::parse::arguments::integer;
 use crate::parse::subcommand;
 use crate::types::{Group, Id, Stream};
@@ -36,7 +36,9 @@ pub(crate) fn xinfo(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
                 ("consumers", count(group.consumers)),
                 ("pending", count(group.pending)),
             ];
-            Ok(map(head.into_iter().chain(progress(stream, &group)?)))
+            Ok(Reply::map(
+                head.into_iter().chain(progress(stream, &group)?),
+            ))
         }),
         (_, []) => overview(stream),
         (_, [word]) if is(word, "FULL") => full(stream, FULL_COUNT),
@@ -67,7 +69,7 @@ fn consumers(stream: &Stream<'_>, name: &[u8]) -> Outcome {
     let group = stream.group(name)?.ok_or_else(|| no_group(stream, name))?;
     let now_ms = stream.collection.context.now.unix_ms();
     list(stream, stream.consumers(&group)?, |consumer| {
-        Ok(map([
+        Ok(Reply::map([
             ("name", Reply::Bulk(consumer.name)),
             ("pending", count(consumer.pending)),
             ("idle", count(now_ms.saturating_sub(consumer.seen_ms))),
@@ -99,7 +101,7 @@ fn describe_stream<const N: usize>(stream: &Stream<'_>, more: [Field; N]) -> Out
         ("entries-added", count(stream.entries_added())),
         ("recorded-first-entry-id", id_reply(stream.first_id())),
     ];
-    Ok(map(head.into_iter().chain(more)))
+    Ok(Reply::map(head.into_iter().chain(more)))
 }
 
 fn overview(stream: &Stream<'_>) -> Outcome {
@@ -133,7 +135,7 @@ fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> Outcome {
         Ok(items?.into_reply())
     };
     let consumers = list(stream, stream.consumers(group)?, |consumer| {
-        Ok(map([
+        Ok(Reply::map([
             ("name", Reply::Bulk(consumer.name.clone())),
             ("seen-time", count(consumer.seen_ms)),
             ("pel-count", count(consumer.pending)),
@@ -147,5 +149,5 @@ fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> Outcome {
         ("pending", pending_of(None)?),
         ("consumers", consumers),
     ]);
-    Ok(map(fields))
+    Ok(Reply::map(fields))
 }

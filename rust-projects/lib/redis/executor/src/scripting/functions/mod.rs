@@ -21,9 +21,9 @@ use commands::rdb;
 use resp::Reply;
 use storage::Batch;
 
-use crate::scripting::convert::line;
-use crate::scripting::sandbox::Entry;
-use crate::scripting::{Interpreter, Result, Writes, refuse, split_keys};
+use super::convert::line;
+use super::sandbox::Entry;
+use super::{Interpreter, Result, Writes, refuse, split_keys};
 use catalog::{Catalog, StoredFunction};
 use library::Library;
 
@@ -117,7 +117,7 @@ impl Interpreter {
             (b"STATS", []) => stats(context),
 
             (b"KILL", []) => self.script(subcommand, args, context, batch),
-            _ => refuse("ERR syntax error"),
+            _ => refuse(commands::SYNTAX),
         }
     }
 

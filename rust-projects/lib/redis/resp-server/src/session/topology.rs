@@ -9,11 +9,9 @@ use std::iter;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
+use commands::Command;
+use commands::arguments::capitals;
 use resp::Reply;
-
-use crate::Command;
-use crate::families::replies::{map, text};
-use crate::parse::arguments::capitals;
 
 /// Number of hash slots in Redis Cluster.
 const SLOTS: i64 = 16384;
@@ -69,12 +67,14 @@ impl Topology {
 
     /// Executes ROLE, SENTINEL or CLUSTER.
     pub(super) fn execute(&self, command: &Command<'_>) -> Reply {
-        let subcommand = command.args.get(1).map(|name| capitals(name));
+        let subcommand = command.args().get(1).map(|name| capitals(name));
         match (command.name(), subcommand.as_deref()) {
-            ("SENTINEL", Some(subcommand)) => self.sentinel(subcommand, command.args.get(2)),
-            (_, Some("INFO")) => text(self.cluster_info()),
+            ("SENTINEL", Some(subcommand)) => self.sentinel(subcommand, command.args().get(2)),
+            (_, Some("INFO")) => Reply::text(self.cluster_info()),
             (_, Some("MYID")) => Reply::bulk(redis_id(self.own_id)),
-            (_, Some("NODES")) => text(self.all().map(|node| self.node_line(node)).collect()),
+            (_, Some("NODES")) => {
+                Reply::text(self.all().map(|node| self.node_line(node)).collect())
+            }
             (_, Some("SHARDS")) => Reply::Array(vec![self.shard()]),
             (_, Some("SLOTS")) => Reply::Array(vec![self.slot_range()]),
             _ => self.role(),
@@ -120,7 +120,7 @@ impl Topology {
             "SENTINELS" => {
                 let others = self.all().filter(|node| node.id != self.own_id);
                 others
-                    .map(|node| map(state(node, &redis_id(node.id), "sentinel")))
+                    .map(|node| Reply::map(state(node, &redis_id(node.id), "sentinel")))
                     .collect()
             }
             // REPLICAS and SLAVES
@@ -133,7 +133,7 @@ impl Topology {
     }
 
     fn master_state(&self) -> Reply {
-        map(state(&self.master, &self.name, "master").chain([
+        Reply::map(state(&self.master, &self.name, "master").chain([
             ("role-reported", Reply::bulk("master")),
             ("config-epoch", bulk(&self.epoch)),
             ("num-slaves", bulk(&self.replicas.len())),
@@ -143,7 +143,7 @@ impl Topology {
 
     fn replica_state(&self, node: &Endpoint) -> Reply {
         let name = format!("{}:{}", node.host, node.port);
-        map(state(node, &name, "slave").chain([
+        Reply::map(state(node, &name, "slave").chain([
             ("role-reported", Reply::bulk("slave")),
             ("master-host", bulk(&self.master.host)),
             ("master-port", bulk(&self.master.port)),
@@ -188,7 +188,7 @@ impl Topology {
                 "replica"
             };
             let health = if node.is_down { "fail" } else { "online" };
-            map([
+            Reply::map([
                 ("id", Reply::bulk(redis_id(node.id))),
                 ("port", Reply::Integer(node.port.into())),
                 ("ip", bulk(&node.host)),
@@ -197,7 +197,7 @@ impl Topology {
                 ("health", Reply::bulk(health)),
             ])
         });
-        map([
+        Reply::map([
             ("slots", Reply::Array(first_and_last_slot())),
             ("nodes", Reply::Array(nodes.collect())),
         ])
@@ -211,7 +211,7 @@ impl Topology {
                 bulk(&node.host),
                 port,
                 Reply::bulk(redis_id(node.id)),
-                map([]),
+                Reply::map([]),
             ])
         }));
         Reply::Array(range)

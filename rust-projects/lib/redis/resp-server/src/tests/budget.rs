@@ -7,7 +7,7 @@ use commands::eviction::{MemoryLimit, Policy};
 use executor::Budget;
 use resp::Reply;
 
-use crate::support::{Client, Store, assert_error};
+use super::support::{Client, Store, assert_error};
 
 /// A clock that advances by two seconds each time it is read.
 fn fast_clock() -> Duration {

@@ -1,13 +1,13 @@
 //! Tests of pipelines, of the memory of a connection, and of reads that fail.
 
 use bytes::Bytes;
-use commands::{Admitted, Session};
 use executor::Executor;
 use resp::{Protocol, Reply};
 use storage::{Direction, Engine, Entries, KeyRange, Reader};
 
-use crate::script::TestHost;
-use crate::support::{Client, Store, assert_error, words};
+use super::support::{Client, Store, TestBackend, assert_error, words};
+use crate::session::{Admitted, Session};
+use crate::{ClientOptions, Memory};
 
 /// A reader that always fails.
 struct Broken;
@@ -57,7 +57,8 @@ fn a_session_does_not_keep_the_read_buffer_alive() {
 #[test]
 fn refusal_closes_the_connection_if_later_commands_depend_on_the_refused_one() {
     let closes = |earlier, refused| {
-        let (mut session, host) = (Session::new(1), TestHost::default());
+        let mut session = Session::new(1);
+        let host = TestBackend::new(&Store::new());
         session.admit(&words(earlier), &host, 0);
         session.refuse_next(Reply::error("CLUSTERDOWN"));
         matches!(session.admit(&words(refused), &host, 0), Admitted::Close(_))
@@ -86,10 +87,9 @@ fn watch_that_was_refused_while_loading_aborts_one_transaction() {
         ("MULTI; EXEC; MULTI; EXEC", Reply::Array(Vec::new())),
         ("UNWATCH; MULTI; EXEC", Reply::Array(Vec::new())),
     ] {
-        let mut session = Session::new(1);
-        session.refuse_next(Reply::error("LOADING"));
-        session.admit(&words("WATCH a"), &TestHost::default(), 0);
-        let mut client = Client::with_session(&Store::new(), session);
+        let mut client = Client::new(&Store::new(), 1);
+        client.pipeline.session.refuse_next(Reply::error("LOADING"));
+        client.send("WATCH a");
         assert_eq!(client.send(commands), reply, "{commands}");
     }
 }
@@ -113,7 +113,9 @@ fn the_memory_for_watched_keys_is_limited() {
 fn forgotten_watch_aborts_even_if_another_client_watches_the_key_again() {
     for has_new_leader in [false, true] {
         let store = Store::new();
-        let [mut old, mut new, mut others @ ..] = [1; 13].map(|id| Client::new(&store, id));
+        let mut old = Client::new(&store, 1);
+        let mut new = Client::new(&store, 2);
+        let mut others = Vec::from_iter((3..14).map(|id| Client::new(&store, id)));
         old.send("SET k 1; WATCH k");
         if has_new_leader {
             store.lock().unwrap().executor = Executor::new(Default::default(), 1, Default::default);
@@ -167,4 +169,27 @@ fn undecodable_value_is_reported_with_its_key() {
 fn config_get_refuses_long_patterns() {
     let request = format!("CONFIG GET{}", " ????".repeat(1000));
     assert_error(&Client::new(&Store::new(), 1).send(&request), "patterns");
+}
+
+#[test]
+fn client_with_no_evict_is_closed_after_smaller_ones() {
+    let budget = ClientOptions::default().client_memory_bytes();
+    for (commands, is_protected) in [
+        ("CLIENT NO-EVICT ON", true),
+        ("CLIENT NO-EVICT ON; CLIENT NO-EVICT OFF", false),
+        ("CLIENT NO-EVICT ON; RESET", false),
+    ] {
+        let store = Store::new();
+        let mut large = Client::new(&store, 1);
+        let small = Client::new(&store, 2);
+        large.send(commands);
+
+        large.connection.set_memory(Memory::Replies, budget);
+        small.connection.set_memory(Memory::Replies, budget / 2);
+        assert_eq!(small.connection.is_closing(), is_protected, "{commands}");
+        assert_eq!(large.connection.is_closing(), !is_protected, "{commands}");
+
+        large.connection.set_memory(Memory::Replies, 2 * budget);
+        assert!(large.connection.is_closing(), "the budget always applies");
+    }
 }

@@ -4,7 +4,6 @@
 use bytes::Bytes;
 use resp::Reply;
 
-use crate::families::replies::map;
 use crate::glob::{Case, Pattern};
 use crate::parse::arguments::capitals;
 use crate::parse::subcommand;
@@ -16,8 +15,8 @@ use crate::{Command, CommandKind};
 /// than its name.
 const MAX_NAMES: usize = 1024;
 
-/// Executes COMMAND with its subcommands.
-pub(super) fn execute(args: &[Bytes]) -> Reply {
+/// Executes COMMAND. [`Command::parse_for_client`] must have accepted `args`.
+pub fn describe(args: &[Bytes]) -> Reply {
     let subcommand = args.get(1).map(|name| capitals(name));
     let rest = args.get(2..).unwrap_or_default();
     match subcommand.as_deref() {
@@ -182,7 +181,7 @@ fn docs(command: &Syntax) -> Reply {
         let entries = command.subcommands.iter().map(entry);
         fields.push(("subcommands", Reply::Map(entries.collect())));
     }
-    map(fields)
+    Reply::map(fields)
 }
 
 fn arguments_field(arguments: &[Argument]) -> (&'static str, Reply) {
@@ -203,7 +202,7 @@ fn arguments_field(arguments: &[Argument]) -> (&'static str, Reply) {
             ("type", Reply::bulk(kind)),
             ("flags", flags),
         ];
-        map(fields.into_iter().chain(detail))
+        Reply::map(fields.into_iter().chain(detail))
     });
     ("arguments", Reply::Array(entries.collect()))
 }

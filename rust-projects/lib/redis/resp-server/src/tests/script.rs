@@ -5,12 +5,14 @@
 //! > SET a 1 EX 10      a request of connection 1, in the quoting of redis-cli
 //!   +OK                its reply, indented by two spaces; byte strings are quoted, items of arrays are indented further
 //! 2> GET a             a request of connection 2, which is opened by its first request
+//! lua> return 1        is short for > EVAL "return 1" 0
 //! > SCAN $cursor       continues at the cursor of the last unfinished SCAN
 //! @ +10001             advances the time by 10001 milliseconds
 //! @ sweep              removes expired keys, and prints the number of removed entries and keys
 //! @ stored             prints the number of entries in the engine
 //! @ close 2            closes connection 2
-//! @ password secret    requires this password from all clients from now on
+//! @ password secret    requires this password from the connections that are opened later
+//! @ one-line           prints each reply as it is sent, with spaces for its line breaks
 //! @ limit 100          limits values to 100 bytes from now on
 //! @ batch-limit 1000   limits batches of the engine to 1000 bytes from now on
 //! @ reply-limit 1000   limits replies to 1000 bytes from now on
@@ -21,62 +23,17 @@ use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
 use commands::clock::StoreTime;
-use commands::{Connections, ServerInfo, Session, keyspace};
-use resp::{Reply, RequestParser};
+use commands::keyspace;
+use resp::{Protocol, Reply, RequestParser};
 use storage::{Batch, Engine, Limits};
 use test_support::show_reply;
 
-use crate::support::{Client, Store};
+use super::support::{Client, Store};
+use crate::ClientOptions;
+use crate::clients::tests::without_sockets;
 
 /// Start time of every scenario, in milliseconds since 1970.
 const START_MS: u64 = 1_700_000_000_000;
-
-#[derive(Clone, Default)]
-pub(crate) struct TestHost {
-    pub(crate) password: Option<Vec<u8>>,
-}
-
-impl Connections for TestHost {
-    fn local_addr(&self, _: &Session) -> Option<std::net::SocketAddr> {
-        Some(([10, 0, 0, 1], 4000).into())
-    }
-
-    fn requires_password(&self) -> bool {
-        self.password.is_some()
-    }
-
-    fn is_default_password(&self, password: &[u8]) -> bool {
-        self.password.as_deref().is_none_or(|own| own == password)
-    }
-
-    fn report_wrong_password(&self, _: &Session) {}
-
-    fn execute(&self, session: &Session, name: (&str, &str), _: &[Bytes]) -> Reply {
-        Reply::bulk(format!("{} {} of client {}", name.0, name.1, session.id()))
-    }
-}
-
-impl ServerInfo for TestHost {
-    fn connections(&self) -> &dyn Connections {
-        self
-    }
-
-    fn info(&self, sections: &[String]) -> String {
-        format!("# {}\r\n", sections.join(","))
-    }
-
-    fn config(&self) -> Vec<(&'static str, String)> {
-        vec![
-            ("appendonly", "no".to_owned()),
-            ("databases", "1".to_owned()),
-            ("save", String::new()),
-        ]
-    }
-
-    fn version(&self) -> &'static str {
-        "7.0.15"
-    }
-}
 
 struct World {
     store: Arc<Mutex<Store>>,
@@ -84,7 +41,7 @@ struct World {
     limits: Limits,
     max_reply_bytes: usize,
     clients: BTreeMap<u64, Client>,
-    host: TestHost,
+    show: fn(&Reply, Protocol) -> String,
     cursor: String,
 }
 
@@ -96,7 +53,7 @@ pub(crate) fn play(script: &str) -> String {
         limits: Limits::default(),
         max_reply_bytes: usize::MAX,
         clients: BTreeMap::new(),
-        host: TestHost::default(),
+        show: show_reply,
         cursor: String::new(),
     };
     let mut played = String::new();
@@ -128,7 +85,8 @@ impl World {
                 return format!("  {} entries\n", self.store.lock().unwrap().records());
             }
             ("close", id) => drop(self.clients.remove(&id.parse().unwrap())),
-            ("password", password) => self.host.password = Some(password.into()),
+            ("password", password) => self.require_password(password),
+            ("one-line", "") => self.show = show_in_one_line,
             ("limit", bytes) => {
                 self.limits.value_bytes =
                     bytes.parse::<usize>().unwrap() + keyspace::VALUE_OVERHEAD_BYTES;
@@ -143,6 +101,16 @@ impl World {
         String::new()
     }
 
+    fn require_password(&self, password: &str) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, password).unwrap();
+
+        self.store.lock().unwrap().clients = without_sockets(ClientOptions {
+            password_file: Some(file.path().into()),
+            ..ClientOptions::default()
+        });
+    }
+
     fn sweep(&mut self) -> String {
         let mut batch = Batch::new();
         let data = &self.store.lock().unwrap().data;
@@ -152,37 +120,56 @@ impl World {
     }
 
     fn request(&mut self, line: &str) -> String {
-        let (id, request) = line.split_once("> ").unwrap_or_else(|| panic!("{line}"));
-        let id = if id.is_empty() {
-            1
-        } else {
-            id.parse().unwrap()
+        let (prompt, request) = line.split_once("> ").unwrap_or_else(|| panic!("{line}"));
+        let id = match prompt {
+            "" | "lua" => 1,
+            number => number.parse().unwrap(),
         };
-        let args = parse(&request.replace("$cursor", &self.cursor));
+        let args = match prompt {
+            "lua" => vec!["EVAL".into(), request.to_owned().into(), "0".into()],
+            _ => parse(&request.replace("$cursor", &self.cursor)),
+        };
+
         self.store.lock().unwrap().now = self.now();
         let client = self
             .clients
             .entry(id)
             .or_insert_with(|| Client::new(&self.store, id));
-        client.0.backend_mut().host = self.host.clone();
         client.budget().limits = self.limits;
         client.budget().reply_bytes = self.max_reply_bytes;
+
         let replies = client.pipeline(vec![args]);
         let mut text: String = replies
             .iter()
-            .map(|(reply, protocol)| show_reply(reply, *protocol))
+            .map(|(reply, protocol)| (self.show)(reply, *protocol))
             .collect();
+
+        // The fields `age` and `idle` of CLIENT INFO depend on the speed of the machine.
+        if let Some(start) = text.find(" age=")
+            && let Some(end) = text.find(" flags=")
+        {
+            text.replace_range(start..end, " ...");
+        }
+
         if request.starts_with("SCAN")
             && let Some(cursor) = text.split('"').nth(1).filter(|cursor| *cursor != "0")
         {
             self.cursor = cursor.to_owned();
         }
-        if client.0.is_closed() {
+        if client.pipeline.is_closed() {
             text += "  (closed)\n";
             self.clients.remove(&id);
         }
         text
     }
+}
+
+fn show_in_one_line(reply: &Reply, protocol: Protocol) -> String {
+    let mut encoded = Vec::new();
+    reply.encode(protocol, &mut encoded);
+
+    let text = String::from_utf8_lossy(&encoded);
+    format!("  {}\n", text.trim_end().replace("\r\n", " "))
 }
 
 /// Splits a request into words, with the quoting rules of redis-cli.

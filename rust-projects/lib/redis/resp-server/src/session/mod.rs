@@ -12,7 +12,8 @@
 //!
 //! # Limits
 //!
-//! A session uses no socket and no clock. [`Connections`] knows the password of the default user.
+//! A session uses no socket and no clock. [`Clients`](crate::Clients) knows the password of the
+//! default user.
 //!
 //! # How it works
 //!
@@ -23,7 +24,6 @@
 
 mod access;
 mod connection;
-mod describe;
 mod queue;
 mod server;
 mod state;
@@ -34,23 +34,24 @@ mod tracking;
 mod transaction;
 
 use bytes::Bytes;
+use commands::{Command, CommandKind};
 use resp::Reply;
 
-use crate::{Command, CommandKind};
 use state::ReplyMode;
 
-pub use server::{Admitted, Connections, ServerInfo};
+pub(crate) use server::Admitted;
+pub use server::ServerInfo;
 pub use state::Session;
-pub use subscriptions::SubscriptionKind;
-pub use summary::SessionSummary;
+pub(crate) use subscriptions::SubscriptionKind;
+pub(crate) use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
-pub use tracking::{Invalidation, Tracking, TrackingMode};
+pub(crate) use tracking::{Invalidation, Tracking, TrackingMode};
 
 impl Session {
     /// Checks one request, which begins with the command's name. Queues it after MULTI, up to
     /// `max_transaction_bytes`.
     #[inline]
-    pub fn admit<'a>(
+    pub(crate) fn admit<'a>(
         &mut self,
         args: &'a [Bytes],
         host: &dyn ServerInfo,
@@ -118,7 +119,7 @@ impl Session {
     #[inline]
     fn check<'a>(&self, args: &'a [Bytes], host: &dyn ServerInfo) -> Result<Command<'a>, Reply> {
         let command = Command::parse_for_client(args)?;
-        self.check_access(&command, host.requires_password())?;
+        self.check_access(&command, host.clients().requires_password())?;
         let is_queued = self.transaction.is_some() && command.can_be_queued();
         if is_queued && changes_replies(&command) {
             return Err(Reply::error("ERR Command not allowed inside a transaction"));
@@ -133,5 +134,5 @@ impl Session {
 /// Returns true for the commands after which requests and replies no longer match one to one.
 fn changes_replies(command: &Command<'_>) -> bool {
     command.changes_messages()
-        || command.name() == "CLIENT" && command.args[1].eq_ignore_ascii_case(b"REPLY")
+        || command.name() == "CLIENT" && command.args()[1].eq_ignore_ascii_case(b"REPLY")
 }

@@ -3,59 +3,59 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use commands::acl::{DEFAULT_USER, User};
+use commands::{CommandId, Database};
 use resp::Protocol;
 
 use super::queue::Transaction;
 use super::{Session, Tracking};
-use crate::context::user::{DEFAULT_USER, User};
-use crate::{CommandId, Database};
 
 /// The state of a session for CLIENT LIST, MONITOR and SLOWLOG.
 #[derive(Debug, Clone, Default)]
-pub struct SessionSummary {
+pub(crate) struct SessionSummary {
     /// The name from CLIENT SETNAME; empty if there is none.
-    pub name: Bytes,
+    pub(crate) name: Bytes,
     /// The name of the client library from CLIENT SETINFO; empty if there is none.
-    pub library_name: Bytes,
+    pub(crate) library_name: Bytes,
     /// The version of the client library from CLIENT SETINFO; empty if there is none.
-    pub library_version: Bytes,
+    pub(crate) library_version: Bytes,
     /// The database that SELECT chose.
-    pub database: Database,
+    pub(crate) database: Database,
     /// The protocol that HELLO selected.
-    pub protocol: Protocol,
+    pub(crate) protocol: Protocol,
     /// The number of commands since MULTI; `None` outside of a transaction.
-    pub queued_commands: Option<usize>,
+    pub(crate) queued_commands: Option<usize>,
     /// The number of keys that the client watches.
-    pub watched_keys: usize,
+    pub(crate) watched_keys: usize,
     /// The number of subscriptions of each [`SubscriptionKind`](super::SubscriptionKind).
-    pub subscriptions: [usize; 3],
+    pub(crate) subscriptions: [usize; 3],
     /// The options of CLIENT TRACKING; `None` while it is off.
-    pub tracking: Option<Arc<Tracking>>,
+    pub(crate) tracking: Option<Arc<Tracking>>,
     /// True after READONLY.
-    pub reads_stale: bool,
+    pub(crate) reads_stale: bool,
     /// True after MONITOR.
-    pub is_monitoring: bool,
+    pub(crate) is_monitoring: bool,
     /// The result of [`Session::last_command`].
-    pub last_command: Option<CommandId>,
+    pub(crate) last_command: Option<CommandId>,
     /// The result of [`Session::user`].
-    pub user: Option<Arc<User>>,
+    pub(crate) user: Option<Arc<User>>,
 }
 
 impl SessionSummary {
     /// Returns true if the client has a subscription.
-    pub fn is_subscribed(&self) -> bool {
+    pub(crate) fn is_subscribed(&self) -> bool {
         self.subscriptions != [0; 3]
     }
 
     /// Returns the name of the user.
-    pub fn user_name(&self) -> &str {
+    pub(crate) fn user_name(&self) -> &str {
         self.user.as_deref().map_or(DEFAULT_USER, User::name)
     }
 }
 
 impl Session {
     /// Returns a copy of the current state.
-    pub fn summary(&self) -> SessionSummary {
+    pub(crate) fn summary(&self) -> SessionSummary {
         SessionSummary {
             name: self.name.clone(),
             library_name: self.library_name.clone(),

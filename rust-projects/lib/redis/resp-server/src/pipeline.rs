@@ -6,19 +6,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::{Admitted, CommandKind, LocalState, Session};
+use commands::{CommandKind, LocalState};
+use executor::{Body, Budget, Call, Effects, Request, View, Watch, coarse_time, execute};
 use resp::{Protocol, Reply};
-use resp_server::{Client, Event, Memory, coarse_time};
 use storage::MemoryEngine;
 
 use crate::blocking::Blocked;
-use crate::request::{Body, Call};
-use crate::scripting;
-use crate::{Backend, Budget, Effects, Request, View, Watch, execute, servers, watch};
+use crate::session::{Admitted, Session};
+use crate::{Backend, Client, Memory};
 
 /// Maximum number of commands without a reply.
 const MAX_STEPS: usize = 1024;
@@ -30,10 +29,10 @@ const MAX_WATCHED_BYTES: usize = 8 << 20;
 const MAX_FINISH_TIME: Duration = Duration::from_secs(5);
 
 /// Turns the commands of one connection into requests, and returns the replies in order.
-pub struct Pipeline<B: Backend> {
+pub(crate) struct Pipeline<B: Backend> {
     pub(crate) session: Session,
     pub(crate) backend: B,
-    client: Option<Arc<Client>>,
+    client: Arc<Client>,
     /// Each step with the protocol for its reply; `None` if the client wants no reply.
     steps: VecDeque<(Step, Option<Protocol>)>,
     /// One request for each [`Step::Submit`].
@@ -64,7 +63,7 @@ struct Watched {
 
 impl<B: Backend> Pipeline<B> {
     /// Creates an empty pipeline. `client` gets the statistics and the use of memory.
-    pub fn new(client: Option<Arc<Client>>, session: Session, backend: B) -> Self {
+    pub(crate) fn new(client: Arc<Client>, session: Session, backend: B) -> Self {
         Self {
             session,
             backend,
@@ -79,13 +78,8 @@ impl<B: Backend> Pipeline<B> {
         }
     }
 
-    /// Returns the backend.
-    pub fn backend_mut(&mut self) -> &mut B {
-        &mut self.backend
-    }
-
     /// Returns true if all commands have their replies.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
 
@@ -95,12 +89,12 @@ impl<B: Backend> Pipeline<B> {
     }
 
     /// Returns true if another command may be added now.
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         !self.has_barrier && !self.is_closed && self.steps.len() < MAX_STEPS
     }
 
     /// Returns true if the connection must be closed, as after QUIT.
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.is_closed
     }
 
@@ -112,23 +106,24 @@ impl<B: Backend> Pipeline<B> {
         }
     }
 
-    /// Returns an event if the client waits for messages, or in a blocking command.
-    pub(crate) fn next_news(&self) -> Option<Event> {
-        let (client, blocked) = (self.client.as_ref()?, self.blocked());
-        let waits = blocked.is_some() || self.session.is_subscribed();
-        waits.then(|| client.next_news(blocked.and_then(Blocked::alarm)))
+    /// Returns true if the client waits for messages, or in a blocking command.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.blocked().is_some() || self.session.is_subscribed()
+    }
+
+    /// Returns the time at which a blocking command must continue, even if no key changes.
+    pub(crate) fn alarm(&self) -> Option<Instant> {
+        self.blocked()?.alarm()
     }
 
     /// Adds a command; `args` begin with its name. The pipeline must [have room](Self::has_room).
-    pub fn push(&mut self, args: Vec<Bytes>) {
+    pub(crate) fn push(&mut self, args: Vec<Bytes>) {
         let max_queued_bytes = self.backend.budget().limits.batch_bytes;
         let admitted = self
             .session
             .admit(&args, self.backend.server(), max_queued_bytes);
-        if let Some(client) = &self.client
-            && !matches!(admitted, Admitted::Connection(_))
-        {
-            client.record_command(&self.session, &args);
+        if !matches!(admitted, Admitted::Connection(_)) {
+            self.client.record_command(&self.session, &args);
         }
         let step = match admitted {
             Admitted::Execute(command) if let Some(blocking) = command.blocking() => {
@@ -170,7 +165,7 @@ impl<B: Backend> Pipeline<B> {
 
     /// Submits the waiting requests once, and passes the replies that are then known to `send`.
     /// Repeat it until the pipeline is empty.
-    pub async fn advance(&mut self, mut send: impl FnMut(&Reply, Protocol) + Send) {
+    pub(crate) async fn advance(&mut self, mut send: impl FnMut(&Reply, Protocol) + Send) {
         if self.blocked().is_some() {
             Box::pin(self.advance_blocked()).await;
         }
@@ -230,28 +225,28 @@ impl<B: Backend> Pipeline<B> {
 
     async fn advance_blocked(&mut self) {
         self.report_memory();
-        let (client, session) = (self.client.as_ref(), &self.session);
         if let Some((step, _)) = self.steps.front_mut()
             && let Step::Block(blocked) = step
-            && let Some(reply) = blocked.advance(client, session, &mut self.backend).await
+            && let Some(reply) = blocked
+                .advance(&self.client, &self.session, &mut self.backend)
+                .await
         {
             *step = Step::Reply(reply);
         }
     }
 
     #[inline(always)]
-    fn plan(&mut self, request: Request) -> Step {
-        if let Some(client) = &self.client {
-            if self.session.tracks_reads() {
-                client.track(request.read_keys());
-            }
-            if request.changes_users() {
-                self.has_barrier = true;
-                client.begin_user_change();
-            }
+    fn plan(&mut self, mut request: Request) -> Step {
+        if self.session.tracks_reads() {
+            self.client.track(request.read_keys());
+        }
+        if request.changes_users() {
+            self.has_barrier = true;
+            self.client.begin_user_change();
         }
 
-        self.requests.push(request.sent_by(&self.session));
+        self.session.configure(&mut request);
+        self.requests.push(request);
         Step::Submit
     }
 
@@ -278,7 +273,7 @@ impl<B: Backend> Pipeline<B> {
     }
 
     fn plan_watch(&mut self, keys: &[Bytes]) -> Step {
-        let bytes: usize = keys.iter().map(|key| watch::memory_bytes(key)).sum();
+        let bytes: usize = keys.iter().map(|key| Watch::memory_bytes(key)).sum();
         if self.watched.bytes + bytes > MAX_WATCHED_BYTES {
             self.session.fail_watch();
             return Step::Reply(Reply::error(format!(
@@ -291,16 +286,16 @@ impl<B: Backend> Pipeline<B> {
 
     /// Applies the result of WATCH, EXEC or ACL to the connections, and completes the reply.
     async fn finish(&mut self, request: &Request, reply: &mut Reply) {
-        if let Some(client) = &self.client
-            && request.changes_users()
-        {
-            servers::finish_user_change(client, reply, &mut self.backend).await;
+        if request.changes_users() {
+            self.client
+                .finish_user_change(reply, &mut self.backend)
+                .await;
         }
 
         if let Some(watches) = request.watches(reply) {
             self.add_watches(watches);
             *reply = Reply::OK;
-        } else if let Body::Watch(_) = request.body {
+        } else if let Body::Watch(_) = request.body() {
             self.session.fail_watch();
         } else if let Reply::Array(replies) = reply {
             self.finish_transaction(request.calls(), replies).await;
@@ -335,13 +330,14 @@ impl<B: Backend> Pipeline<B> {
         } else {
             self.execute(call).await
         };
-        if let Some(client) = &self.client {
-            client.record_command(&self.session, &call.args);
-            client.record_duration(&self.session, &call.args, 0, coarse_time() - began);
+        self.client.record_command(&self.session, &call.args);
+        self.client
+            .record_duration(&self.session, &call.args, 0, coarse_time() - began);
 
-            if call.command().changes_messages() {
-                servers::confirm_messages(client, &self.session, &mut self.backend).await;
-            }
+        if call.command().changes_messages() {
+            self.client
+                .confirm_messages(&self.session, &mut self.backend)
+                .await;
         }
         reply
     }
@@ -353,10 +349,9 @@ impl<B: Backend> Pipeline<B> {
         }
 
         let reply = self.session.execute(&command, self.backend.server());
-        match &self.client {
-            Some(client) => servers::complete(&command, reply, client, &mut self.backend).await,
-            None => reply,
-        }
+        self.client
+            .include_other_servers(&command, reply, &mut self.backend)
+            .await
     }
 
     fn add_watches(&mut self, watches: Vec<Watch>) {
@@ -364,7 +359,7 @@ impl<B: Backend> Pipeline<B> {
             if self.watched.keys.contains_key(&watch.key) {
                 self.backend.unwatch(&[watch]);
             } else {
-                self.watched.bytes += watch::memory_bytes(&watch.key);
+                self.watched.bytes += Watch::memory_bytes(&watch.key);
                 self.watched.keys.insert(watch.key.clone(), watch);
             }
         }
@@ -387,27 +382,25 @@ impl<B: Backend> Pipeline<B> {
     }
 
     fn report_memory(&self) {
-        if let Some(client) = &self.client {
-            let bytes = self.session.memory_bytes() + self.watched.bytes + self.copied_bytes;
-            client.set_memory(Memory::Session, bytes);
-        }
+        let bytes = self.session.memory_bytes() + self.watched.bytes + self.copied_bytes;
+        self.client.set_memory(Memory::Session, bytes);
     }
 
     /// Records the time of the first `count` requests, which took `total` together.
     fn record_durations(&self, count: usize, total: Duration) {
         static EXEC: [Bytes; 1] = [Bytes::from_static(b"EXEC")];
-        let Some(client) = &self.client else { return };
         let (durations, others) = match self.backend.durations() {
             [] => (&[total][..], count.saturating_sub(1)),
             each => (each, 0),
         };
         for (request, &took) in self.requests.iter().zip(durations) {
-            let args = match &request.body {
+            let args = match request.body() {
                 Body::Command(call) => &call.args[..],
                 Body::Transaction(..) => &EXEC,
                 _ => continue,
             };
-            client.record_duration(&self.session, args, others, took);
+            self.client
+                .record_duration(&self.session, args, others, took);
         }
     }
 }
@@ -415,15 +408,14 @@ impl<B: Backend> Pipeline<B> {
 impl<B: Backend> Drop for Pipeline<B> {
     fn drop(&mut self) {
         self.unwatch();
-        let connections = self.backend.server().connections();
-        self.session.unsubscribe_all(connections);
+        self.session.unsubscribe_all(&self.client.clients);
     }
 }
 
 async fn kill_script(backend: &mut impl Backend) -> Reply {
     match backend.kill_script().await {
         Ok(true) => Reply::OK,
-        Ok(false) => Reply::error(scripting::NOT_BUSY),
+        Ok(false) => Reply::error(executor::NOT_BUSY),
         Err(refusal) => refusal,
     }
 }

@@ -8,7 +8,7 @@ use super::{Admitted, Session};
 impl Session {
     /// Notes that a WATCH has failed, so that the next EXEC aborts. A client that pipelines its
     /// transaction must not run it unguarded.
-    pub fn fail_watch(&mut self) {
+    pub(crate) fn fail_watch(&mut self) {
         self.has_failed_watch = true;
     }
 

@@ -2,19 +2,15 @@
 //! SLOWLOG.
 
 use bytes::Bytes;
+use commands::acl::DEFAULT_USER;
+use commands::arguments::{self, capitals, one_line, quoted};
+use commands::glob::{Case, Pattern};
+use commands::{Command, REDIS_VERSION, SYNTAX, parse_i64};
 use resp::{Protocol, Reply};
 
-use super::describe;
 use super::queue::Transaction;
 use super::{Admitted, ReplyMode, ServerInfo, Session};
-use crate::context::user::DEFAULT_USER;
-use crate::error::SYNTAX;
-use crate::families::replies::{map, text};
-use crate::glob::{Case, Pattern};
-use crate::number::parse_i64;
-use crate::parse::arguments::{self, capitals, one_line, quoted};
-use crate::parse::subcommand;
-use crate::{Command, REDIS_VERSION};
+use crate::clients::EvictionOrder;
 
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
      user. Are you sure your configuration is correct?";
@@ -31,15 +27,12 @@ const MAX_CONFIG_PATTERN_BYTES: usize = 4096;
 
 impl Session {
     /// Executes the command of [`Admitted::Connection`], or such a command of a transaction.
-    pub fn execute(&mut self, command: &Command<'_>, host: &dyn ServerInfo) -> Reply {
-        let args = command.args;
-        if command.spec.has_subcommands
-            && args
-                .get(1)
-                .is_some_and(|name| name.eq_ignore_ascii_case(b"HELP"))
-        {
-            return subcommand::help(command.name());
+    pub(crate) fn execute(&mut self, command: &Command<'_>, host: &dyn ServerInfo) -> Reply {
+        if let Some(help) = command.help() {
+            return help;
         }
+
+        let args = command.args();
         match command.name() {
             "ACL" => self.acl(args, host),
             "ATTEST" => {
@@ -49,30 +42,28 @@ impl Session {
             "BGSAVE" => match &args[1..] {
                 [] => host.start_backup(),
                 [option] if option.eq_ignore_ascii_case(b"SCHEDULE") => host.start_backup(),
-                _ => Reply::error(crate::error::SYNTAX),
+                _ => Reply::error(SYNTAX),
             },
             "CLIENT" => self.client(args, host),
             "CLUSTER" | "ROLE" | "SENTINEL" => match host.topology(self) {
                 Ok(topology) => topology.execute(command),
                 Err(reply) => reply,
             },
-            "COMMAND" => describe::execute(args),
+            "COMMAND" => commands::describe(args),
             "CONFIG" => self.config(args, host),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
             "LASTSAVE" => Reply::Integer(host.last_backup_s().cast_signed()),
-            "LOLWUT" => text(format!(
+            "LOLWUT" => Reply::text(format!(
                 "keyproof, compatible with Redis ver. {REDIS_VERSION}\n"
             )),
             "MONITOR" => {
                 self.is_monitoring = true;
                 Reply::OK
             }
-            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => {
-                self.subscribe(command, host.connections())
-            }
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => self.subscribe(command, host.clients()),
             "PUNSUBSCRIBE" | "SUNSUBSCRIBE" | "UNSUBSCRIBE" => {
-                self.unsubscribe(command, host.connections())
+                self.unsubscribe(command, host.clients())
             }
             name @ ("READONLY" | "READWRITE") => {
                 self.reads_stale = name == "READONLY";
@@ -85,10 +76,9 @@ impl Session {
                 }
                 Err(refusal) => refusal,
             },
-            "SLOWLOG" => {
-                host.connections()
-                    .execute(self, ("SLOWLOG", &capitals(&args[1])), &args[2..])
-            }
+            "SLOWLOG" => host
+                .clients()
+                .execute(self, ("SLOWLOG", &capitals(&args[1])), &args[2..]),
             // This UNWATCH was queued by MULTI: EXEC has already removed the watched keys.
             "UNWATCH" => Reply::OK,
             // A server with replicas answers this itself.
@@ -125,14 +115,13 @@ impl Session {
             .flatten()
             .cloned()
             .collect();
-        host.connections()
-            .execute(self, ("CONFIG", &verb), &changes)
+        host.clients().execute(self, ("CONFIG", &verb), &changes)
     }
 
     /// `AUTH [user] password`: authenticates the client.
     fn auth(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
         match args {
-            [_, _] if !host.requires_password() => Reply::error(NO_PASSWORD_CONFIGURED),
+            [_, _] if !host.clients().requires_password() => Reply::error(NO_PASSWORD_CONFIGURED),
             [_, password] => self.log_in(DEFAULT_USER.as_bytes(), password, host),
             [_, user, password] => self.log_in(user, password, host),
             _ => Reply::error(SYNTAX),
@@ -165,34 +154,36 @@ impl Session {
                 return reply;
             }
         }
-        if host.requires_password() && !self.is_authenticated {
+        if host.clients().requires_password() && !self.is_authenticated {
             return Reply::error(HELLO_NEEDS_AUTH);
         }
         if let Some(name) = options.name {
             self.name = Bytes::copy_from_slice(name);
         }
         self.protocol = protocol;
-        self.greeting(host)
+        self.greeting()
     }
 
-    fn greeting(&self, host: &dyn ServerInfo) -> Reply {
+    fn greeting(&self) -> Reply {
         let fields = [
             // Clients identify the kind of server by this field, so it must be `redis`.
             ("server", Reply::bulk("redis")),
-            ("version", Reply::bulk(host.version())),
+            ("version", Reply::bulk(REDIS_VERSION)),
             ("proto", Reply::Integer(self.protocol.number().into())),
             ("id", Reply::Integer(self.id_number())),
             ("mode", Reply::bulk("standalone")),
             ("role", Reply::bulk("master")),
             ("modules", Reply::Array(Vec::new())),
         ];
-        map(fields)
+        Reply::map(fields)
     }
 
     pub(super) fn reset(&mut self, host: &dyn ServerInfo) -> Admitted<'static> {
-        self.unsubscribe_all(host.connections());
+        host.clients()
+            .set_eviction_order(self.id, EvictionOrder::BySize);
+        self.unsubscribe_all(host.clients());
         if self.tracking.is_some() {
-            let _ = host.connections().set_tracking(self, None);
+            let _ = host.clients().set_tracker(self, None);
         }
 
         *self = Self {
@@ -212,21 +203,18 @@ impl Session {
             ("SETNAME", [name]) => self.set_name(name),
             ("SETINFO", [attribute, value]) => self.set_info(attribute, value),
             ("INFO" | "KILL" | "LIST" | "UNBLOCK", _) => {
-                host.connections().execute(self, ("CLIENT", &name), rest)
+                host.clients().execute(self, ("CLIENT", &name), rest)
             }
             ("REPLY", [mode]) => self.set_reply_mode(mode),
             ("TRACKING", _) => {
-                let (Ok(reply) | Err(reply)) = self.set_tracking(rest, host.connections());
+                let (Ok(reply) | Err(reply)) = self.set_tracking(rest, host.clients());
                 reply
             }
             ("CACHING", [choice]) => self.set_caching(choice),
             ("GETREDIR", _) => self.redirect(),
-            ("TRACKINGINFO", _) => self.tracking_info(host.connections()),
-            ("NO-EVICT" | "NO-TOUCH", [mode]) => match &capitals(mode)[..] {
-                "ON" | "OFF" => Reply::OK,
-                _ => Reply::error(SYNTAX),
-            },
-            _ => subcommand::unknown(&args[1], "CLIENT"),
+            ("TRACKINGINFO", _) => self.tracking_info(host.clients()),
+            ("NO-EVICT", [mode]) => self.set_no_evict(mode, host),
+            _ => Reply::error(SYNTAX),
         }
     }
 
@@ -238,6 +226,18 @@ impl Session {
             }
             Err(reply) => reply,
         }
+    }
+
+    /// `CLIENT NO-EVICT ON | OFF`: chooses whether the server closes other connections first if
+    /// the clients use too much memory.
+    fn set_no_evict(&self, mode: &[u8], host: &dyn ServerInfo) -> Reply {
+        let order = match &capitals(mode)[..] {
+            "ON" => EvictionOrder::Last,
+            "OFF" => EvictionOrder::BySize,
+            _ => return Reply::error(SYNTAX),
+        };
+        host.clients().set_eviction_order(self.id, order);
+        Reply::OK
     }
 
     /// `CLIENT REPLY ON | OFF | SKIP`: chooses which requests get a reply. Only `ON` gets one
@@ -280,7 +280,7 @@ impl Session {
 pub(super) fn check_wait(args: &[Bytes]) -> Result<(), Reply> {
     Err(Reply::error(
         match (parse_i64(&args[1]), parse_i64(&args[2])) {
-            (None, _) => crate::error::NOT_AN_INTEGER,
+            (None, _) => commands::NOT_AN_INTEGER,
             (_, None) => "ERR timeout is not an integer or out of range",
             (_, Some(..0)) => "ERR timeout is negative",
             _ => return Ok(()),
@@ -340,7 +340,7 @@ fn info(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
         .take(MAX_INFO_SECTIONS)
         .map(|section| capitals(section).to_ascii_lowercase())
         .collect();
-    text(host.info(&sections))
+    Reply::text(host.info(&sections))
 }
 
 /// `CONFIG GET pattern ...`: returns the settings whose names match a pattern.

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use commands::Command;
+use commands::glob::Pattern;
+use commands::messages::{MAX_PATTERN_BYTES, Message};
 use resp::{Protocol, Reply};
 
-use super::{Connections, Session};
-use crate::Command;
-use crate::context::messages::{MAX_PATTERN_BYTES, Message};
-use crate::glob::Pattern;
+use super::Session;
+use crate::Clients;
 
 /// Maximum memory for the subscriptions of a connection, in bytes.
 const MAX_BYTES: usize = 64 << 20;
@@ -17,7 +18,7 @@ const OVERHEAD_BYTES: usize = 384;
 
 /// The command that has made a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SubscriptionKind {
+pub(crate) enum SubscriptionKind {
     /// SUBSCRIBE.
     Channel,
     /// PSUBSCRIBE.
@@ -28,7 +29,7 @@ pub enum SubscriptionKind {
 
 impl SubscriptionKind {
     /// All kinds. The position of each one is its value as a number.
-    pub const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::Shard];
+    pub(crate) const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::Shard];
 
     /// Returns the kind that a command such as PUNSUBSCRIBE changes.
     pub(crate) fn of(command: &str) -> Self {
@@ -40,7 +41,7 @@ impl SubscriptionKind {
     }
 
     /// Returns the name of the command that makes such a subscription.
-    pub fn command(self) -> &'static str {
+    pub(crate) fn command(self) -> &'static str {
         match self {
             Self::Channel => "SUBSCRIBE",
             Self::Pattern => "PSUBSCRIBE",
@@ -70,13 +71,13 @@ impl Subscriptions {
 
 impl Session {
     /// Returns true if the client waits for messages.
-    pub fn is_subscribed(&self) -> bool {
+    pub(crate) fn is_subscribed(&self) -> bool {
         self.subscriptions.bytes > 0
     }
 
     /// Returns `message` as the client gets it for its subscription `name`; `None` if that
     /// subscription has ended.
-    pub fn notification(
+    pub(crate) fn notification(
         &self,
         kind: SubscriptionKind,
         name: &Bytes,
@@ -93,22 +94,18 @@ impl Session {
     }
 
     /// Ends all subscriptions. The server must call it when the connection closes.
-    pub fn unsubscribe_all(&mut self, connections: &dyn Connections) {
+    pub(crate) fn unsubscribe_all(&mut self, clients: &Clients) {
         let all = std::mem::take(&mut self.subscriptions).names;
         for (kind, names) in SubscriptionKind::ALL.into_iter().zip(all) {
             for name in names {
-                connections.unsubscribe(self, kind, &name);
+                clients.remove_subscription(self.id, kind, &name);
             }
         }
     }
 
     /// Executes SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
-    pub(super) fn subscribe(
-        &mut self,
-        command: &Command<'_>,
-        connections: &dyn Connections,
-    ) -> Reply {
-        let (kind, names) = (SubscriptionKind::of(command.name()), &command.args[1..]);
+    pub(super) fn subscribe(&mut self, command: &Command<'_>, clients: &Clients) -> Reply {
+        let (kind, names) = (SubscriptionKind::of(command.name()), &command.args()[1..]);
         let bytes: usize = names.iter().map(|name| kind.memory_bytes(name)).sum();
         if self.subscriptions.bytes + bytes > MAX_BYTES {
             return Reply::error(format!(
@@ -126,7 +123,7 @@ impl Session {
             let name = Bytes::copy_from_slice(name);
             if self.subscriptions.names[kind as usize].insert(name.clone()) {
                 self.subscriptions.bytes += kind.memory_bytes(&name);
-                connections.subscribe(self, kind, &name);
+                clients.add_subscription(self.id, kind, &name);
             }
             self.confirmation(command, Reply::Bulk(name))
         });
@@ -134,14 +131,10 @@ impl Session {
     }
 
     /// Executes UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE.
-    pub(super) fn unsubscribe(
-        &mut self,
-        command: &Command<'_>,
-        connections: &dyn Connections,
-    ) -> Reply {
+    pub(super) fn unsubscribe(&mut self, command: &Command<'_>, clients: &Clients) -> Reply {
         let (kind, mut names) = (
             SubscriptionKind::of(command.name()),
-            command.args[1..].to_vec(),
+            command.args()[1..].to_vec(),
         );
         if names.is_empty() {
             names.extend(self.subscriptions.names[kind as usize].iter().cloned());
@@ -152,7 +145,7 @@ impl Session {
         let confirmations = names.into_iter().map(|name| {
             if self.subscriptions.names[kind as usize].remove(&name) {
                 self.subscriptions.bytes -= kind.memory_bytes(&name);
-                connections.unsubscribe(self, kind, &name);
+                clients.remove_subscription(self.id, kind, &name);
             }
             self.confirmation(command, Reply::Bulk(name))
         });
@@ -178,7 +171,7 @@ impl Session {
         match command.name() {
             _ if command.is_allowed_while_subscribed() => None,
             "PING" => {
-                let message = command.args.get(1).cloned().unwrap_or_default();
+                let message = command.args().get(1).cloned().unwrap_or_default();
                 Some(Reply::Array(vec![
                     Reply::bulk("pong"),
                     Reply::Bulk(message),

@@ -8,7 +8,7 @@ use commands::keyspace;
 use resp::Reply;
 use storage::{Direction, Entries, KeyRange, Keys, Reader, Result};
 
-use crate::support::{Client, Store, assert_error};
+use super::support::{Client, Store, assert_error};
 
 const KEYS: usize = 1000;
 const VALUE_BYTES: usize = 1000;

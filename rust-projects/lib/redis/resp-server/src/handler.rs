@@ -4,34 +4,57 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::Session;
-use resp_server::{Client, Event, Handler, Next, Requests, coarse_time};
+use executor::coarse_time;
 
 use crate::blocking::Blocked;
-use crate::records::BackendRecords;
-use crate::{Access, Backend, Pipeline};
+use crate::pipeline::Pipeline;
+use crate::requests::Requests;
+use crate::session::Session;
+use crate::{Backend, Client};
 
 /// Size of the replies, in bytes, at which they are sent before more commands are executed.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
 /// Time after which the replies are sent before more commands are executed.
 const MAX_UNSENT_TIME: Duration = Duration::from_millis(10);
 
+/// The connection's next action after sending the replies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Next {
+    /// Wait for more input: all complete requests were executed, or a blocking command waits.
+    Read,
+    /// Call the handler again: there may be more complete requests.
+    Again,
+    /// Close the connection.
+    Close,
+}
+
 /// Executes the commands of one connection on a backend.
-pub struct ClientHandler<B: Backend> {
+pub(crate) struct ClientHandler<B: Backend> {
     client: Arc<Client>,
-    pipeline: Pipeline<B>,
+    pub(crate) pipeline: Pipeline<B>,
     /// The next command, if it needs a user or settings as the earlier commands leave them.
     postponed: Option<Vec<Bytes>>,
 }
 
 impl<B: Backend> ClientHandler<B> {
     /// Creates the handler for a connection.
-    pub fn new(client: Arc<Client>, session: Session, backend: B) -> Self {
+    pub(crate) fn new(client: Arc<Client>, session: Session, backend: B) -> Self {
         Self {
             postponed: None,
-            pipeline: Pipeline::new(Some(Arc::clone(&client)), session, backend),
+            pipeline: Pipeline::new(Arc::clone(&client), session, backend),
             client,
         }
+    }
+
+    /// Executes complete requests in order, and appends their replies to `replies`. Returns
+    /// [`Next::Again`] before the replies take much memory or time, so that they are sent. Only
+    /// then can the server notice that the client has gone.
+    pub(crate) async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+        // An invalidation must not overtake the reply to a read whose keys are already tracked.
+        if !self.pipeline.has_requests() {
+            self.client.take_messages(&self.pipeline.session, replies);
+        }
+        self.execute(requests, replies).await
     }
 
     /// Moves commands to the pipeline. Returns true if no complete command is left.
@@ -53,13 +76,7 @@ impl<B: Backend> ClientHandler<B> {
         let Pipeline {
             session, backend, ..
         } = &mut self.pipeline;
-        let mut records = BackendRecords {
-            backend,
-            reads: Access::Read,
-        };
-        self.client
-            .exchange_records(session, &args, &mut records)
-            .await;
+        self.client.exchange_records(session, &args, backend).await;
         self.pipeline.push(args);
     }
 
@@ -99,19 +116,5 @@ impl<B: Backend> ClientHandler<B> {
                 return Next::Again;
             }
         }
-    }
-}
-
-impl<B: Backend> Handler for ClientHandler<B> {
-    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        // An invalidation must not overtake the reply to a read whose keys are already tracked.
-        if !self.pipeline.has_requests() {
-            self.client.take_messages(&self.pipeline.session, replies);
-        }
-        self.execute(requests, replies).await
-    }
-
-    fn next_message(&self) -> Option<Event> {
-        self.pipeline.next_news()
     }
 }

@@ -7,14 +7,12 @@ use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use commands::arguments::{MAX_QUOTED_BYTES, capitals, one_line, quoted};
+use commands::{Command, NOT_AN_INTEGER, SYNTAX, parse_i64};
 use resp::{Protocol, Reply};
 
-use super::{Connections, Session};
-use crate::Command;
-use crate::error::{NOT_AN_INTEGER, SYNTAX};
-use crate::families::replies::map;
-use crate::number::parse_i64;
-use crate::parse::arguments::{MAX_QUOTED_BYTES, capitals, one_line, quoted};
+use super::Session;
+use crate::Clients;
 
 /// The channel in the invalidations for a subscriber with RESP2.
 const CHANNEL: &str = "__redis__:invalidate";
@@ -25,7 +23,7 @@ const PREFIX_OVERHEAD_BYTES: usize = 256;
 
 /// The keys for which a client gets invalidations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum TrackingMode {
+pub(crate) enum TrackingMode {
     /// All keys that it has read.
     #[default]
     Reads,
@@ -39,22 +37,22 @@ pub enum TrackingMode {
 
 /// The options of CLIENT TRACKING ON.
 #[derive(Debug, Default)]
-pub struct Tracking {
+pub(crate) struct Tracking {
     /// The keys for which the client gets invalidations.
-    pub mode: TrackingMode,
+    pub(crate) mode: TrackingMode,
     /// The prefixes for [`TrackingMode::Broadcast`]; empty in the other modes.
-    pub prefixes: BTreeSet<Bytes>,
+    pub(crate) prefixes: BTreeSet<Bytes>,
     /// Approximate memory of `prefixes`, in bytes.
     pub(super) prefix_bytes: usize,
     /// The id of the connection that gets the invalidations instead of this one.
-    pub redirect: Option<u64>,
+    pub(crate) redirect: Option<u64>,
     /// True if the client wants no invalidations for its own changes.
     is_noloop: bool,
 }
 
 /// A message about a client's cache.
 #[derive(Debug)]
-pub enum Invalidation {
+pub(crate) enum Invalidation {
     /// These keys have changed.
     Keys(Vec<Bytes>),
     /// Any key may have changed.
@@ -65,7 +63,7 @@ pub enum Invalidation {
 
 impl Invalidation {
     /// Returns the approximate memory of the keys, in bytes.
-    pub fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         match self {
             Self::Keys(keys) => keys.iter().map(|key| size_of::<Bytes>() + key.len()).sum(),
             Self::All | Self::BrokenRedirect(_) => 0,
@@ -75,7 +73,7 @@ impl Invalidation {
 
 impl Tracking {
     /// Returns the reply to CLIENT GETREDIR: the id of the other connection, or 0.
-    pub fn redirect_number(&self) -> i64 {
+    pub(crate) fn redirect_number(&self) -> i64 {
         self.redirect.unwrap_or(0).cast_signed()
     }
 
@@ -182,7 +180,7 @@ impl Tracking {
 impl Session {
     /// Returns true if the server must track the keys that the last admitted request reads.
     #[inline]
-    pub fn tracks_reads(&self) -> bool {
+    pub(crate) fn tracks_reads(&self) -> bool {
         self.tracking.as_ref().is_some_and(|it| match it.mode {
             TrackingMode::Reads => true,
             TrackingMode::OptIn => self.follows_caching,
@@ -193,12 +191,12 @@ impl Session {
 
     /// Returns the id of the connection if the client tracks keys with the option NOLOOP.
     #[inline]
-    pub fn noloop_id(&self) -> Option<u64> {
+    pub(crate) fn noloop_id(&self) -> Option<u64> {
         self.tracking.as_ref()?.is_noloop.then_some(self.id)
     }
 
     /// Returns `invalidation` as the client gets it; `None` if it would look like a reply.
-    pub fn invalidation(&self, invalidation: Invalidation) -> Option<Reply> {
+    pub(crate) fn invalidation(&self, invalidation: Invalidation) -> Option<Reply> {
         let is_resp3 = self.protocol == Protocol::Resp3;
         let keys = match invalidation {
             Invalidation::Keys(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
@@ -222,10 +220,10 @@ impl Session {
     pub(super) fn set_tracking(
         &mut self,
         args: &[Bytes],
-        connections: &dyn Connections,
+        clients: &Clients,
     ) -> Result<Reply, Reply> {
         let (mut options, prefixes) = Tracking::parse(&args[1..])?;
-        if let Some(id) = options.redirect.filter(|&id| !connections.is_connected(id)) {
+        if let Some(id) = options.redirect.filter(|&id| !clients.is_connected(id)) {
             return Err(Reply::error(format!(
                 "ERR this server has no client with the id {}: open both connections to the same server",
                 id.cast_signed()
@@ -244,7 +242,7 @@ impl Session {
             _ => return Err(Reply::error(SYNTAX)),
         };
 
-        connections.set_tracking(self, tracking.as_ref())?;
+        clients.set_tracker(self, tracking.as_ref())?;
         self.tracking = tracking;
         self.follows_caching = false;
         Ok(Reply::OK)
@@ -280,7 +278,7 @@ impl Session {
     /// executed only after the reads.
     pub(super) fn anticipate_caching(&mut self, queued: &Command<'_>) {
         if self.tracking_mode() == Some(TrackingMode::OptIn) && queued.name() == "CLIENT" {
-            self.follows_caching |= queued.args[1].eq_ignore_ascii_case(b"CACHING");
+            self.follows_caching |= queued.args()[1].eq_ignore_ascii_case(b"CACHING");
         }
     }
 
@@ -291,7 +289,7 @@ impl Session {
     }
 
     /// `CLIENT TRACKINGINFO`: returns the options of tracking.
-    pub(super) fn tracking_info(&self, connections: &dyn Connections) -> Reply {
+    pub(super) fn tracking_info(&self, clients: &Clients) -> Reply {
         let tracking = self.tracking.as_deref();
         let has_mode = |mode| self.tracking_mode() == Some(mode);
         let redirect = tracking.and_then(|it| it.redirect);
@@ -313,13 +311,13 @@ impl Session {
             ("noloop", self.noloop_id().is_some()),
             (
                 "broken_redirect",
-                redirect.is_some_and(|id| !connections.is_connected(id)),
+                redirect.is_some_and(|id| !clients.is_connected(id)),
             ),
         ];
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
         let prefixes = tracking.iter().flat_map(|it| &it.prefixes).cloned();
 
-        map([
+        Reply::map([
             (
                 "flags",
                 Reply::Set(flags.map(|(name, _)| Reply::bulk(name)).collect()),

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use commands::{Command, ServerInfo, Session};
+use commands::Command;
+use executor::{Budget, Request, Watch};
 use resp::Reply;
 
-use crate::{Budget, Request, Watch};
-
-/// Time for which a request may wait in a backend's queue. It then gets [`Refusal::Busy`].
-pub const MAX_WAIT: Duration = Duration::from_secs(5);
+use crate::session::{ServerInfo, Session};
 
 /// One connection's access to the data: the local engine, the Raft log or TiKV.
 pub trait Backend: Send + 'static {
@@ -31,8 +29,8 @@ pub trait Backend: Send + 'static {
     /// their effects, and appends one reply for each of them to the empty `replies`. The handler
     /// submits the other requests again, so stop when the replies become large.
     ///
-    /// Each server that has the data must [report](resp_server::Clients::report_changes) the
-    /// changes, and [post](resp_server::Clients::post) the messages before it replies.
+    /// Each server that has the data must [report](crate::Clients::report_changes) the
+    /// changes, and [post](crate::Clients::post) the messages before it replies.
     ///
     /// The future is dropped if the server closes the connection.
     fn submit(
@@ -83,7 +81,7 @@ pub(crate) async fn submit_one(backend: &mut impl Backend, request: Request) -> 
 /// The reasons why a backend has no result for a request. The texts are the error replies.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The backend's queue is full, or the request has waited for [`MAX_WAIT`].
+    /// The backend's queue is full, or the request has waited for [`executor::MAX_WAIT`].
     #[error("BUSY the server is overloaded; nothing was done, try again later")]
     Busy,
     /// The data cannot be reached, for the given reason.

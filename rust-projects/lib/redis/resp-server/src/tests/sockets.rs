@@ -1,7 +1,5 @@
 //! Tests with clients that write a whole pipeline before they read the first reply.
 
-#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
-
 use std::future::{pending, ready};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -11,26 +9,11 @@ use std::time::Duration;
 
 use command_line::secrets;
 use resp::{Limits, Protocol, Reply, encode_request};
-use resp_server::{ClientOptions, Handler, Next, Requests, Server, StartError, Stats};
+
+use super::support::{Store, TestBackend};
+use crate::{ClientOptions, Server, StartError, Stats};
 
 const VALUE_BYTES: usize = 8 << 20;
-
-/// A handler that replies with the last argument of each request. Clients authenticate with the
-/// argument `secret`.
-struct Echo;
-
-impl Handler for Echo {
-    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        while let Some(mut request) = requests.take() {
-            let last = request.args.pop().expect("a request is never empty");
-            if last == "secret" {
-                requests.lift_restrictions();
-            }
-            Reply::Bulk(last).encode(Protocol::Resp2, replies);
-        }
-        Next::Read
-    }
-}
 
 /// Starts a server on a thread that runs until the test's process ends.
 fn start(max_connections: u32) -> (SocketAddr, Arc<Stats>) {
@@ -50,13 +33,18 @@ fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc
     let stats = Arc::<Stats>::default();
     let server = Server::bind(&options, Limits::default(), Arc::clone(&stats), 0).unwrap();
     let addr = server.tcp_addr().unwrap();
+
+    let store = Store::new();
+    store.lock().unwrap().clients = Arc::clone(server.clients());
+    let make_backend = move |_| TestBackend::new(&store);
+
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
         runtime
             .unwrap()
-            .block_on(server.serve(ready(|_, _| Echo), pending()));
+            .block_on(server.serve(ready(make_backend), pending()));
     });
     (addr, stats)
 }
@@ -92,7 +80,7 @@ fn client_can_send_large_requests_before_it_reads_any_reply() {
 #[test]
 fn request_after_many_blank_lines_is_answered() {
     let mut client = connect(start(10).0);
-    let input = "\n".repeat(200_000) + "last\n";
+    let input = "\n".repeat(200_000) + "ECHO last\n";
     client.write_all(input.as_bytes()).unwrap();
     let mut reply = [0; 10];
     client.read_exact(&mut reply).unwrap();
@@ -102,7 +90,7 @@ fn request_after_many_blank_lines_is_answered() {
 #[test]
 fn client_without_the_password_gets_few_replies() {
     let mut client = connect(start_with(10, true).0);
-    client.write_all(&b"a\n".repeat(10_000)).unwrap();
+    client.write_all(&b"PING\n".repeat(10_000)).unwrap();
     client.shutdown(Shutdown::Write).unwrap();
     let mut text = String::new();
     client.read_to_string(&mut text).unwrap();
@@ -122,7 +110,7 @@ fn client_beyond_the_connection_limit_gets_an_error() {
     let (addr, _) = start(1);
     let mut first = connect(addr);
     first.write_all(b"PING\r\n").unwrap();
-    let mut reply = [0; 10];
+    let mut reply = [0; b"+PONG\r\n".len()];
     first.read_exact(&mut reply).unwrap();
     let mut text = String::new();
     connect(addr).read_to_string(&mut text).unwrap();
@@ -138,9 +126,9 @@ fn clients_without_the_password_do_not_use_up_the_connections() {
     let authenticate = || {
         let mut client = connect(addr);
         client.write_all(b"AUTH secret\r\n").unwrap();
-        let mut reply = [0; 12];
+        let mut reply = [0; 5];
         client.read_exact(&mut reply).unwrap();
-        assert_eq!(&reply, b"$6\r\nsecret\r\n");
+        assert_eq!(&reply, b"+OK\r\n");
         client
     };
     let clients = [authenticate(), authenticate()];
@@ -164,7 +152,7 @@ fn malformed_input_is_answered_after_earlier_requests() {
     client.read_to_string(&mut text).unwrap();
     assert_eq!(
         text,
-        "$4\r\nPING\r\n-ERR Protocol error: expected '$', got '+'\r\n"
+        "+PONG\r\n-ERR Protocol error: expected '$', got '+'\r\n"
     );
     let errors = stats.protocol_errors.load(Ordering::Relaxed);
     assert_eq!(errors, 1);

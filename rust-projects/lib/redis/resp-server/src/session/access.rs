@@ -6,15 +6,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use commands::acl::{DEFAULT_USER, User};
+use commands::arguments::capitals;
+use commands::{Command, CommandKind, SYNTAX, acl};
 use resp::Reply;
 
 use super::connection::HelloOptions;
 use super::{ServerInfo, Session};
-use crate::context::user::{DEFAULT_USER, User};
-use crate::error::SYNTAX;
-use crate::parse::arguments::capitals;
-use crate::table::acl;
-use crate::{Command, CommandKind};
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
@@ -32,13 +30,13 @@ fn named_login(args: &[Bytes]) -> Option<&Bytes> {
 
 impl Session {
     /// Returns the user that has logged in; `None` for the default user.
-    pub fn user(&self) -> Option<&Arc<User>> {
+    pub(crate) fn user(&self) -> Option<&Arc<User>> {
         self.user.as_ref()
     }
 
     /// Returns true if the server must read a user or settings before it admits the request `args`.
     #[inline]
-    pub fn needs_records(&self, args: &[Bytes]) -> bool {
+    pub(crate) fn needs_records(&self, args: &[Bytes]) -> bool {
         args.first()
             .is_some_and(|name| name.eq_ignore_ascii_case(b"CONFIG"))
             || self.user_to_load(args).is_some()
@@ -46,7 +44,7 @@ impl Session {
 
     /// Returns the name of the user that [`Session::set_loaded_user`] needs for the request `args`.
     #[inline]
-    pub fn user_to_load<'a>(&'a self, args: &'a [Bytes]) -> Option<&'a [u8]> {
+    pub(crate) fn user_to_load<'a>(&'a self, args: &'a [Bytes]) -> Option<&'a [u8]> {
         if let Some(name) = named_login(args) {
             return Some(name);
         }
@@ -65,7 +63,7 @@ impl Session {
     }
 
     /// Takes the user that [`Session::user_to_load`] has named; `None` if it does not exist.
-    pub fn set_loaded_user(&mut self, args: &[Bytes], loaded: Option<Arc<User>>) {
+    pub(crate) fn set_loaded_user(&mut self, args: &[Bytes], loaded: Option<Arc<User>>) {
         let generation = |user: &Option<Arc<User>>| user.as_deref().map(User::generation);
         if named_login(args).is_some() {
             self.login_candidate = loaded;
@@ -79,12 +77,12 @@ impl Session {
     /// Lets [`Session::admit`] refuse the next request with the error `reply`. If later requests
     /// depend on that one, as on SELECT, the connection is closed: a client cannot foresee the
     /// refusal, and may have sent them already.
-    pub fn refuse_next(&mut self, reply: Reply) {
+    pub(crate) fn refuse_next(&mut self, reply: Reply) {
         self.refusal = Some(Box::new(reply));
     }
 
     /// Returns true if the client may send the request `args` now.
-    pub fn allows(&self, args: &[Bytes], requires_password: bool) -> bool {
+    pub(crate) fn allows(&self, args: &[Bytes], requires_password: bool) -> bool {
         let checked =
             Command::parse(args).and_then(|command| self.check_access(&command, requires_password));
         checked.is_ok() && self.refusal.is_none()
@@ -92,7 +90,7 @@ impl Session {
 
     /// Returns true unless the client has a transaction or subscriptions, which delay or forbid
     /// most commands.
-    pub fn executes_at_once(&self) -> bool {
+    pub(crate) fn executes_at_once(&self) -> bool {
         self.transaction.is_none() && !self.is_subscribed()
     }
 
@@ -106,7 +104,7 @@ impl Session {
         if requires_password && !self.is_authenticated && command.needs_login() {
             return Err(Reply::error("NOAUTH Authentication required."));
         }
-        if self.transaction.is_some() && named_login(command.args).is_some() {
+        if self.transaction.is_some() && named_login(command.args()).is_some() {
             return Err(Reply::error("ERR Command not allowed inside a transaction"));
         }
         self.user
@@ -120,21 +118,19 @@ impl Session {
             .take()
             .filter(|user| user.name().as_bytes() == name);
         let is_right = if name == DEFAULT_USER.as_bytes() {
-            host.connections().is_default_password(password)
+            host.clients().is_default_password(password)
         } else {
             user.as_ref().is_some_and(|user| user.accepts(password))
         };
         if !is_right {
-            host.connections().report_wrong_password(self);
+            host.clients().report_wrong_password(self);
             return Reply::error(WRONG_PASSWORD);
         }
         (self.user, self.is_authenticated) = (user, true);
 
         // The user's rights select the invalidations. The server has accepted the options before.
         if self.tracking.is_some() {
-            let _ = host
-                .connections()
-                .set_tracking(self, self.tracking.as_ref());
+            let _ = host.clients().set_tracker(self, self.tracking.as_ref());
         }
         Reply::OK
     }
@@ -143,7 +139,7 @@ impl Session {
     pub(super) fn acl(&self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
         match (&capitals(&args[1])[..], &args[2..]) {
             ("CAT", [] | [_]) => acl::list_category(args.get(2)),
-            ("GENPASS", rest) => host.connections().execute(self, ("ACL", "GENPASS"), rest),
+            ("GENPASS", rest) => host.clients().execute(self, ("ACL", "GENPASS"), rest),
             ("SAVE", _) => Reply::OK,
             ("WHOAMI", _) => Reply::bulk(
                 self.user

@@ -1,17 +1,23 @@
 //! A backend in memory, and a client without a socket.
 
-use std::pin::pin;
-use std::sync::{Arc, Mutex};
-use std::task::{Context, Waker};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use bytes::Bytes;
+use commands::LocalState;
 use commands::clock::StoreTime;
-use commands::{LocalState, ServerInfo, Session};
-use executor::{Backend, Budget, Effects, Executor, Pipeline, Request, Watch};
+use executor::{Budget, Effects, Executor, Request, Watch};
 use resp::{Protocol, Reply};
 use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader};
+use tokio::runtime::{Builder, Runtime};
 
-use crate::script::TestHost;
+use crate::clients::tests::{connect, without_sockets};
+use crate::pipeline::Pipeline;
+use crate::session::{ServerInfo, Session};
+use crate::{Backend, ClientOptions, Clients};
+
+/// The runtime of all clients without a socket.
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_current_thread().enable_time().build().unwrap());
 
 pub(crate) struct Store {
     pub(crate) data: MemoryEngine,
@@ -22,6 +28,7 @@ pub(crate) struct Store {
     pub(crate) executor: Executor,
     /// [`Effects::needs_space`] of the last request.
     pub(crate) needs_space: bool,
+    pub(crate) clients: Arc<Clients>,
 }
 
 impl Store {
@@ -34,6 +41,7 @@ impl Store {
             executor: Executor::new(Arc::clone(&local), 0, Default::default),
             local,
             needs_space: false,
+            clients: without_sockets(ClientOptions::default()),
         }))
     }
 
@@ -64,13 +72,44 @@ impl Store {
 
 pub(crate) struct TestBackend {
     store: Arc<Mutex<Store>>,
-    pub(crate) host: TestHost,
+    clients: Arc<Clients>,
     pub(crate) budget: Budget,
+}
+
+impl TestBackend {
+    pub(crate) fn new(store: &Arc<Mutex<Store>>) -> Self {
+        Self {
+            store: Arc::clone(store),
+            clients: Arc::clone(&store.lock().unwrap().clients),
+            budget: Budget {
+                clock: Default::default,
+                ..Budget::default()
+            },
+        }
+    }
+}
+
+impl ServerInfo for TestBackend {
+    fn clients(&self) -> &Clients {
+        &self.clients
+    }
+
+    fn info(&self, sections: &[String]) -> String {
+        format!("# {}\r\n", sections.join(","))
+    }
+
+    fn config(&self) -> Vec<(&'static str, String)> {
+        vec![
+            ("appendonly", "no".to_owned()),
+            ("databases", "1".to_owned()),
+            ("save", String::new()),
+        ]
+    }
 }
 
 impl Backend for TestBackend {
     fn server(&self) -> &dyn ServerInfo {
-        &self.host
+        self
     }
 
     fn budget(&self) -> &Budget {
@@ -90,46 +129,42 @@ impl Backend for TestBackend {
     }
 }
 
-pub(crate) struct Client(pub(crate) Pipeline<TestBackend>);
+pub(crate) struct Client {
+    pub(crate) connection: Arc<crate::Client>,
+    pub(crate) pipeline: Pipeline<TestBackend>,
+}
 
 impl Client {
     pub(crate) fn new(store: &Arc<Mutex<Store>>, id: u64) -> Self {
-        Self::with_session(store, Session::new(id))
-    }
-
-    pub(crate) fn with_session(store: &Arc<Mutex<Store>>, session: Session) -> Self {
-        let backend = TestBackend {
-            store: Arc::clone(store),
-            host: TestHost::default(),
-            budget: Budget {
-                clock: Default::default,
-                ..Budget::default()
-            },
-        };
-        Self(Pipeline::new(None, session, backend))
+        let _runtime = RUNTIME.enter();
+        let backend = TestBackend::new(store);
+        let connection = connect(&backend.clients, id);
+        let pipeline = Pipeline::new(Arc::clone(&connection), Session::new(id), backend);
+        Self {
+            connection,
+            pipeline,
+        }
     }
 
     pub(crate) fn budget(&mut self) -> &mut Budget {
-        &mut self.0.backend_mut().budget
+        &mut self.pipeline.backend.budget
     }
 
     /// Sends `commands` as one pipeline.
     pub(crate) fn pipeline(&mut self, commands: Vec<Vec<Bytes>>) -> Vec<(Reply, Protocol)> {
         let (mut commands, mut replies) = (commands.into_iter(), Vec::new());
-        while commands.len() > 0 || !self.0.is_empty() {
-            while self.0.has_room()
+        while commands.len() > 0 || !self.pipeline.is_empty() {
+            while self.pipeline.has_room()
                 && let Some(args) = commands.next()
             {
-                self.0.push(args);
+                self.pipeline.push(args);
             }
-            let work = pin!(
-                self.0
-                    .advance(|reply, protocol| replies.push((reply.clone(), protocol)))
-            );
-            assert!(
-                work.poll(&mut Context::from_waker(Waker::noop()))
-                    .is_ready()
-            );
+
+            let collect = |reply: &Reply, protocol| replies.push((reply.clone(), protocol));
+            RUNTIME.block_on(self.pipeline.advance(collect));
+
+            // Let a blocking command time out at once.
+            self.connection.unblock(Reply::NullArray);
         }
         replies
     }
@@ -144,6 +179,12 @@ impl Client {
             .pop()
             .unwrap()
             .0
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        self.connection.clients.remove(&self.connection);
     }
 }
 

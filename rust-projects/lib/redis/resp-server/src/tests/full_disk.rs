@@ -1,6 +1,6 @@
 //! The requests that may be committed on a full disk.
 
-use crate::support::{Client, Store};
+use super::support::{Client, Store};
 
 #[test]
 fn request_that_takes_an_element_needs_no_space() {

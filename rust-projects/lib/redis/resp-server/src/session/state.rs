@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use commands::acl::User;
+use commands::{CommandId, Database};
+use executor::Request;
 use resp::{Protocol, Reply};
 
 use super::queue::Transaction;
 use super::subscriptions::Subscriptions;
 use super::tracking::Tracking;
-use crate::context::user::User;
-use crate::{CommandId, Database};
 
 /// The requests that get a reply, as chosen with CLIENT REPLY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +52,7 @@ pub struct Session {
 
 impl Session {
     /// Creates the state of a new connection; CLIENT ID returns `id`.
-    pub fn new(id: u64) -> Self {
+    pub(crate) fn new(id: u64) -> Self {
         Self {
             id,
             protocol: Protocol::Resp2,
@@ -78,40 +79,44 @@ impl Session {
     }
 
     /// Returns the connection's id, which CLIENT ID reports.
-    pub fn id(&self) -> u64 {
+    pub(crate) fn id(&self) -> u64 {
         self.id
     }
 
     /// Returns the protocol for the reply. Read it after [`Session::admit`] or
     /// [`Session::execute`], which may change it.
-    pub fn protocol(&self) -> Protocol {
+    pub(crate) fn protocol(&self) -> Protocol {
         self.protocol
     }
 
     /// Returns the protocol for the reply to the last request; `None` if the client has turned this
     /// reply off with CLIENT REPLY.
-    pub fn reply_protocol(&self) -> Option<Protocol> {
+    pub(crate) fn reply_protocol(&self) -> Option<Protocol> {
         (!self.is_silent).then_some(self.protocol)
     }
 
     /// Returns the command of the last request; `None` if the command was unknown or not allowed.
-    pub fn last_command(&self) -> Option<CommandId> {
+    pub(crate) fn last_command(&self) -> Option<CommandId> {
         self.last_command
     }
 
     /// Returns true if the client gave a correct password.
-    pub fn is_authenticated(&self) -> bool {
+    pub(crate) fn is_authenticated(&self) -> bool {
         self.is_authenticated
     }
 
-    /// Returns true if the client accepts outdated data from a replica (READONLY).
-    pub fn reads_stale(&self) -> bool {
-        self.reads_stale
+    /// Gives `request` the user and the consistency that the client has chosen.
+    #[inline]
+    pub(crate) fn configure(&self, request: &mut Request) {
+        request.set_sender(self.user.clone(), self.noloop_id());
+        if self.reads_stale {
+            request.allow_stale_reads();
+        }
     }
 
     /// Returns the approximate memory for the open transaction, the subscriptions and the tracked
     /// prefixes, in bytes.
-    pub fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         let transaction = self.transaction.as_ref();
         transaction.map_or(0, |open| open.queued_bytes)
             + self.subscriptions.bytes
@@ -124,7 +129,7 @@ impl Session {
     }
 
     /// Sets the number of watched keys that CLIENT LIST shows.
-    pub fn set_watched_keys(&mut self, count: usize) {
+    pub(crate) fn set_watched_keys(&mut self, count: usize) {
         self.watched_keys = count;
     }
 }

@@ -1,15 +1,21 @@
-//! Runs every scenario in `commands/tests/scenarios` and compares the replies.
+//! Runs every scenario in `tests/scenarios` of `commands` and `executor`, and compares the replies.
 //!
-//! `BLESS=1 cargo test -p executor --test all scenarios` writes the expected replies anew; review
+//! `BLESS=1 cargo test -p resp-server scenarios` writes the expected replies anew; review
 //! the difference.
 
-use crate::script::play;
+use super::script::play;
 
 const COMMANDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../commands");
+const EXECUTOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../executor");
 
 #[test]
 fn every_command_scenario_gets_its_expected_replies() {
     test_support::check_scenarios(COMMANDS, play);
+}
+
+#[test]
+fn scripts_get_the_same_replies_as_in_redis() {
+    test_support::check_scenarios(EXECUTOR, play);
 }
 
 #[test]

@@ -1,0 +1,94 @@
+//! The input buffer of a connection.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use resp::{Limits, ProtocolError, Request, RequestParser};
+
+use crate::Client;
+
+/// Maximum buffer space for one read, in bytes. A read has more space only while a large argument
+/// arrives.
+pub(crate) const MAX_READ_BYTES: usize = 64 << 10;
+/// Maximum size of one read from a client without the password. Replies can be 30 times as large.
+const UNAUTHENTICATED_READ_BYTES: usize = 512;
+
+/// The requests that a client has sent and that the handler has not taken yet.
+#[derive(Debug)]
+pub(crate) struct Requests {
+    pub(crate) parser: RequestParser,
+    pub(crate) input: BytesMut,
+    /// Largest amount of input since the buffer was last released, in bytes. Taking a request from
+    /// the buffer does not free its memory.
+    pub(crate) peak_bytes: usize,
+    /// True while the client may send only small requests, because it has not authenticated.
+    pub(crate) is_restricted: bool,
+    client: Arc<Client>,
+    pub(crate) error: Option<ProtocolError>,
+}
+
+impl Requests {
+    pub(crate) fn new(client: Arc<Client>) -> Self {
+        let requires_password = client.clients.requires_password();
+        let first = if requires_password {
+            Limits::UNAUTHENTICATED
+        } else {
+            client.clients.limits
+        };
+        Self {
+            parser: RequestParser::new(first),
+            input: BytesMut::new(),
+            peak_bytes: 0,
+            is_restricted: requires_password,
+            client,
+            error: None,
+        }
+    }
+
+    /// Returns the memory for received requests, in bytes.
+    pub(crate) fn memory_bytes(&mut self) -> usize {
+        self.peak_bytes = self.peak_bytes.max(self.needed_bytes());
+        self.peak_bytes
+    }
+
+    /// Returns the maximum number of bytes for one read.
+    pub(crate) fn read_limit(&self) -> usize {
+        if self.is_restricted {
+            UNAUTHENTICATED_READ_BYTES
+        } else {
+            usize::MAX
+        }
+    }
+
+    fn needed_bytes(&self) -> usize {
+        self.input.len() + self.parser.incomplete_bytes()
+    }
+
+    /// Frees the memory of executed requests if they take most of a large buffer. Call it when the
+    /// handler holds no request.
+    pub(crate) fn shrink(&mut self) {
+        let needed = self.needed_bytes();
+        if self.peak_bytes > 2 * MAX_READ_BYTES && needed < self.peak_bytes / 2 {
+            self.parser.release_buffer(&mut self.input);
+            self.peak_bytes = needed;
+        }
+    }
+
+    /// Returns the next request; `None` if it has not arrived completely.
+    #[inline]
+    pub(crate) fn take(&mut self) -> Option<Request> {
+        self.parser.parse(&mut self.input).unwrap_or_else(|error| {
+            // The connection reports the error after the replies to the earlier requests.
+            self.error = Some(error);
+            None
+        })
+    }
+
+    /// Allows large requests. Call it when the client has authenticated.
+    pub(crate) fn lift_restrictions(&mut self) {
+        if self.is_restricted {
+            self.parser.set_limits(self.client.clients.limits);
+            self.is_restricted = false;
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Tests of the whole path of a command, with a backend in memory.
+
+mod budget;
+mod full_disk;
+mod memory;
+mod scenarios;
+mod script;
+mod session;
+mod sockets;
+mod support;
