@@ -10,9 +10,7 @@ use commands::clock::StoreTime;
 use commands::glob::{Case, Pattern};
 use commands::rdb;
 use commands::{Database, LocalState, Pair, keyspace};
-use executor::scripting;
-use executor::scripting::{Interpreter, stored_libraries};
-use executor::{Budget, Effects};
+use executor::{Budget, Effects, Interpreter, stored_libraries};
 use resp::Reply;
 use resp_server::connect::Credentials;
 use storage::file::RealFs;
@@ -168,7 +166,9 @@ impl Opened {
             Place::Rdb(path) => Self::Rdb(path.clone()),
             Place::Json(path) => Self::Json(JsonReader::open(path)?),
             Place::Store(Location::Directory(dir)) => {
-                Self::Directory(data_dir::open(dir)?, LocalState::default(), dir.clone())
+                let engine = data_dir::open(dir)?;
+                keyspace::check_format(&engine)?;
+                Self::Directory(engine, LocalState::default(), dir.clone())
             }
             Place::Store(Location::Cluster(address)) => {
                 Self::Cluster(TikvEngine::connect(address)?, LocalState::default(), None)
@@ -337,7 +337,7 @@ fn execute(
         clock: || Duration::ZERO,
         ..Budget::default()
     };
-    let scripts = Interpreter::new(scripting::system_clock);
+    let scripts = Interpreter::new(executor::coarse_time);
     let view = executor::View {
         scripts: Some(&scripts),
         ..executor::View::new(engine, now, local)

@@ -80,6 +80,11 @@ pub enum Error {
         "the data has the format of an earlier version: serve it with that version, and move it to a new directory with `kvs-admin copy`"
     )]
     OldFormat,
+    /// The data has the format of [`storage::strings`].
+    #[error(
+        "the directory contains the data of a milestone, such as kvs-2 or kvs-server-5: open it with that program, or use another directory"
+    )]
+    MilestoneFormat,
     /// A function for strings was called for a collection.
     #[error("the value of key {key:?} is not a string")]
     NotAString {
@@ -145,8 +150,10 @@ pub(crate) fn refuse<T>(message: &'static str) -> Outcome<T> {
     Err(Stop::Refuse(Reply::error(message)))
 }
 
-pub(crate) const SYNTAX: &str = "ERR syntax error";
-pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+/// The error for arguments that do not follow the syntax of their command.
+pub const SYNTAX: &str = "ERR syntax error";
+/// The error for an argument or a value that must be a 64-bit integer.
+pub const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(crate) const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 pub(crate) const WRONG_TYPE: &str =
     "WRONGTYPE Operation against a key holding the wrong kind of value";

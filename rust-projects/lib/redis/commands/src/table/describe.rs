@@ -4,20 +4,19 @@
 use bytes::Bytes;
 use resp::Reply;
 
-use crate::Command;
-use crate::families::replies::map;
 use crate::glob::{Case, Pattern};
 use crate::parse::arguments::capitals;
 use crate::parse::subcommand;
 use crate::parse::syntax::{Argument, Kind, Syntax};
-use crate::table::{COMMANDS, SYNTAX, Spec, acl, find};
+use crate::table::{COMMANDS, KeyAccess, SYNTAX, Spec, acl, find};
+use crate::{Command, CommandKind};
 
 /// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory
 /// than its name.
 const MAX_NAMES: usize = 1024;
 
-/// Executes COMMAND with its subcommands.
-pub(super) fn execute(args: &[Bytes]) -> Reply {
+/// Executes COMMAND. [`Command::parse_for_client`] must have accepted `args`.
+pub fn describe(args: &[Bytes]) -> Reply {
     let subcommand = args.get(1).map(|name| capitals(name));
     let rest = args.get(2..).unwrap_or_default();
     match subcommand.as_deref() {
@@ -121,10 +120,13 @@ fn keys(request: &[Bytes]) -> Option<(Command<'_>, Vec<Bytes>)> {
 
 /// Returns the entry of a command in COMMAND INFO.
 fn info(spec: &Spec) -> Reply {
+    let is_read_only_script =
+        spec.kind == CommandKind::Script && matches!(spec.access, KeyAccess::Read);
+
     let entry = |name, syntax: &Syntax, arity: i8, keys: [i8; 3], subcommands| {
         let is_in = |category| acl::is_in(category, spec, syntax);
         let flags = flags(&[
-            ("readonly", is_in("read") || spec.name.ends_with("_RO")),
+            ("readonly", is_in("read") || is_read_only_script),
             ("write", is_in("write")),
             ("denyoom", spec.may_add_data()),
             ("admin", is_in("admin")),
@@ -179,7 +181,7 @@ fn docs(command: &Syntax) -> Reply {
         let entries = command.subcommands.iter().map(entry);
         fields.push(("subcommands", Reply::Map(entries.collect())));
     }
-    map(fields)
+    Reply::map(fields)
 }
 
 fn arguments_field(arguments: &[Argument]) -> (&'static str, Reply) {
@@ -200,7 +202,7 @@ fn arguments_field(arguments: &[Argument]) -> (&'static str, Reply) {
             ("type", Reply::bulk(kind)),
             ("flags", flags),
         ];
-        map(fields.into_iter().chain(detail))
+        Reply::map(fields.into_iter().chain(detail))
     });
     ("arguments", Reply::Array(entries.collect()))
 }

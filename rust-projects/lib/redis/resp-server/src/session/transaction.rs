@@ -5,18 +5,10 @@ use resp::Reply;
 
 use super::{Admitted, Session};
 
-/// Returns true if a command is executed at once, even after MULTI.
-pub(super) fn is_immediate(name: &str) -> bool {
-    matches!(
-        name,
-        "EXEC" | "DISCARD" | "MULTI" | "WATCH" | "QUIT" | "RESET"
-    )
-}
-
 impl Session {
     /// Notes that a WATCH has failed, so that the next EXEC aborts. A client that pipelines its
     /// transaction must not run it unguarded.
-    pub fn fail_watch(&mut self) {
+    pub(crate) fn fail_watch(&mut self) {
         self.has_failed_watch = true;
     }
 
