@@ -112,20 +112,6 @@ pub fn check_format(reader: &dyn Reader) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether `engine_key` belongs to the format of this module.
-pub fn owns(engine_key: &[u8]) -> bool {
-    Database::split(engine_key).is_some()
-        || engine_key == NEXT_ID_KEY
-        || matches!(
-            engine_key,
-            [
-                SCRIPT_COLUMN | FUNCTION_COLUMN | USER_COLUMN | SETTING_COLUMN | MESSAGE_COLUMN,
-                ..
-            ]
-        )
-        || engine_key == crate::clock::CLOCK_KEY
-}
-
 /// Returns the engine key of the metadata that belongs to a metadata record or to an expiry entry.
 pub fn metadata_key_of(engine_key: &bytes::Bytes) -> Option<bytes::Bytes> {
     match Database::split(engine_key)? {
