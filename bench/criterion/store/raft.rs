@@ -72,11 +72,11 @@ fn append(bencher: &mut Bencher<'_>, &batch: &usize) {
             entries: (count as u64 + 1..).take(batch).map(entry).collect(),
             ..Write::default()
         };
-        log.append(&[(1, write)]).unwrap();
+        log.append(&[write]).unwrap();
         log.sync().unwrap();
         count += batch;
     });
     drop(log);
     let (_, recovered) = open();
-    assert_eq!(recovered.groups[&1].entries.len(), count);
+    assert_eq!(recovered.entries.len(), count);
 }

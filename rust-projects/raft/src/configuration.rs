@@ -13,10 +13,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use crate::NodeId;
 
 /// The members of a cluster: voters and learners.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Configuration {
     /// The voters. An election or a commit needs a majority of them.
     pub voters: BTreeSet<NodeId>,
@@ -41,7 +43,7 @@ pub enum VoteResult {
 }
 
 /// The reason why a configuration cannot be changed to another one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
     /// The new configuration has no voters.
     #[error("a cluster needs at least one voter")]

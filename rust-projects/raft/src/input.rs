@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::{ChangeError, Entry, Envelope, Index, LogId, NodeId, SnapshotMeta, Write, WriteNumber};
 
@@ -90,7 +91,7 @@ pub struct ReadState {
 }
 
 /// The reason why a request was refused. A refused request has no effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error, Serialize, Deserialize)]
 pub enum Refused {
     /// This server is not the leader. The value is the leader, if this server knows it.
     #[error("this server is not the leader")]

@@ -4,10 +4,12 @@
 //! follower's *session*, and the follower's replies contain it too. A server that was removed and
 //! added again has a new session, so old replies are not mistaken for new ones.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{Entry, Index, LogId, NodeId, SnapshotMeta, Term};
 
 /// A message with its sender, receiver and term.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Envelope {
     /// The sender.
     pub from: NodeId,
@@ -21,7 +23,7 @@ pub struct Envelope {
 }
 
 /// The content of a message.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Asks whether the receiver would vote for the sender (thesis, 9.6). A server sends this
     /// before it starts a new term, so that a server that cannot win does not disturb the
@@ -116,7 +118,7 @@ pub enum Message {
 }
 
 /// A follower's answer to a [`Message::Append`] or [`Message::InstallSnapshot`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Appended {
     /// The follower's log is durable up to this index, and equal to the leader's log.
     Matched(Index),

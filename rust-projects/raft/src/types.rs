@@ -1,6 +1,7 @@
 //! Basic types of the Raft paper: terms, indexes, entries, and the writes to disk.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::Configuration;
 
@@ -18,7 +19,9 @@ pub type WriteNumber = u64;
 ///
 /// Ids are compared by term first, then by index. So the log with the greater last id is more
 /// up-to-date (section 5.4.1).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct LogId {
     /// Term of the leader that created the entry.
     pub term: Term,
@@ -35,7 +38,7 @@ impl LogId {
 }
 
 /// The term and vote that a server must keep across a crash (Figure 2, "persistent state").
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
     /// The latest term that the server has seen.
     pub term: Term,
@@ -44,7 +47,7 @@ pub struct HardState {
 }
 
 /// The content of an entry.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// No content. Each leader appends such an entry first: once it is committed, all entries
     /// before it are committed too (section 8).
@@ -68,7 +71,7 @@ impl Payload {
 }
 
 /// One entry of the log.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
     /// Term and index of the entry.
     pub id: LogId,
@@ -87,7 +90,7 @@ impl Entry {
 }
 
 /// The description of a snapshot. The state machine holds the snapshot's data.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SnapshotMeta {
     /// Id of the snapshot's data, chosen by the caller of the consensus core.
     pub id: u64,

@@ -122,6 +122,11 @@ impl Identity {
             Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),
             Owner::RaftLog => self.format,
         };
+        let older = match self.owner {
+            Owner::Engine(_) => OLDER_FORMATS,
+            Owner::RaftLog => 1..self.format,
+        };
+
         match Self::read(files, dir)? {
             Some(found) if found.owner != self.owner => Err(self.refuse(dir, found.owner)),
             Some(found) if found.format > supported => Err(Error::NewerFormat {
@@ -130,7 +135,7 @@ impl Identity {
                 found: found.format,
                 supported,
             }),
-            Some(found) if OLDER_FORMATS.contains(&found.format) => Err(Error::OlderFormat {
+            Some(found) if older.contains(&found.format) => Err(Error::OlderFormat {
                 dir: dir.to_owned(),
             }),
             Some(_) => Ok(()),

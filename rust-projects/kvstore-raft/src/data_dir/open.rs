@@ -4,8 +4,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use raft::{Configuration, HardState};
-use raft_log::{Health, RaftLog};
+use raft::Configuration;
+use raft_log::RaftLog;
 use replica::{Now, Recovered, Replica, Settings, StateEngine};
 use storage::SyncPolicy;
 use storage::file::{FileSystem, RealFs};
@@ -14,10 +14,6 @@ use super::DataDirError;
 use super::engines::{StateDirs, StateError};
 use super::identity::Identity;
 use crate::auth::token::{Token, random, write_private};
-
-/// Id of this node's Raft group in the log. The format of the log allows several Raft groups, but a
-/// node uses only one.
-pub(crate) const GROUP: raft_log::GroupId = 1;
 
 /// Returns the path of the token file in a data directory.
 #[must_use]
@@ -96,9 +92,8 @@ pub(crate) fn open(
     if let Some(cut) = &found.tail {
         tracing::warn!(file = %cut.path.display(), offset = cut.offset, bytes = cut.bytes, "removed an incomplete write from the end of the log");
     }
-    if let Health::Damaged(damage) = found.health(GROUP) {
-        let what = damage.to_string();
-        return Err(DataDirError::Damaged { what });
+    for damage in &found.damage {
+        tracing::warn!("{damage}; no data is lost, but check the disk");
     }
     let recovered = recovered(identity, found);
     let boot = next_boot(dir)?;
@@ -108,7 +103,7 @@ pub(crate) fn open(
             snapshot: Some(snapshot),
             ..raft::Write::default()
         };
-        log.append(&[(GROUP, write)])?;
+        log.append(&[write])?;
         log.sync()?;
     }
     // Remove the segments that were kept for a follower before the restart. Later, this would block
@@ -140,40 +135,33 @@ fn open_log(
         segment_bytes,
         ..raft_log::Options::default()
     };
-    Ok(RaftLog::open(Arc::new(RealFs), &log_dir(dir), options)?)
+    match RaftLog::open(Arc::new(RealFs), &log_dir(dir), options) {
+        Err(raft_log::Error::Damaged(damage)) => Err(DataDirError::Damaged {
+            what: damage.to_string(),
+        }),
+        opened => Ok(opened?),
+    }
 }
 
 /// Returns the index of the last entry that was deleted from the log. The log must not be open.
 pub(crate) fn compacted_index(dir: &Path, segment_bytes: u64) -> Result<raft::Index, DataDirError> {
     let (_, found) = open_log(dir, segment_bytes)?;
-    let base = found
-        .groups
-        .get(&GROUP)
-        .and_then(|group| group.base.as_ref());
-    Ok(base.map_or(0, |base| base.last.index))
+    Ok(found.base.map_or(0, |base| base.last.index))
 }
 
-fn recovered(identity: &Identity, mut found: raft_log::Recovered) -> Recovered {
-    let group = found.groups.remove(&GROUP);
+fn recovered(identity: &Identity, found: raft_log::Recovered) -> Recovered {
     // The list of initial members is empty if this node joined the cluster later. The members are
     // then in the log.
     let founders = Configuration::of_voters(identity.founders.keys().copied());
-    let Some(group) = group else {
-        return Recovered {
-            hard_state: HardState::default(),
-            configuration: founders,
-            ..Recovered::default()
-        };
-    };
-    let (compacted, configuration) = match group.base {
+    let (compacted, configuration) = match found.base {
         Some(base) => (base.last, base.configuration),
         None => (raft::LogId::default(), founders),
     };
     Recovered {
-        hard_state: group.hard_state,
+        hard_state: found.hard_state,
         compacted,
         configuration,
-        entries: group.entries,
+        entries: found.entries,
     }
 }
 

@@ -12,7 +12,7 @@ use storage::file::{FileSystem, PartialDir, RealFs};
 
 use super::DataDirError;
 use super::identity::{self, Identity};
-use super::open::{GROUP, keep_token, log_dir, new_token, open, open_states};
+use super::open::{keep_token, log_dir, new_token, open, open_states};
 use crate::auth::token::random;
 
 /// Size of new log and state files in bytes. The node may create later files with another size.
@@ -71,7 +71,7 @@ fn fill(
         ..raft_log::Options::default()
     };
     let (mut log, _) = RaftLog::open(Arc::new(RealFs), &log_dir(partial), options)?;
-    log.append(&[(GROUP, write)])?;
+    log.append(&[write])?;
     log.close()?;
     let mut identity = Identity::new(name, node)?;
     identity.founders = [(node, identity.incarnation)].into();
@@ -144,7 +144,7 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     // that still accepts messages of the old cluster. If the process ends after this line, the
     // recovery can be repeated.
     identity.write(dir)?;
-    log.append(&[(GROUP, write)])?;
+    log.append(&[write])?;
     log.close()?;
     engine.sync()?;
     Ok(RecoveryReport {
@@ -180,7 +180,7 @@ mod tests {
         };
         let options = raft_log::Options::default();
         let (mut log, _) = RaftLog::open(Arc::new(RealFs), &log_dir(dir.path()), options).unwrap();
-        log.append(&[(GROUP, removal)]).unwrap();
+        log.append(&[removal]).unwrap();
         log.close().unwrap();
         let error = recover(dir.path()).unwrap_err();
         assert!(matches!(error, DataDirError::NotMember(1)), "{error}");

@@ -34,7 +34,6 @@ use super::workers::Workers;
 use crate::auth::tls::AddressError;
 use crate::data_dir::DataDirError;
 use crate::data_dir::engines::StateDirs;
-use crate::data_dir::open::GROUP;
 use crate::data_dir::safe_points;
 use crate::metrics::Consistency;
 use crate::system::{now_ms, run_in_background};
@@ -120,7 +119,7 @@ pub(crate) struct Node {
     states: StateDirs,
     /// The writes that the log has not accepted yet. While the disk is full, they wait here, and a
     /// purge waits in `purge`.
-    unwritten: Vec<(raft_log::GroupId, raft::Write)>,
+    unwritten: Vec<raft::Write>,
     unwritten_since: Option<Instant>,
     purge: Option<(raft::LogId, raft::Configuration)>,
     /// Time of the last measurement of the disk space, and the last applied entry at that time.
@@ -544,12 +543,12 @@ impl Node {
     /// because clients must be served in between: a single node commits each entry with the sync,
     /// and at once proposes the next one while keys expire.
     fn handle_actions(&mut self) -> Result<(), NodeError> {
-        if self.log.keep_purged(GROUP, self.replica.first_kept()) {
+        if self.log.keep_purged(self.replica.first_kept()) {
             self.states.write_log(|| self.log.reclaim())?;
         }
         let mut writes = std::mem::take(&mut self.unwritten);
         for actions in std::mem::take(&mut self.actions) {
-            writes.extend(actions.write.map(|write| (GROUP, write)));
+            writes.extend(actions.write);
             self.purge = actions.purge.or(self.purge.take());
             if let Some(index) = actions.flush {
                 self.flush(index);
@@ -563,7 +562,7 @@ impl Node {
         // room for them.
         if let Some((last, configuration)) = &self.purge {
             let purge = || {
-                self.log.purge(&[(GROUP, *last, configuration.clone())])?;
+                self.log.purge(*last, configuration)?;
                 self.log.reclaim()
             };
             if self.states.write_log(purge)? {
@@ -577,11 +576,11 @@ impl Node {
     }
 
     /// Appends `writes` to the log and syncs it. Keeps them in `unwritten` if the disk is too full.
-    fn append(&mut self, writes: Vec<(raft_log::GroupId, raft::Write)>) -> Result<(), NodeError> {
-        let Some(number) = writes.last().map(|(_, write)| write.number) else {
+    fn append(&mut self, writes: Vec<raft::Write>) -> Result<(), NodeError> {
+        let Some(number) = writes.last().map(|write| write.number) else {
             return Ok(());
         };
-        let entries = || writes.iter().flat_map(|(_, write)| &write.entries);
+        let entries = || writes.iter().flat_map(|write| &write.entries);
         let bytes = entries().map(raft::Entry::size).sum::<usize>() as u64;
         let append_began = Instant::now();
         if !self.states.append_log(bytes, || self.log.append(&writes))? {
@@ -657,7 +656,7 @@ impl Node {
     /// Reads log entries from the start of the range `indexes` for a peer, on another thread. Reads
     /// at most one segment.
     fn load(&self, to: NodeId, indexes: RangeInclusive<Index>) {
-        let reader = self.log.reader(GROUP, indexes);
+        let reader = self.log.reader(indexes);
         let inbox = self.inbox.clone();
         run_in_background(move || {
             let entries = reader.and_then(|reader| {

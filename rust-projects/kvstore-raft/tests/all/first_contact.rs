@@ -153,8 +153,8 @@ fn old_data_directory_is_refused_and_left_unchanged() {
     node.kill();
     let file = place.data_dir(1).join("NODE");
     let current = fs::read_to_string(&file).unwrap();
-    for old in ["keyproof-node 1", "keyproof-node 4"] {
-        fs::write(&file, current.replace("keyproof-node 5", old)).unwrap();
+    for old in ["keyproof-node 1", "keyproof-node 5"] {
+        fs::write(&file, current.replace("keyproof-node 6", old)).unwrap();
         let before = contents(&place.data_dir(1));
         let (_, said) = place.refusal(&[]);
         assert!(said.contains("kvs-client export"), "{said}");

@@ -6,14 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use raft::{Configuration, Entry, Index, LogId, SnapshotMeta, Write, WriteNumber};
-use raft_log::{Error, GroupId, Health, Options, RaftLog};
+use raft_log::{Error, Options, RaftLog};
 use replica::Recovered;
 use simulation::Random;
 use storage::file::fault::{CrashMode, FaultFs, Tearing};
 
 use crate::disk::{DiskFailed, LogDisk};
 
-const GROUP: GroupId = 1;
 const DIR: &str = "/log";
 /// Size of a log segment in bytes. It is small, so that a simulation uses many segments.
 const SEGMENT_BYTES: u64 = 4096;
@@ -59,16 +58,16 @@ impl FileDisk {
         }
     }
 
-    fn recovered(&self, group: raft_log::Group) -> Recovered {
-        let (compacted, configuration) = group.base.map_or_else(
+    fn recovered(&self, found: raft_log::Recovered) -> Recovered {
+        let (compacted, configuration) = found.base.map_or_else(
             || (LogId::default(), self.founders.clone()),
             |base| (base.last, base.configuration),
         );
         Recovered {
-            hard_state: group.hard_state,
+            hard_state: found.hard_state,
             compacted,
             configuration,
-            entries: group.entries,
+            entries: found.entries,
         }
     }
 }
@@ -81,24 +80,14 @@ impl LogDisk for FileDisk {
         };
         let files = Arc::new(self.files.clone());
         let opened = RaftLog::open(files, Path::new(DIR), options);
-        let (log, mut found) = opened.map_err(|error| self.failed(&error))?;
-        if let Health::Damaged(damage) = found.health(GROUP) {
-            panic!("the log reports damage after a crash: {damage}");
-        }
+        let (log, found) = opened.map_err(|error| self.failed(&error))?;
         self.log = Some(log);
         self.unsynced = 0;
-        let group = found.groups.remove(&GROUP);
-        Ok(group.map_or_else(
-            || Recovered {
-                configuration: self.founders.clone(),
-                ..Recovered::default()
-            },
-            |group| self.recovered(group),
-        ))
+        Ok(self.recovered(found))
     }
 
     fn append(&mut self, write: &Write) -> Result<(), DiskFailed> {
-        let appended = self.log().append(&[(GROUP, write.clone())]);
+        let appended = self.log().append(std::slice::from_ref(write));
         appended.map_err(|error| self.failed(&error))?;
         self.unsynced += 1;
         Ok(())
@@ -106,18 +95,18 @@ impl LogDisk for FileDisk {
 
     fn purge(&mut self, last: LogId, configuration: &Configuration) -> Result<(), DiskFailed> {
         let log = self.log();
-        let purged = log.purge(&[(GROUP, last, configuration.clone())]);
+        let purged = log.purge(last, configuration);
         let reclaimed = purged.and_then(|_| log.reclaim());
         reclaimed.map_err(|error| self.failed(&error))?;
         Ok(())
     }
 
     fn keep_purged(&mut self, first: Option<Index>) {
-        self.log().keep_purged(GROUP, first);
+        self.log().keep_purged(first);
     }
 
     fn read(&mut self, indexes: RangeInclusive<Index>) -> Vec<Entry> {
-        let reader = self.log().reader(GROUP, indexes);
+        let reader = self.log().reader(indexes);
         let entries = reader.and_then(|reader| reader.read().ok());
         entries.unwrap_or_default()
     }

@@ -209,7 +209,6 @@ mod tests {
                 bytes: 1000,
                 live_bytes: 100,
                 unused_bytes: 0,
-                groups: 1,
             },
             leader_silent: Duration::from_millis(silent_ms),
             configuration: Configuration::of_voters([1, 2]),

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::{Damage, GroupId};
+use crate::Damage;
 
 /// The result of an operation of the log.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -11,10 +11,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     /// The call breaks a rule of Raft. Nothing was written; this is a bug in the caller.
-    #[error("invalid change to the log of group {group}: {what}")]
+    #[error("invalid change to the log: {what}")]
     Invalid {
-        /// The group's id.
-        group: GroupId,
         /// The rule of Raft that the call breaks.
         what: &'static str,
     },
@@ -25,17 +23,6 @@ pub enum Error {
         len: usize,
         /// Maximum length of a batch in bytes.
         max: usize,
-    },
-    /// The group may have lost data that it had acknowledged. Nothing was written. The member must
-    /// not vote any more: replace it by a new one.
-    #[error(
-        "the log of group {group} lost entries on this member ({damage}): replace this member with a new one"
-    )]
-    GroupDamaged {
-        /// The group's id.
-        group: GroupId,
-        /// The damage that affects the group.
-        damage: Damage,
     },
     /// The disk is full. Nothing was written, and earlier batches are not affected. Purge old log
     /// entries, or free space in other ways, then append again.
@@ -53,11 +40,11 @@ pub enum Error {
         /// The failure after which the log stopped writing.
         cause: String,
     },
-    /// Data in a file is damaged although it was recorded as durable. No data was deleted. Reopen
-    /// the log to see which Raft groups are affected.
-    #[error("{0}: open the log again to see which Raft groups are affected")]
+    /// Durable data is lost, perhaps a vote or an acknowledged entry. If the log does not open for
+    /// this reason, the node must not vote any more: replace it with a new one.
+    #[error("{0}")]
     Damaged(Damage),
-    /// An error of the file layer: the directory is in use, belongs to another owner or a newer
+    /// An error of the file layer: the directory is in use, belongs to another owner or another
     /// version, or I/O failed.
     #[error(transparent)]
     Storage(#[from] storage::Error),

@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use raft::{Entry, Index};
 use storage::file::FileSystem;
-use storage::log::segment_path;
+use storage::log::{SegmentHeader, segment_path};
 
-use crate::group::Run;
-use crate::reclaim::decode_entries;
-use crate::{Damage, Error, GroupId, RaftLog, Result};
+use crate::record::{Content, LAYOUT};
+use crate::segments::{Part, scan};
+use crate::state::{Change, Run};
+use crate::{Damage, Error, RaftLog, Result};
 
-/// The purged entries of one group whose segments must not be removed.
+/// The purged entries whose segments must not be removed.
 #[derive(Debug, Default)]
 pub(crate) struct Kept {
     /// Index of the first entry that is needed; `None` if no entry is needed.
@@ -49,7 +50,6 @@ pub struct EntryReader {
     path: PathBuf,
     /// Length of the segment when the reader was created, in bytes.
     len: u64,
-    group: GroupId,
     indexes: RangeInclusive<Index>,
 }
 
@@ -61,54 +61,59 @@ impl EntryReader {
     pub fn read(self) -> Result<Vec<Entry>> {
         let mut bytes = vec![0; self.len as usize];
         self.files.open(&self.path)?.read_exact_at(&mut bytes, 0)?;
-        let (mut found, bad) = decode_entries(&bytes);
-        let entries = self.indexes.map(|index| found.remove(&(self.group, index)));
-        let (offset, what) = match (entries.collect(), bad) {
-            (Some(entries), None) => return Ok(entries),
-            // Do not use the intact entries either, because the damaged bytes may have replaced
-            // them.
-            (_, bad) => bad.unwrap_or((0, "entries of the segment are missing".into())),
-        };
-        let path = self.path;
-        Err(Error::Damaged(Damage { path, offset, what }))
+        let damaged = |offset, what| Error::Damaged(Damage::new(&self.path, offset, what));
+        let header = SegmentHeader::decode(&bytes, &LAYOUT).map_err(|what| damaged(0, what))?;
+
+        // A later entry replaces an earlier one with the same index.
+        let mut found = BTreeMap::new();
+        let (parts, _) = scan(&bytes, header.salt);
+        for part in parts {
+            let changes = match part {
+                Part::Frame {
+                    content: Content::Batch(changes),
+                    ..
+                } => changes,
+                Part::Frame { .. } => continue,
+                // The damaged bytes may have replaced intact entries, so use none of them.
+                Part::Bad { offset, what, .. } => return Err(damaged(offset, what)),
+            };
+            for change in changes {
+                if let Change::Write { entries, .. } = change {
+                    found.extend(entries.iter().map(|entry| (entry.id.index, entry.clone())));
+                }
+            }
+        }
+
+        let entries: Option<_> = self.indexes.map(|index| found.remove(&index)).collect();
+        entries.ok_or_else(|| damaged(0, "entries of the segment are missing".into()))
     }
 }
 
 impl RaftLog {
-    /// Ensures that the entries of `group` with index `first` or higher stay readable after their
+    /// Ensures that the entries with index `first` or higher stay readable after their
     /// purge. `None` keeps no entries.
     ///
     /// Returns true if a segment is no longer kept; [`RaftLog::reclaim`] then removes it. A call
     /// releases at most one segment, because the removal of many files takes long. So call this
     /// method regularly.
-    pub fn keep_purged(&mut self, group: GroupId, first: Option<Index>) -> bool {
-        let kept = self.kept.entry(group).or_default();
-        kept.first = first;
+    pub fn keep_purged(&mut self, first: Option<Index>) -> bool {
+        self.kept.first = first;
         let is_unneeded = |run: &mut Run| first.is_none_or(|first| run.last < first);
-        kept.runs.pop_front_if(is_unneeded).is_some()
+        self.kept.runs.pop_front_if(is_unneeded).is_some()
     }
 
     /// Returns a reader for the first entry in the range `indexes`, and for those that follow it in
     /// the same segment. Returns `None` if the first entry is neither in the log nor kept.
-    pub fn reader(&self, group: GroupId, indexes: RangeInclusive<Index>) -> Option<EntryReader> {
+    pub fn reader(&self, indexes: RangeInclusive<Index>) -> Option<EntryReader> {
         let (first, last) = indexes.into_inner();
-        let kept = self.kept.get(&group).into_iter();
-        let mut runs = kept
-            .flat_map(|kept| &kept.runs)
-            .chain(&self.groups.get(&group)?.runs);
+        let mut runs = self.kept.runs.iter().chain(&self.state.runs);
         let run = runs.find(|run| (run.first..=run.last).contains(&first))?;
         let closed = self.closed.iter().find(|closed| closed.id == run.segment);
         Some(EntryReader {
             files: Arc::clone(&self.directory.files),
             path: segment_path(&self.directory.path, run.segment),
             len: closed.map_or(self.active.position, |closed| closed.len),
-            group,
             indexes: first..=last.min(run.last),
         })
     }
-}
-
-/// Returns the kept entries of all groups.
-pub(crate) fn runs(kept: &BTreeMap<GroupId, Kept>) -> impl Iterator<Item = &Run> {
-    kept.values().flat_map(|kept| &kept.runs)
 }

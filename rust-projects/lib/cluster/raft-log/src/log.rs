@@ -1,43 +1,37 @@
 //! Appends entries to the log, purges old entries, and closes the log.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use raft::{Configuration, LogId, Write};
 use storage::file::{DirLock, FileSystem};
-use storage::log::{
-    FRAME_LEN, FrameHead, HEADER_LEN, begin_frame, finish_frame, fit_segment_bytes,
-};
+use storage::log::{FRAME_LEN, FrameHead, HEADER_LEN, finish_frame, fit_segment_bytes};
 use storage::{Identity, Owner};
 
-use crate::group::{Extent, GroupState};
 use crate::kept::Kept;
-use crate::open::{Opened, disk_full, open};
-use crate::record::{BATCH, Change, FORMAT, Place, STATE, put_record, put_state};
-use crate::segments::{Closed, Directory, Segment, damage};
-use crate::{Base, Error, GroupId, Options, Recovered, Result};
+use crate::open::{disk_full, open};
+use crate::record::{BATCH, FORMAT, STATE, encode};
+use crate::segments::{Closed, Directory, Segment};
+use crate::state::{Change, LogState};
+use crate::{Base, Error, Options, Recovered, Result};
 
 const IDENTITY: Identity = Identity {
     owner: Owner::RaftLog,
     format: FORMAT,
 };
 /// Maximum length of a frame in bytes. Each batch of changes is written as one frame.
-const MOST: usize = 1 << 30;
+const MAX_FRAME_BYTES: usize = 1 << 30;
 /// The buffer of a frame is reused for the next frame if it has at most this many bytes.
-const KEEP: usize = 1 << 20;
+const MAX_REUSED_BYTES: usize = 1 << 20;
 
-/// The log of all groups of a node, open for writing. Dropping it has the same effect as killing
+/// The log of a node, open for writing. Dropping it has the same effect as killing
 /// the process: unsynced batches may survive or not.
 #[derive(Debug)]
 pub struct RaftLog {
     pub(crate) directory: Directory,
-    pub(crate) groups: BTreeMap<GroupId, GroupState>,
-    pub(crate) kept: BTreeMap<GroupId, Kept>,
-    /// Damage that may have destroyed all records of groups that are missing in `groups`; `None`
-    /// if `groups` is complete.
-    pub(crate) unlisted: Option<Place>,
+    pub(crate) state: LogState,
+    pub(crate) kept: Kept,
     /// Number of the last batch.
     seq: u64,
     /// Number of the last batch that is durable.
@@ -66,17 +60,15 @@ pub struct Stats {
     pub live_bytes: u64,
     /// Number of bytes that can be written before the log needs its next segment.
     pub unused_bytes: u64,
-    /// Number of groups in the log.
-    pub groups: usize,
 }
 
 impl RaftLog {
     /// Opens the log in `dir`, which is created if absent, and returns its content.
     ///
     /// # Errors
-    /// [`storage::Error::Locked`], [`storage::Error::NotRaftLog`], [`storage::Error::NewerFormat`];
-    /// I/O errors; [`Error::DiskFull`] if there is no room for a first frame. Damage is not an
-    /// error: see [`Recovered`].
+    /// [`storage::Error::Locked`], [`storage::Error::NotRaftLog`], [`storage::Error::NewerFormat`],
+    /// [`storage::Error::OlderFormat`]; I/O errors; [`Error::DiskFull`] if there is no room for a
+    /// first frame; [`Error::Damaged`] if durable data is lost.
     pub fn open(
         files: Arc<dyn FileSystem>,
         dir: &Path,
@@ -91,84 +83,83 @@ impl RaftLog {
             path: dir.to_owned(),
             options,
         };
-        let Opened {
-            outcome,
-            closed,
-            active,
-            spares,
-            next_id,
-        } = open(&directory)?;
+
+        let mut opened = open(&directory)?;
+        let replay = opened.replay;
+        let recovered = Recovered {
+            hard_state: replay.state.hard_state,
+            base: replay.state.base.clone(),
+            entries: replay.entries.into_values().collect(),
+            tail: opened.tail,
+            damage: replay.damage,
+        };
         let mut log = Self {
             directory,
-            groups: outcome.groups,
-            kept: BTreeMap::new(),
-            unlisted: outcome.unlisted,
-            seq: outcome.seq,
-            durable: outcome.seq,
-            closed,
-            active,
-            spares,
-            next_id,
+            state: replay.state,
+            kept: Kept::default(),
+            seq: replay.seq,
+            durable: replay.seq,
+            closed: opened.closed,
+            active: opened.writable.remove(0),
+            spares: opened.writable,
+            next_id: opened.last_id + 1,
             poison: None,
             buffer: Vec::new(),
             _lock: lock,
         };
+
+        let active_path = log.directory.segment_path(log.active.id());
         if log.active.is_empty() {
             // If the disk is full, no space is reserved for this segment, so check whether a first
             // frame fits.
-            let len = FRAME_LEN + log.encode_state().0.len();
-            if !log.extend(len)? {
+            if !log.extend(log.state_len())? {
                 return Err(disk_full(dir));
             }
             log.write_state()?;
+        } else if recovered
+            .damage
+            .iter()
+            .any(|damage| damage.path == active_path)
+        {
+            // The active segment needs an intact state frame, because all others may be removed.
+            log.prepare_spare(0, false)?;
+            log.activate_spare()?;
         }
-        Ok((log, outcome.recovered))
+        Ok((log, recovered))
     }
 
-    /// Appends the writes of several groups as one batch: after a crash, all of it is there or
-    /// nothing. A group may occur several times; its writes are applied in order.
+    /// Appends `writes` in order, as one batch: after a crash, all of it is there or
+    /// nothing.
     /// [`Write::number`] is not stored. Returns the number of the batch. The batch is durable
     /// once [`RaftLog::sync`] has returned this number or a higher one.
     ///
     /// # Errors
-    /// Nothing was written after [`Error::Invalid`], [`Error::GroupDamaged`],
+    /// Nothing was written after [`Error::Invalid`],
     /// [`Error::BatchTooLarge`] and [`Error::DiskFull`]. The outcome is unknown after
     /// [`Error::Poisoned`].
-    pub fn append(&mut self, batch: &[(GroupId, Write)]) -> Result<u64> {
-        let writes = batch.iter().filter(|(_, write)| !write.is_empty());
-        let changes: Vec<_> = writes
-            .map(|(group, write)| (*group, change(write)))
-            .collect();
+    pub fn append(&mut self, writes: &[Write]) -> Result<u64> {
+        let writes = writes.iter().filter(|write| !write.is_empty());
+        let changes: Vec<_> = writes.map(change).collect();
         self.commit(&changes)
     }
 
-    /// Drops the first entries of groups. `prefixes` contains for each group the id of the last
-    /// entry to drop, and the members of the group as of this entry. The state machine must
-    /// have made the effect of this entry durable. Skips groups that have already dropped this
-    /// entry. Returns the number of the batch, like [`RaftLog::append`]; [`RaftLog::reclaim`]
+    /// Drops the entries up to and including `last`, unless they are already dropped. The state
+    /// machine must have made their effects durable. `configuration` contains the members as of
+    /// `last`. Returns the number of the batch, like [`RaftLog::append`]; [`RaftLog::reclaim`]
     /// frees the space.
     ///
     /// # Errors
     /// As [`RaftLog::append`]. On a full disk there is room for many purges.
-    pub fn purge(&mut self, prefixes: &[(GroupId, LogId, Configuration)]) -> Result<u64> {
-        let later = |group, last: &LogId| {
-            let state = self.groups.get(group);
-            last.index > state.map_or(0, GroupState::base_index)
-        };
-        let prefixes = prefixes
-            .iter()
-            .filter(|(group, last, _)| later(group, last));
-        let changes: Vec<_> = prefixes
-            .map(|(group, last, configuration)| {
-                let base = Base {
-                    last: *last,
-                    configuration: configuration.clone(),
-                    snapshot: None,
-                };
-                (*group, Change::Purge(base))
-            })
-            .collect();
-        self.commit(&changes)
+    pub fn purge(&mut self, last: LogId, configuration: &Configuration) -> Result<u64> {
+        if last.index <= self.state.base_index() {
+            return self.commit(&[]);
+        }
+
+        self.commit(&[Change::Purge(Base {
+            last,
+            configuration: configuration.clone(),
+            snapshot: None,
+        })])
     }
 
     /// Syncs everything appended so far, with one fdatasync if there is unsynced data. Returns the
@@ -199,17 +190,15 @@ impl RaftLog {
     /// Returns the current size of the log.
     pub fn stats(&self) -> Stats {
         let closed: u64 = self.closed.iter().map(|segment| segment.len).sum();
-        let runs = self.groups.values().flat_map(|group| &group.runs);
         Stats {
             segments: self.closed.len() + 1,
             bytes: closed + self.active.position,
-            live_bytes: runs.map(|run| run.bytes).sum(),
+            live_bytes: self.state.runs.iter().map(|run| run.bytes).sum(),
             unused_bytes: self
                 .directory
                 .options
                 .segment_bytes
                 .saturating_sub(self.active.position),
-            groups: self.groups.len(),
         }
     }
 
@@ -220,13 +209,12 @@ impl RaftLog {
     /// [`Error::Poisoned`]; batches that were durable before are still safe.
     pub fn close(mut self) -> Result<()> {
         self.check_poison()?;
-        let len = FRAME_LEN + self.encode_state().0.len();
-        // Append a list of all groups. It shows at the next open which groups exist, even if
-        // earlier frames are damaged by then.
-        if !self.active.is_empty() && self.extend(len)? {
+
+        // The state before the footer tells the next open that the log ends here.
+        if !self.active.is_empty() && self.extend(self.state_len())? {
             self.write_state()?;
         } else if !self.active.is_empty() && self.spares.is_empty() {
-            // After a footer without this list, the next open would expect another segment.
+            // After a footer without the state, the next open would expect another segment.
             return self.sync().map(drop);
         }
         let sealed = self.active.seal(self.seq);
@@ -253,80 +241,60 @@ impl RaftLog {
     }
 
     /// Appends a batch. If one of its changes is invalid, nothing is written.
-    pub(crate) fn commit(&mut self, changes: &[(GroupId, Change<'_>)]) -> Result<u64> {
+    fn commit(&mut self, changes: &[Change<'_>]) -> Result<u64> {
         self.check_poison()?;
-        self.check(changes)?;
+        self.state
+            .check(changes)
+            .map_err(|what| Error::Invalid { what })?;
         if changes.is_empty() {
             return Ok(self.seq);
         }
-        let seq = self.seq + 1;
-        let frame = self.encode(changes, seq);
-        if frame.len() > MOST {
-            let len = frame.len();
-            return Err(Error::BatchTooLarge { len, max: MOST });
+
+        let frame = encode(&changes, std::mem::take(&mut self.buffer));
+        let len = frame.len();
+        if len > MAX_FRAME_BYTES {
+            return Err(Error::BatchTooLarge {
+                len,
+                max: MAX_FRAME_BYTES,
+            });
         }
-        self.make_room(frame.len(), changes.iter().any(|(_, change)| grows(change)))?;
+        self.make_room(len, changes.iter().any(grows))?;
+        self.write_frame(BATCH, self.seq + 1, frame)?;
+        self.seq += 1;
+
+        for change in changes {
+            if let Change::Purge(base) = change {
+                self.kept.add(&self.state.runs, base.last.index);
+            }
+            self.state.apply(change, self.active.id());
+        }
+        Ok(self.seq)
+    }
+
+    /// Returns an upper bound of the length of a state frame, in bytes.
+    fn state_len(&self) -> usize {
+        FRAME_LEN + encode(&self.state, Vec::new()).len()
+    }
+
+    fn write_state(&mut self) -> Result<()> {
+        self.write_frame(STATE, self.seq, encode(&self.state, Vec::new()))
+    }
+
+    /// Completes the header of `frame`, and appends the frame to the active segment.
+    fn write_frame(&mut self, kind: u8, seq: u64, frame: Vec<u8>) -> Result<()> {
         let head = FrameHead {
-            kind: BATCH,
-            count: changes.len() as u32,
+            kind,
+            count: 1,
             seq,
             durable: self.active.durable,
         };
         let frame = finish_frame(frame, head, self.active.header.salt, self.active.position);
         let written = self.active.append(&frame);
-        self.or_poison(written)?;
-        self.seq = seq;
-        let segment = self.active.id();
-        for (group, change) in changes {
-            let state = self.groups.entry(*group).or_default();
-            if let (Change::Purge(base), Some(kept)) = (change, self.kept.get_mut(group)) {
-                kept.add(&state.runs, base.last.index);
-            }
-            state.apply(change, segment, seq);
-        }
-        if frame.capacity() <= KEEP {
+
+        if frame.capacity() <= MAX_REUSED_BYTES {
             self.buffer = frame;
         }
-        Ok(seq)
-    }
-
-    /// Checks that each change is valid for its group, after the changes before it.
-    fn check(&self, changes: &[(GroupId, Change<'_>)]) -> Result<()> {
-        let mut extents: BTreeMap<GroupId, Extent> = BTreeMap::new();
-        for (group, change) in changes {
-            let state = self.groups.get(group);
-            let place = match state {
-                Some(state) => &state.damage,
-                None => &self.unlisted,
-            };
-            if let Some(place) = place {
-                return Err(Error::GroupDamaged {
-                    group: *group,
-                    damage: damage(&self.directory.path, place),
-                });
-            }
-            let extent = extents
-                .entry(*group)
-                .or_insert_with(|| state.map_or_else(Extent::default, GroupState::extent));
-            *extent = extent.after(change).map_err(|what| Error::Invalid {
-                group: *group,
-                what,
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Encodes the records of batch `seq` as the payload of a frame. The frame's header is still
-    /// missing.
-    fn encode(&mut self, changes: &[(GroupId, Change<'_>)], seq: u64) -> Vec<u8> {
-        let mut frame = begin_frame(std::mem::take(&mut self.buffer));
-        let mut latest = BTreeMap::new();
-        for (group, change) in changes {
-            let before = latest.insert(*group, seq);
-            let before = before.or_else(|| self.groups.get(group).map(|state| state.latest));
-            put_record(&mut frame, seq, *group, before.unwrap_or(0), change);
-        }
-        frame
+        self.or_poison(written)
     }
 
     /// Ensures that the active segment has room for a frame of `len` bytes, if necessary by
@@ -351,32 +319,38 @@ impl RaftLog {
 
     /// Changes to the next segment. The arguments are those of [`RaftLog::make_room`].
     pub(crate) fn rotate(&mut self, len: usize, grows: bool) -> Result<()> {
-        let state = FRAME_LEN + self.encode_state().0.len();
-        let needed = (HEADER_LEN + state + len + FRAME_LEN) as u64;
-        if let Err(error) = self.prepare_spare(needed, grows) {
+        if let Err(error) = self.prepare_spare(len, grows) {
             let is_full = matches!(error, Error::DiskFull { .. });
             if !is_full || self.remove_unneeded()? == 0 {
                 return Err(error);
             }
-            self.prepare_spare(needed, grows)?;
+            self.prepare_spare(len, grows)?;
         }
-        let sealed = self.active.seal(self.seq);
-        self.or_poison(sealed)?;
-        let next = self.spares.remove(0);
-        let full = std::mem::replace(&mut self.active, next);
-        self.closed.push(full.close());
-        self.write_state()?;
+
+        self.activate_spare()?;
         self.remove_unneeded()?;
         Ok(())
     }
 
-    /// Ensures that the first spare segment has room for `needed` bytes, that there is a second
-    /// one, and that the active segment has room for its footer. If `grows` is false, the
-    /// second spare segment may be missing on a full disk.
-    fn prepare_spare(&mut self, needed: u64, grows: bool) -> Result<()> {
+    /// Seals the active segment, and begins the first spare one with a state frame.
+    fn activate_spare(&mut self) -> Result<()> {
+        let sealed = self.active.seal(self.seq);
+        self.or_poison(sealed)?;
+
+        let next = self.spares.remove(0);
+        let full = std::mem::replace(&mut self.active, next);
+        self.closed.push(full.close());
+        self.write_state()
+    }
+
+    /// Ensures that the first spare segment has room for a frame of `len` bytes, that there is a
+    /// second one, and that the active segment has room for its footer. If `grows` is false,
+    /// the second spare segment may be missing on a full disk.
+    fn prepare_spare(&mut self, len: usize, grows: bool) -> Result<()> {
         let reserved = self.active.reserve_footer();
         self.or_full(reserved)?;
 
+        let needed = (HEADER_LEN + self.state_len() + len + FRAME_LEN) as u64;
         match self.spares.first_mut() {
             Some(spare) => {
                 let reserved = spare.reserve(needed);
@@ -408,28 +382,6 @@ impl RaftLog {
             Err(storage::Error::DiskFull { .. }) => Err(disk_full(&self.directory.path)),
             result => self.or_poison(result),
         }
-    }
-
-    /// Encodes a list of all groups as the payload of a frame, whose header is still missing. Also
-    /// returns the number of records.
-    fn encode_state(&self) -> (Vec<u8>, u32) {
-        let mut frame = begin_frame(Vec::new());
-        let count = put_state(&mut frame, self.seq, self.unlisted.as_ref(), &self.groups);
-        (frame, count)
-    }
-
-    /// Appends a frame that lists all groups.
-    fn write_state(&mut self) -> Result<()> {
-        let (frame, count) = self.encode_state();
-        let head = FrameHead {
-            kind: STATE,
-            count,
-            seq: self.seq,
-            durable: self.active.durable,
-        };
-        let frame = finish_frame(frame, head, self.active.header.salt, self.active.position);
-        let written = self.active.append(&frame);
-        self.or_poison(written)
     }
 }
 

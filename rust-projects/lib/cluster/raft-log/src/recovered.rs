@@ -1,72 +1,37 @@
 //! The content of a log when it is opened, and its damage.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use raft::{Configuration, Entry, HardState, LogId};
-
-use crate::GroupId;
+use serde::{Deserialize, Serialize};
 
 /// The content of a log when it is opened.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recovered {
-    /// The groups, including damaged ones.
-    pub groups: BTreeMap<GroupId, Group>,
-    /// The unsynced bytes that were cut off the end of the log, as after a crash; `None` if
-    /// nothing was cut off.
-    pub tail: Option<CutTail>,
-    /// Damage to data that was recorded as durable, whether or not it affects a group.
-    pub damage: Vec<Damage>,
-    /// Health of the groups that are not in `groups`. If this value reports damage, a group that
-    /// is missing from `groups` may have existed and voted.
-    pub unlisted: Health,
-}
-
-impl Recovered {
-    /// Returns the health of a group, whether or not it is in `groups`.
-    pub fn health(&self, group: GroupId) -> &Health {
-        self.groups
-            .get(&group)
-            .map_or(&self.unlisted, |group| &group.health)
-    }
-}
-
-/// The data of one Raft group in the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Group {
-    /// Term and vote; for a damaged group the latest ones that could be read.
+pub struct Recovered {
+    /// The latest term and vote.
     pub hard_state: HardState,
     /// The last entry that is not in the log any more. `None` if nothing was purged or replaced by
     /// a snapshot: then the log begins at index 1.
     pub base: Option<Base>,
-    /// The entries after `base`, in order; for a damaged group only those before the damage.
+    /// The entries after `base`, in order.
     pub entries: Vec<Entry>,
-    /// Health of the group: intact if all its synced data is there.
-    pub health: Health,
+    /// The unsynced bytes that were cut off the end of the log, as after a crash; `None` if
+    /// nothing was cut off.
+    pub tail: Option<CutTail>,
+    /// Damage to bytes that the log does not need, for example to purged entries.
+    pub damage: Vec<Damage>,
 }
 
 /// The last entry that was purged or is part of a snapshot.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Base {
     /// Id of the last entry that is not in the log any more.
     pub last: LogId,
-    /// The members of the group as of the entry `last`.
+    /// The members of the cluster as of the entry `last`.
     pub configuration: Configuration,
     /// The id of the snapshot that replaced the log; `None` after a purge.
     pub snapshot: Option<u64>,
-}
-
-/// The health of a group: whether it lost durable data.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Health {
-    /// No synced data of the group is lost.
-    #[default]
-    Intact,
-    /// Durable data is lost, perhaps a vote or an acknowledged entry of this group. The member must
-    /// not vote any more, and must not count as having acknowledged any entry: replace it by a
-    /// new one.
-    Damaged(Damage),
 }
 
 /// Damage to data that was recorded as durable.
@@ -78,6 +43,16 @@ pub struct Damage {
     pub offset: u64,
     /// The reason why the bytes at `offset` are invalid.
     pub what: String,
+}
+
+impl Damage {
+    pub(crate) fn new(path: &Path, offset: u64, what: impl Into<String>) -> Self {
+        Self {
+            path: path.to_owned(),
+            offset,
+            what: what.into(),
+        }
+    }
 }
 
 impl fmt::Display for Damage {

@@ -1,16 +1,15 @@
 //! The files of the log: creates, writes and reads segments.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use storage::file::{File, FileSystem};
 use storage::log::{
-    self, FOOTER, FRAME_LEN, HEADER_LEN, Piece, Pieces, RawFrame, SegmentHeader, segment_id,
-    segment_path,
+    self, FRAME_LEN, HEADER_LEN, Piece, Pieces, SegmentHeader, segment_id, segment_path,
 };
 
-use crate::record::{BATCH, LAYOUT, Record, SEGMENT, State, take_batch, take_state};
-use crate::{Damage, Options, Result};
+use crate::record::{Content, LAYOUT, SEGMENT, decode};
+use crate::{Options, Result};
 
 /// The directory of the segments.
 #[derive(Debug)]
@@ -108,9 +107,6 @@ impl Directory {
 pub(crate) struct Closed {
     pub(crate) id: u32,
     pub(crate) len: u64,
-    /// True if it begins with an intact frame that lists all groups, so that all earlier segments
-    /// can be removed.
-    pub(crate) has_state: bool,
 }
 
 /// A segment to which the log can append.
@@ -163,7 +159,6 @@ impl Segment {
         Closed {
             id: self.id(),
             len: self.position,
-            has_state: true,
         }
     }
 
@@ -234,14 +229,6 @@ impl Segment {
     }
 }
 
-/// The content of a frame.
-#[derive(Debug)]
-pub(crate) enum Content {
-    Batch(Vec<Record>),
-    State(State),
-    Footer,
-}
-
 /// A part of a segment: an intact frame, or damaged bytes.
 pub(crate) type Part<'a> = Piece<'a, Content>;
 
@@ -255,25 +242,4 @@ pub(crate) fn scan(bytes: &[u8], salt: u64) -> (Vec<Part<'_>>, u64) {
     });
     let durable = durable.max().unwrap_or(0).max(HEADER_LEN as u64);
     (parts, durable)
-}
-
-fn decode(raw: RawFrame<'_>) -> std::result::Result<Content, String> {
-    let head = raw.head;
-    let content = match head.kind {
-        FOOTER => raw.payload.is_empty().then_some(Content::Footer),
-        BATCH => take_batch(raw.payload, head.seq, head.count).map(Content::Batch),
-        _ => take_state(raw.payload, head.seq, head.count).map(Content::State),
-    };
-    // Reject very large batch numbers, so that the numbers of later batches cannot overflow.
-    let content = content.filter(|_| head.seq < u64::MAX >> 1);
-    content.ok_or_else(|| "a record cannot be decoded".to_owned())
-}
-
-/// Returns the damage at `place`, with the path of its segment in `dir`.
-pub(crate) fn damage(dir: &Path, place: &crate::record::Place) -> Damage {
-    Damage {
-        path: segment_path(dir, place.segment),
-        offset: place.offset,
-        what: place.what.clone(),
-    }
 }

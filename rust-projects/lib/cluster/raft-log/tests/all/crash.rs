@@ -22,7 +22,6 @@ fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
     // The recovered log accepts more batches, and keeps its content after another restart.
     let mut expected = found;
     let pick = Pick {
-        group: 1,
         kind: 19,
         a: 2,
         len: 700,
@@ -51,12 +50,6 @@ fn reclaimed(disk: &FaultFs) -> usize {
 #[test]
 fn power_loss_at_any_operation_keeps_synced_batches() {
     cut_everywhere(7, 120, 8);
-}
-
-#[test]
-fn moving_entries_to_a_new_segment_survives_a_power_loss() {
-    // In this workload one group never purges. The oldest segment is removed only after this
-    // group's entries were copied to a new one.
     cut_everywhere(8, 120, 3);
 }
 
@@ -153,7 +146,7 @@ fn truncated_log_contains_the_first_batches_without_gaps() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     let mut random = SplitMix64::new(3);
-    let mut states = vec![Model::new()];
+    let mut states = vec![Model::default()];
     for step in 1..=60 {
         let picks = [Pick::random(&mut random), Pick::random(&mut random)];
         let mut model = states.last().unwrap().clone();

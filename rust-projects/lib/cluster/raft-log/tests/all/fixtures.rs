@@ -35,17 +35,13 @@ fn operations() -> [Op; 2] {
         ..Write::default()
     };
     let writes = Op::Append(vec![
-        (1, vote(2, 3)),
-        (1, entries(2, 1..=57)),
-        (1, entries(4, 58..=58)),
-        (2, snapshot(id(9, 9))),
-        (2, entries(9, 10..=10)),
-        (3, snapshot(id(6, 40))),
-        (3, entries(6, 41..=42)),
-        (5, snapshot(id(7, 7))),
-        (300, vote(1, 300)),
+        vote(2, 300),
+        entries(2, 1..=7),
+        snapshot(id(2, 9)),
+        entries(2, 10..=57),
+        entries(4, 57..=58),
     ]);
-    [writes, Op::Purge(vec![(1, id(2, 49), members([1, 2, 4]))])]
+    [writes, Op::Purge(id(2, 49), members([1, 2, 4]))]
 }
 
 #[test]
@@ -66,7 +62,7 @@ fn stored_log_can_be_read() {
         std::fs::copy(&path, copy.path().join(path.file_name().unwrap())).unwrap();
     }
     let opened = RaftLog::open(Arc::new(RealFs), copy.path(), options());
-    let mut expected = Model::new();
+    let mut expected = Model::default();
     for operation in operations() {
         operation.apply(&mut expected);
     }
@@ -98,9 +94,9 @@ fn raft_log_format_document_shows_the_actual_bytes() {
     let mut log = RaftLog::open(files, &dir(), options()).unwrap().0;
     let mut first = vote(2, 3);
     first.entries = vec![command(2, 1, "plum")];
-    log.append(&[(1, first), (7, vote(1, 1))]).unwrap();
+    log.append(&[first]).unwrap();
     log.sync().unwrap();
-    log.purge(&[(1, id(2, 1), members([1, 2, 3]))]).unwrap();
+    log.purge(id(2, 1), &members([1, 2, 3])).unwrap();
     log.close().unwrap();
     let page = include_str!("../../../../../../docs/format-raft-log.md");
     let dump = hex_dump(&disk.read(&dir().join("0000000001.segment")).unwrap());

@@ -1,6 +1,5 @@
 //! Tests of appending, purging and reopening, and of the calls that the log rejects.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use raft::{HardState, Write};
@@ -15,8 +14,8 @@ use crate::support::{
 
 fn invalid(log: &mut RaftLog, write: Write) -> &'static str {
     let before = log.appended();
-    match log.append(&[(1, write)]) {
-        Err(Error::Invalid { group: 1, what }) => {
+    match log.append(&[write]) {
+        Err(Error::Invalid { what }) => {
             assert_eq!(log.appended(), before);
             what
         }
@@ -29,34 +28,27 @@ fn appended_entries_are_read_back_after_reopening_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let open = || RaftLog::open(Arc::new(RealFs), dir.path(), Options::default()).unwrap();
     let (mut log, recovered) = open();
-    assert!(recovered.groups.is_empty());
-    log.append(&[
-        (1, vote(3, 2)),
-        (7, entries(1, 1..=2)),
-        (1, entries(3, 1..=3)),
-    ])
-    .unwrap();
-    log.append(&[(1, entries(4, 3..=3))]).unwrap();
-    let number = log.purge(&[(1, id(3, 1), members([1, 2, 3]))]).unwrap();
+    assert!(recovered == raft_log::Recovered::default());
+    log.append(&[vote(3, 2), entries(3, 1..=3)]).unwrap();
+    log.append(&[entries(4, 3..=3)]).unwrap();
+    let number = log.purge(id(3, 1), &members([1, 2, 3])).unwrap();
     assert_eq!(log.sync().unwrap(), number);
     drop(log);
     let (log, recovered) = open();
-    let group = &recovered.groups[&1];
     assert_eq!(
-        group.hard_state,
+        recovered.hard_state,
         HardState {
             term: 3,
             voted_for: Some(2)
         }
     );
-    assert_eq!(group.base.as_ref().unwrap().last, id(3, 1));
+    assert_eq!(recovered.base.as_ref().unwrap().last, id(3, 1));
     assert_eq!(
-        group.base.as_ref().unwrap().configuration,
+        recovered.base.as_ref().unwrap().configuration,
         members([1, 2, 3])
     );
-    let ids: Vec<_> = group.entries.iter().map(|entry| entry.id).collect();
+    let ids: Vec<_> = recovered.entries.iter().map(|entry| entry.id).collect();
     assert_eq!(ids, [id(3, 2), id(4, 3)]);
-    assert_eq!(recovered.groups[&7].entries, entries(1, 1..=2).entries);
     log.close().unwrap();
     assert_eq!(open().1, recovered);
 }
@@ -65,9 +57,8 @@ fn appended_entries_are_read_back_after_reopening_the_log() {
 fn batch_with_a_write_that_breaks_raft_rules_is_refused() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
-    log.append(&[(1, vote(5, 2)), (1, entries(5, 1..=4))])
-        .unwrap();
-    log.purge(&[(1, id(5, 2), members([1]))]).unwrap();
+    log.append(&[vote(5, 2), entries(5, 1..=4)]).unwrap();
+    log.purge(id(5, 2), &members([1])).unwrap();
     let before = log.appended();
     assert_eq!(
         invalid(&mut log, vote(4, 2)),
@@ -80,30 +71,29 @@ fn batch_with_a_write_that_breaks_raft_rules_is_refused() {
     assert!(invalid(&mut log, entries(5, 6..=6)).contains("gap"));
     assert!(invalid(&mut log, entries(5, 2..=5)).contains("purged"));
     assert!(invalid(&mut log, entries(5, [5, 7])).contains("consecutive"));
-    let error = log.append(&[(2, vote(1, 1)), (1, vote(4, 1))]).unwrap_err();
-    assert!(matches!(error, Error::Invalid { group: 1, .. }));
-    let error = log.purge(&[(1, id(5, 5), members([1]))]).unwrap_err();
-    assert!(matches!(error, Error::Invalid { group: 1, .. }));
+    let error = log.append(&[vote(6, 1), vote(5, 2)]).unwrap_err();
+    assert!(matches!(error, Error::Invalid { .. }));
+    let error = log.purge(id(5, 5), &members([1])).unwrap_err();
+    assert!(matches!(error, Error::Invalid { .. }));
     // Entries that are already purged are skipped, and so are writes without content.
-    assert_eq!(log.purge(&[(1, id(5, 1), members([1]))]).unwrap(), before);
-    assert_eq!(log.append(&[(3, Write::default())]).unwrap(), before);
+    assert_eq!(log.purge(id(5, 1), &members([1])).unwrap(), before);
+    assert_eq!(log.append(&[Write::default()]).unwrap(), before);
     log.sync().unwrap();
     drop(log);
     let found = content(&open(&disk).unwrap().1);
-    assert_eq!(found.keys().collect::<Vec<_>>(), [&1]);
-    assert_eq!(found[&1].entries, entries(5, 3..=4).entries);
+    assert_eq!(found.hard_state.term, 5);
+    assert_eq!(found.entries, entries(5, 3..=4).entries);
 }
 
 #[test]
-fn one_sync_makes_entries_of_all_raft_groups_durable() {
+fn one_sync_makes_all_batches_durable() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     let is_sync = |operation: &Operation| matches!(operation, Operation::SyncData { .. });
     log.sync().unwrap();
     let before = disk.count(is_sync);
-    let batch: Vec<_> = (0..8).map(|group| (group, entries(1, 1..=2))).collect();
-    log.append(&batch).unwrap();
-    let number = log.append(&[(3, entries(1, 3..=3))]).unwrap();
+    log.append(&[vote(1, 1), entries(1, 1..=2)]).unwrap();
+    let number = log.append(&[entries(1, 3..=3)]).unwrap();
     assert!(log.durable() < number);
     assert!(!disk.is_durable(&last_segment(&disk)));
     assert_eq!(log.sync().unwrap(), number);
@@ -119,25 +109,25 @@ fn failed_sync_poisons_the_log_and_is_never_retried() {
     for fault in [Fault::Io, Fault::IoLosingData] {
         let disk = FaultFs::new();
         let mut log = open(&disk).unwrap().0;
-        log.append(&[(1, entries(1, 1..=1))]).unwrap();
+        log.append(&[entries(1, 1..=1)]).unwrap();
         log.sync().unwrap();
         let is_sync = |operation: &Operation| matches!(operation, Operation::SyncData { .. });
         disk.fail_nth(1, fault, is_sync);
-        log.append(&[(1, entries(1, 2..=2))]).unwrap();
+        log.append(&[entries(1, 2..=2)]).unwrap();
         assert!(matches!(log.sync(), Err(Error::Poisoned { .. })));
         let operations = disk.operations();
         // The disk works again, but the log must not write: a retried sync could succeed although
         // the data is lost.
         assert!(matches!(log.sync(), Err(Error::Poisoned { .. })));
         assert!(matches!(
-            log.append(&[(1, entries(1, 3..=3))]),
+            log.append(&[entries(1, 3..=3)]),
             Err(Error::Poisoned { .. })
         ));
         assert!(matches!(log.reclaim(), Err(Error::Poisoned { .. })));
         assert!(matches!(log.close(), Err(Error::Poisoned { .. })));
         assert_eq!(disk.operations(), operations);
         let found = content(&open(&disk.crash(CrashMode::LoseAll)).unwrap().1);
-        assert_eq!(found[&1].entries, entries(1, 1..=1).entries);
+        assert_eq!(found.entries, entries(1, 1..=1).entries);
     }
 }
 
@@ -145,19 +135,19 @@ fn failed_sync_poisons_the_log_and_is_never_retried() {
 fn a_failed_write_poisons_the_log() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
-    log.append(&[(1, entries(1, 1..=1))]).unwrap();
+    log.append(&[entries(1, 1..=1)]).unwrap();
     log.sync().unwrap();
     disk.fail_nth(1, Fault::Io, |operation| {
         matches!(operation, Operation::Write { .. })
     });
-    let error = log.append(&[(1, entries(1, 2..=2))]).unwrap_err();
+    let error = log.append(&[entries(1, 2..=2)]).unwrap_err();
     assert!(matches!(error, Error::Poisoned { .. }), "{error}");
     assert!(matches!(
-        log.append(&[(1, entries(1, 2..=2))]),
+        log.append(&[entries(1, 2..=2)]),
         Err(Error::Poisoned { .. })
     ));
     let found = content(&open(&disk.crash(CrashMode::KeepAll)).unwrap().1);
-    assert_eq!(found[&1].entries, entries(1, 1..=1).entries);
+    assert_eq!(found.entries, entries(1, 1..=1).entries);
 }
 
 /// After the first start, a crash removed the content of the segment and its reserved space.
@@ -184,7 +174,7 @@ fn log_stays_usable_if_the_disk_is_too_full_for_a_footer() {
     let mut log = open(&disk).unwrap().0;
     while log.stats().segments < 3 {
         let last = log.appended();
-        log.append(&[(1, entries(1, last + 1..=last + 1))]).unwrap();
+        log.append(&[entries(1, last + 1..=last + 1)]).unwrap();
     }
     log.sync().unwrap();
     drop(log);
@@ -194,21 +184,21 @@ fn log_stays_usable_if_the_disk_is_too_full_for_a_footer() {
         let disk = crashed.fork();
         disk.set_capacity(Some(disk.used_bytes() + free));
         let mut log = open(&disk).unwrap().0;
-        let appended = log.append(&[(1, vote(2, 1))]);
+        let appended = log.append(&[vote(2, 1)]);
         let is_full = matches!(&appended, Err(Error::DiskFull { .. }));
         assert!(is_full || appended.is_ok(), "{free} bytes: {appended:?}");
         refusals += u64::from(is_full);
         disk.set_capacity(None);
-        log.append(&[(1, vote(2, 1))]).unwrap();
+        log.append(&[vote(2, 1)]).unwrap();
         log.sync().unwrap();
     }
     assert!(0 < refusals && refusals < SEGMENT_BYTES);
 }
 
-/// Appends entries to group 1 until the disk is full, and returns their number.
+/// Appends entries until the disk is full, and returns their number.
 fn fill(log: &mut RaftLog) -> u64 {
     let refused = (1..5000).find(|&index| {
-        let appended = log.append(&[(1, entries(1, index..=index))]);
+        let appended = log.append(&[entries(1, index..=index)]);
         let is_full = matches!(appended, Err(Error::DiskFull { .. }));
         assert!(is_full || appended.is_ok(), "{appended:?}");
         is_full
@@ -220,14 +210,12 @@ fn fill(log: &mut RaftLog) -> u64 {
 fn full_disk_rejects_entries_but_accepts_votes_and_purges() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
-    log.append(&[(1, entries(1, 1..=1))]).unwrap();
+    log.append(&[entries(1, 1..=1)]).unwrap();
     disk.set_capacity(Some(disk.used_bytes() + 20_000));
     let last = fill(&mut log);
     assert!(last > 200, "{last}");
     let (number, stats) = (log.appended(), log.stats());
-    let error = log
-        .append(&[(1, entries(1, last + 1..=last + 1))])
-        .unwrap_err();
+    let error = log.append(&[entries(1, last + 1..=last + 1)]).unwrap_err();
     assert!(matches!(&error, Error::DiskFull { path } if *path == dir()));
     assert!(
         error
@@ -236,17 +224,17 @@ fn full_disk_rejects_entries_but_accepts_votes_and_purges() {
     );
     assert_eq!((log.appended(), log.stats()), (number, stats));
     // The log is not poisoned, and no part of the rejected batch was written.
-    log.append(&[(1, vote(2, 1))]).unwrap();
+    log.append(&[vote(2, 1)]).unwrap();
     log.sync().unwrap();
-    log.purge(&[(1, id(1, last - 1), members([1]))]).unwrap();
+    log.purge(id(1, last - 1), &members([1])).unwrap();
     assert!(log.reclaim().unwrap() > 5);
     let next = entries(2, last + 1..=last + 40);
-    log.append(&[(1, next.clone())]).unwrap();
+    log.append(std::slice::from_ref(&next)).unwrap();
     log.sync().unwrap();
     drop(log);
     let found = content(&open(&disk.crash(CrashMode::LoseAll)).unwrap().1);
-    assert_eq!(found[&1].entries[1..], next.entries);
-    assert_eq!(found[&1].hard_state.term, 2);
+    assert_eq!(found.entries[1..], next.entries);
+    assert_eq!(found.hard_state.term, 2);
 }
 
 #[test]
@@ -259,13 +247,12 @@ fn log_can_be_purged_when_disk_and_segment_are_full() {
     let before = log.stats().segments;
     let mut term = 2;
     while log.stats().segments == before {
-        log.append(&[(1, vote(term, 1))]).unwrap();
+        log.append(&[vote(term, 1)]).unwrap();
         term += 1;
     }
-    log.purge(&[(1, id(1, last), members([1]))]).unwrap();
+    log.purge(id(1, last), &members([1])).unwrap();
     assert!(log.reclaim().unwrap() > 3);
-    log.append(&[(1, entries(term, last + 1..=last + 1))])
-        .unwrap();
+    log.append(&[entries(term, last + 1..=last + 1)]).unwrap();
 }
 
 #[test]
@@ -277,34 +264,9 @@ fn raft_log_opens_on_a_full_disk() {
     drop(log);
     disk.set_capacity(Some(disk.used_bytes()));
     let (mut log, recovered) = open(&disk).unwrap();
-    assert_eq!(content(&recovered)[&1].entries.len() as u64, last);
-    log.purge(&[(1, id(1, last), members([1]))]).unwrap();
+    assert_eq!(content(&recovered).entries.len() as u64, last);
+    log.purge(id(1, last), &members([1])).unwrap();
     log.sync().unwrap();
-}
-
-#[test]
-fn idle_raft_group_does_not_prevent_deleting_old_segments() {
-    let disk = FaultFs::new();
-    let mut log = open(&disk).unwrap().0;
-    log.append(&[(9, vote(4, 1)), (9, entries(4, 1..=3))])
-        .unwrap();
-    let mut most = 0;
-    for index in 1..2000 {
-        log.append(&[(1, entries(1, index..=index))]).unwrap();
-        if index % 20 == 0 {
-            log.purge(&[(1, id(1, index - 1), members([1]))]).unwrap();
-            log.reclaim().unwrap();
-        }
-        most = most.max(log.stats().segments);
-    }
-    log.sync().unwrap();
-    assert!(most < 10, "the log had {most} segments at the same time");
-    let numbers: Vec<_> = segments(&disk);
-    assert!(!numbers.contains(&Path::new("/raft/0000000001.segment").to_owned()));
-    drop(log);
-    let found = content(&open(&disk).unwrap().1);
-    assert_eq!(found[&9].entries, entries(4, 1..=3).entries);
-    assert_eq!(found[&9].hard_state, vote(4, 1).hard_state.unwrap());
 }
 
 #[test]
@@ -312,14 +274,14 @@ fn large_batch_gets_a_larger_segment() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     for _ in 0..3 {
-        log.append(&[(1, entries(1, 1..=1000))]).unwrap();
-        log.append(&[(1, entries(1, 1..=1))]).unwrap();
+        log.append(&[entries(1, 1..=1000)]).unwrap();
+        log.append(&[entries(1, 1..=1)]).unwrap();
     }
-    log.append(&[(1, entries(1, 2..=1000))]).unwrap();
+    log.append(&[entries(1, 2..=1000)]).unwrap();
     log.sync().unwrap();
     drop(log);
     let found = content(&open(&disk.crash(CrashMode::LoseAll)).unwrap().1);
-    assert_eq!(found[&1].entries, entries(1, 1..=1000).entries);
+    assert_eq!(found.entries, entries(1, 1..=1000).entries);
 }
 
 #[test]
@@ -340,16 +302,22 @@ fn directory_in_use_or_of_another_engine_is_refused() {
     };
     assert_eq!(*found, Owner::Engine(EngineKind::Kvs));
     assert!(error.to_string().contains("`kvs`"));
-    disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 2\n".to_vec());
+    disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 3\n".to_vec());
     let error = open(&disk).unwrap_err();
     assert!(
         matches!(
             error,
-            Error::Storage(storage::Error::NewerFormat { found: 2, .. })
+            Error::Storage(storage::Error::NewerFormat { found: 3, .. })
         ),
         "{error}"
     );
     disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 1\n".to_vec());
+    let error = open(&disk).unwrap_err();
+    assert!(
+        matches!(error, Error::Storage(storage::Error::OlderFormat { .. })),
+        "{error}"
+    );
+    disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 2\n".to_vec());
     assert!(open(&disk).is_ok());
     assert!(disk.exists(&path).unwrap());
 }
@@ -362,8 +330,8 @@ fn log_without_entries_takes_little_disk_space() {
     assert!(disk.used_bytes() < 200_000);
     let mut write = entries(1, 1..=1);
     write.entries[0].payload = raft::Payload::Command(vec![7; 3 << 20].into());
-    log.append(&[(1, write)]).unwrap();
-    log.purge(&[(1, id(1, 1), members([1]))]).unwrap();
+    log.append(&[write]).unwrap();
+    log.purge(id(1, 1), &members([1])).unwrap();
     assert_eq!(log.reclaim().unwrap(), 1);
     assert!(disk.used_bytes() < 200_000);
 }
@@ -372,14 +340,14 @@ fn log_without_entries_takes_little_disk_space() {
 /// overwritten once.
 fn with_kept_entries(disk: &FaultFs) -> RaftLog {
     let (mut log, _) = open(disk).unwrap();
-    log.keep_purged(1, Some(101));
+    log.keep_purged(Some(101));
     for index in 1..=300 {
         if index == 200 {
-            log.append(&[(1, entries(2, [index]))]).unwrap();
+            log.append(&[entries(2, [index])]).unwrap();
         }
-        log.append(&[(1, entries(1, [index]))]).unwrap();
+        log.append(&[entries(1, [index])]).unwrap();
         if index % 7 == 0 || index == 300 {
-            log.purge(&[(1, id(1, index), members([1]))]).unwrap();
+            log.purge(id(1, index), &members([1])).unwrap();
             log.reclaim().unwrap();
         }
     }
@@ -390,15 +358,15 @@ fn with_kept_entries(disk: &FaultFs) -> RaftLog {
 fn kept_entries_are_readable_until_they_are_released() {
     let disk = FaultFs::new();
     let mut log = with_kept_entries(&disk);
-    assert!(log.reader(1, 1..=300).is_none());
+    assert!(log.reader(1..=300).is_none());
     let mut found = Vec::new();
     while found.len() < 200 {
-        let reader = log.reader(1, 101 + found.len() as u64..=300);
+        let reader = log.reader(101 + found.len() as u64..=300);
         found.extend(reader.unwrap().read().unwrap());
     }
     assert_eq!(found, entries(1, 101..=300).entries);
     assert!(log.stats().segments > 3);
-    while log.keep_purged(1, None) {
+    while log.keep_purged(None) {
         assert!(log.reclaim().unwrap() <= 1);
     }
     assert_eq!(log.stats().segments, 1);
@@ -409,7 +377,7 @@ fn reopened_log_removes_the_kept_entries() {
     let disk = FaultFs::new();
     with_kept_entries(&disk).close().unwrap();
     let (mut log, recovered) = open(&disk).unwrap();
-    assert!(recovered.damage.is_empty() && recovered.groups[&1].entries.is_empty());
+    assert!(recovered.damage.is_empty() && recovered.entries.is_empty());
     log.reclaim().unwrap();
     assert_eq!(log.stats().segments, 1);
 }
@@ -420,7 +388,7 @@ fn kept_entries_are_not_read_from_a_damaged_segment() {
     let log = with_kept_entries(&disk);
     let file = disk.open(&segments(&disk)[0]).unwrap();
     file.write_all_at(b"damage", 40).unwrap();
-    let read = log.reader(1, 101..=101).unwrap().read();
+    let read = log.reader(101..=101).unwrap().read();
     assert!(matches!(read, Err(Error::Damaged(_))), "{read:?}");
 }
 
@@ -432,12 +400,12 @@ fn purges_do_not_end_segments_early_while_entries_are_kept() {
         entropy: 42,
     };
     let (mut log, _) = RaftLog::open(Arc::new(disk.clone()), &dir(), options).unwrap();
-    log.keep_purged(1, Some(1));
+    log.keep_purged(Some(1));
     for index in 1..=10 {
         let mut write = entries(1, [index]);
         write.entries[0].payload = raft::Payload::Command(vec![7; 600 << 10].into());
-        log.append(&[(1, write)]).unwrap();
-        log.purge(&[(1, id(1, index), members([1]))]).unwrap();
+        log.append(&[write]).unwrap();
+        log.purge(id(1, index), &members([1])).unwrap();
         log.reclaim().unwrap();
     }
     assert_eq!(log.stats().segments, 1);

@@ -23,12 +23,7 @@ enum Step {
 }
 
 fn pick() -> impl Strategy<Value = Pick> {
-    (0..4_u64, 0..Pick::KINDS, 0..1000_u64, 0..200_usize).prop_map(|(group, kind, a, len)| Pick {
-        group,
-        kind,
-        a,
-        len,
-    })
+    (0..Pick::KINDS, 0..1000_u64, 0..200_usize).prop_map(|(kind, a, len)| Pick { kind, a, len })
 }
 
 fn crash_mode() -> impl Strategy<Value = CrashMode> {
@@ -146,7 +141,7 @@ proptest! {
         let mut run = Run {
             log: Some(open(&disk).unwrap().0),
             disk,
-            states: vec![Model::new()],
+            states: vec![Model::default()],
             durable: 0,
         };
         for (number, step) in steps.into_iter().enumerate() {

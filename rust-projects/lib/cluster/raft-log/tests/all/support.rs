@@ -1,12 +1,11 @@
-//! A model of the log (a map of groups), and workloads that use both.
+//! A model of the log, and workloads that use both.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raft::{Configuration, Entry, HardState, LogId, Payload, SnapshotMeta, Write};
-use raft_log::{Base, Group, GroupId, Health, Options, RaftLog, Recovered, Result};
+use raft_log::{Base, Options, RaftLog, Recovered, Result};
 use storage::file::FileSystem;
 use storage::file::fault::{FaultFs, SplitMix64};
 
@@ -81,77 +80,73 @@ pub(crate) fn vote(term: u64, voted_for: u64) -> Write {
     }
 }
 
-fn last(group: &Group) -> LogId {
-    let base = group.base.as_ref().map(|base| base.last);
-    let last = group.entries.last().map(|entry| entry.id);
+pub(crate) fn last(model: &Model) -> LogId {
+    let base = model.base.as_ref().map(|base| base.last);
+    let last = model.entries.last().map(|entry| entry.id);
     last.or(base).unwrap_or_default()
 }
 
-fn write_to(group: &mut Group, write: &Write) {
+fn write_to(model: &mut Model, write: &Write) {
     if let Some(hard_state) = write.hard_state {
-        group.hard_state = hard_state;
+        model.hard_state = hard_state;
     }
     if let Some(snapshot) = &write.snapshot {
-        group.entries.clear();
-        group.base = Some(Base {
+        model.entries.clear();
+        model.base = Some(Base {
             last: snapshot.last,
             configuration: snapshot.configuration.clone(),
             snapshot: Some(snapshot.id),
         });
     }
     if let Some(first) = write.entries.first() {
-        group
+        model
             .entries
             .retain(|entry| entry.id.index < first.id.index);
-        group.entries.extend_from_slice(&write.entries);
+        model.entries.extend_from_slice(&write.entries);
     }
 }
 
 /// The expected content of a log.
-pub(crate) type Model = BTreeMap<GroupId, Group>;
+pub(crate) type Model = Recovered;
 
 /// Returns the content of an opened log, which must be intact.
 pub(crate) fn content(recovered: &Recovered) -> Model {
     assert_eq!(recovered.damage, []);
-    assert_eq!(recovered.unlisted, Health::Intact);
-    for (number, group) in &recovered.groups {
-        assert_eq!(group.health, Health::Intact, "group {number}");
+    Model {
+        tail: None,
+        ..recovered.clone()
     }
-    recovered.groups.clone()
 }
 
-/// A batch of a workload: either writes or purges.
+/// A batch of a workload: either writes or a purge.
 #[derive(Debug, Clone)]
 pub(crate) enum Op {
-    Append(Vec<(GroupId, Write)>),
-    Purge(Vec<(GroupId, LogId, Configuration)>),
+    Append(Vec<Write>),
+    Purge(LogId, Configuration),
 }
 
 impl Op {
     pub(crate) fn run(&self, log: &mut RaftLog) -> Result<u64> {
         match self {
             Self::Append(batch) => log.append(batch),
-            Self::Purge(prefixes) => log.purge(prefixes),
+            Self::Purge(last, configuration) => log.purge(*last, configuration),
         }
     }
 
     pub(crate) fn apply(&self, model: &mut Model) {
         match self {
             Self::Append(batch) => {
-                for (group, write) in batch {
-                    write_to(model.entry(*group).or_default(), write);
+                for write in batch {
+                    write_to(model, write);
                 }
             }
-            Self::Purge(prefixes) => {
-                for (group, last, configuration) in prefixes {
-                    let found = model.get_mut(group).unwrap();
-                    found.entries.retain(|entry| entry.id.index > last.index);
-                    found.base = Some(Base {
-                        last: *last,
-                        configuration: configuration.clone(),
-                        snapshot: None,
-                    });
-                }
+            Self::Purge(last, configuration) => {
+                model.entries.retain(|entry| entry.id.index > last.index);
+                model.base = Some(Base {
+                    last: *last,
+                    configuration: configuration.clone(),
+                    snapshot: None,
+                });
             }
         }
     }
@@ -160,7 +155,6 @@ impl Op {
 /// Random numbers from which a test computes a write or purge that is valid for the model.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Pick {
-    pub(crate) group: u64,
     pub(crate) kind: u8,
     pub(crate) a: u64,
     pub(crate) len: usize,
@@ -171,7 +165,6 @@ impl Pick {
 
     pub(crate) fn random(random: &mut SplitMix64) -> Self {
         Self {
-            group: random.below(4),
             kind: random.below(u64::from(Self::KINDS)) as u8,
             a: random.below(1000),
             len: random.below(120) as usize,
@@ -183,40 +176,30 @@ impl Pick {
     pub(crate) fn resolve(picks: &[Self], model: &Model, step: u64) -> Option<Op> {
         let first = picks.first()?;
         match first.kind {
-            20 | 21 => {
-                let purges = picks
-                    .iter()
-                    .filter_map(|pick| pick.purge(model.get(&pick.group)?));
-                let mut purges: Vec<_> = purges.collect();
-                purges.dedup_by_key(|(group, ..)| *group);
-                purges.sort_by_key(|(group, ..)| *group);
-                purges.dedup_by_key(|(group, ..)| *group);
-                (!purges.is_empty()).then_some(Op::Purge(purges))
-            }
+            20 | 21 => first.purge(model),
             _ => {
                 let mut after = model.clone();
                 let mut batch = Vec::new();
                 for pick in picks {
-                    let found = after.entry(pick.group).or_default();
-                    let write = pick.write(found, step);
-                    write_to(found, &write);
-                    batch.push((pick.group, write));
+                    let write = pick.write(&after, step);
+                    write_to(&mut after, &write);
+                    batch.push(write);
                 }
                 Some(Op::Append(batch))
             }
         }
     }
 
-    fn purge(&self, found: &Group) -> Option<(GroupId, LogId, Configuration)> {
+    fn purge(&self, found: &Model) -> Option<Op> {
         let count = found.entries.len() as u64;
         // Purge all entries, or all except the last one or two: with smaller purges the log would
         // only grow.
         let at = count.checked_sub(1 + self.a % 3)?;
         let last = found.entries[at as usize].id;
-        Some((self.group, last, members([1, self.a])))
+        Some(Op::Purge(last, members([1, self.a])))
     }
 
-    fn write(&self, found: &Group, step: u64) -> Write {
+    fn write(&self, found: &Model, step: u64) -> Write {
         let mut write = Write {
             number: step,
             ..Write::default()
@@ -238,14 +221,14 @@ impl Pick {
         write
     }
 
-    fn next_term(&self, found: &Group) -> HardState {
+    fn next_term(&self, found: &Model) -> HardState {
         HardState {
             term: found.hard_state.term + 1 + self.a % 2,
             voted_for: (!self.a.is_multiple_of(3)).then_some(self.a),
         }
     }
 
-    fn snapshot(&self, found: &Group, step: u64) -> Write {
+    fn snapshot(&self, found: &Model, step: u64) -> Write {
         let term = found.hard_state.term.max(1);
         let last = id(term, last(found).index + self.a % 7);
         let entries = match self.a % 2 {
@@ -300,14 +283,11 @@ pub(crate) struct Outcome {
     pub(crate) steps: u64,
 }
 
-/// The group that never purges its entries if the seed of the workload is even.
-pub(crate) const LAGGARD: GroupId = 9;
-
 /// Appends, truncates, resets, purges, syncs from time to time, reclaims, closes and reopens. Stops
 /// at the first error.
 pub(crate) fn workload(disk: &FaultFs, seed: u64, steps: u64) -> Outcome {
     let mut outcome = Outcome {
-        states: vec![Model::new()],
+        states: vec![Model::default()],
         synced: 0,
         finished: false,
         steps: 0,
@@ -326,13 +306,6 @@ fn run(disk: &FaultFs, seed: u64, steps: u64, outcome: &mut Outcome) -> Result<(
     let mut log = open(disk)?.0;
     for step in 1..=steps {
         outcome.steps = step;
-        if step % 32 == 1 && seed.is_multiple_of(2) {
-            let mut model = outcome.states.last().unwrap().clone();
-            let op = Op::Append(vec![(LAGGARD, entries(1, [step / 32 + 1]))]);
-            op.apply(&mut model);
-            outcome.states.push(model);
-            op.run(&mut log)?;
-        }
         let picks: Vec<_> = (0..1 + random.below(3))
             .map(|_| Pick::random(&mut random))
             .collect();
