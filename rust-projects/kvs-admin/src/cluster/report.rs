@@ -106,7 +106,6 @@ impl Member {
 pub(crate) struct Status {
     name: String,
     cluster: String,
-    cluster_version: String,
     /// Address of the node that answered.
     asked: String,
     node: u64,
@@ -123,7 +122,6 @@ impl Status {
         Self {
             name: view.name.clone(),
             cluster: hex(&view.cluster),
-            cluster_version: view.cluster_version.clone(),
             asked: asked.to_owned(),
             node: view.node,
             leader: (view.leader != 0).then_some(view.leader),
@@ -144,14 +142,13 @@ impl fmt::Display for Status {
         };
         writeln!(
             f,
-            "cluster {} ({}): {leader} in term {}, last entry {} (term {}), committed {}, cluster version {}",
+            "cluster {} ({}): {leader} in term {}, last entry {} (term {}), committed {}",
             self.name,
             self.cluster,
             self.term,
             self.last_index,
             self.last_term,
             self.committed_index,
-            self.cluster_version
         )?;
         let number = |number: Option<u64>| number.map_or("-".to_owned(), |n| n.to_string());
         let mut rows = vec![

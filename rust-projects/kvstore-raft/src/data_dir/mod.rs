@@ -35,13 +35,13 @@ pub enum DataDirError {
     },
     /// The directory was not made by `kvs-node`.
     #[error(
-        "{} contains data of kvs-server. Start this node with an empty directory; then copy the data: run `kvs-client export pairs.jsonl` against the running kvs-server, and `kvs-client import pairs.jsonl` against this node",
+        "{} contains data of kvs-server. Start this node with an empty directory; then copy the data: run `kvs-admin copy --from redis://SERVER_HOST:PORT --to redis://NODE_HOST:PORT`",
         .0.display()
     )]
     ServerData(PathBuf),
     /// The directory has a format that this version cannot read.
     #[error(
-        "{} was written by an older kvs-node, and was not changed. Start the old cluster with the old program, and run `kvs-client export pairs.jsonl` against it; then start a new cluster with empty directories, and run `kvs-client import pairs.jsonl`. This copies only the keys of Redis clients",
+        "{} was written by an older kvs-node, and was not changed. Start the old cluster with the old program, and a new cluster with empty directories; then run `kvs-admin copy --from redis://OLD_HOST:PORT --to redis://NEW_HOST:PORT`. This copies only the keys of Redis clients",
         .0.display()
     )]
     OldFormat(PathBuf),

@@ -68,8 +68,6 @@ impl ClusterState {
 /// services need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
-    /// The cluster version.
-    pub(crate) version: replica::Version,
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) epoch: Epoch,

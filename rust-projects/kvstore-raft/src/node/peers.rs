@@ -430,6 +430,14 @@ impl Service {
                 "{from} is not the id of another node"
             )));
         }
+        if message.format != u32::from(replica::FORMAT) {
+            return Err(Status::invalid_argument(format!(
+                "node {from} uses data format {}, but node {} uses format {}; run the same version of kvs-node on all nodes",
+                message.format,
+                message.to,
+                replica::FORMAT
+            )));
+        }
         let message = convert::decode(message)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         Ok((from, message))
@@ -656,6 +664,18 @@ mod tests {
         drop(current);
         peers.learn(&stored);
         assert_eq!(peers.links[&2].address, "127.0.0.1:2");
+    }
+
+    #[test]
+    fn message_of_another_format_is_refused() {
+        let service = Service::new(member(2), NodeHandle::new().0, &Arc::default());
+        let cluster = service.shared.look().cluster.clone();
+        let mut message = convert::encode(&cluster, 1, 2, PeerMessage::Removed);
+        assert!(service.accept(message.clone()).is_ok());
+
+        message.format += 1;
+        let status = service.accept(message).unwrap_err();
+        assert!(status.message().contains("run the same version"));
     }
 
     fn forward(attempt: u64, bytes: usize) -> PeerMessage {

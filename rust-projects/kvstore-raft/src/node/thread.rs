@@ -516,7 +516,6 @@ impl Node {
     fn publish_leadership(&mut self) {
         let core = self.replica.core();
         let leadership = Leadership {
-            version: self.replica.machine().version(),
             term: core.hard_state().term,
             leader: core.leader(),
             epoch: self.replica.machine().epoch(),

@@ -210,7 +210,6 @@ impl Admin for AdminService {
             disk_total_bytes: disk.total,
             disk_available_bytes: disk.available,
             members: members(&report, &view.registry),
-            cluster_version: view.leadership.version.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             format: replica::FORMAT.into(),
         }))

@@ -142,7 +142,7 @@ fn kvs_node_refuses_a_data_directory_of_kvs_server() {
     std::fs::write(place.data_dir(1).join("KEYPROOF"), "keyproof kvs 1\n").unwrap();
     let (code, said) = place.refusal(&[]);
     assert_eq!(code, Some(1));
-    assert!(said.contains("kvs-client export"), "{said}");
+    assert!(said.contains("kvs-admin copy"), "{said}");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn old_data_directory_is_refused_and_left_unchanged() {
         fs::write(&file, current.replace("keyproof-node 6", old)).unwrap();
         let before = contents(&place.data_dir(1));
         let (_, said) = place.refusal(&[]);
-        assert!(said.contains("kvs-client export"), "{said}");
+        assert!(said.contains("kvs-admin copy"), "{said}");
         assert!(contents(&place.data_dir(1)) == before);
     }
 }

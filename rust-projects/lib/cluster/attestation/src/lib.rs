@@ -21,6 +21,7 @@ mod signature;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use sha3::{Digest, Keccak256};
 
 pub use replies::CommitteeStatus;
@@ -39,7 +40,7 @@ pub const fn quorum(members: usize) -> usize {
 }
 
 /// The nodes whose signatures count.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committee {
     /// The number of this committee. The next committee has the next number.
     pub epoch: u64,
@@ -94,7 +95,7 @@ impl Claim {
 
 /// The members of the next committee, and the signatures with which the previous committee has
 /// approved them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     /// The members of the next committee.
     pub members: BTreeSet<Address>,

@@ -14,7 +14,7 @@ pub const FORMAT: u32 = 2;
 
 /// The purpose of a segment, as stored in its header. All segments of a Raft log have this value.
 pub(crate) const SEGMENT: u8 = b'R';
-/// Kind of a frame with one or more records of groups: a batch.
+/// Kind of a frame with one or more changes: a batch.
 pub(crate) const BATCH: u8 = b'B';
 /// Kind of a frame that contains the state of the log.
 pub(crate) const STATE: u8 = b'S';

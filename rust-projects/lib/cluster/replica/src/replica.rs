@@ -12,7 +12,6 @@ use crate::event::{Actions, Answer, Event, Now, Stop};
 use crate::execution::job::{Job, Task};
 use crate::execution::pending::replay;
 use crate::format::record::{Body, Record};
-use crate::format::version::Version;
 use crate::message::PeerMessage;
 use crate::protocol::admin::Admin;
 use crate::protocol::announce::{self, Announcement};
@@ -24,7 +23,6 @@ use crate::protocol::reads::{Question, Reads};
 use crate::protocol::requests::Requests;
 use crate::protocol::space::{self, Disks};
 use crate::protocol::stopping::Stopping;
-use crate::protocol::upgrade;
 use crate::server::Server;
 use crate::settings::Settings;
 use crate::state::apply_state::StateEngine;
@@ -105,11 +103,7 @@ impl Replica {
         now: Now,
         seed: u64,
     ) -> Result<(Self, Option<SnapshotMeta>), OpenError> {
-        let mut machine = StateMachine::open(engine, &log.configuration)?;
-        if let Some(member) = &settings.member {
-            machine.supported = Version::of_release(&member.version);
-        }
-        machine.check_version(machine.version())?;
+        let machine = StateMachine::open(engine, &log.configuration)?;
         let applied = machine.applied();
         if applied.index < log.compacted.index {
             return Err(OpenError::Gap {
@@ -373,7 +367,6 @@ impl Replica {
     fn keep_deadlines(&mut self) -> Result<(), StateMachineError> {
         let server = &mut self.server;
         self.disks.update_alarm(server);
-        upgrade::raise_version(server)?;
         self.clocks.keep_time(server)?;
         if let Some(offset_ms) = self.clocks.new_offset_ms.take() {
             self.proposals.set_offset(offset_ms);

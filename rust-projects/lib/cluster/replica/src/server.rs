@@ -14,7 +14,6 @@ use crate::event::{Actions, Answer, Client, Now, Space};
 use crate::execution::alarm::DiskAlarm;
 use crate::format::record::{Body, Record};
 use crate::format::stream::StreamError;
-use crate::format::version::Version;
 use crate::message::PeerMessage;
 use crate::settings::Settings;
 use crate::state::error::StateMachineError;
@@ -52,8 +51,6 @@ pub(crate) struct Server {
     /// True while a job runs. Entries that overtake it must not have a later time: readers would
     /// see keys expire that the job can still renew.
     pub(crate) is_executing: bool,
-    /// The term in which this server last proposed a cluster version, and that version.
-    pub(crate) proposed_version: (Term, Version),
     /// The last measurement. Without one, no write is refused, and a full disk stops the server.
     pub(crate) space: Option<Space>,
     pub(crate) alarm: DiskAlarm,
@@ -90,7 +87,6 @@ impl Server {
             steady: None,
             stamp_ms: 0,
             is_executing: false,
-            proposed_version: (0, Version::default()),
             space: None,
             alarm: DiskAlarm::OFF,
             to_apply: Vec::new(),
@@ -187,11 +183,6 @@ impl Server {
             .map(|peer| peer.node)
     }
 
-    /// Returns the version that a new member must support.
-    pub(crate) fn required_version(&self) -> Version {
-        self.machine.version().max(self.proposed_version.1)
-    }
-
     /// Returns the total size of the applied log entries after `index`, in bytes.
     pub(crate) fn bytes_behind(&self, index: Index) -> usize {
         let applied = self.core.applied();
@@ -264,7 +255,7 @@ impl Server {
         &mut self,
         bodies: Vec<Body>,
     ) -> Result<Result<LogId, Refused>, StateMachineError> {
-        let needs_time = |body: &Body| !matches!(body, Body::Upgrade(_) | Body::Announce(..));
+        let needs_time = |body: &Body| !matches!(body, Body::Announce(..));
         match self.time() {
             Some(time) if !self.is_executing => self.stamp_ms = self.stamp_ms.max(time.steady_ms),
             None if bodies.iter().any(needs_time) => return Ok(Err(Refused::NotLeader(None))),

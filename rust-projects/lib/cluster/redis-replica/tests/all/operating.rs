@@ -12,7 +12,7 @@ use raft::{Configuration, NodeId};
 use redis_replica::Answer;
 use replica::{
     AdminCommand, Event, FORMAT, Member, MembershipError, Recovered, Replica, Restore, Settings,
-    Space, Stop, Version,
+    Space, Stop,
 };
 use storage::{MemoryEngine, Reader};
 
@@ -483,45 +483,6 @@ fn backup_restores_into_a_new_single_node_cluster() {
     for key in ["rkept", "rnew"] {
         assert!(keys.iter().any(|found| found == key), "{key}");
     }
-}
-
-fn versions(cluster: &Cluster) -> Vec<Version> {
-    let servers = cluster.servers.values();
-    servers.map(|server| server.machine().version()).collect()
-}
-
-#[test]
-fn cluster_version_rises_when_the_last_server_is_upgraded() {
-    let upgraded = |new: &mut Settings| {
-        new.member = Some(Member {
-            version: "99.1.2".to_owned(),
-            ..member(new.raft.id)
-        });
-    };
-    let [old, new] = [env!("CARGO_PKG_VERSION"), "99.1"].map(Version::of_release);
-    let mut cluster = founded_by(3);
-    for node in 1..=3 {
-        assert_eq!(versions(&cluster), [old; 3]);
-        cluster.restart(node, upgraded);
-        cluster.pass(2000);
-    }
-    assert_eq!(versions(&cluster), [new; 3]);
-
-    let refused = cluster.admin_command(AdminCommand::Add(4, member(4)));
-    assert_eq!(
-        refused,
-        Answer::MembershipError(MembershipError::TooOld(4, new))
-    );
-    let engine = Arc::clone(cluster.servers[&1].machine().engine());
-    let downgraded = Replica::open(
-        Settings::new(1),
-        engine,
-        Recovered::default(),
-        9,
-        cluster.now,
-        1,
-    );
-    assert!(downgraded.is_err_and(|error| error.to_string().contains("upgrade the node")));
 }
 
 /// Returns a cluster whose memory limit allows three keys of one byte with values of one byte.

@@ -13,10 +13,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use attestation::{Address, Committee, Handover, Signature, quorum};
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use raft::{Configuration, NodeId};
-
-use super::codec::{Decoder, Malformed, put_bytes, put_len, put_optional_bytes};
+use serde::{Deserialize, Serialize};
 
 /// The key under which the state is stored. No user's key begins with this byte.
 pub(crate) const STATE_KEY: &[u8] = b"c";
@@ -25,7 +24,7 @@ pub(crate) const STATE_KEY: &[u8] = b"c";
 pub const MAX_ATTESTED_BYTES: usize = 16 << 10;
 
 /// A request about attestation, as a server writes it to the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AttestRequest {
     /// Creates a claim about this key.
     Claim(Bytes),
@@ -39,39 +38,8 @@ pub enum AttestRequest {
     Approve(u64, Signature),
 }
 
-impl AttestRequest {
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        let (name, argument) = match self {
-            Self::Claim(key) => ("ATTEST CLAIM", key.clone()),
-            Self::Register(address) => ("ATTEST REGISTER", address.to_vec().into()),
-            Self::KeyLost => ("ATTEST KEY LOST", Bytes::new()),
-            Self::Approve(epoch, signature) => (
-                "ATTEST APPROVE",
-                [&epoch.to_le_bytes()[..], &signature.0].concat().into(),
-            ),
-        };
-        put_bytes(out, name.as_bytes());
-        put_bytes(out, &argument);
-    }
-
-    pub(crate) fn decode(decoder: &mut Decoder) -> Option<Self> {
-        let (name, argument) = (decoder.bytes().ok()?, &decoder.bytes().ok()?);
-        match &name[..] {
-            b"ATTEST CLAIM" => Some(Self::Claim(argument.clone())),
-            b"ATTEST REGISTER" => argument[..].try_into().ok().map(Self::Register),
-            b"ATTEST KEY LOST" => Some(Self::KeyLost),
-            b"ATTEST APPROVE" => {
-                let (epoch, signature) = argument.split_first_chunk()?;
-                let signature = Signature(signature.try_into().ok()?);
-                Some(Self::Approve(u64::from_le_bytes(*epoch), signature))
-            }
-            _ => None,
-        }
-    }
-}
-
 /// The replicated state of attestation.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attestation {
     /// The servers sign claims about the keys that begin with these bytes. `None` while
     /// attestation is off.
@@ -181,49 +149,6 @@ impl Attestation {
             });
         }
     }
-
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        put_optional_bytes(&mut out, self.prefix.as_deref());
-        out.put_u128_le(self.cluster);
-        put_len(&mut out, self.signers.len());
-        for (&node, address) in &self.signers {
-            out.put_u64_le(node);
-            out.put_slice(address);
-        }
-        put_len(&mut out, self.lost_keys.len());
-        self.lost_keys.iter().for_each(|&node| out.put_u64_le(node));
-        out.put_u64_le(self.committee.epoch);
-        put_members(&mut out, &self.committee.members);
-        put_len(&mut out, self.pending.iter().len());
-        self.pending
-            .iter()
-            .for_each(|handover| put_handover(&mut out, handover));
-        put_len(&mut out, self.handovers.len());
-        for (&epoch, handover) in &self.handovers {
-            out.put_u64_le(epoch);
-            put_handover(&mut out, handover);
-        }
-        out
-    }
-
-    pub(crate) fn decode(bytes: Bytes) -> Result<Self, Malformed> {
-        let mut decoder = Decoder(bytes);
-        let state = Self {
-            prefix: decoder.optional_bytes()?,
-            cluster: decoder.u128()?,
-            signers: BTreeMap::from_iter(decoder.many(|it| Ok((it.u64()?, it.array()?)))?),
-            lost_keys: BTreeSet::from_iter(decoder.many(Decoder::u64)?),
-            committee: Committee {
-                epoch: decoder.u64()?,
-                members: members(&mut decoder)?,
-            },
-            pending: decoder.many(handover)?.pop(),
-            handovers: BTreeMap::from_iter(decoder.many(|it| Ok((it.u64()?, handover(it)?)))?),
-        };
-        decoder.end()?;
-        Ok(state)
-    }
 }
 
 fn has_quorum<'a>(
@@ -232,31 +157,6 @@ fn has_quorum<'a>(
 ) -> bool {
     let available: BTreeSet<_> = available.copied().collect();
     members.intersection(&available).count() >= quorum(members.len())
-}
-
-fn put_members(out: &mut Vec<u8>, members: &BTreeSet<Address>) {
-    put_len(out, members.len());
-    out.extend(members.iter().flatten());
-}
-
-fn members(decoder: &mut Decoder) -> Result<BTreeSet<Address>, Malformed> {
-    decoder.many(Decoder::array).map(BTreeSet::from_iter)
-}
-
-fn put_handover(out: &mut Vec<u8>, handover: &Handover) {
-    put_members(out, &handover.members);
-    put_len(out, handover.signatures.len());
-    for (signer, signature) in &handover.signatures {
-        out.put_slice(signer);
-        out.put_slice(&signature.0);
-    }
-}
-
-fn handover(decoder: &mut Decoder) -> Result<Handover, Malformed> {
-    Ok(Handover {
-        members: members(decoder)?,
-        signatures: decoder.many(|it| Ok((it.array()?, Signature(it.array()?))))?,
-    })
 }
 
 /// The error reply to ATTEST while attestation is off.

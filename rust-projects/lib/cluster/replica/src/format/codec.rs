@@ -1,118 +1,43 @@
-//! Encoding of log entries, of the state machine's own values and of snapshots. Numbers are
-//! little-endian, and each part of variable length follows its length. Decoding never panics, and
-//! never allocates more memory than the size of the input.
+//! Encoding of messages, log entries and the state machine's own values, derived with `serde` and
+//! `postcard`.
+//!
+//! The bytes contain no names: fields and variants count by their position. No encoded type is
+//! recursive. Decoding never panics, and allocates memory only in proportion to its input.
 
-use bytes::{Buf, BufMut, Bytes};
-use raft::Configuration;
+use serde::{Deserialize, Serialize};
+
+/// Version of the encoding. Servers with different versions cannot be members of the same cluster.
+/// Raise it whenever an encoded type changes, also one of the crates `raft` and `attestation`.
+pub const FORMAT: u8 = 8;
 
 /// Error: the bytes are not valid in the format of this version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the data is incomplete, or was written by a newer version")]
 pub struct Malformed;
 
-type Result<T> = std::result::Result<T, Malformed>;
-
-/// Decodes numbers and byte strings from the front of a buffer.
-pub(crate) struct Decoder(pub(crate) Bytes);
-
-impl Decoder {
-    pub(crate) fn u8(&mut self) -> Result<u8> {
-        self.0.try_get_u8().map_err(|_| Malformed)
-    }
-
-    pub(crate) fn u32(&mut self) -> Result<u32> {
-        self.0.try_get_u32_le().map_err(|_| Malformed)
-    }
-
-    pub(crate) fn u64(&mut self) -> Result<u64> {
-        self.0.try_get_u64_le().map_err(|_| Malformed)
-    }
-
-    pub(crate) fn u128(&mut self) -> Result<u128> {
-        self.0.try_get_u128_le().map_err(|_| Malformed)
-    }
-
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        let mut array = [0; N];
-        self.0
-            .try_copy_to_slice(&mut array)
-            .map_err(|_| Malformed)?;
-        Ok(array)
-    }
-
-    pub(crate) fn text(&mut self) -> Result<String> {
-        String::from_utf8(self.bytes()?.to_vec()).map_err(|_| Malformed)
-    }
-
-    pub(crate) fn bytes(&mut self) -> Result<Bytes> {
-        let len = usize::try_from(self.u32()?).map_err(|_| Malformed)?;
-        if len > self.0.len() {
-            return Err(Malformed);
-        }
-        Ok(self.0.split_to(len))
-    }
-
-    pub(crate) fn optional_bytes(&mut self) -> Result<Option<Bytes>> {
-        (self.u8()? != 0).then(|| self.bytes()).transpose()
-    }
-
-    /// Decodes the number of items, and then each item with `item`.
-    pub(crate) fn many<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
-        let count = self.u32()?;
-        let mut items = Vec::new();
-        for _ in 0..count {
-            items.push(item(self)?);
-        }
-        Ok(items)
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns an error if the buffer is not empty.
-    pub(crate) fn end(self) -> Result<()> {
-        self.is_empty().then_some(()).ok_or(Malformed)
-    }
+pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
+    let mut out = Vec::new();
+    put(&mut out, value);
+    out
 }
 
-pub(crate) fn put_bytes(out: &mut impl BufMut, bytes: &[u8]) {
-    put_len(out, bytes.len());
-    out.put_slice(bytes);
-}
-
-pub(crate) fn put_len(out: &mut impl BufMut, len: usize) {
-    let len =
-        u32::try_from(len).expect("requests are bounded far below 4 GiB before they get here");
-    out.put_u32_le(len);
-}
-
-pub(crate) fn put_optional_bytes(out: &mut impl BufMut, bytes: Option<&[u8]>) {
-    out.put_u8(bytes.is_some().into());
-    bytes.into_iter().for_each(|bytes| put_bytes(out, bytes));
-}
-
-pub(crate) fn put_configuration(out: &mut Vec<u8>, configuration: &Configuration) {
-    let Configuration {
-        voters,
-        outgoing,
-        learners,
-        incoming_learners,
-    } = configuration;
-    for part in [voters, outgoing, learners, incoming_learners] {
-        put_len(out, part.len());
-        for &node in part {
-            out.put_u64_le(node);
-        }
+/// Decodes a value that takes all of `bytes`.
+pub(crate) fn decode<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, Malformed> {
+    let value = take(&mut bytes)?;
+    if !bytes.is_empty() {
+        return Err(Malformed);
     }
+    Ok(value)
 }
 
-pub(crate) fn configuration(decoder: &mut Decoder) -> Result<Configuration> {
-    let mut part = || Ok(decoder.many(Decoder::u64)?.into_iter().collect());
-    Ok(Configuration {
-        voters: part()?,
-        outgoing: part()?,
-        learners: part()?,
-        incoming_learners: part()?,
-    })
+/// Appends a value to `out`.
+pub(crate) fn put(out: &mut Vec<u8>, value: &impl Serialize) {
+    postcard::to_io(value, out).expect("writing to a vector cannot fail");
+}
+
+/// Takes a value from the start of `input`.
+pub(crate) fn take<'a, T: Deserialize<'a>>(input: &mut &'a [u8]) -> Result<T, Malformed> {
+    let (value, rest) = postcard::take_from_bytes(input).map_err(|_| Malformed)?;
+    *input = rest;
+    Ok(value)
 }

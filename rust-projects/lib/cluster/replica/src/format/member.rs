@@ -1,11 +1,9 @@
 //! What a server announces about itself.
 
-use bytes::BufMut;
-
-use super::codec::{Decoder, Malformed, put_bytes};
+use serde::{Deserialize, Serialize};
 
 /// The address, version and data directory of a server, as the server announced them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// `host:port` for the other servers.
     pub peer_addr: String,
@@ -23,30 +21,6 @@ pub struct Member {
 }
 
 impl Member {
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        for text in [
-            &self.peer_addr,
-            &self.client_addr,
-            &self.tikv_addr,
-            &self.version,
-        ] {
-            put_bytes(out, text.as_bytes());
-        }
-        out.put_u8(self.format);
-        out.put_u128_le(self.incarnation);
-    }
-
-    pub(crate) fn decode(decoder: &mut Decoder) -> Result<Self, Malformed> {
-        Ok(Self {
-            peer_addr: decoder.text()?,
-            client_addr: decoder.text()?,
-            tikv_addr: decoder.text()?,
-            version: decoder.text()?,
-            format: decoder.u8()?,
-            incarnation: decoder.u128()?,
-        })
-    }
-
     /// Returns whether `other` names the same data directory as this entry. Always true if the data
     /// directory of this entry is not known yet.
     pub(crate) fn is_same(&self, other: &Self) -> bool {

@@ -7,4 +7,3 @@ pub(crate) mod record;
 pub(crate) mod region;
 pub(crate) mod request;
 pub(crate) mod stream;
-pub(crate) mod version;

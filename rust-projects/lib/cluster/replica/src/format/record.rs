@@ -2,34 +2,36 @@
 
 use std::ops::Bound;
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use raft::{Configuration, Entry, Index, NodeId, Payload};
+use serde::{Deserialize, Serialize};
 use storage::{Batch, KeyRange, Op};
 
 use super::attest::AttestRequest;
-use super::codec::{
-    Decoder, Malformed, configuration, put_bytes, put_configuration, put_len, put_optional_bytes,
-};
+use super::codec::{self, Malformed};
 use super::member::Member;
 use super::region::Epoch;
 use super::request::RequestId;
-use super::version::Version;
 
 /// Approximate number of bytes that the log or the engine adds to each change, and to each entry.
 const OVERHEAD_BYTES: usize = 32;
 
 /// The result of an execution on the leader.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effects {
     /// The changes to the engine's keys.
+    // `Record::encode` appends the changes itself, so that decoding need not copy them.
+    #[serde(skip)]
     pub batch: Batch,
     /// True if the batch may use reserved disk space although it stores values, because it frees
     /// space now or later. A batch of only deletions needs no such mark.
     pub frees_space: bool,
     /// The encoded replies for the client.
+    #[serde(with = "serde_bytes")]
     pub replies: Vec<u8>,
     /// Bytes that every server gets in [`crate::Actions::broadcasts`]. They are not part of the
     /// state.
+    #[serde(with = "serde_bytes")]
     pub broadcast: Vec<u8>,
 }
 
@@ -54,7 +56,7 @@ impl Effects {
 }
 
 /// The producer of [`Effects`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Source {
     Request(RequestId),
     /// The leader's own work, such as the removal of expired keys.
@@ -64,7 +66,7 @@ pub(crate) enum Source {
 }
 
 /// The command in a log entry, with its time.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The leader's steady time when it proposed this entry, in milliseconds; 0 if it did not know
     /// the time.
@@ -72,7 +74,7 @@ pub(crate) struct Record {
     pub(crate) body: Body,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Body {
     /// Applies changes that were computed on the leader.
     Write(Source, Effects),
@@ -91,31 +93,11 @@ pub(crate) enum Body {
     /// Sets the difference between the Unix time and the steady time of the cluster, in
     /// milliseconds.
     ClockOffset(i64),
-    /// Raises the cluster version.
-    Upgrade(Version),
     /// Turns attestation on for the keys with this prefix, or off. The entry
     /// also contains the cluster's id and the members: the committee depends on both, and a
     /// server that joins later finds neither in the log.
     Attest(Option<Bytes>, u128, Configuration),
 }
-
-const REQUEST: u8 = 16;
-const MAINTENANCE: u8 = 17;
-const CHANGES: u8 = 18;
-const CHECK: u8 = 19;
-const ANNOUNCE: u8 = 20;
-const UPGRADE: u8 = 21;
-const CLOCK_OFFSET: u8 = 22;
-const ATTEST: u8 = 23;
-const ATTEST_REQUEST: u8 = 24;
-
-/// The flags of [`Effects`].
-const FREES_SPACE: u8 = 1;
-const HAS_BROADCAST: u8 = 2;
-
-const PUT: u8 = 0;
-const DELETE: u8 = 1;
-const DELETE_RANGE: u8 = 2;
 
 impl Body {
     /// Returns the id of the request that this entry completes.
@@ -138,96 +120,38 @@ impl Record {
         }
     }
 
+    /// Encodes the record, followed by the changes of its batch if it has one.
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = match &self.body {
-            Body::Write(_, effects) => Vec::with_capacity(effects.size()),
-            _ => Vec::new(),
+        let Body::Write(_, effects) = &self.body else {
+            return codec::encode(self).into();
         };
-        out.put_u64_le(self.stamp_ms);
-        match &self.body {
-            Body::Write(source, effects) => put_write(&mut out, source, effects),
-            Body::AttestRequest(origin, request) => {
-                out.put_u8(ATTEST_REQUEST);
-                put_origin(&mut out, origin);
-                request.encode(&mut out);
-            }
-            Body::Check { at, noted } => {
-                out.put_u8(CHECK);
-                out.put_u64_le(*at);
-                out.put_u64_le(*noted);
-            }
-            Body::Announce(node, member) => {
-                out.put_u8(ANNOUNCE);
-                out.put_u64_le(*node);
-                member.encode(&mut out);
-            }
-            Body::ClockOffset(ms) => {
-                out.put_u8(CLOCK_OFFSET);
-                out.put_i64_le(*ms);
-            }
-            Body::Upgrade(version) => {
-                out.put_u8(UPGRADE);
-                version.encode(&mut out);
-            }
-            Body::Attest(prefix, cluster, members) => {
-                out.put_u8(ATTEST);
-                put_optional_bytes(&mut out, prefix.as_deref());
-                out.put_u128_le(*cluster);
-                put_configuration(&mut out, members);
-            }
+
+        let mut out = Vec::with_capacity(effects.size());
+        codec::put(&mut out, self);
+        codec::put(&mut out, &effects.batch.len());
+        for op in effects.batch.ops() {
+            put_op(&mut out, op);
         }
         out.into()
     }
 
+    /// Decodes a record. Its keys and values share their memory with `bytes`.
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Malformed> {
-        let mut decoder = Decoder(bytes.clone());
-        let stamp_ms = decoder.u64()?;
-        let body = match decoder.u8()? {
-            REQUEST => write(Source::Request(origin(&mut decoder)?), &mut decoder)?,
-            MAINTENANCE => write(Source::Maintenance, &mut decoder)?,
-            CHANGES => {
-                let epoch = Epoch {
-                    version: decoder.u64()?,
-                    configuration: decoder.u64()?,
-                };
-                write(Source::Changes(epoch), &mut decoder)?
+        let mut input = &bytes[..];
+        let mut record: Self = codec::take(&mut input)?;
+
+        if let Body::Write(_, effects) = &mut record.body {
+            let count: usize = codec::take(&mut input)?;
+            for _ in 0..count {
+                effects.batch.push(take_op(&mut input, bytes)?);
             }
-            ATTEST_REQUEST => Body::AttestRequest(
-                origin(&mut decoder)?,
-                AttestRequest::decode(&mut decoder).ok_or(Malformed)?,
-            ),
-            CHECK => Body::Check {
-                at: decoder.u64()?,
-                noted: decoder.u64()?,
-            },
-            ANNOUNCE => Body::Announce(decoder.u64()?, Member::decode(&mut decoder)?),
-            CLOCK_OFFSET => Body::ClockOffset(decoder.u64()?.cast_signed()),
-            UPGRADE => Body::Upgrade(Version::decode(&mut decoder)?),
-            ATTEST => Body::Attest(
-                decoder.optional_bytes()?,
-                decoder.u128()?,
-                configuration(&mut decoder)?,
-            ),
-            _ => return Err(Malformed),
-        };
-        decoder.end()?;
-        Ok(Self { stamp_ms, body })
-    }
-}
+        }
 
-fn put_origin(out: &mut Vec<u8>, origin: &RequestId) {
-    for number in [origin.node, origin.boot, origin.sequence, origin.oldest] {
-        out.put_u64_le(number);
+        if !input.is_empty() {
+            return Err(Malformed);
+        }
+        Ok(record)
     }
-}
-
-fn origin(decoder: &mut Decoder) -> Result<RequestId, Malformed> {
-    Ok(RequestId {
-        node: decoder.u64()?,
-        boot: decoder.u64()?,
-        sequence: decoder.u64()?,
-        oldest: decoder.u64()?,
-    })
 }
 
 /// Returns the id of the client's request in an encoded log entry, or `None` if the entry has no
@@ -237,112 +161,40 @@ pub fn origin_of(command: &Bytes) -> Option<RequestId> {
     Record::decode(command).ok()?.body.origin()
 }
 
-fn put_write(out: &mut Vec<u8>, source: &Source, effects: &Effects) {
-    match source {
-        Source::Request(origin) => {
-            out.put_u8(REQUEST);
-            put_origin(out, origin);
-        }
-        Source::Maintenance => out.put_u8(MAINTENANCE),
-        Source::Changes(epoch) => {
-            out.put_u8(CHANGES);
-            out.put_u64_le(epoch.version);
-            out.put_u64_le(epoch.configuration);
-        }
-    }
-    put_batch(out, &effects.batch);
-    let has_broadcast = !effects.broadcast.is_empty();
-    out.put_u8(
-        u8::from(effects.frees_space) * FREES_SPACE + u8::from(has_broadcast) * HAS_BROADCAST,
-    );
-    put_bytes(out, &effects.replies);
-    if has_broadcast {
-        put_bytes(out, &effects.broadcast);
-    }
+/// An [`Op`] with references of type `B` to its keys and its value.
+#[derive(Serialize, Deserialize)]
+enum BorrowedOp<B> {
+    Put(B, B),
+    Delete(B),
+    DeleteRange(Bound<B>, Bound<B>),
 }
 
-fn write(source: Source, decoder: &mut Decoder) -> Result<Body, Malformed> {
-    let (batch, flags) = (batch(decoder)?, decoder.u8()?);
-    let mut effects = Effects {
-        batch,
-        frees_space: flags & FREES_SPACE != 0,
-        replies: decoder.bytes()?.to_vec(),
-        broadcast: Vec::new(),
+fn put_op(out: &mut Vec<u8>, op: &Op) {
+    let borrowed = match op {
+        Op::Put { key, value } => BorrowedOp::Put(key, value),
+        Op::Delete { key } => BorrowedOp::Delete(key),
+        Op::DeleteRange { range } => {
+            BorrowedOp::DeleteRange(range.start.as_ref(), range.end.as_ref())
+        }
     };
-    if flags & HAS_BROADCAST != 0 {
-        effects.broadcast = decoder.bytes()?.to_vec();
-    }
-    Ok(Body::Write(source, effects))
+    codec::put(out, &borrowed);
 }
 
-fn put_batch(out: &mut Vec<u8>, batch: &Batch) {
-    put_len(out, batch.len());
-    for op in batch.ops() {
-        match op {
-            Op::Put { key, value } => {
-                out.put_u8(PUT);
-                put_bytes(out, key);
-                put_bytes(out, value);
-            }
-            Op::Delete { key } => {
-                out.put_u8(DELETE);
-                put_bytes(out, key);
-            }
-            Op::DeleteRange { range } => {
-                out.put_u8(DELETE_RANGE);
-                put_bound(out, &range.start);
-                put_bound(out, &range.end);
-            }
-        }
-    }
-}
-
-fn batch(decoder: &mut Decoder) -> Result<Batch, Malformed> {
-    let ops = decoder.many(|decoder| {
-        Ok(match decoder.u8()? {
-            PUT => Op::Put {
-                key: decoder.bytes()?,
-                value: decoder.bytes()?,
+/// Takes a change from the start of `input`, which must be a part of `entry`.
+fn take_op(input: &mut &[u8], entry: &Bytes) -> Result<Op, Malformed> {
+    let share = |part: &[u8]| entry.slice_ref(part);
+    Ok(match codec::take(input)? {
+        BorrowedOp::Put(key, value) => Op::Put {
+            key: share(key),
+            value: share(value),
+        },
+        BorrowedOp::Delete(key) => Op::Delete { key: share(key) },
+        BorrowedOp::DeleteRange(start, end) => Op::DeleteRange {
+            range: KeyRange {
+                start: start.map(share),
+                end: end.map(share),
             },
-            DELETE => Op::Delete {
-                key: decoder.bytes()?,
-            },
-            DELETE_RANGE => Op::DeleteRange {
-                range: KeyRange {
-                    start: bound(decoder)?,
-                    end: bound(decoder)?,
-                },
-            },
-            _ => return Err(Malformed),
-        })
-    })?;
-    Ok(ops.into_iter().collect())
-}
-
-const UNBOUNDED: u8 = 0;
-const INCLUDED: u8 = 1;
-const EXCLUDED: u8 = 2;
-
-fn put_bound(out: &mut Vec<u8>, bound: &Bound<Bytes>) {
-    match bound {
-        Bound::Unbounded => out.put_u8(UNBOUNDED),
-        Bound::Included(key) => {
-            out.put_u8(INCLUDED);
-            put_bytes(out, key);
-        }
-        Bound::Excluded(key) => {
-            out.put_u8(EXCLUDED);
-            put_bytes(out, key);
-        }
-    }
-}
-
-fn bound(decoder: &mut Decoder) -> Result<Bound<Bytes>, Malformed> {
-    Ok(match decoder.u8()? {
-        UNBOUNDED => Bound::Unbounded,
-        INCLUDED => Bound::Included(decoder.bytes()?),
-        EXCLUDED => Bound::Excluded(decoder.bytes()?),
-        _ => return Err(Malformed),
+        },
     })
 }
 
@@ -397,7 +249,6 @@ mod tests {
                 AttestRequest::Claim("key".into())
             )),
             any::<i64>().prop_map(Body::ClockOffset),
-            Just(Body::Upgrade(Version::default())),
             any::<[u64; 2]>().prop_map(|[at, noted]| Body::Check { at, noted }),
             (any::<u64>(), any::<u128>(), any::<u8>(), "[a-z]{0,9}").prop_map(
                 |(node, incarnation, format, text)| {
@@ -430,6 +281,19 @@ mod tests {
                     )
                 }),
         ]
+    }
+
+    /// If these bytes change, raise [`codec::FORMAT`].
+    #[test]
+    fn write_has_a_fixed_encoding_and_is_decoded_without_copies() {
+        let mut effects = Effects::default();
+        effects.batch.put("key", "value");
+        let body = Body::Write(Source::Maintenance, effects);
+        let bytes = Record { stamp_ms: 7, body }.encode();
+        assert_eq!(bytes, "\x07\0\x01\0\0\0\x01\0\x03key\x05value");
+
+        let _decoded = Record::decode(&bytes).unwrap();
+        assert!(!bytes.is_unique());
     }
 
     proptest! {

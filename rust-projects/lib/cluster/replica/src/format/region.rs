@@ -4,16 +4,16 @@
 //! is refused, because the region's members have changed. `kvstore-raft` chooses the bounds of the
 //! regions that clients see.
 
-use bytes::{BufMut, Bytes};
+use serde::{Deserialize, Serialize};
 use storage::Batch;
 
-use super::codec::{Decoder, Malformed};
+use super::codec;
 
 /// The key under which the epoch is stored. No user's key begins with this byte.
 pub(crate) const REGION_KEY: &[u8] = b"g";
 
 /// Counters of a region's changes: one for its key range, and one for its members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Epoch {
     /// Number of changes of the region's key range.
     pub version: u64,
@@ -34,19 +34,6 @@ impl Default for Epoch {
 impl Epoch {
     /// Adds the epoch to a batch of writes to the engine.
     pub(crate) fn put(&self, batch: &mut Batch) {
-        let mut value = Vec::new();
-        value.put_u64_le(self.version);
-        value.put_u64_le(self.configuration);
-        batch.put(REGION_KEY, value);
-    }
-
-    pub(crate) fn decode(bytes: Bytes) -> Result<Self, Malformed> {
-        let mut decoder = Decoder(bytes);
-        let epoch = Epoch {
-            version: decoder.u64()?,
-            configuration: decoder.u64()?,
-        };
-        decoder.end()?;
-        Ok(epoch)
+        batch.put(REGION_KEY, codec::encode(self));
     }
 }

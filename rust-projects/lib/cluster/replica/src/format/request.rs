@@ -1,17 +1,17 @@
 //! The requests that a server passes to the leader.
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use raft::NodeId;
+use serde::{Deserialize, Serialize};
 
 use super::attest::AttestRequest;
-use super::codec::{Decoder, Malformed, put_bytes};
 
 /// Upper limit (exclusive) for the number of times that a server can start.
 pub const MAX_BOOT: u64 = 1 << 24;
 
 /// The identity of a client's request. A server may send the request several times, but the log
 /// contains its effects only once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestId {
     /// The server that received the request from the client.
     pub node: NodeId,
@@ -25,7 +25,7 @@ pub struct RequestId {
 }
 
 /// A request that needs a log entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// The leader passes these bytes to its [`crate::Application`]. The answer is
     /// [`crate::Answer::Replies`].
@@ -38,10 +38,6 @@ pub enum Request {
     Attest(AttestRequest),
 }
 
-const EXECUTE: u8 = 0;
-const BARRIER: u8 = 1;
-const ATTEST: u8 = 2;
-
 impl Request {
     /// Returns the approximate memory of the request in bytes.
     #[must_use]
@@ -51,39 +47,5 @@ impl Request {
                 Self::Execute(bytes) | Self::Attest(AttestRequest::Claim(bytes)) => bytes.len(),
                 _ => 0,
             }
-    }
-
-    /// Returns the bytes that are sent to another server.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(self.size());
-        match self {
-            Self::Execute(bytes) => {
-                out.put_u8(EXECUTE);
-                put_bytes(&mut out, bytes);
-            }
-            Self::Barrier => out.put_u8(BARRIER),
-            Self::Attest(request) => {
-                out.put_u8(ATTEST);
-                request.encode(&mut out);
-            }
-        }
-        out.into()
-    }
-
-    /// Decodes the result of [`Request::encode`].
-    ///
-    /// # Errors
-    /// The bytes are not a request.
-    pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
-        let mut decoder = Decoder(bytes);
-        let request = match decoder.u8()? {
-            EXECUTE => Self::Execute(decoder.bytes()?),
-            BARRIER => Self::Barrier,
-            ATTEST => Self::Attest(AttestRequest::decode(&mut decoder).ok_or(Malformed)?),
-            _ => return Err(Malformed),
-        };
-        decoder.end()?;
-        Ok(request)
     }
 }

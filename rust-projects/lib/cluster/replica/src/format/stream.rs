@@ -26,8 +26,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use storage::Entries;
 
-use super::codec::put_bytes;
-use super::version::FORMAT;
+use super::codec::FORMAT;
 
 const MAGIC: &[u8; 6] = b"KPSNAP";
 /// Version of this encoding. The state inside of a snapshot has the version [`FORMAT`].
@@ -168,8 +167,11 @@ impl<'a> Encoder<'a> {
             && let Some(pair) = self.pairs.next()
         {
             let (key, value) = pair?;
-            put_bytes(&mut self.waiting, &key);
-            put_bytes(&mut self.waiting, &value);
+            for part in [key, value] {
+                let len = u32::try_from(part.len()).expect("the engine's limits are below 4 GiB");
+                self.waiting.put_u32_le(len);
+                self.waiting.put_slice(&part);
+            }
             self.totals.pairs += 1;
         }
         if self.waiting.is_empty() {

@@ -10,7 +10,6 @@ use raft::{Index, Input, LogId, NodeId, PeerProgress, Refused, Time};
 use crate::event::{AdminCommand, Answer, Client};
 use crate::format::member::Member;
 use crate::format::record::Body;
-use crate::format::version::Version;
 use crate::server::Server;
 use crate::state::error::{MembershipError, StateMachineError};
 
@@ -149,12 +148,6 @@ impl Admin {
         let registry = server.machine.registry();
         if let Err(why) = registry.admits(node, &member) {
             decline(server, client, why);
-            return Ok(());
-        }
-        let required = server.required_version();
-        // The release is empty if an operator adds a server that has not started yet.
-        if !member.version.is_empty() && Version::of_release(&member.version) < required {
-            decline(server, client, MembershipError::TooOld(node, required));
             return Ok(());
         }
         let is_known = registry

@@ -11,4 +11,3 @@ pub(crate) mod reads;
 pub(crate) mod requests;
 pub(crate) mod space;
 pub(crate) mod stopping;
-pub(crate) mod upgrade;

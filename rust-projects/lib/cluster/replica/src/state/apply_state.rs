@@ -1,14 +1,13 @@
 //! The state machine's own values, and the engine that holds them together with the data.
 
-use bytes::{BufMut, Bytes};
 use raft::{Configuration, Index, LogId};
+use serde::{Deserialize, Serialize};
 use storage::clock::StoreTime;
 use storage::{Durability, Snapshots};
 
 use super::sessions::Sessions;
-use crate::format::codec::{Decoder, Malformed, configuration, put_configuration};
+use crate::format::codec::{self, FORMAT, Malformed};
 use crate::format::record::{Body, Record};
-use crate::format::version::{FORMAT, Version};
 
 /// The key under which the state machine stores its own values. No user's key begins with this
 /// byte.
@@ -21,14 +20,13 @@ pub trait StateEngine: Durability + Snapshots {}
 impl<T: Durability + Snapshots> StateEngine for T {}
 
 /// The metadata that the state machine stores in addition to the users' data.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ApplyState {
-    /// The cluster version.
-    pub(crate) version: Version,
     pub(crate) applied: LogId,
     /// The configuration at the last applied entry.
     pub(crate) configuration: Configuration,
     /// The time at the last applied entry. Its steady time never decreases.
+    #[serde(with = "StoreTimeFields")]
     pub(crate) time: StoreTime,
     /// Hash of all changes to the state so far.
     pub(crate) hash: u64,
@@ -51,45 +49,21 @@ impl ApplyState {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = vec![FORMAT];
-        self.version.encode(&mut out);
-        for number in [
-            self.applied.term,
-            self.applied.index,
-            self.time.steady_ms,
-            self.time.offset_ms.cast_unsigned(),
-            self.hash,
-            self.noted.0,
-            self.noted.1,
-        ] {
-            out.put_u64_le(number);
-        }
-        put_configuration(&mut out, &self.configuration);
-        self.sessions.encode(&mut out);
-        out
+        codec::encode(&(FORMAT, self))
     }
 
-    pub(crate) fn decode(bytes: Bytes) -> Result<Self, Malformed> {
-        let mut decoder = Decoder(bytes);
-        if decoder.u8()? != FORMAT {
-            return Err(Malformed);
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        match bytes {
+            [FORMAT, rest @ ..] => codec::decode(rest),
+            _ => Err(Malformed),
         }
-        let apply_state = Self {
-            version: Version::decode(&mut decoder)?,
-            applied: LogId {
-                term: decoder.u64()?,
-                index: decoder.u64()?,
-            },
-            time: StoreTime {
-                steady_ms: decoder.u64()?,
-                offset_ms: decoder.u64()?.cast_signed(),
-            },
-            hash: decoder.u64()?,
-            noted: (decoder.u64()?, decoder.u64()?),
-            configuration: configuration(&mut decoder)?,
-            sessions: Sessions::decode(&mut decoder)?,
-        };
-        decoder.end()?;
-        Ok(apply_state)
     }
+}
+
+/// The encoding of [`StoreTime`], whose crate does not use `serde`.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "StoreTime")]
+struct StoreTimeFields {
+    steady_ms: u64,
+    offset_ms: i64,
 }

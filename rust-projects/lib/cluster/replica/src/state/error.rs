@@ -2,9 +2,8 @@
 
 use raft::{Index, NodeId};
 
-use crate::format::codec::Malformed;
+use crate::format::codec::{FORMAT, Malformed};
 use crate::format::stream::StreamError;
-use crate::format::version::{FORMAT, Version};
 
 /// The state machine has failed, so this server must stop.
 #[derive(Debug, thiserror::Error)]
@@ -23,9 +22,6 @@ pub enum StateMachineError {
     /// A received snapshot is incomplete or damaged.
     #[error(transparent)]
     Snapshot(#[from] StreamError),
-    /// The cluster version is newer than the release of this server.
-    #[error("the cluster version is {0}, but this node runs an older release; upgrade the node")]
-    TooOld(Version),
     /// This server's state differs from the leader's state.
     #[error(
         "the state of this node after log entry {index} differs from the state of the leader; remove this node from the cluster and add a new one with an empty data directory"
@@ -61,9 +57,6 @@ pub enum MembershipError {
         /// The data format that the server uses.
         its: u8,
     },
-    /// The server's release is older than the cluster version.
-    #[error("node {0} runs a release that is older than the cluster version {1}; upgrade the node")]
-    TooOld(NodeId, Version),
     /// The server is not a member of the cluster.
     #[error("node {0} is not a member of the cluster; see `kvs-admin cluster status`")]
     NotAMember(NodeId),

@@ -28,11 +28,10 @@ use super::registry::Registry;
 use super::snapshot::Snapshot;
 use super::staging::ReceivedSnapshot;
 use crate::format::attest::{AttestRequest, Attestation, MAX_ATTESTED_BYTES, STATE_KEY};
-use crate::format::codec::Malformed;
+use crate::format::codec::{self, Malformed};
 use crate::format::record::{Body, Record, Source};
 use crate::format::region::{Epoch, REGION_KEY};
 use crate::format::request::RequestId;
-use crate::format::version::Version;
 
 /// Number of bytes that each change adds to the size of a step, because even a short one takes
 /// time.
@@ -80,8 +79,6 @@ pub struct StateMachine {
     /// The messages of the latest claims, each with its log index, in ascending order. They are
     /// lost when the server restarts.
     claims: VecDeque<(Index, Hash)>,
-    /// The version of this server's release.
-    pub(crate) supported: Version,
 }
 
 impl std::fmt::Debug for StateMachine {
@@ -104,17 +101,16 @@ impl StateMachine {
     ) -> Result<Self, StateMachineError> {
         let reader = engine.latest();
         let stored = load(reader, APPLY_STATE_KEY, ApplyState::decode)?;
-        let attestation = load(reader, STATE_KEY, Attestation::decode)?;
+        let attestation = load(reader, STATE_KEY, codec::decode)?;
         Ok(Self {
             apply_state: stored.unwrap_or_else(|| ApplyState {
                 configuration: founders.clone(),
                 ..ApplyState::default()
             }),
             registry: Arc::new(Registry::load(reader)?),
-            epoch: load(reader, REGION_KEY, Epoch::decode)?.unwrap_or_default(),
+            epoch: load(reader, REGION_KEY, codec::decode)?.unwrap_or_default(),
             attestation: Arc::new(attestation.unwrap_or_default()),
             claims: VecDeque::new(),
-            supported: Version::of_release(env!("CARGO_PKG_VERSION")),
             engine,
         })
     }
@@ -129,21 +125,6 @@ impl StateMachine {
     #[must_use]
     pub fn applied(&self) -> LogId {
         self.apply_state.applied
-    }
-
-    /// Returns the cluster version at the last applied entry. A server must not use log entries,
-    /// messages or storage formats of a newer version.
-    #[must_use]
-    pub fn version(&self) -> Version {
-        self.apply_state.version
-    }
-
-    /// Fails if this server's release is too old for the cluster `version`.
-    pub(crate) fn check_version(&self, version: Version) -> Result<(), StateMachineError> {
-        if version > self.supported {
-            return Err(StateMachineError::TooOld(version));
-        }
-        Ok(())
     }
 
     /// Returns the members of the cluster at the last applied entry.
@@ -271,10 +252,6 @@ impl StateMachine {
             }
             Body::Check { at, noted } => self.check_hash(id.index, at, noted)?,
             Body::Attest(prefix, id, members) => self.set_prefix(prefix, id, members, batch),
-            Body::Upgrade(version) => {
-                self.check_version(version)?;
-                self.apply_state.version = self.apply_state.version.max(version);
-            }
             // `kvs-admin dump` needs the offset to convert expiry times.
             Body::ClockOffset(_) => self.apply_state.time.save(batch),
             Body::Announce(node, member) => {
@@ -286,21 +263,16 @@ impl StateMachine {
 
     /// Reloads the state from the engine.
     pub(crate) fn reload(&mut self) -> Result<(), StateMachineError> {
-        *self = Self {
-            supported: self.supported,
-            ..Self::open(Arc::clone(&self.engine), &self.apply_state.configuration)?
-        };
+        *self = Self::open(Arc::clone(&self.engine), &self.apply_state.configuration)?;
         Ok(())
     }
 
     /// Replaces the complete state by a received snapshot. This is atomic, and durable when the
     /// function returns. After an error, a restart finds either the old state or the new one.
     pub(crate) fn install(&mut self, staged: ReceivedSnapshot) -> Result<(), StateMachineError> {
-        self.check_version(staged.apply_state.version)?;
         let new = Self::open(Arc::clone(staged.staging.engine()), self.configuration())?;
         *self = Self {
             engine: staged.staging.switch()?,
-            supported: self.supported,
             ..new
         };
         Ok(())
@@ -387,7 +359,7 @@ impl StateMachine {
             self.claims.clear();
         }
         if state != *self.attestation {
-            batch.put(STATE_KEY, state.encode());
+            batch.put(STATE_KEY, codec::encode(&state));
             self.attestation = Arc::new(state);
         }
     }
@@ -442,9 +414,9 @@ impl StateMachine {
 fn load<T>(
     reader: &dyn Reader,
     key: &[u8],
-    decode: fn(Bytes) -> Result<T, Malformed>,
+    decode: fn(&[u8]) -> Result<T, Malformed>,
 ) -> Result<Option<T>, StateMachineError> {
-    let decoded = reader.get(key)?.map(decode).transpose();
+    let decoded = reader.get(key)?.as_deref().map(decode).transpose();
     decoded.map_err(malformed("state machine's metadata"))
 }
 
@@ -521,15 +493,5 @@ mod tests {
         assert!(check(&mut machine, 1, 0, 0));
         let (at, noted) = machine.apply_state.noted;
         assert!(!check(&mut machine, 2, at, noted ^ 1));
-    }
-
-    #[test]
-    fn upgrade_beyond_the_release_of_this_server_stops_it() {
-        assert!(apply(&mut machine(), 1, Body::Upgrade(Version::default())));
-        assert!(!apply(
-            &mut machine(),
-            1,
-            Body::Upgrade(Version::of_release("99.0.0"))
-        ));
     }
 }

@@ -6,20 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{BufMut, Bytes};
+use bytes::BufMut;
 use raft::{Configuration, NodeId};
 use storage::{Batch, Direction, KeyRange, Reader};
 
 use super::error::{MembershipError, StateMachineError, malformed};
-use crate::format::codec::{Decoder, Malformed};
+use crate::format::codec::{self, FORMAT, Malformed};
 use crate::format::member::Member;
-use crate::format::version::FORMAT;
 
 /// First byte of the engine keys under which the members' addresses are stored. No user's key
-/// begins with this byte.
+/// begins with this byte. Each value is an `Option<Member>`, and `None` for a removed member.
 const COLUMN: u8 = b'n';
-const REMOVED: u8 = 0;
-const MEMBER: u8 = 1;
 
 /// All members with their addresses and versions, and the numbers of all removed members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,26 +32,22 @@ impl Registry {
         for pair in reader.scan(&KeyRange::prefix(&[COLUMN]), Direction::Forward) {
             let (key, value) = pair?;
             registry
-                .take(&key, value)
+                .take(&key, &value)
                 .map_err(malformed("registry of the nodes"))?;
         }
         Ok(registry)
     }
 
-    fn take(&mut self, key: &[u8], value: Bytes) -> Result<(), Malformed> {
+    fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), Malformed> {
         let node = key.get(1..).and_then(|rest| rest.try_into().ok());
         let node = NodeId::from_be_bytes(node.ok_or(Malformed)?);
-        let mut decoder = Decoder(value);
-        match decoder.u8()? {
-            REMOVED => {
-                self.removed.insert(node);
-            }
-            MEMBER => {
-                self.members.insert(node, Member::decode(&mut decoder)?);
-            }
-            _ => return Err(Malformed),
+
+        if let Some(member) = codec::decode(value)? {
+            self.members.insert(node, member);
+        } else {
+            self.removed.insert(node);
         }
-        decoder.end()
+        Ok(())
     }
 
     /// Returns the address and version of a member, or `None` if the registry does not contain the
@@ -103,9 +96,7 @@ impl Registry {
         if self.is_removed(node) || known.is_some_and(|known| !known.is_same(&member)) {
             return;
         }
-        let mut value = vec![MEMBER];
-        member.encode(&mut value);
-        batch.put(key(node), value);
+        batch.put(key(node), codec::encode(&Some(&member)));
         self.members.insert(node, member);
     }
 
@@ -117,7 +108,7 @@ impl Registry {
         for node in gone.into_iter().filter(|node| !members.contains(node)) {
             self.members.remove(&node);
             self.removed.insert(node);
-            batch.put(key(node), vec![REMOVED]);
+            batch.put(key(node), codec::encode(&None::<Member>));
         }
     }
 

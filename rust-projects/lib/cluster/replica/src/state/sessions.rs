@@ -12,17 +12,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::BufMut;
 use raft::NodeId;
+use serde::{Deserialize, Serialize};
 
-use crate::format::codec::{Decoder, Malformed, put_len};
 use crate::format::request::RequestId;
 
 /// Maximum number of unanswered requests of one server. It limits the size of a session.
 pub const WINDOW: u64 = 4096;
 
 /// The applied requests since the latest start of one server.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
     boot: u64,
     low: u64,
@@ -30,7 +29,7 @@ struct Session {
 }
 
 /// The applied requests of each server since its latest start.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sessions(BTreeMap<NodeId, Session>);
 
 impl Sessions {
@@ -75,48 +74,12 @@ impl Sessions {
         let session = self.0.get(&node).filter(|session| session.boot == boot);
         session.is_some_and(|session| session.holds(sequence))
     }
-
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        put_len(out, self.0.len());
-        for (&node, session) in &self.0 {
-            for number in [node, session.boot, session.low] {
-                out.put_u64_le(number);
-            }
-            put_len(out, session.above.len());
-            for &sequence in &session.above {
-                out.put_u64_le(sequence);
-            }
-        }
-    }
-
-    pub(crate) fn decode(decoder: &mut Decoder) -> Result<Self, Malformed> {
-        let sessions = decoder.many(|decoder| {
-            let node = decoder.u64()?;
-            let session = Session {
-                boot: decoder.u64()?,
-                low: decoder.u64()?,
-                above: decoder.many(Decoder::u64)?.into_iter().collect(),
-            };
-            Ok((node, session))
-        })?;
-        Ok(Self(sessions.into_iter().collect()))
-    }
 }
 
 impl Session {
     fn holds(&self, sequence: u64) -> bool {
         sequence <= self.low || self.above.contains(&sequence)
     }
-}
-
-/// Decodes the output of [`Sessions::encode`]. Returns an error if further bytes follow the
-/// sessions.
-#[cfg(test)]
-fn decode_all(bytes: Vec<u8>) -> Result<Sessions, Malformed> {
-    let mut decoder = Decoder(bytes.into());
-    let sessions = Sessions::decode(&mut decoder)?;
-    decoder.end()?;
-    Ok(sessions)
 }
 
 #[cfg(test)]
@@ -126,6 +89,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::format::codec;
 
     fn origin(boot: u64, sequence: u64, oldest: u64) -> RequestId {
         RequestId {
@@ -157,9 +121,7 @@ mod tests {
                 prop_assert!(sessions.was_applied(1, 1, sequence));
                 prop_assert!(!sessions.was_applied(1, 2, sequence));
             }
-            let mut bytes = Vec::new();
-            sessions.encode(&mut bytes);
-            prop_assert_eq!(decode_all(bytes), Ok(sessions));
+            prop_assert_eq!(codec::decode(&codec::encode(&sessions)), Ok(sessions));
         }
     }
 

@@ -111,7 +111,7 @@ impl SnapshotWriter {
     ) -> Result<ApplyState, StateMachineError> {
         self.decoder.finish()?;
         let apply_state = self.apply_state.ok_or(StreamError::Other)?;
-        let mut apply_state = ApplyState::decode(apply_state).map_err(malformed("snapshot"))?;
+        let mut apply_state = ApplyState::decode(&apply_state).map_err(malformed("snapshot"))?;
         change(&mut apply_state);
         self.batch.put(APPLY_STATE_KEY, apply_state.encode());
         engine.submit(&self.batch)?;
