@@ -1,22 +1,21 @@
 //! Starts a node: its data directory, its replica and its services.
 
+mod error;
 mod ports;
 
 use std::io;
-use std::net::SocketAddr;
 use std::num::NonZero;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
 use raft::NodeId;
 use replica::{Settings, Stop};
-use resp_server::StartError;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 
 use crate::auth::access::AccessError;
 use crate::auth::authentication::Authenticator;
-use crate::auth::token::{Token, TokenError};
+use crate::auth::token::Token;
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::join::{bootstrap_or_join, member, record_conflict};
 use crate::config::{CommonSettings, Config};
@@ -26,96 +25,19 @@ use crate::data_dir::open::open_states;
 use crate::node::cluster_state::{ClusterState, Shared};
 use crate::node::peers::Service;
 use crate::node::request_queue::NodeHandle;
-use crate::node::signer::{Signer, serve_committee};
+use crate::node::signer::serve_committee;
+use crate::node::signing_key::Signer;
 use crate::node::supervisor::Supervisor;
 use crate::node::thread::NodeError;
 use crate::services::tikv;
 use crate::system::on_new_thread;
-use crate::transport::addresses::{ListenError, Listeners};
-use crate::transport::admin_client::AdminError;
+use crate::transport::addresses::Listeners;
 use ports::Services;
 
 /// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, an open
 /// file, and a buffer outside of the memory budget. Long reads must leave some threads free,
 /// because no request is served while all threads are blocked.
 const MAX_BLOCKED_READS: usize = tikv::LONG_READ_THREADS + 16;
-
-/// The reason why a node does not start, or stopped with an error.
-#[derive(Debug, thiserror::Error)]
-pub enum RunError {
-    /// The options that control access cannot be used.
-    #[error(transparent)]
-    Access(#[from] AccessError),
-    /// Other machines can reach the address for metrics, but `--metrics-public` is missing.
-    #[error(
-        "--metrics-addr {0} can be reached from other machines, and metrics have no password: use a loopback address, or add --metrics-public"
-    )]
-    MetricsNotLoopback(SocketAddr),
-    /// The file of `--token-file` cannot be used.
-    #[error(transparent)]
-    Token(#[from] TokenError),
-    /// The node cannot listen on an address, for example because the port is in use.
-    #[error(transparent)]
-    Listen(#[from] ListenError),
-    /// The node cannot serve Redis clients.
-    #[error(transparent)]
-    Clients(#[from] StartError),
-    /// The data directory cannot be used.
-    #[error(transparent)]
-    DataDir(#[from] DataDirError),
-    /// The node did not become a member of a cluster.
-    #[error(transparent)]
-    Bootstrap(#[from] BootstrapError),
-    /// This node was removed from its cluster.
-    #[error(
-        "node {0} was removed from its cluster and cannot return: delete its data directory, and start a new node with --join and an --id that was never used"
-    )]
-    Removed(NodeId),
-    /// A service failed.
-    #[error("a service of the node failed: {0}")]
-    Service(String),
-    /// The node stopped with an error.
-    #[error(transparent)]
-    Node(#[from] NodeError),
-}
-
-impl RunError {
-    /// Returns the exit code of `kvs-node run`: 1 for a failure that may pass, 2 for wrong options,
-    /// 3 for a failure of the disk or the data, 4 if the cluster does not accept the node.
-    #[must_use]
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            Self::Clients(error) if error.is_misuse() => 2,
-            Self::Access(_)
-            | Self::Listen(ListenError::Unprotected(..) | ListenError::NotAdvertised(_))
-            | Self::MetricsNotLoopback(_)
-            | Self::Token(_)
-            | Self::Bootstrap(
-                BootstrapError::Token(_)
-                | BootstrapError::TokenNeeded
-                | BootstrapError::NewTokenNeeded
-                | BootstrapError::NoData { .. }
-                | BootstrapError::OtherToken(_)
-                | BootstrapError::ShortToken,
-            ) => 2,
-            Self::Node(NodeError::PeerAddress(_) | NodeError::ScriptThread(_)) => 1,
-            Self::Node(_) => 3,
-            Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))
-                if error.is_fatal() =>
-            {
-                3
-            }
-            Self::Removed(_)
-            | Self::Bootstrap(
-                BootstrapError::Refused(_)
-                | BootstrapError::OtherCluster { .. }
-                | BootstrapError::Conflict(_)
-                | BootstrapError::Join(AdminError::Refused(_) | AdminError::Token(_)),
-            ) => 4,
-            _ => 1,
-        }
-    }
-}
 
 /// Creates a runtime that leaves one processor to the thread of the replica. On two processors, a
 /// second worker thread would wake up for each message and find no work, which reduces the request

@@ -13,7 +13,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::tls::{MEMBER_PROTOCOL, client_builder, member_connector, server_builder};
+use super::tls_config::{MEMBER_PROTOCOL, client_builder, member_connector, server_builder};
 
 /// The server side. TLS requires a key and a certificate, so it uses a random key and one byte in
 /// place of the certificate.

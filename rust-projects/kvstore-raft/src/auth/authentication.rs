@@ -44,7 +44,8 @@ use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 use super::handshake::HANDSHAKE_TIMEOUT;
-use super::tls::{AddressError, Credentials, HTTP2, MEMBER_PROTOCOL, is_local};
+use super::tls::{AddressError, Credentials, is_local};
+use super::tls_config::{HTTP2, MEMBER_PROTOCOL};
 use super::token::Token;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,4 +5,5 @@ mod anonymous_tls;
 pub(crate) mod authentication;
 pub(crate) mod handshake;
 pub(crate) mod tls;
+pub(crate) mod tls_config;
 pub(crate) mod token;

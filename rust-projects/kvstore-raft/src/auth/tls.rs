@@ -18,20 +18,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use resp_server::Reloading;
-use resp_server::tls::{self, provider};
+use resp_server::tls;
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::anonymous_tls;
-
-/// Application protocol (ALPN) of connections on which both sides prove that they know the
-/// cluster's token.
-pub(crate) const MEMBER_PROTOCOL: &[u8] = b"keyproof-member";
-/// Application protocol of TiKV clients.
-pub(super) const HTTP2: &[u8] = b"h2";
+use super::tls_config::{HTTP2, MEMBER_PROTOCOL, client_builder, member_connector, server_builder};
 
 /// Files for connections between nodes, in PEM format.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -226,23 +220,6 @@ pub(crate) fn split_address(address: &str) -> Result<(ServerName<'static>, u16),
     parts
         .filter(|&(_, port)| port != 0)
         .ok_or_else(|| AddressError::NotAnAddress(address.to_owned()))
-}
-
-pub(super) fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
-    ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .expect("the provider has suites for TLS 1.3")
-}
-
-pub(super) fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
-    ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .expect("the provider has suites for TLS 1.3")
-}
-
-pub(super) fn member_connector(mut config: ClientConfig) -> TlsConnector {
-    config.resumption = rustls::client::Resumption::disabled();
-    Arc::new(config).into()
 }
 
 /// Returns whether only this machine can reach `ip`.

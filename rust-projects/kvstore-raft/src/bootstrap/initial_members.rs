@@ -20,7 +20,7 @@ use proto::peer::peer_client::PeerClient;
 use raft::NodeId;
 use tonic::{Code, Status};
 
-use super::BootstrapError;
+use super::error::BootstrapError;
 use crate::auth::authentication::{Authenticator, ProofError};
 use crate::auth::handshake::{LogRateLimiter, likely_tls_error};
 use crate::data_dir::identity::Identity;

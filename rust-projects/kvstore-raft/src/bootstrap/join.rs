@@ -11,7 +11,7 @@ use proto::admin as pb;
 use replica::Member;
 use storage::file::{FileSystem, RealFs};
 
-use super::BootstrapError;
+use super::error::BootstrapError;
 use super::initial_members::Bootstrap;
 use crate::auth::authentication::Authenticator;
 use crate::auth::tls::Credentials;

@@ -16,8 +16,7 @@ use std::path::{Path, PathBuf};
 use raft::NodeId;
 use storage::file::{FileSystem, RealFs};
 
-use super::DataDirError;
-use super::open::log_dir;
+use super::error::DataDirError;
 use crate::auth::token::{random, write_private};
 use crate::config::Config;
 
@@ -217,6 +216,11 @@ impl Identity {
         self.cluster
             .map_or(String::new(), |cluster| format!("{cluster:032x}"))
     }
+}
+
+/// Returns the directory of the Raft log in the data directory `dir`.
+pub(crate) fn log_dir(dir: &Path) -> PathBuf {
+    dir.join("log")
 }
 
 #[cfg(test)]

@@ -10,9 +10,9 @@ use replica::{Now, Recovered, Replica, Settings, StateEngine};
 use storage::SyncPolicy;
 use storage::file::{FileSystem, RealFs};
 
-use super::DataDirError;
 use super::engines::{StateDirs, StateError};
-use super::identity::Identity;
+use super::error::DataDirError;
+use super::identity::{Identity, log_dir};
 use crate::auth::token::{Token, random, write_private};
 
 /// Returns the path of the token file in a data directory.
@@ -70,10 +70,6 @@ pub(crate) fn open_states(
         ..storage::kvs::Options::default()
     };
     StateDirs::open(dir, options)
-}
-
-pub(crate) fn log_dir(dir: &Path) -> PathBuf {
-    dir.join("log")
 }
 
 /// Opens the replica of a data directory, and its log.

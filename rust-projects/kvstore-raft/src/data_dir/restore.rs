@@ -10,9 +10,9 @@ use raft_log::RaftLog;
 use replica::{Restore, Settings};
 use storage::file::{FileSystem, PartialDir, RealFs};
 
-use super::DataDirError;
-use super::identity::{self, Identity};
-use super::open::{keep_token, log_dir, new_token, open, open_states};
+use super::error::DataDirError;
+use super::identity::{self, Identity, log_dir};
+use super::open::{keep_token, new_token, open, open_states};
 use crate::auth::token::random;
 
 /// Size of new log and state files in bytes. The node may create later files with another size.

@@ -7,8 +7,8 @@ use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
-use super::DevError;
 use super::control::{self, Action, Reply, Socket, Verb};
+use super::error::DevError;
 use super::page::Page;
 use super::process::{PAUSE, Process};
 

@@ -3,6 +3,8 @@
 
 mod cluster;
 mod control;
+mod error;
+mod node;
 mod page;
 mod process;
 
@@ -18,19 +20,21 @@ use storage::file::{FileSystem, RealFs};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::process::{Child, Command};
 
-use crate::auth::token::{Token, TokenError, random};
+use crate::auth::token::{Token, random};
+use crate::config::TikvOptions;
 use crate::data_dir::identity::Identity;
-use crate::data_dir::open::{keep_token, new_token};
-use crate::{DataDirError, TikvOptions, token_file};
+use crate::data_dir::open::{keep_token, new_token, token_file};
 use cluster::{Cluster, wait_until_ready};
 use control::{Action, Socket, Verb};
+use node::{CLUSTER, Node};
 use page::Page;
 use process::Process;
+
+pub use error::DevError;
 
 /// The port on which TiKV clients expect the placement driver.
 const DEFAULT_PEER_PORT: u16 = 2379;
 const DEFAULT_DIR: &str = "kvs-dev";
-const CLUSTER: &str = "dev";
 
 /// The options of `kvs-node dev`.
 #[derive(Debug, clap::Args)]
@@ -65,56 +69,6 @@ pub struct Dev {
     /// Print the addresses as one line of JSON, as soon as all nodes answer
     #[arg(long)]
     json: bool,
-}
-
-/// The reason why a development cluster does not start, or ends.
-#[derive(Debug, thiserror::Error)]
-pub enum DevError {
-    /// A port cannot be used.
-    #[error(
-        "cannot listen on port {port}: {source}; choose other ports with {option}, or free ports with {option} 0"
-    )]
-    Port {
-        /// The port that a node would listen on.
-        port: u32,
-        /// The option that changes the port.
-        option: &'static str,
-        /// The operating system's error.
-        source: io::Error,
-    },
-    /// The data directory cannot be used, for example because another cluster uses it.
-    #[error("{0}; choose another --data-dir, or pass --ephemeral")]
-    DataDir(#[from] storage::Error),
-    /// The token of a new cluster cannot be created.
-    #[error(transparent)]
-    Token(#[from] DataDirError),
-    /// The stored token cannot be read.
-    #[error(transparent)]
-    StoredToken(#[from] TokenError),
-    /// An action did not reach a cluster in this directory.
-    #[error("no cluster answers in {}: {}; pass the --data-dir of a running `kvs-node dev`", .0.display(), .1)]
-    NotRunning(PathBuf, #[source] io::Error),
-    /// The cluster did not carry out an action.
-    #[error("{0}")]
-    Refused(String),
-    /// The data directory contains a cluster of another size.
-    #[error("the cluster in {} was created with `--nodes {}`: pass this option, or choose another --data-dir", .0.display(), .1)]
-    OtherSize(PathBuf, usize),
-    /// A node has exited during the start, or all nodes have exited.
-    #[error("the cluster has stopped, because nodes have exited: see their messages above")]
-    Exited,
-    /// A process could not be started or stopped.
-    #[error("cannot start or stop a node: {0}")]
-    Process(#[from] io::Error),
-}
-
-/// The id and the addresses of a node.
-#[derive(Clone, Copy)]
-struct Node {
-    id: u16,
-    addr: SocketAddr,
-    peer_addr: SocketAddr,
-    metrics_addr: Option<SocketAddr>,
 }
 
 impl Dev {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use raft::NodeId;
 use resp_server::http::{Monitored, Status};
 
-use super::{CLUSTER, Node};
+use super::node::{CLUSTER, Node};
 use crate::auth::authentication::Authenticator;
 use crate::auth::token::Token;
 use crate::services::http::survey::Survey;

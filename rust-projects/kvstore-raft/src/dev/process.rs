@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::JoinHandle;
 
-use super::Node;
+use super::node::Node;
 
 /// Pause between two attempts to reach a node that is starting.
 pub(super) const PAUSE: Duration = Duration::from_millis(10);

@@ -10,7 +10,7 @@ use raft::{NodeId, Term};
 use replica::{Attestation, Epoch, Registry};
 use tokio::sync::watch;
 
-use super::signer::Signer;
+use super::signing_key::Signer;
 use crate::auth::authentication::Authenticator;
 use crate::auth::token::Token;
 use crate::config::{CommonSettings, Splits};

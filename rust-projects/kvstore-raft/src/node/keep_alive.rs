@@ -4,8 +4,6 @@
 //! node's thread. Keep-alives have their own connection and their own task, so they arrive on time.
 //! They only postpone timeouts: see [`raft::Liveness`].
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use proto::peer as pb;
@@ -18,25 +16,6 @@ use super::request_queue::NodeHandle;
 
 /// Number of keep-alives that a node sends to a peer within one election timeout.
 const PER_ELECTION_TIMEOUT: u32 = 5;
-
-/// The latest keep-alive of each peer with its time of arrival, until the node's thread takes it.
-#[derive(Default)]
-pub(crate) struct Arrivals(Mutex<BTreeMap<NodeId, (Instant, Liveness)>>);
-
-impl Arrivals {
-    pub(super) fn record(&self, alive: &pb::Alive) {
-        let hint = Liveness::KeepAlive {
-            term: alive.term,
-            leader: alive.leader,
-        };
-        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        latest.insert(alive.from, (Instant::now(), hint));
-    }
-
-    pub(super) fn take(&self) -> BTreeMap<NodeId, (Instant, Liveness)> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
 
 /// Sends keep-alives to `peer` whenever this node or `peer` is the leader. Never completes.
 pub(super) async fn send(

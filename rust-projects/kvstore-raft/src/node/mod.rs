@@ -1,6 +1,7 @@
 //! The running node: a thread that owns the replica and its log, and the connections to other
 //! nodes.
 
+mod arrivals;
 pub(crate) mod cluster_state;
 mod events;
 mod keep_alive;
@@ -8,6 +9,7 @@ pub(crate) mod peers;
 pub(crate) mod quota;
 pub(crate) mod request_queue;
 pub(crate) mod signer;
+pub(crate) mod signing_key;
 mod slow_disk;
 pub(crate) mod snapshots;
 pub(crate) mod supervisor;

@@ -29,7 +29,7 @@ use resp_server::{Client, Clients, Memory};
 use storage::file::{FileSystem, RealFs};
 use tokio::sync::{oneshot, watch};
 
-use super::keep_alive::Arrivals;
+use super::arrivals::Arrivals;
 use super::quota::{Limit, Permit, Quota};
 use super::slow_disk::DiskSpeeds;
 use super::timed_files::Timed;

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::service::Routes;
 
-use super::RunError;
+use super::error::RunError;
 use crate::auth::handshake::LogRateLimiter;
 use crate::auth::tls::is_local;
 use crate::config::Config;

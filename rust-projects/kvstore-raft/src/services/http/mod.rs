@@ -28,8 +28,6 @@ use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, NodeRequest, Report};
 use survey::Survey;
 
-/// Time after which a node's thread that does not answer is considered stuck.
-const TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of election timeouts without a message from the leader after which the node is unhealthy.
 /// This limit matters only for learners: a voter starts an election earlier, and is then unhealthy
 /// because it does not know a leader.
@@ -120,7 +118,7 @@ impl Monitor {
             survey: Survey::default(),
             inbox,
             max_silence: election_timeout * MAX_SILENCE,
-            timeout: TIMEOUT,
+            timeout: survey::TIMEOUT,
             open: Mutex::new(None),
             latest: Mutex::new(None),
         }

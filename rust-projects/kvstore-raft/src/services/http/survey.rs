@@ -12,8 +12,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 
-use super::TIMEOUT;
 use crate::auth::authentication::Authenticator;
+
+/// Time after which a node's thread that does not answer is considered stuck.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Time for which a result is reused, so that the load does not grow with the number of viewers.
 const MAX_AGE: Duration = Duration::from_millis(100);

@@ -217,7 +217,7 @@ fn collect<M: 'static>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::services::tikv::store::Failure;
+    use crate::services::tikv::failure::Failure;
 
     #[test]
     fn only_permanent_failures_tell_the_client_not_to_retry() {

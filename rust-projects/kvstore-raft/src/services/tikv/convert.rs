@@ -4,14 +4,13 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use percolator::{Pair, ReadAt, Timestamp};
+use percolator::{LockInfo, LockKind, Pair, ReadAt, Timestamp};
 use proto::tikv::errorpb;
 use proto::tikv::kvrpcpb as pb;
 use storage::{Direction, KeyRange};
 use tonic::Status;
 
-use super::refusal::locked;
-use super::route::MAX_KEY_BYTES;
+use super::limits::MAX_KEY_BYTES;
 
 /// A reply with fields for errors.
 pub(super) trait Reply: Default + prost::Message {
@@ -162,5 +161,35 @@ pub(super) fn pair(pair: Pair) -> pb::KvPair {
             key,
             ..pb::KvPair::default()
         },
+    }
+}
+
+pub(super) fn locked(lock: &LockInfo) -> pb::KeyError {
+    pb::KeyError {
+        locked: Some(lock_info(lock)),
+        ..pb::KeyError::default()
+    }
+}
+
+pub(super) fn lock_info(lock: &LockInfo) -> pb::LockInfo {
+    let kind = match lock.kind {
+        LockKind::Put => pb::Op::Put,
+        LockKind::Delete => pb::Op::Del,
+        LockKind::Lock => pb::Op::Lock,
+        LockKind::Pessimistic => pb::Op::PessimisticLock,
+    };
+    let secondaries = lock.secondaries.iter().flatten();
+    pb::LockInfo {
+        primary_lock: lock.primary.clone(),
+        lock_version: lock.start_ts.0,
+        key: lock.key.clone(),
+        lock_ttl: lock.ttl_ms,
+        txn_size: lock.txn_size,
+        lock_type: kind.into(),
+        lock_for_update_ts: lock.for_update_ts.0,
+        use_async_commit: lock.secondaries.is_some(),
+        min_commit_ts: lock.min_commit_ts.0,
+        secondaries: secondaries.cloned().collect(),
+        ..pb::LockInfo::default()
     }
 }

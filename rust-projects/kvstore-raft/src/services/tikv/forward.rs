@@ -6,7 +6,6 @@ use raft::Term;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 
-use super::store::Store;
 use crate::auth::authentication::Authenticator;
 use crate::node::cluster_state::{ClusterState, Shared};
 
@@ -16,6 +15,20 @@ use crate::node::cluster_state::{ClusterState, Shared};
 pub(super) struct LeaderChannel(Mutex<Option<(Term, String, Channel)>>);
 
 impl LeaderChannel {
+    /// Returns the location of the leader. If there is none, waits until one is elected, at the
+    /// latest until `deadline`.
+    pub(super) async fn locate(&self, shared: &Shared, deadline: Instant) -> LeaderLocation {
+        if leader(shared, deadline).await.is_none() {
+            return LeaderLocation::Nowhere;
+        }
+        let view = shared.look();
+        if view.leadership.leader == Some(view.identity.node) {
+            return LeaderLocation::Here;
+        }
+        let channel = self.get(&view);
+        channel.map_or(LeaderLocation::Nowhere, LeaderLocation::There)
+    }
+
     /// Returns the connection to the leader of `view`; `None` if its address is unknown or invalid.
     fn get(&self, view: &ClusterState) -> Option<Channel> {
         let term = view.leadership.term;
@@ -46,21 +59,6 @@ pub(super) enum LeaderLocation {
     There(Channel),
     /// No leader was elected in time, or its address is unknown.
     Nowhere,
-}
-
-/// Returns the location of the leader. If there is none, waits until one is elected, at the latest
-/// until `deadline`.
-pub(super) async fn way(store: &Store, deadline: Instant) -> LeaderLocation {
-    let shared = store.shared();
-    if leader(shared, deadline).await.is_none() {
-        return LeaderLocation::Nowhere;
-    }
-    let view = shared.look();
-    if view.leadership.leader == Some(view.identity.node) {
-        return LeaderLocation::Here;
-    }
-    let channel = store.to_leader.get(&view);
-    channel.map_or(LeaderLocation::Nowhere, LeaderLocation::There)
 }
 
 /// Waits until there is a leader whose address is known, and returns it. Returns `None` if there is

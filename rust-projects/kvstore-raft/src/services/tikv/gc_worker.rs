@@ -11,8 +11,9 @@ use storage::KeyRange;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::failure::Failure;
 use super::resolving::finish_below;
-use super::store::{Failure, Store};
+use super::store::Store;
 use super::values;
 use crate::system::run_blocking;
 
@@ -40,7 +41,7 @@ pub(super) async fn renew_windows(store: Arc<Store>) {
         if store.leadership().leader == Some(store.node()) {
             // If this fails, the next request for a timestamp extends the window, or gets the
             // error.
-            let _ = store.oracle.renew(&store).await;
+            let _ = store.renew_window().await;
         }
     }
 }

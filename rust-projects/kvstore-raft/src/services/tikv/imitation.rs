@@ -14,10 +14,9 @@ use replica::Epoch;
 use storage::KeyRange;
 
 use super::convert::pair;
-use super::store::{Failure, Store};
+use super::failure::Failure;
+use super::store::Store;
 
-/// TiKV's `raftstore.raft-entry-max-size`.
-const MAX_ENTRY_BYTES: usize = 8 << 20;
 /// `kvrpcpb.Op.SharedLock`.
 const SHARED_LOCK: i32 = 7;
 
@@ -28,13 +27,6 @@ pub(super) fn check_api_version(context: &pb::Context) -> Result<(), Failure> {
         )),
         _ => Ok(()),
     }
-}
-
-pub(super) fn check_entry_size(bytes: usize) -> Result<(), Failure> {
-    if bytes > MAX_ENTRY_BYTES {
-        return Err(region_error("raft_entry_too_large"));
-    }
-    Ok(())
 }
 
 /// Returns the status of a transaction from one key alone. Without `verify_is_primary`, treats any

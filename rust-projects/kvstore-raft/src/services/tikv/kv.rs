@@ -6,11 +6,13 @@ use proto::tikv::tikvpb::tikv_server::Tikv;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::batch;
 use super::convert::Reply;
+use super::failure::Failure;
 use super::imitation::Faults;
+use super::limits::MAX_CLIENT_MESSAGE_BYTES;
 use super::refusal::tell;
-use super::store::{Failure, Store};
-use super::{MAX_CLIENT_MESSAGE_BYTES, batch};
+use super::store::Store;
 use crate::metrics::Outcome;
 
 type Done<T> = Result<Response<T>, Status>;

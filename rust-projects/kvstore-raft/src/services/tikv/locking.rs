@@ -15,7 +15,8 @@ use replica::Epoch;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::store::{Failure, Store};
+use super::failure::Failure;
+use super::store::Store;
 use super::work::Class;
 
 /// The place of a request in a key's queue. After the request was woken, no other request in the

@@ -35,6 +35,7 @@
 
 mod batch;
 mod convert;
+mod failure;
 #[cfg(test)]
 mod fake;
 mod forward;
@@ -43,6 +44,7 @@ mod go_client;
 mod http;
 mod imitation;
 mod kv;
+mod limits;
 mod locking;
 mod oracle;
 mod placement;
@@ -77,13 +79,6 @@ use store::Store;
 
 pub(crate) use work::LONG_READ_THREADS;
 
-/// Maximum size of a request, slightly above TiKV's own limit.
-const MAX_REQUEST_BYTES: usize = 16 << 20;
-/// Maximum size of a message that clients accept.
-const MAX_CLIENT_MESSAGE_BYTES: usize = 4 << 20;
-/// Maximum size of the pairs in a reply.
-const MAX_REPLY_BYTES: usize = MAX_CLIENT_MESSAGE_BYTES - (64 << 10);
-
 /// Adds TiKV's services to the routes of a node, and starts their background tasks on `runtime`.
 pub(crate) fn add_services(
     routes: Routes,
@@ -98,8 +93,8 @@ pub(crate) fn add_services(
         store: Arc::clone(&store),
     };
     let kv = TikvServer::new(KvService::new(Arc::clone(&store)))
-        .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_REQUEST_BYTES);
+        .max_decoding_message_size(limits::MAX_REQUEST_BYTES)
+        .max_encoding_message_size(limits::MAX_REQUEST_BYTES);
     runtime.spawn(gc_worker::renew_windows(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_gc(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_expiry(Arc::clone(&store)));

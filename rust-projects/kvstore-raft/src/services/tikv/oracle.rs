@@ -6,19 +6,18 @@
 //! of later leaders are above the window.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{Oracle, OracleError, Timestamp, Timestamps};
 use raft::Term;
 use replica::Lead;
-use storage::{Batch, Reader};
+use storage::Reader;
 
-use super::store::{Failure, Store};
+use super::failure::Failure;
 
 /// The engine key under which the end of the timestamp window is stored, as eight bytes in
 /// big-endian order. User keys never begin with this byte.
-const WINDOW_KEY: &[u8] = b"o";
+pub(super) const WINDOW_KEY: &[u8] = b"o";
 
 /// The timestamp oracle of one term.
 #[derive(Debug)]
@@ -34,7 +33,7 @@ pub(super) struct LeaderOracle {
     /// Held while the window is extended, so that a lower window cannot replace a higher one in
     /// the log. A latch of the store cannot be used for this, because a request that holds
     /// latches may need a timestamp.
-    renewing: tokio::sync::Mutex<()>,
+    pub(super) renewing: tokio::sync::Mutex<()>,
 }
 
 impl LeaderOracle {
@@ -44,72 +43,21 @@ impl LeaderOracle {
         self.given.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the requested number of timestamps for each request, in order. The timestamps are
-    /// larger than all that were issued before.
-    ///
-    /// # Errors
-    /// [`Failure`]: no timestamps were issued.
-    pub(super) async fn take(
-        &self,
-        store: &Store,
-        counts: &[u64],
-    ) -> Result<Vec<Timestamps>, Failure> {
-        let lead = store.lead().await?;
-        let mut taken = Vec::with_capacity(counts.len());
-        let (mut now_ms, mut renewing) = (store.now_ms(), None);
-        loop {
-            match self.allocate(&lead, now_ms, counts, &mut taken)? {
-                Ok(()) => return Ok(taken),
-                // Another request may extend the window while this one waits for the lock, so try
-                // again first.
-                Err(OracleError::NeedsWindow { .. }) if renewing.is_none() => {
-                    renewing = Some(self.renewing.lock().await);
-                }
-                Err(OracleError::NeedsWindow { upto_ms }) => {
-                    self.persist(store, lead.term, upto_ms).await?;
-                }
-                Err(OracleError::Exhausted) => {
-                    renewing = None;
-                    tokio::time::sleep(Duration::from_millis(1)).await;
-                    now_ms = store.now_ms();
-                }
-                Err(error) => return Err(Failure::Broken(error.to_string())),
-            }
-        }
+    /// Returns the term and the new end of the window if the window should be extended.
+    pub(super) fn renewal(&self) -> Option<(Term, u64)> {
+        let given = self.given();
+        let given = given.as_ref()?;
+        // `renewal` uses the time of the last timestamp. If no client requests timestamps, the
+        // window stays, and nothing is written to the log.
+        Some((given.term, given.oracle.renewal(0)?))
     }
 
-    /// Extends the window if timestamps were issued recently, so that later requests need not wait
-    /// for a new window.
-    ///
-    /// # Errors
-    /// [`Failure`]: the window was not extended, or the outcome is unknown.
-    pub(super) async fn renew(&self, store: &Store) -> Result<(), Failure> {
-        let renewal = || {
-            let given = self.given();
-            let given = given.as_ref()?;
-            // `renewal` uses the time of the last timestamp. If no client requests timestamps, the
-            // window stays, and nothing is written to the log.
-            Some((given.term, given.oracle.renewal(0)?))
-        };
-        if renewal().is_none() {
-            return Ok(());
-        }
-        let _renewing = self.renewing.lock().await;
-        match renewal() {
-            Some((term, upto_ms)) => self.persist(store, term, upto_ms).await,
-            None => Ok(()),
-        }
-    }
-
-    async fn persist(&self, store: &Store, term: Term, upto_ms: u64) -> Result<(), Failure> {
-        let mut window = Batch::new();
-        window.put(WINDOW_KEY, upto_ms.to_be_bytes().to_vec());
-        store.apply_anywhere(term, window).await?;
+    /// Records that the log contains a window of `term` that ends at `upto_ms`.
+    pub(super) fn window_persisted(&self, term: Term, upto_ms: u64) {
         let mut given = self.given();
         if let Some(given) = given.as_mut().filter(|given| given.term == term) {
             given.oracle.window_persisted(upto_ms);
         }
-        Ok(())
     }
 
     /// Returns whether this node issued `ts` in `term` or earlier.
@@ -121,7 +69,7 @@ impl LeaderOracle {
 
     /// Issues timestamps for the requests that have none yet. The inner error is the reason why the
     /// oracle has not served all of them.
-    fn allocate(
+    pub(super) fn allocate(
         &self,
         lead: &Lead,
         now_ms: u64,

@@ -23,10 +23,11 @@ use tonic::codegen::BoxStream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::failure::Failure;
 use super::forward::{self, LeaderLocation};
 use super::imitation::Faults;
 use super::regions::{self, Region, peer};
-use super::store::{Failure, REQUEST_TIMEOUT, Store};
+use super::store::{REQUEST_TIMEOUT, Store};
 use crate::node::cluster_state::ClusterState;
 
 type Done<T> = Result<Response<T>, Status>;
@@ -171,7 +172,11 @@ impl PlacementService {
         self.check(*header)?;
         let sender = &mut header.get_or_insert_default().sender_id;
         let was_passed_on = std::mem::replace(sender, PASSED_ON) == PASSED_ON;
-        match forward::way(&self.store, Instant::now() + REQUEST_TIMEOUT).await {
+        match self
+            .store
+            .locate_leader(Instant::now() + REQUEST_TIMEOUT)
+            .await
+        {
             LeaderLocation::Here => Ok(None),
             LeaderLocation::There(channel) if !was_passed_on => Ok(Some(PdClient::new(channel))),
             LeaderLocation::There(_) | LeaderLocation::Nowhere => Err(Failure::NotLeader.into()),

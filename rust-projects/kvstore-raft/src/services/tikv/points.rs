@@ -4,22 +4,13 @@
 use std::sync::Arc;
 
 use percolator::SafePoints;
-use storage::{Batch, Reader};
+use storage::Batch;
 
 use crate::data_dir::safe_points;
 
-use super::store::{Failure, Store};
+use super::failure::Failure;
+use super::store::{Store, safe_points};
 use super::work::detached;
-
-/// Reads the safe points from the replicated state.
-///
-/// # Errors
-/// [`Failure::Broken`].
-pub(super) fn safe_points(view: &dyn Reader) -> Result<SafePoints, Failure> {
-    safe_points::read(view)?.ok_or_else(|| {
-        Failure::Broken("the stored safe points of garbage collection have an unknown format; run `kvs-admin verify`".into())
-    })
-}
 
 impl Store {
     /// Returns the current safe points.

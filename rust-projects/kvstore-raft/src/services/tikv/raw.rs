@@ -13,12 +13,13 @@ use replica::Epoch;
 use storage::{Batch, Direction, KeyRange, Reader};
 use tokio::time::{Instant, timeout};
 
-use super::MAX_REPLY_BYTES;
 use super::convert::{ascending, direction};
-use super::forward::{self, LeaderLocation};
+use super::failure::Failure;
+use super::forward::LeaderLocation;
+use super::limits::MAX_REPLY_BYTES;
 use super::regions;
 use super::route::{Admission, Mode, check_count, check_value};
-use super::store::{Failure, REQUEST_TIMEOUT, Store};
+use super::store::{REQUEST_TIMEOUT, Store};
 use super::values::{Swap, Write, column, living, value_of};
 use super::work::Class;
 
@@ -288,7 +289,7 @@ pub(super) async fn scan(
         return result;
     };
     let LeaderLocation::There(channel) =
-        forward::way(store, Instant::now() + REQUEST_TIMEOUT).await
+        store.locate_leader(Instant::now() + REQUEST_TIMEOUT).await
     else {
         return scan_here(store, request).await;
     };

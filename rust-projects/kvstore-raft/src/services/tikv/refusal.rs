@@ -1,14 +1,14 @@
 //! Converts the errors of the store to errors of TiKV's protocol.
 
-use percolator::{ConflictReason, Deadlock, LockInfo, LockKind, Refusal};
+use percolator::{ConflictReason, Deadlock, Refusal};
 use proto::tikv::deadlock::WaitForEntry;
 use proto::tikv::errorpb;
 use proto::tikv::kvrpcpb::{self as pb, write_conflict::Reason};
 use tonic::{Code, Status};
 
-use super::convert::Reply;
+use super::convert::{Reply, lock_info, locked};
+use super::failure::Failure;
 use super::route;
-use super::store::Failure;
 use crate::metrics::Outcome;
 use crate::node::cluster_state::ClusterState;
 
@@ -92,36 +92,6 @@ pub(super) fn key_errors(refusal: Refusal) -> Vec<pb::KeyError> {
     match refusal {
         Refusal::Locked(locks) => locks.iter().map(locked).collect(),
         other => vec![key_error(other)],
-    }
-}
-
-pub(super) fn locked(lock: &LockInfo) -> pb::KeyError {
-    pb::KeyError {
-        locked: Some(lock_info(lock)),
-        ..pb::KeyError::default()
-    }
-}
-
-pub(super) fn lock_info(lock: &LockInfo) -> pb::LockInfo {
-    let kind = match lock.kind {
-        LockKind::Put => pb::Op::Put,
-        LockKind::Delete => pb::Op::Del,
-        LockKind::Lock => pb::Op::Lock,
-        LockKind::Pessimistic => pb::Op::PessimisticLock,
-    };
-    let secondaries = lock.secondaries.iter().flatten();
-    pb::LockInfo {
-        primary_lock: lock.primary.clone(),
-        lock_version: lock.start_ts.0,
-        key: lock.key.clone(),
-        lock_ttl: lock.ttl_ms,
-        txn_size: lock.txn_size,
-        lock_type: kind.into(),
-        lock_for_update_ts: lock.for_update_ts.0,
-        use_async_commit: lock.secondaries.is_some(),
-        min_commit_ts: lock.min_commit_ts.0,
-        secondaries: secondaries.cloned().collect(),
-        ..pb::LockInfo::default()
     }
 }
 

@@ -15,12 +15,12 @@ use proto::tikv::tikvpb::tikv_client::TikvClient;
 use replica::Epoch;
 use storage::{Batch, Direction, KeyRange};
 
-use super::convert::range;
-use super::forward::{self, LeaderLocation};
+use super::convert::{lock_info, range};
+use super::failure::Failure;
+use super::forward::LeaderLocation;
 use super::imitation;
-use super::refusal::lock_info;
 use super::route::{Admission, Mode, check_count};
-use super::store::{Failure, REQUEST_TIMEOUT, Store};
+use super::store::{REQUEST_TIMEOUT, Store};
 use super::transactional::{admit, bounded, distinct};
 use super::values;
 use super::work::Class;
@@ -606,7 +606,7 @@ pub(super) async fn destroy_range(
     let was_passed_on = std::mem::replace(&mut context.is_retry_request, true);
     let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
     loop {
-        match forward::way(store, deadline).await {
+        match store.locate_leader(deadline).await {
             LeaderLocation::Here => match destroy(store, &request).await {
                 Err(Failure::NotLeader) => {}
                 done => return done.map(|()| pb::UnsafeDestroyRangeResponse::default()),

@@ -14,18 +14,16 @@ use proto::tikv::kvrpcpb::{ApiVersion, Context};
 use replica::Epoch;
 use storage::{Direction, KeyRange};
 
-use super::MAX_REPLY_BYTES;
 use super::convert::range;
+use super::failure::Failure;
+use super::limits::{MAX_KEY_BYTES, MAX_REPLY_BYTES};
 use super::placement::check_cluster;
 use super::regions::{self, Region, peer};
-use super::store::{Failure, Store};
+use super::store::Store;
 use crate::node::cluster_state::ClusterState;
 
 type Result<T> = std::result::Result<T, Failure>;
 
-/// Maximum length of a key, the same as in TiKV (`storage.max-key-size`). The engine allows longer
-/// keys, but each lock repeats the primary key, and each version repeats its key.
-pub(super) const MAX_KEY_BYTES: usize = 8 << 10;
 /// Maximum length of a value. A longer one could be written, but would not fit into a reply.
 pub(super) const MAX_VALUE_BYTES: usize = MAX_REPLY_BYTES - 2 * MAX_KEY_BYTES;
 

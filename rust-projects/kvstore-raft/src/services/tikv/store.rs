@@ -31,8 +31,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Column, ConcurrencyManager, Deadlock, Effects, Latches, MvccReader, Refusal, Request, Ticket,
-    Timestamp, decode_key,
+    Column, ConcurrencyManager, Effects, Latches, MvccReader, OracleError, Refusal, Request,
+    SafePoints, Ticket, Timestamp, decode_key,
 };
 use proto::tikv::errorpb;
 use raft::{Refused, Term};
@@ -57,83 +57,20 @@ use crate::node::request_queue::NodeHandle;
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pause before a change that the log did not accept is proposed again.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Approximate maximum size of a request's changes. A larger entry would delay the other clients.
-pub(super) const MAX_CHANGE_BYTES: usize = 48 << 20;
 /// Approximate memory of a change in addition to its bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 64;
-
-/// The reason why a request was not executed.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
-    /// `percolator` refused the request.
-    #[error("{0}")]
-    Refused(Refusal),
-    /// Waiting for the lock would cause a deadlock.
-    #[error("{0}")]
-    Deadlock(Deadlock),
-    /// This node is not the leader.
-    #[error("this node is not the leader")]
-    NotLeader,
-    /// This node lost leadership while the change was in the log, so the outcome is unknown.
-    #[error("outcome unknown: the change may still take effect")]
-    Unknown,
-    /// The region has changed.
-    #[error("the region has changed")]
-    Stale,
-    /// The request is for another node or region. The client looks up the region again.
-    #[error("{}", .0.message)]
-    Region(Box<errorpb::Error>),
-    /// The request is invalid, so another attempt fails too.
-    #[error("{0}")]
-    Invalid(String),
-    /// No node has issued this timestamp yet.
-    #[error("timestamp {0} was not issued yet: get one from the placement driver")]
-    TimestampNotIssued(Timestamp),
-    /// The node is overloaded: the request has waited too long for a thread or for the log.
-    #[error("this node is busy; try again later")]
-    Busy,
-    /// The disks have too little space for the changes.
-    #[error("{}", Refused::DiskFull)]
-    DiskFull,
-    /// The changes are larger than [`MAX_CHANGE_BYTES`]. Contains their size in bytes.
-    #[error("the request changes {0} bytes, but a log entry can have at most {max}: write fewer keys at a time", max = MAX_CHANGE_BYTES)]
-    TooLarge(usize),
-    /// The result does not fit into a reply, or the request reads too much.
-    #[error(
-        "the result does not fit into a reply of 4 MiB, or the request reads more than 256 MiB or for more than 10 s: request fewer pairs at a time"
-    )]
-    ReplyTooLong,
-    /// An internal error of this node.
-    #[error("{0}")]
-    Broken(String),
-}
-
-impl From<percolator::Error> for Failure {
-    fn from(error: percolator::Error) -> Self {
-        match error {
-            percolator::Error::Refused(refusal) => Self::Refused(refusal),
-            other => Self::Broken(other.to_string()),
-        }
-    }
-}
-
-impl From<storage::Error> for Failure {
-    fn from(error: storage::Error) -> Self {
-        Self::Broken(error.to_string())
-    }
-}
 
 /// The store of a node. It executes all requests of TiKV's clients.
 pub(super) struct Store {
     shared: Shared,
     inbox: NodeHandle,
-    pub(super) oracle: LeaderOracle,
+    oracle: LeaderOracle,
     state: Mutex<State>,
     tickets: AtomicU64,
     pub(super) readers: Readers,
-    /// True with `--imitate-tikv`: see [`imitation`].
+    /// True with `--imitate-tikv`: see [`super::imitation`].
     pub(super) imitates_tikv: bool,
-    pub(super) to_leader: LeaderChannel,
+    to_leader: LeaderChannel,
     /// The deletion of a range has no latches, so it takes this lock exclusively. Every other
     /// change holds the lock in shared mode, from the time it takes its snapshot until it is
     /// applied.
@@ -252,7 +189,59 @@ impl Store {
         &self,
         counts: &[u64],
     ) -> Result<Vec<percolator::Timestamps>, Failure> {
-        self.oracle.take(self, counts).await
+        let lead = self.lead().await?;
+        let mut taken = Vec::with_capacity(counts.len());
+        let mut now_ms = self.now_ms();
+        let mut renewing = None;
+
+        loop {
+            match self.oracle.allocate(&lead, now_ms, counts, &mut taken)? {
+                Ok(()) => return Ok(taken),
+                // Another request may extend the window while this one waits for the lock, so try
+                // again first.
+                Err(OracleError::NeedsWindow { .. }) if renewing.is_none() => {
+                    renewing = Some(self.oracle.renewing.lock().await);
+                }
+                Err(OracleError::NeedsWindow { upto_ms }) => {
+                    self.persist_window(lead.term, upto_ms).await?;
+                }
+                Err(OracleError::Exhausted) => {
+                    renewing = None;
+                    sleep(Duration::from_millis(1)).await;
+                    now_ms = self.now_ms();
+                }
+                Err(error) => return Err(Failure::Broken(error.to_string())),
+            }
+        }
+    }
+
+    /// Extends the window if timestamps were issued recently, so that later requests need not wait
+    /// for a new window.
+    ///
+    /// # Errors
+    /// [`Failure`]: the window was not extended, or the outcome is unknown.
+    pub(super) async fn renew_window(&self) -> Result<(), Failure> {
+        if self.oracle.renewal().is_none() {
+            return Ok(());
+        }
+        let _renewing = self.oracle.renewing.lock().await;
+        match self.oracle.renewal() {
+            Some((term, upto_ms)) => self.persist_window(term, upto_ms).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn persist_window(&self, term: Term, upto_ms: u64) -> Result<(), Failure> {
+        let mut window = Batch::new();
+        window.put(WINDOW_KEY, upto_ms.to_be_bytes().to_vec());
+        self.apply_anywhere(term, window).await?;
+        self.oracle.window_persisted(term, upto_ms);
+        Ok(())
+    }
+
+    /// Returns the location of the leader. Waits for an election until `deadline`.
+    pub(super) async fn locate_leader(&self, deadline: Instant) -> LeaderLocation {
+        self.to_leader.locate(&self.shared, deadline).await
     }
 
     /// Confirms with a majority that this node leads. Returns the term, and the engine, which
@@ -621,8 +610,11 @@ impl Store {
         frees_space: bool,
     ) -> Result<(), Failure> {
         let bytes = size(&batch);
-        if self.imitates_tikv {
-            imitation::check_entry_size(bytes)?;
+        if self.imitates_tikv && bytes > MAX_TIKV_ENTRY_BYTES {
+            return Err(Failure::Region(Box::new(errorpb::Error {
+                raft_entry_too_large: Some(errorpb::RaftEntryTooLarge::default()),
+                ..errorpb::Error::default()
+            })));
         }
         if bytes > MAX_CHANGE_BYTES {
             return Err(Failure::TooLarge(bytes));
@@ -658,6 +650,16 @@ impl Store {
             }
         }
     }
+}
+
+/// Reads the safe points from the replicated state.
+///
+/// # Errors
+/// [`Failure::Broken`].
+pub(super) fn safe_points(view: &dyn Reader) -> Result<SafePoints, Failure> {
+    crate::data_dir::safe_points::read(view)?.ok_or_else(|| {
+        Failure::Broken("the stored safe points of garbage collection have an unknown format; run `kvs-admin verify`".into())
+    })
 }
 
 /// Returns the approximate memory of changes in bytes.

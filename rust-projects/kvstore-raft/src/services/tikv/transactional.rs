@@ -15,12 +15,13 @@ use replica::Epoch;
 use storage::KeyRange;
 use tokio::time::Instant;
 
-use super::MAX_REPLY_BYTES;
 use super::convert::{ascending, direction, pair, read_at};
+use super::failure::Failure;
 use super::imitation;
+use super::limits::{MAX_CHANGE_BYTES, MAX_REPLY_BYTES};
 use super::refusal::key_errors;
 use super::route::{self, Admission};
-use super::store::{Failure, MAX_CHANGE_BYTES, Store};
+use super::store::Store;
 
 type Result<T> = std::result::Result<T, Failure>;
 

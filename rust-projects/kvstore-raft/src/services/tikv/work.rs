@@ -11,7 +11,7 @@ use storage::{Direction, Entries, Error, KeyRange, Keys, Reader};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::store::Failure;
+use super::failure::Failure;
 use crate::system::run_blocking;
 
 /// Maximum number of long reads that run at the same time. Each needs a thread.
