@@ -67,7 +67,6 @@ use proto::tikv::etcdserverpb::kv_server::KvServer;
 use proto::tikv::health::health_server::HealthServer;
 use proto::tikv::keyspacepb::keyspace_server::KeyspaceServer;
 use proto::tikv::pdpb::pd_server::PdServer;
-use proto::tikv::tikvpb::tikv_server::TikvServer;
 use tokio::runtime::Handle;
 use tonic::service::Routes;
 
@@ -92,18 +91,20 @@ pub(crate) fn add_services(
     let placement = PlacementService {
         store: Arc::clone(&store),
     };
-    let kv = TikvServer::new(KvService::new(Arc::clone(&store)))
-        .max_decoding_message_size(limits::MAX_REQUEST_BYTES)
-        .max_encoding_message_size(limits::MAX_REQUEST_BYTES);
+    let kv = KvService::new(Arc::clone(&store)).routes();
     runtime.spawn(gc_worker::renew_windows(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_gc(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_expiry(Arc::clone(&store)));
     let routes = routes
-        .add_service(kv)
         .add_service(PdServer::new(placement.clone()))
         .add_service(ClusterServer::new(placement.clone()))
         .add_service(KvServer::new(placement.clone()))
         .add_service(HealthServer::new(placement.clone()))
         .add_service(KeyspaceServer::new(placement));
-    Routes::from(routes.into_axum_router().merge(http::pages(store)))
+    Routes::from(
+        routes
+            .into_axum_router()
+            .merge(kv)
+            .merge(http::pages(store)),
+    )
 }

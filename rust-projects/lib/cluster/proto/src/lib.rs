@@ -1,7 +1,7 @@
 //! Generated protobuf code. The crates that send or receive these messages convert them to their
 //! own types.
 
-mod codec;
+pub mod codec;
 
 /// Messages between the nodes of a cluster (`proto/peer.proto`).
 #[allow(clippy::all, missing_docs)]

@@ -352,3 +352,15 @@ async fn raw_ttls_and_timestamps_use_the_steady_clock() {
         assert_eq!(world.timestamp().await.physical_ms() / HOUR_MS, hours);
     }
 }
+
+#[test]
+fn each_method_of_the_protocol_has_a_handler() {
+    let protocol = include_str!("../../../../../lib/cluster/proto/proto/tikv/tikvpb.proto");
+    for declaration in protocol.split("  rpc ").skip(1) {
+        let (name, _) = declaration.split_once('(').unwrap();
+        assert!(
+            name == "BatchCommands" || find_handler(name).is_some(),
+            "{name}"
+        );
+    }
+}

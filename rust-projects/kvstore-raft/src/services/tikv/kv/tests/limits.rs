@@ -490,13 +490,13 @@ async fn scan_stops_when_its_keys_no_longer_fit_into_a_reply() {
 
 #[tokio::test]
 async fn decoded_keys_share_no_memory_with_their_message() {
-    use proto::tikv::tikvpb::{tikv_client::TikvClient, tikv_server::TikvServer};
+    use proto::tikv::tikvpb::tikv_client::TikvClient;
 
     let world = world();
     let request = prewrite(&world, vec![]).await;
     let status = status(request.start_version);
-    // Clients and servers use the same codec.
-    let mut client = TikvClient::new(TikvServer::new(service(&world)));
+    // Clients and servers decode with the same function.
+    let mut client = TikvClient::new(service(&world).routes());
     client.kv_prewrite(request).await.unwrap();
     let reply = client.kv_check_txn_status(status).await.unwrap();
     let lock = reply.into_inner().lock_info.unwrap();
