@@ -34,6 +34,8 @@ use crate::system::on_new_thread;
 use crate::transport::addresses::Listeners;
 use ports::Services;
 
+pub use error::RunError;
+
 /// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, an open
 /// file, and a buffer outside of the memory budget. Long reads must leave some threads free,
 /// because no request is served while all threads are blocked.

@@ -15,7 +15,6 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use resp_server::Reloading;
 use resp_server::tls;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
-use raft::{Liveness, NodeId};
+use raft::NodeId;
 use tonic::transport::Channel;
 
 use super::cluster_state::Shared;
@@ -50,6 +50,7 @@ pub(super) async fn send(
 pub(super) mod tests {
     use std::sync::Arc;
 
+    use raft::Liveness;
     use tokio::net::TcpListener;
     use tonic::service::Routes;
 

@@ -6,10 +6,9 @@ use raft::NodeId;
 use resp_server::StartError;
 
 use crate::auth::access::AccessError;
-use crate::auth::token::{Token, TokenError};
+use crate::auth::token::TokenError;
 use crate::bootstrap::BootstrapError;
 use crate::data_dir::DataDirError;
-use crate::node::peers::Service;
 use crate::node::thread::NodeError;
 use crate::transport::addresses::ListenError;
 use crate::transport::admin_client::AdminError;

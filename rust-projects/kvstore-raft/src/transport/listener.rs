@@ -29,7 +29,7 @@ use tower::ServiceExt;
 use super::request_memory::{self, Budget};
 use crate::auth::authentication::{Authenticator, Stream};
 use crate::auth::handshake::{self, HANDSHAKE_TIMEOUT, LogRateLimiter};
-use crate::auth::tls::MEMBER_PROTOCOL;
+use crate::auth::tls_config::MEMBER_PROTOCOL;
 use crate::metrics::Metrics;
 
 /// Interval of HTTP/2 pings, which detect clients that have vanished.

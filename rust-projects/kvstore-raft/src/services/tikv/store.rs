@@ -42,10 +42,10 @@ use storage::{Batch, Limits, Op, Reader};
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::forward::LeaderChannel;
-use super::imitation;
-use super::oracle::LeaderOracle;
-use super::points::safe_points;
+use super::failure::Failure;
+use super::forward::{LeaderChannel, LeaderLocation};
+use super::limits::{MAX_CHANGE_BYTES, MAX_TIKV_ENTRY_BYTES};
+use super::oracle::{LeaderOracle, WINDOW_KEY};
 use super::waiters::Waiters;
 use super::work::{Class, Readers, detached};
 use crate::metrics::Metrics;

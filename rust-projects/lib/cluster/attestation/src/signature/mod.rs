@@ -17,6 +17,7 @@ use std::fmt;
 use crypto_bigint::modular::constant_mod::ResidueParams;
 use crypto_bigint::zeroize::Zeroizing;
 use crypto_bigint::{Encoding, U256};
+use serde::{Deserialize, Serialize};
 use sha3::{Digest, Sha3_512};
 
 use crate::{Address, Hash, digest, keccak};
@@ -67,8 +68,8 @@ impl fmt::Debug for SigningKey {
 }
 
 /// A signature with its public key: A.x, A.y, R.x, R.y and s, each as 32 big-endian bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Signature(pub [u8; 160]);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Signature(#[serde(with = "serde_bytes")] pub [u8; 160]);
 
 impl Signature {
     /// Returns A.x, A.y, R.x, R.y and s.

@@ -101,14 +101,14 @@ impl StateMachine {
     ) -> Result<Self, StateMachineError> {
         let reader = engine.latest();
         let stored = load(reader, APPLY_STATE_KEY, ApplyState::decode)?;
-        let attestation = load(reader, STATE_KEY, codec::decode)?;
+        let attestation = load(reader, STATE_KEY, |bytes| codec::decode(bytes))?;
         Ok(Self {
             apply_state: stored.unwrap_or_else(|| ApplyState {
                 configuration: founders.clone(),
                 ..ApplyState::default()
             }),
             registry: Arc::new(Registry::load(reader)?),
-            epoch: load(reader, REGION_KEY, codec::decode)?.unwrap_or_default(),
+            epoch: load(reader, REGION_KEY, |bytes| codec::decode(bytes))?.unwrap_or_default(),
             attestation: Arc::new(attestation.unwrap_or_default()),
             claims: VecDeque::new(),
             engine,
