@@ -33,7 +33,8 @@ fn intact(mut recovered: Recovered) -> Model {
 /// result must be the same after a power cut. Returns true if the log is refused.
 fn check_detected(disk: &FaultFs, expected: &Model, what: &str) -> bool {
     let first = recover(disk);
-    let second = recover(&disk.crash(CrashMode::LoseAll));
+    let disk = disk.crash(CrashMode::LoseAll);
+    let second = recover(&disk);
     assert_eq!(second.map(intact), first.clone().map(intact), "{what}");
     let Ok(recovered) = first else {
         return true;
@@ -46,7 +47,7 @@ fn check_detected(disk: &FaultFs, expected: &Model, what: &str) -> bool {
     assert_eq!(&intact(recovered), expected, "{what}");
 
     // The damaged bytes must not become necessary when older segments are removed.
-    open(disk).unwrap().0.reclaim().unwrap();
+    open(&disk).unwrap().0.reclaim().unwrap();
     let reclaimed = recover(&disk.crash(CrashMode::LoseAll)).map(intact);
     assert_eq!(reclaimed.as_ref(), Ok(expected), "{what}");
     false

@@ -253,7 +253,7 @@ fn measure(cluster: &mut Cluster, available: u64) {
 fn follower_needs_one_snapshot_despite_many_writes() {
     let mut cluster = third_needs_a_snapshot();
     measure(&mut cluster, 1 << 40);
-    for _ in 0..500 {
+    for _ in 0..1000 {
         cluster.set("again");
     }
     assert!(log_bytes(&cluster, 1) > 2 * PIN_BYTES);
@@ -303,7 +303,7 @@ fn learner_that_lacks_compacted_entries_is_not_promoted() {
 #[test]
 fn entries_for_a_follower_do_not_fill_the_disk() {
     let mut cluster = third_needs_a_snapshot();
-    for _ in 0..100 {
+    for _ in 0..200 {
         cluster.set("again");
     }
     measure(&mut cluster, 5000);
