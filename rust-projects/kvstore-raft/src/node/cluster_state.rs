@@ -10,7 +10,7 @@ use raft::{NodeId, Term};
 use replica::{Attestation, Epoch, Registry};
 use tokio::sync::watch;
 
-use super::signer::Signer;
+use super::signing_key::Signer;
 use crate::auth::authentication::Authenticator;
 use crate::auth::token::Token;
 use crate::config::{CommonSettings, Splits};
@@ -68,8 +68,6 @@ impl ClusterState {
 /// services need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
-    /// The cluster version.
-    pub(crate) version: replica::Version,
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) epoch: Epoch,

@@ -4,13 +4,11 @@
 //! node's thread. Keep-alives have their own connection and their own task, so they arrive on time.
 //! They only postpone timeouts: see [`raft::Liveness`].
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
-use raft::{Liveness, NodeId};
+use raft::NodeId;
 use tonic::transport::Channel;
 
 use super::cluster_state::Shared;
@@ -18,25 +16,6 @@ use super::request_queue::NodeHandle;
 
 /// Number of keep-alives that a node sends to a peer within one election timeout.
 const PER_ELECTION_TIMEOUT: u32 = 5;
-
-/// The latest keep-alive of each peer with its time of arrival, until the node's thread takes it.
-#[derive(Default)]
-pub(crate) struct Arrivals(Mutex<BTreeMap<NodeId, (Instant, Liveness)>>);
-
-impl Arrivals {
-    pub(super) fn record(&self, alive: &pb::Alive) {
-        let hint = Liveness::KeepAlive {
-            term: alive.term,
-            leader: alive.leader,
-        };
-        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        latest.insert(alive.from, (Instant::now(), hint));
-    }
-
-    pub(super) fn take(&self) -> BTreeMap<NodeId, (Instant, Liveness)> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
 
 /// Sends keep-alives to `peer` whenever this node or `peer` is the leader. Never completes.
 pub(super) async fn send(
@@ -71,6 +50,7 @@ pub(super) async fn send(
 pub(super) mod tests {
     use std::sync::Arc;
 
+    use raft::Liveness;
     use tokio::net::TcpListener;
     use tonic::service::Routes;
 

@@ -35,6 +35,7 @@
 
 mod batch;
 mod convert;
+mod failure;
 #[cfg(test)]
 mod fake;
 mod forward;
@@ -43,6 +44,7 @@ mod go_client;
 mod http;
 mod imitation;
 mod kv;
+mod limits;
 mod locking;
 mod oracle;
 mod placement;
@@ -65,7 +67,6 @@ use proto::tikv::etcdserverpb::kv_server::KvServer;
 use proto::tikv::health::health_server::HealthServer;
 use proto::tikv::keyspacepb::keyspace_server::KeyspaceServer;
 use proto::tikv::pdpb::pd_server::PdServer;
-use proto::tikv::tikvpb::tikv_server::TikvServer;
 use tokio::runtime::Handle;
 use tonic::service::Routes;
 
@@ -76,13 +77,6 @@ use placement::PlacementService;
 use store::Store;
 
 pub(crate) use work::LONG_READ_THREADS;
-
-/// Maximum size of a request, slightly above TiKV's own limit.
-const MAX_REQUEST_BYTES: usize = 16 << 20;
-/// Maximum size of a message that clients accept.
-const MAX_CLIENT_MESSAGE_BYTES: usize = 4 << 20;
-/// Maximum size of the pairs in a reply.
-const MAX_REPLY_BYTES: usize = MAX_CLIENT_MESSAGE_BYTES - (64 << 10);
 
 /// Adds TiKV's services to the routes of a node, and starts their background tasks on `runtime`.
 pub(crate) fn add_services(
@@ -97,18 +91,20 @@ pub(crate) fn add_services(
     let placement = PlacementService {
         store: Arc::clone(&store),
     };
-    let kv = TikvServer::new(KvService::new(Arc::clone(&store)))
-        .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_REQUEST_BYTES);
+    let kv = KvService::new(Arc::clone(&store)).routes();
     runtime.spawn(gc_worker::renew_windows(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_gc(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_expiry(Arc::clone(&store)));
     let routes = routes
-        .add_service(kv)
         .add_service(PdServer::new(placement.clone()))
         .add_service(ClusterServer::new(placement.clone()))
         .add_service(KvServer::new(placement.clone()))
         .add_service(HealthServer::new(placement.clone()))
         .add_service(KeyspaceServer::new(placement));
-    Routes::from(routes.into_axum_router().merge(http::pages(store)))
+    Routes::from(
+        routes
+            .into_axum_router()
+            .merge(kv)
+            .merge(http::pages(store)),
+    )
 }

@@ -12,7 +12,7 @@ use raft::{Configuration, NodeId};
 use redis_replica::Answer;
 use replica::{
     AdminCommand, Event, FORMAT, Member, MembershipError, Recovered, Replica, Restore, Settings,
-    Space, Stop, Version,
+    Space, Stop,
 };
 use storage::{MemoryEngine, Reader};
 
@@ -253,7 +253,7 @@ fn measure(cluster: &mut Cluster, available: u64) {
 fn follower_needs_one_snapshot_despite_many_writes() {
     let mut cluster = third_needs_a_snapshot();
     measure(&mut cluster, 1 << 40);
-    for _ in 0..500 {
+    for _ in 0..1000 {
         cluster.set("again");
     }
     assert!(log_bytes(&cluster, 1) > 2 * PIN_BYTES);
@@ -303,7 +303,7 @@ fn learner_that_lacks_compacted_entries_is_not_promoted() {
 #[test]
 fn entries_for_a_follower_do_not_fill_the_disk() {
     let mut cluster = third_needs_a_snapshot();
-    for _ in 0..100 {
+    for _ in 0..200 {
         cluster.set("again");
     }
     measure(&mut cluster, 5000);
@@ -483,45 +483,6 @@ fn backup_restores_into_a_new_single_node_cluster() {
     for key in ["rkept", "rnew"] {
         assert!(keys.iter().any(|found| found == key), "{key}");
     }
-}
-
-fn versions(cluster: &Cluster) -> Vec<Version> {
-    let servers = cluster.servers.values();
-    servers.map(|server| server.machine().version()).collect()
-}
-
-#[test]
-fn cluster_version_rises_when_the_last_server_is_upgraded() {
-    let upgraded = |new: &mut Settings| {
-        new.member = Some(Member {
-            version: "99.1.2".to_owned(),
-            ..member(new.raft.id)
-        });
-    };
-    let [old, new] = [env!("CARGO_PKG_VERSION"), "99.1"].map(Version::of_release);
-    let mut cluster = founded_by(3);
-    for node in 1..=3 {
-        assert_eq!(versions(&cluster), [old; 3]);
-        cluster.restart(node, upgraded);
-        cluster.pass(2000);
-    }
-    assert_eq!(versions(&cluster), [new; 3]);
-
-    let refused = cluster.admin_command(AdminCommand::Add(4, member(4)));
-    assert_eq!(
-        refused,
-        Answer::MembershipError(MembershipError::TooOld(4, new))
-    );
-    let engine = Arc::clone(cluster.servers[&1].machine().engine());
-    let downgraded = Replica::open(
-        Settings::new(1),
-        engine,
-        Recovered::default(),
-        9,
-        cluster.now,
-        1,
-    );
-    assert!(downgraded.is_err_and(|error| error.to_string().contains("upgrade the node")));
 }
 
 /// Returns a cluster whose memory limit allows three keys of one byte with values of one byte.
