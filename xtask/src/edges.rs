@@ -114,7 +114,6 @@ const TABLE: &[(&str, &str)] = &[
         "storage storage-tikv resp commands executor resp-server command-line kvs-server kvstore-raft proto history test-support",
     ),
     ("systems-common", "secrets ptau proof"),
-    ("zk-prove-fold", "gadgets proof merkle-proof systems-common"),
     (
         "zk-prove-halo2",
         "secrets gadgets ptau proof smart-contracts merkle-proof rollup systems-common",

@@ -121,8 +121,6 @@ pub(crate) enum Command {
     Zkey(ceremony::Zkey),
     /// Halo2: membership, without a ceremony for the circuit
     Halo2(crate::external::Forwarded),
-    /// Nova: any number of changes of a tree in one proof
-    Fold(crate::external::Forwarded),
     /// RISC Zero: the result of a Rust program, without any ceremony
     Zkvm(crate::external::Forwarded),
     /// Measure the proof systems, and write a page that compares them

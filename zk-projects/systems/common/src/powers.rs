@@ -1,4 +1,4 @@
-//! The reference string of KZG commitments: the part of a `.ptau` file that Halo2 and Nova need.
+//! The reference string of KZG commitments: the part of a `.ptau` file that Halo2 needs.
 
 #![allow(unsafe_code, reason = "maps a file into memory")]
 
@@ -100,7 +100,7 @@ impl Powers {
     }
 }
 
-/// Returns a field element of arkworks as little-endian bytes, which the other libraries can read.
+/// Returns a field element of arkworks as little-endian bytes, which Halo2 can read.
 pub fn little_endian(number: impl PrimeField<BigInt = BigInt<4>>) -> [u8; 32] {
     let bytes = number.into_bigint().to_bytes_le();
     bytes.try_into().expect("four limbs have 32 bytes")

@@ -52,7 +52,6 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Zkey(command) => ceremony::zkey(command, output),
         Command::Groth16(command) => groth16::run(command, output),
         Command::Halo2(rest) => Err(crate::external::run("halo2", &rest, json)),
-        Command::Fold(rest) => Err(crate::external::run("fold", &rest, json)),
         Command::Zkvm(rest) => Err(crate::external::run("zkvm", &rest, json)),
         Command::Compare(options) => crate::compare::run(&options, output),
         Command::Demo(demo) => crate::demo::run(&demo, output),

@@ -22,13 +22,13 @@ use systems::System;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  zk-prove compare                               # writes comparison.html
-  zk-prove compare --leaves 1,10 --out costs.md  # also plots/systems-*.svg
+  zk-prove compare                 # writes comparison.html
+  zk-prove compare --out costs.md  # also plots/systems-*.svg
 
-To include Circom, Noir, Halo2, folding and the zkVM, run these commands in the repository first:
+To include Circom, Noir, Halo2 and the zkVM, run these commands in the repository first:
   npm ci --prefix zk-projects && PATH=$PWD/zk-projects/node_modules/.bin:$PATH
   cargo build --release -p zk-prove --features noir
-  cargo build --release -p zk-prove-halo2 -p zk-prove-fold
+  cargo build --release -p zk-prove-halo2
   (cd zk-projects/systems/zkvm && cargo build --release)";
 
 #[derive(Debug, Args)]
@@ -40,9 +40,6 @@ pub(crate) struct Compare {
     /// repeated after 10 seconds
     #[arg(long, value_name = "COUNT", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
-    /// Numbers of leaves for folding, separated by commas; each gives one row
-    #[arg(long, value_name = "COUNTS", default_value = "1,10,100", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..))]
-    leaves: Vec<u32>,
 }
 
 /// A system and its costs.
@@ -81,7 +78,7 @@ pub(crate) fn run(arguments: &Compare, output: Output) -> Result<Outcome, CliErr
     let directory = arguments.out.parent().unwrap_or(Path::new(""));
     paths::create_dir(directory)?;
     let input = statements::find(systems::STATEMENT)?.sample();
-    let (systems, missing) = systems::built(&input, &arguments.leaves)?;
+    let (systems, missing) = systems::built(&input)?;
     let mut rows = Vec::new();
     for system in systems {
         output.note(&format!("{}: creating keys, proving ...", system.name));

@@ -10,8 +10,7 @@ pub(super) const PLOTS: &str = "plots";
 const TITLE: &str = "Proof systems compared";
 
 const STATEMENT: &str = "Groth16, Circom, Noir and Halo2 prove the statement `merkle` for the same random input: a member of a tree with 2^32 \
-    leaves sends a message without showing which member it is. Nova proves another statement about the same tree: a list of new leaves \
-    leads from one root to another. Each of its leaves needs two paths, which is twice the work of a membership proof. \
+    leaves sends a message without showing which member it is. \
     RISC Zero proves a much smaller statement: the prover knows 32 bytes with a certain SHA-256 digest. The tree's hash function, \
     Poseidon over BN254, would be far too slow on its 32-bit processor.";
 
@@ -19,13 +18,13 @@ const METHOD: &str = "Each command ran in a process of its own. Every proof was 
     public input. The time to prove includes the witness and one verification, but not loading the key. Processor time and memory are \
     those of the whole command. Gas is that of a transaction that only verifies; 21,000 of it is the base cost of any transaction.";
 
-const KEYS: &str = "The setup here creates development keys; a ceremony takes longer. Halo2 and Nova store only the powers of tau, and \
-    compute their keys when they load them. The lines are those of the circuit's source files. Groth16, Circom, Noir and Nova take Poseidon \
+const KEYS: &str = "The setup here creates development keys; a ceremony takes longer. Halo2 stores only the powers of tau, and \
+    computes its keys when it loads them. The lines are those of the circuit's source files. Groth16, Circom and Noir take Poseidon \
     from a library, which is not counted; for Halo2, it is part of the circuit. RISC Zero takes SHA-256 from a library. \
     The lines of Groth16 and Circom also leave out the Merkle path. snarkjs gets its key from `zk-prove setup`. Its time to load the key \
     includes starting its threads and compiling its arithmetic.";
 
-const CHOICES: [&str; 6] = [
+const CHOICES: [&str; 5] = [
     "Choose Groth16 if a contract verifies many proofs of a circuit that rarely changes. It has the smallest proofs and needs the least \
      gas. Each change of the circuit needs a new ceremony.",
     "Choose Circom if you want to use its many existing circuits, or to control each constraint. This toolkit and snarkjs prove with \
@@ -34,8 +33,6 @@ const CHOICES: [&str; 6] = [
      and ceremony are the same. The compiler decides how many constraints the prover needs.",
     "Choose Halo2 if you have many circuits, or change them often. One `.ptau` file serves all of them. Custom gates and lookups make \
      some computations much cheaper than in R1CS, but the circuit is more work to write, and proofs and gas are larger.",
-    "Choose folding (Nova) if one party repeats the same step many times. The proof has the same size for any number of steps, and the \
-     prover's memory hardly grows. The prover sees the secrets of all steps, and there is no verifier contract.",
     "Choose a zkVM (RISC Zero) if the statement is existing Rust code, or if you cannot accept a trusted setup. Its proofs (STARKs) rely \
      only on hash functions, not on elliptic curves. Proving is much slower, and a proof has hundreds of kilobytes. In the version \
      that is used here, the proofs can reveal information about the input.",
@@ -46,7 +43,7 @@ const TRADE_OFFS: [&str; 3] = [
      contract. That makes them cheap, but they rely on the curve BN254, which has about 100 bits of security, and which a large quantum \
      computer would break. A STARK uses FRI, which needs only a hash function. But its proof is so large that the calldata alone would \
      cost millions of gas. So a STARK is often wrapped in a Groth16 proof, which brings back the curve and the ceremony.",
-    "Trusted setup and transparency. Groth16 needs a ceremony for each circuit, and has the smallest proofs. Halo2 and Nova here need \
+    "Trusted setup and transparency. Groth16 needs a ceremony for each circuit, and has the smallest proofs. Halo2 here needs \
      one ceremony for all circuits. In both cases, proofs can be forged if all contributors collude. A STARK is transparent: its setup \
      has no secret. In these tables, less trust means larger proofs.",
     "Language and proof system. Rust with arkworks, Circom and Noir all lead to Groth16 here, so they have the same proof size, gas and \

@@ -60,7 +60,7 @@ pub(super) struct System {
 
 /// Returns the systems that are built, and a remedy for each of the others. `input` is an input
 /// document of [`STATEMENT`].
-pub(super) fn built(input: &str, _leaves: &[u32]) -> Result<(Vec<System>, Vec<String>), CliError> {
+pub(super) fn built(input: &str) -> Result<(Vec<System>, Vec<String>), CliError> {
     let own = std::env::current_exe().map_err(CliError::io("find", Path::new("zk-prove")))?;
     let mut systems = vec![groth16(own, input)];
     let mut missing = Vec::new();

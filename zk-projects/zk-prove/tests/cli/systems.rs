@@ -43,11 +43,11 @@ fn missing_system_says_how_to_build_it() {
 #[test]
 fn arguments_reach_the_program_of_the_system() {
     let directory = installed();
-    symlink("/bin/echo", directory.path().join("zk-prove-fold")).unwrap();
+    symlink("/bin/echo", directory.path().join("zk-prove-halo2")).unwrap();
     for (command, forwarded) in [
-        ("fold prove --keys k --json", "prove --keys k --json\n"),
-        ("--json fold demo", "--json demo\n"),
-        ("fold --help setup", "--help setup\n"),
+        ("halo2 prove --keys k --json", "prove --keys k --json\n"),
+        ("--json halo2 demo", "--json demo\n"),
+        ("halo2 --help setup", "--help setup\n"),
     ] {
         let output = run(&directory, command);
         assert_eq!(String::from_utf8(output.stdout).unwrap(), forwarded);
