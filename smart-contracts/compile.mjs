@@ -1,5 +1,5 @@
 // Compiles contracts/ into a directory: `node compile.mjs DIRECTORY [PROJECT]`. `cargo xtask sol` calls it to write artifacts/.
-// PROJECT is the directory that contains contracts/, for projects of `zk-prove new`. Default: the directory of this file.
+// PROJECT is the directory that contains contracts/, for tests of exported verifiers. Default: the directory of this file.
 //
 // Each contract becomes NAME.json with its interface and code. manifest.json holds the hash of every input and output, so that a test
 // without Node sees when one of them changed.

@@ -22,13 +22,6 @@ struct Compiled {
 }
 
 impl Artifact {
-    /// Wraps the content of a file that `compile.mjs` wrote. The other methods panic if `json` has
-    /// another format.
-    #[must_use]
-    pub const fn new(json: &'static str) -> Self {
-        Self { json }
-    }
-
     fn compiled(&self) -> Compiled {
         serde_json::from_str(self.json).expect("solc's output is checked in")
     }
@@ -45,12 +38,13 @@ impl Artifact {
 }
 
 /// Describes the data of a revert: the error's name, its arguments and its documentation, such as
-/// `TreeFull: The tree is full.` Returns the data as hexadecimal digits if neither the contracts in
-/// `own` nor those of this crate declare the error.
+/// `TreeFull: The tree is full.` Returns the data as hexadecimal digits if no contract of
+/// this crate declares the error.
 #[must_use]
-pub fn describe_revert(data: &[u8], own: &[Artifact]) -> String {
-    let artifacts = own.iter().chain(ALL.iter().map(|(_, artifact)| artifact));
-    let mut errors = artifacts.flat_map(|artifact| artifact.compiled().errors);
+pub fn describe_revert(data: &[u8]) -> String {
+    let mut errors = ALL
+        .iter()
+        .flat_map(|(_, artifact)| artifact.compiled().errors);
     let found = errors.find(|(signature, _)| data.starts_with(&keccak256(signature)[..4]));
     let Some((signature, meaning)) = found else {
         return format!("unknown error 0x{}", hex::encode(data));
@@ -72,7 +66,7 @@ macro_rules! artifacts {
     ($($name:ident = $file:literal: $what:literal;)*) => {
         $(
             #[doc = $what]
-            pub const $name: Artifact = Artifact::new(include_str!(concat!("../artifacts/", $file, ".json")));
+            pub const $name: Artifact = Artifact { json: include_str!(concat!("../artifacts/", $file, ".json")) };
         )*
         /// All compiled contracts, each with its name in `artifacts/`.
         pub const ALL: &[(&str, Artifact)] = &[$(($file, $name)),*];
@@ -93,7 +87,6 @@ artifacts! {
     LIGHT_CLIENT = "LightClient": "Values from a cluster, signed by its nodes.";
     ROOT_IMPORTER = "RootImporter": "The root of a list that a cluster stores.";
     CREATOR = "Creator": "A contract that creates another one at an address which anyone can check.";
-    BOUNTY = "Bounty": "Rewards for secrets: the contract of new projects.";
     VERIFIER_1 = "Verifier1": "The template of a verifier with one public input.";
     VERIFIER_2 = "Verifier2": "The template of a verifier with two public inputs.";
     VERIFIER_3 = "Verifier3": "The template of a verifier with three public inputs.";

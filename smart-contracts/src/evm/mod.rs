@@ -107,7 +107,7 @@ pub struct Receipt<T = Bytes> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The contract reverted.
-    #[error("{}", crate::contracts::describe_revert(.data, &[]))]
+    #[error("{}", crate::contracts::describe_revert(.data))]
     Reverted {
         /// The contract's ABI-encoded error.
         data: Bytes,

@@ -138,5 +138,5 @@ fn reverts_are_described_by_name() {
     let outcome = scene.chain.call(BOB, scene.registry, U256::ZERO, &again);
     let error = outcome.map(drop).unwrap_err().to_string();
     assert_eq!(error, "UserTaken: The user name is already registered.");
-    assert_eq!(contracts::describe_revert(&[1], &[]), "unknown error 0x01");
+    assert_eq!(contracts::describe_revert(&[1]), "unknown error 0x01");
 }

@@ -1,8 +1,6 @@
 //! The list of applications. Their commands, `demo` and the commands for built-in
 //! statements all come from this list.
 
-use std::sync::OnceLock;
-
 use application::Application;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
@@ -13,51 +11,52 @@ use crate::output::Output;
 use crate::statements::{BuiltIn, Proves};
 
 /// An application and its statements.
-pub struct Entry(
-    pub &'static dyn Application,
-    pub &'static [&'static dyn BuiltIn],
-);
+pub(crate) struct Entry {
+    pub(crate) application: &'static dyn Application,
+    pub(crate) statements: &'static [&'static dyn BuiltIn],
+}
 
 impl Entry {
     pub(crate) fn name(&self) -> String {
-        self.0.command().get_name().to_owned()
+        self.application.command().get_name().to_owned()
     }
 }
 
 /// The applications of `zk-prove`, in the order in which the course in `talent-plan` covers them.
 #[rustfmt::skip]
 pub(crate) const APPLICATIONS: &[Entry] = &[
-    Entry(&password_verifier::cli::App, &[&Proves::<password_verifier::Login>::new("log in with a password that the verifier never sees")]),
-    Entry(&merkle_proof::cli::App, &[
+    Entry { application: &password_verifier::cli::App, statements: &[
+        &Proves::<password_verifier::Login>::new("log in with a password that the verifier never sees"),
+    ] },
+    Entry { application: &merkle_proof::cli::App, statements: &[
         &Proves::<merkle_proof::Membership>::new("send a message as a member of a group, one on each subject"),
         &Proves::<merkle_proof::PublicMembership>::new("show that a public value is in a list"),
-    ]),
-    Entry(&mixer::cli::App, &[&Proves::<mixer::Withdraw>::new("withdraw from a pool of equal deposits without showing which was yours")]),
-    Entry(&token_transfer::cli::App, &[&Proves::<token_transfer::JoinSplit>::new("transfer notes of a token without showing amounts or owners")]),
-    Entry(&login::cli::App, &[&Proves::<login::Credential>::new("show a minimum age and a region, under a pseudonym")]),
-    Entry(&vote::cli::App, &[
+    ] },
+    Entry { application: &mixer::cli::App, statements: &[
+        &Proves::<mixer::Withdraw>::new("withdraw from a pool of equal deposits without showing which was yours"),
+    ] },
+    Entry { application: &token_transfer::cli::App, statements: &[
+        &Proves::<token_transfer::JoinSplit>::new("transfer notes of a token without showing amounts or owners"),
+    ] },
+    Entry { application: &login::cli::App, statements: &[
+        &Proves::<login::Credential>::new("show a minimum age and a region, under a pseudonym"),
+    ] },
+    Entry { application: &vote::cli::App, statements: &[
         &Proves::<vote::Ballot>::new("cast an encrypted ballot as one of the voters"),
         &Proves::<vote::Decryption>::new("decrypt the total of a vote with a trustee's share of the key"),
-    ]),
-    Entry(&rollup::cli::App, &[
+    ] },
+    Entry { application: &rollup::cli::App, statements: &[
         &Proves::<rollup::Batch<16>>::new("apply 16 deposits, transfers and exits to the accounts of a rollup"),
         &Proves::<rollup::Batch<2>>::new("the same for 2 operations, with a smaller key"),
-    ]),
-    Entry(&light_client::cli::App, &[&Proves::<light_client::statement::Quorum>::new("show that more than two thirds of a committee have signed")]),
+    ] },
+    Entry { application: &light_client::cli::App, statements: &[
+        &Proves::<light_client::statement::Quorum>::new("show that more than two thirds of a committee have signed"),
+    ] },
 ];
-
-/// The applications that were passed to [`main_with`](crate::main_with). The list is global because
-/// clap builds commands without a context.
-pub(crate) static OWN: OnceLock<&[Entry]> = OnceLock::new();
-
-/// Returns the applications of this program.
-pub(crate) fn all() -> &'static [Entry] {
-    OWN.get().copied().unwrap_or(APPLICATIONS)
-}
 
 /// Returns the application with this name.
 pub(crate) fn find(name: &str) -> Option<&'static Entry> {
-    all().iter().find(|entry| entry.name() == name)
+    APPLICATIONS.iter().find(|entry| entry.name() == name)
 }
 
 /// The command of an application, as the user entered it.
@@ -74,7 +73,7 @@ impl ApplicationCommand {
         if self.arguments.subcommand_name() == Some("demo") {
             return crate::demo::run_applications(std::slice::from_ref(entry), output);
         }
-        output.finish(entry.0.run(&self.arguments)?)
+        output.finish(entry.application.run(&self.arguments)?)
     }
 }
 
@@ -99,9 +98,9 @@ impl Subcommand for ApplicationCommand {
         let demo =
             Command::new("demo").about("Run an example on a temporary chain, and explain it");
         command.subcommands(
-            all()
+            APPLICATIONS
                 .iter()
-                .map(|entry| entry.0.command().subcommand(&demo)),
+                .map(|entry| entry.application.command().subcommand(&demo)),
         )
     }
 

@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
 
 /// Returns the layout of the main help page. clap itself has only one heading for all commands.
 fn help_template() -> String {
-    let first_application = applications::all().first().map(Entry::name);
+    let first_application = applications::APPLICATIONS.first().map(Entry::name);
     let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     for command in Command::augment_subcommands(clap::Command::default()).get_subcommands() {
         let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());

@@ -35,7 +35,7 @@ pub(crate) struct Demo {
 
 pub(crate) fn run(demo: &Demo, output: Output) -> Result<Outcome, CliError> {
     let Some(name) = &demo.name else {
-        return run_applications(applications::all(), output);
+        return run_applications(applications::APPLICATIONS, output);
     };
     match (&demo.input, applications::find(name)) {
         (Some(input), _) => run_circuit(name.as_ref(), input, output),
@@ -50,7 +50,7 @@ pub(crate) fn run(demo: &Demo, output: Output) -> Result<Outcome, CliError> {
 pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outcome, CliError> {
     let directory = paths::temporary_directory()?;
     let mut rows = Vec::new();
-    for Entry(application, _) in entries {
+    for Entry { application, .. } in entries {
         let (story, mut row) = match application.check_demo() {
             Err(missing) if entries.len() > 1 => (
                 format!("  Skipped   {missing}\n"),

@@ -1,8 +1,90 @@
-//! The program `zk-prove`. All code is in the library, so that a test can build the program with
-//! other features.
+//! `zk-prove`: proves and verifies statements from a shell, creates keys, and runs the applications
+//! on the built-in chain or on an Ethereum node.
+//!
+//! # What it guarantees
+//!
+//! A proof is verified before it is written, with a key that was checked. Keys and files of a
+//! ceremony are never overwritten. A file gets its name only when it is complete. Files with
+//! secrets can be read only by their owner (mode 0600), and such a file that other users can
+//! read is refused. The `groth16` commands, `audit` and `--wtns` do not check the permissions of
+//! the files that they read.
+//!
+//! # Limits
+//!
+//! `setup` creates insecure keys for development, and marks them as such. `ptau` and `zkey` create
+//! secure ones.
+//!
+//! # How it works
+//!
+//! ```text
+//!   args: command line      commands: one module for each group       statements: what can be proved, by name
+//!   output: text or JSON    paths: files                              error: errors with their remedies
+//!   applications: the list of applications, which run on the crate `application`     demo: all of them
+//!   formats: the files of circom and snarkjs                          source: a circuit in any language
+//!   external: proof systems that are separate programs                 compare: the costs of all proof systems
+//! ```
 
+mod applications;
+mod args;
+mod commands;
+mod compare;
+mod demo;
+mod error;
+mod external;
+mod formats;
+mod output;
+mod paths;
+mod progress;
+mod source;
+mod statements;
+
+use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 
+use commands::Outcome;
+
+/// Exit code for an invalid command line.
+const MISUSE: u8 = 2;
+/// Exit code for a command that failed although its transaction took effect, or may do so.
+const TOOK_EFFECT: u8 = 3;
+
+const PASTED_SECRET: &str = "an argument or a variable ZK_PROVE_* contains a secret, but must be the name of its file. Other users and your shell's history may have seen the secret";
+
 fn main() -> ExitCode {
-    zk_prove::main()
+    let variables =
+        std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"ZK_PROVE_"));
+    let mut values = std::env::args_os().chain(variables.map(|(_, value)| value));
+    // Check this first, because errors and help pages repeat these values.
+    if values.any(|value| contains_secret(&value.to_string_lossy())) {
+        command_line::print_to_stderr(format_args!("zk-prove: {PASTED_SECRET}"));
+        return ExitCode::from(MISUSE);
+    }
+    match commands::run(command_line::parse::<args::Arguments>()) {
+        Ok(Outcome::Done) => ExitCode::SUCCESS,
+        Ok(Outcome::Rejected) => ExitCode::FAILURE,
+        Err(error) => {
+            command_line::print_to_stderr(format_args!("zk-prove: {error}"));
+            let code = if error.is_misuse() {
+                ExitCode::from(MISUSE)
+            } else if error.took_effect() {
+                ExitCode::from(TOOK_EFFECT)
+            } else {
+                ExitCode::FAILURE
+            };
+
+            if let error::CliError::Application(printed) = error {
+                printed.acknowledge();
+            }
+            code
+        }
+    }
+}
+
+/// Returns whether `text` contains a note, a seed, a member's secret or a key file's content.
+/// Addresses of wallets look alike, but are public.
+fn contains_secret(text: &str) -> bool {
+    text.split("keyproof-").skip(1).any(|rest| {
+        let has_digits = |part: &str| part.bytes().take_while(u8::is_ascii_hexdigit).count() >= 64;
+        !rest.starts_with("token-") && rest.split('-').any(has_digits)
+    })
 }

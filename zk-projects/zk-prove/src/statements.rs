@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use crate::error::CliError;
 
 /// A statement that can be proved. The trait hides the type of the statement.
-pub trait BuiltIn: Sync {
+pub(crate) trait BuiltIn: Sync {
     /// Returns the statement's name on the command line.
     fn name(&self) -> &'static str;
     /// Returns a description of the statement in one line.
@@ -32,9 +32,9 @@ pub trait BuiltIn: Sync {
 
 /// Returns the statements of all applications.
 pub(crate) fn all() -> impl Iterator<Item = &'static dyn BuiltIn> {
-    crate::applications::all()
+    crate::applications::APPLICATIONS
         .iter()
-        .flat_map(|entry| entry.1)
+        .flat_map(|entry| entry.statements)
         .copied()
 }
 
@@ -45,15 +45,14 @@ pub(crate) fn find(name: &str) -> Result<&'static dyn BuiltIn, CliError> {
 }
 
 /// The statement `S`, for the list of applications.
-pub struct Proves<S> {
+pub(crate) struct Proves<S> {
     about: &'static str,
     statement: PhantomData<fn() -> S>,
 }
 
 impl<S> Proves<S> {
     /// Creates the entry. `about` describes the statement in one line.
-    #[must_use]
-    pub const fn new(about: &'static str) -> Self {
+    pub(crate) const fn new(about: &'static str) -> Self {
         Self {
             about,
             statement: PhantomData,

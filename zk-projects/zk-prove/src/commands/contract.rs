@@ -90,7 +90,7 @@ pub(super) fn refusal(
     };
     let refusal = match chain.view(contract, &call) {
         Ok(_) => None,
-        Err(chain::Error::Reverted { data, .. }) => Some(describe_revert(&data, &[])),
+        Err(chain::Error::Reverted { data, .. }) => Some(describe_revert(&data)),
         Err(error) => return Err(error.into()),
     };
     // Any contract can return the right key hash, and a node can lie.

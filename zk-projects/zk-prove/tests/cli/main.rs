@@ -34,13 +34,6 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-#[allow(
-    unreachable_pub,
-    reason = "the template is the library of a new project"
-)]
-#[path = "../../template-application/src/lib.rs"]
-mod template;
-
 /// An account of the local chain.
 const ACCOUNT: &str = "0x00000000000000000000000000000000000000b0";
 

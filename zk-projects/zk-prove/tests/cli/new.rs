@@ -1,4 +1,4 @@
-//! Tests of `zk-prove new`. The modules `arkworks` and `template` test the templates' code.
+//! Tests of `zk-prove new`. The module `arkworks` tests the template's code.
 
 use super::*;
 
@@ -11,22 +11,15 @@ fn new_project_refers_only_to_files_that_exist() {
     assert!(ends_with(1, at, "new my-app --sources .").contains("cannot find"));
     assert!(ends_with(1, at, "new proof --sources sources").contains("another name"));
     ends_with(2, at, "new ../elsewhere");
-    done(at, "new my-circuit --sources sources");
-    assert!(at.join("my-circuit/src/main.rs").exists());
-    assert!(!at.join("my-circuit/contracts").exists());
-    done(at, "new my-app --application --sources sources");
+
+    done(at, "new my-app --sources sources");
+    assert!(at.join("my-app/src/main.rs").exists());
     ends_with(1, at, "new my-app --sources sources");
 
-    let read = |file| fs::read_to_string(at.join("my-app").join(file)).unwrap();
-    let manifest = read("Cargo.toml") + &read("../my-circuit/Cargo.toml");
+    let manifest = fs::read_to_string(at.join("my-app/Cargo.toml")).unwrap();
     assert!(manifest.contains("name = \"my-app\""), "{manifest}");
     for rest in manifest.split("path = \"").skip(1) {
         let dependency = Path::new(rest.split('"').next().unwrap());
         assert!(dependency.join("Cargo.toml").exists(), "{dependency:?}");
     }
-    assert!(read("src/main.rs").contains("my_app::"));
-    for path in ["\"artifacts/Bounty.json\"", "\"../artifacts/Bounty.json\""] {
-        assert!(read("src/cli.rs").contains(path), "{path}");
-    }
-    assert!(read("artifacts/Bounty.json").contains("creation"));
 }

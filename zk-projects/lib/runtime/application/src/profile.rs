@@ -17,7 +17,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use alloy_primitives::Address;
 use chain::{NodeOptions, Snapshot};
 use program::CheckedKeyCache;
-use smart_contracts::contracts::Artifact;
 use storage::kvs::LogEngine;
 
 use crate::connection::Connection;
@@ -37,8 +36,6 @@ pub struct Profile {
     pub(crate) account: AccountArgs,
     /// The sender that a demo has chosen.
     pub(crate) actor: Option<Address>,
-    /// The application's own contracts, for the names of their errors.
-    pub(crate) artifacts: Vec<Artifact>,
     pub(crate) has_sent: bool,
     /// True after a transaction that must not happen twice has succeeded.
     pub(crate) took_effect: bool,
@@ -76,7 +73,6 @@ impl Profile {
             checked_keys,
             account: arguments.account.clone(),
             actor: None,
-            artifacts: Vec::new(),
             has_sent: false,
             took_effect: false,
             tentative,
@@ -206,11 +202,6 @@ impl Profile {
     /// Chooses the sender of the next transactions, for a demo. Has no effect on a node.
     pub fn act_as(&mut self, sender: Address) {
         self.actor = self.is_built_in().then_some(sender);
-    }
-
-    /// Lets messages name the errors of a contract that is not part of `smart_contracts`.
-    pub fn explain_errors_of(&mut self, artifact: Artifact) {
-        self.artifacts.push(artifact);
     }
 
     /// Writes the file `name` in the folder `folder` of the profile, completely or not at all. Read

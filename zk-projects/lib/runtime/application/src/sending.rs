@@ -131,7 +131,10 @@ impl Profile {
     /// secrets if [`Self::has_sent`].
     pub fn send(&mut self, prepared: Prepared) -> Result<Receipt> {
         let pending = self.broadcast(prepared)?;
-        self.wait(pending).inspect(|_| self.note_effect())
+        pending
+            .wait()
+            .map_err(transaction_error)
+            .inspect(|_| self.note_effect())
     }
 
     /// Like [`Self::send`], but lets other commands use the directory while it waits. No store may
@@ -174,12 +177,12 @@ impl Profile {
         let Sender { chain, signer } = self.sender_handle()?;
         chain
             .prepare(&signer, transaction)
-            .map_err(|error| self.explain(error))
+            .map_err(transaction_error)
     }
 
     fn broadcast(&mut self, prepared: Prepared) -> Result<Pending> {
         let sent = self.reader.connection.chain().send(prepared);
-        let sent = sent.map_err(|error| self.explain(error));
+        let sent = sent.map_err(transaction_error);
         self.has_sent |= sent
             .as_ref()
             .err()
@@ -187,25 +190,9 @@ impl Profile {
         sent
     }
 
-    fn wait(&self, pending: Pending) -> Result<Receipt> {
-        pending.wait().map_err(|error| self.explain(error))
-    }
-
     /// Records that a step which must not happen twice has succeeded. A later error then says so.
     pub fn note_effect(&mut self) {
         self.took_effect = true;
-    }
-
-    /// Converts an error. Unlike `?`, also knows the errors of the application's own contracts.
-    fn explain(&self, error: chain::Error) -> Error {
-        match error {
-            chain::Error::Reverted { data, mined } => {
-                let reason = describe_revert(&data, &self.artifacts);
-                let cost = mined.map(|hash| format!(" (transaction {hash}, which has cost gas)"));
-                Error::rejected(&(reason + &cost.unwrap_or_default()))
-            }
-            other => other.into(),
-        }
     }
 }
 
@@ -268,4 +255,15 @@ impl Sender {
 fn repeatable<C: SolCall>(to: Address, call: &C) -> Transaction {
     let function = C::SIGNATURE.split('(').next().unwrap_or_default();
     Transaction::call(&format!("the call of `{function}`"), to, U256::ZERO, call).repeatable()
+}
+
+/// Converts the error of a transaction. Unlike `?`, also says whether a revert has cost gas.
+fn transaction_error(error: chain::Error) -> Error {
+    match error {
+        chain::Error::Reverted { data, mined } => {
+            let cost = mined.map(|hash| format!(" (transaction {hash}, which has cost gas)"));
+            Error::rejected(&(describe_revert(&data) + &cost.unwrap_or_default()))
+        }
+        other => other.into(),
+    }
 }

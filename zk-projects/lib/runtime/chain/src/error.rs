@@ -18,7 +18,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A contract reverted a call or a transaction.
-    #[error("the contract rejected the call: {}", describe_revert(.data, &[]))]
+    #[error("the contract rejected the call: {}", describe_revert(.data))]
     Reverted {
         /// The contract's ABI-encoded error.
         data: Bytes,
