@@ -4,11 +4,6 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-const EXCHANGE_EXAMPLES: &str = "Examples:
-  zk-prove ptau export-challenge 1.ptau challenge           # the organiser
-  zk-prove ptau contribute-challenge challenge response     # the contributor
-  zk-prove ptau import-response 1.ptau response 2.ptau      # the organiser";
-
 pub(crate) const EXAMPLES: &str = "Examples:
   zk-prove ptau new 9 0.ptau
   zk-prove ptau contribute 0.ptau 1.ptau --name ann
@@ -47,35 +42,6 @@ pub(crate) enum Ptau {
         out: PathBuf,
         #[command(flatten)]
         beacon: BeaconValue,
-    },
-    /// Write the challenge file for a contributor who does not use .ptau files
-    #[command(after_help = EXCHANGE_EXAMPLES)]
-    ExportChallenge {
-        /// Current powers-of-tau file
-        from: PathBuf,
-        /// Challenge file to write
-        challenge: PathBuf,
-    },
-    /// Add your random contribution to a challenge file, and write the response file
-    #[command(after_help = EXCHANGE_EXAMPLES)]
-    ContributeChallenge {
-        /// Challenge file from the organiser
-        challenge: PathBuf,
-        /// Response file to write
-        response: PathBuf,
-    },
-    /// Verify a response file, and add it as the next contribution
-    #[command(after_help = EXCHANGE_EXAMPLES)]
-    ImportResponse {
-        /// Powers-of-tau file from which the challenge was exported
-        from: PathBuf,
-        /// Response file from the contributor
-        response: PathBuf,
-        /// File to write, with the contribution
-        out: PathBuf,
-        /// Name of the contribution, recorded in the file
-        #[arg(long)]
-        name: Option<String>,
     },
     /// Compute the data that phase 2 needs
     Prepare {

@@ -31,8 +31,6 @@ struct Report {
     contribution_hash: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     circuit_hash: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    challenge_hash: Option<String>,
     /// All contributions of a valid file, to be compared with the published hashes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     history: Vec<Contributor>,
@@ -91,7 +89,6 @@ impl fmt::Display for Report {
         writeln!(out, " ({} contribution{plural})", self.contributions)?;
         for (name, hash) in [
             ("circuit", &self.circuit_hash),
-            ("challenge", &self.challenge_hash),
             ("contribution", &self.contribution_hash),
         ] {
             if let Some(hash) = hash {
@@ -155,17 +152,6 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
             write_powers(&out, &powers)?;
             Report::contributed(&out, powers.contributions.len(), &hash)
         }
-        Ptau::ExportChallenge { from, challenge } => export_challenge(&from, &challenge)?,
-        Ptau::ContributeChallenge {
-            challenge,
-            response,
-        } => contribute_challenge(&challenge, &response, &bar)?,
-        Ptau::ImportResponse {
-            from,
-            response,
-            out,
-            name,
-        } => import_response(&from, &response, &out, name.as_deref(), &bar)?,
         Ptau::Prepare { from, out } => {
             paths::refuse_existing(&out)?;
             let bytes = paths::map(&from)?;
@@ -185,58 +171,6 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
     };
     drop(bar);
     report.print(output)
-}
-
-fn export_challenge(from: &Path, out: &Path) -> Result<Report, CliError> {
-    paths::refuse_existing(out)?;
-    let powers = read_powers(from)?;
-    let hash = paths::write_with(out, |file| {
-        powers::export_challenge(&powers, file).map_err(CliError::file(from))
-    })?;
-    Ok(Report {
-        challenge_hash: Some(format_hash(&hash)),
-        ..Report::new(
-            out,
-            "send it to the next contributor",
-            powers.contributions.len(),
-        )
-    })
-}
-
-fn contribute_challenge(challenge: &Path, out: &Path, bar: &Bar) -> Result<Report, CliError> {
-    paths::refuse_existing(out)?;
-    let bytes = paths::map(challenge)?;
-    let hash = paths::write_with(out, |file| {
-        powers::contribute_challenge(&bytes, file, &mut OsRng, bar)
-            .map_err(CliError::file(challenge))
-    })?;
-    Ok(Report {
-        what: "send it to the organiser, and publish its hash",
-        ..Report::contributed(out, 1, &hash)
-    })
-}
-
-fn import_response(
-    from: &Path,
-    response: &Path,
-    out: &Path,
-    name: Option<&str>,
-    bar: &Bar,
-) -> Result<Report, CliError> {
-    paths::refuse_existing(out)?;
-    let imported = powers::import_response(
-        read_powers(from)?,
-        &paths::map(response)?,
-        name,
-        &mut OsRng,
-        bar,
-    );
-    let (powers, hash) = imported.map_err(CliError::file(response))?;
-    write_powers(out, &powers)?;
-    Ok(Report {
-        what: "response verified and added; compare its hash with the published one",
-        ..Report::contributed(out, powers.contributions.len(), &hash)
-    })
 }
 
 fn write_key(path: &Path, key: &ProvingKey) -> Result<(), CliError> {

@@ -99,7 +99,7 @@ pub fn response_hash(contribution: &PowersContribution) -> Option<[u8; 64]> {
 }
 
 /// Returns the hash on which the proofs of the next contribution depend.
-pub(super) fn current_challenge(powers: &Powers) -> Result<[u8; 64], CeremonyError> {
+fn current_challenge(powers: &Powers) -> Result<[u8; 64], CeremonyError> {
     if powers.power != powers.ceremony_power {
         return Err(CeremonyError::Truncated);
     }
@@ -246,7 +246,7 @@ pub(super) fn next_challenge(response: &[u8; 64], powers: &Powers) -> [u8; 64] {
 
 /// Returns the proofs for tau, alpha and beta in the format of a response: all points of G1, then
 /// all points of G2.
-pub(super) fn proofs_uncompressed(contribution: &PowersContribution) -> Vec<u8> {
+fn proofs_uncompressed(contribution: &PowersContribution) -> Vec<u8> {
     let proofs = [&contribution.tau, &contribution.alpha, &contribution.beta];
     let mut out = Vec::new();
     for proof in proofs {

@@ -32,11 +32,9 @@
 //! [BGM17]: https://eprint.iacr.org/2017/1050
 
 mod contribute;
-mod exchange;
 mod prepare;
 mod verify;
 
 pub use contribute::{beacon, contribute, new, response_hash};
-pub use exchange::{ExchangeError, contribute_challenge, export_challenge, import_response};
 pub use prepare::{PrepareError, prepare};
 pub use verify::{InvalidPowers, PowersProblem, Secret, check_secrets, verify};

@@ -227,24 +227,6 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
     Ok(())
 }
 
-/// Checks that `new` follows from the contributions in `powers`, and that the points of `powers`
-/// are its result.
-pub(super) fn verify_new(
-    powers: &Powers,
-    new: &PowersContribution,
-    random: &mut dyn CryptoRngCore,
-    progress: &dyn Progress,
-) -> Result<(), InvalidPowers> {
-    let before = powers
-        .contributions
-        .last()
-        .map_or_else(|| Before::first(powers.power), Before::after);
-    let number = powers.contributions.len() + 1;
-    contribution_follows(&before, new, progress)
-        .map_err(|problem| InvalidPowers::Contribution { number, problem })?;
-    lists_are_of_powers(powers, new, random, progress)
-}
-
 /// Checks that all points follow from the secrets after the contribution `last`.
 fn lists_are_of_powers(
     powers: &Powers,

@@ -320,26 +320,3 @@ fn powers_with_only_a_beacon_are_refused() {
     powers::beacon(&mut powers, None, &[7], 10, &Quiet).unwrap();
     assert_eq!(verified(&file_of(&powers)), Err(InvalidPowers::OnlyBeacons));
 }
-
-#[test]
-fn response_is_imported_only_if_it_is_unchanged() {
-    let before = three_contributions();
-    let (mut challenge, mut response) = (Vec::new(), Vec::new());
-    powers::export_challenge(&before, &mut challenge).unwrap();
-    let hash = powers::contribute_challenge(&challenge, &mut response, &mut seeded(3), &Quiet);
-    let import = |powers: &Powers, response: &[u8]| {
-        powers::import_response(powers.clone(), response, None, &mut seeded(4), &Quiet)
-    };
-    let (after, imported) = import(&before, &response).unwrap();
-    assert_eq!(imported, hash.unwrap());
-    assert_eq!(verified(&file_of(&after)), Ok(()));
-    let again = import(&after, &response);
-    assert!(matches!(again, Err(powers::ExchangeError::OtherChallenge)));
-    import(&before, &challenge).unwrap_err();
-    // In a compressed point, this bit is the sign.
-    for at in (0..response.len()).step_by(32) {
-        let mut changed = response.clone();
-        changed[at] ^= 0x80;
-        assert!(import(&before, &changed).is_err(), "byte {at}");
-    }
-}

@@ -39,27 +39,3 @@ fn snarkjs_and_keyproof_can_contribute_to_the_same_powers() {
     let command = "powersoftau verify 5.ptau";
     snarkjs.accepts(command, "Powers of Tau Ok!", &response);
 }
-
-#[test]
-fn challenges_and_responses_are_exchanged_with_snarkjs() {
-    let Some(snarkjs) = Snarkjs::installed() else {
-        return;
-    };
-    let first = powers::new(2).unwrap();
-    powers::export_challenge(&first, &mut snarkjs.create("challenge-1")).unwrap();
-    snarkjs.succeeds("powersoftau challenge contribute bn128 challenge-1 response-1 -e=of-a-test");
-    let response = snarkjs.read("response-1");
-    let (second, _) =
-        powers::import_response(first, &response, None, &mut seeded(1), &Quiet).unwrap();
-    ptau::write(&second, &mut snarkjs.create("1.ptau")).unwrap();
-
-    snarkjs.succeeds("powersoftau export challenge 1.ptau challenge-2");
-    let mut challenge = Vec::new();
-    powers::export_challenge(&second, &mut challenge).unwrap();
-    assert!(challenge == snarkjs.read("challenge-2"));
-    let out = &mut snarkjs.create("response-2");
-    let hash = powers::contribute_challenge(&challenge, out, &mut seeded(2), &Quiet).unwrap();
-    snarkjs.succeeds("powersoftau import response 1.ptau response-2 2.ptau");
-    snarkjs.accepts("powersoftau verify 2.ptau", "Powers of Tau Ok!", &hash);
-    assert_eq!(verified(&snarkjs.read("2.ptau")), Ok(()));
-}
