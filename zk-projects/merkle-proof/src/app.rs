@@ -1,14 +1,9 @@
-//! The Merkle tree of a group's members. Members use the tree to prepare proofs, and a verifier
-//! uses it to accept the members' messages (*signals*).
+//! The Merkle tree of a group's members. Members use the tree to prepare proofs for their
+//! messages (*signals*), which the contract verifies.
 //!
-//! Guarantees: a proof stays valid when leaves are added, because earlier roots stay known.
-//! [`Group::accept`] accepts one signal from each member in each *scope*, which is the subject of
-//! the signal. It stores the signal's nullifier before it returns, and several verifiers may share
-//! a store. With [`Group::at_root`], only the leaves of the contract's root are members.
+//! Guarantees: only the leaves of the contract's root are members.
 //!
-//! Limits: [`Group`] does not verify proofs; the caller must do that before [`Group::accept`].
-//! [`Group`] does not know which member a leaf belongs to. [`Group::accept`] trusts the store, and
-//! only one process may add leaves.
+//! Limits: [`Group`] does not know which member a leaf belongs to. Only one process may add leaves.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +11,7 @@ use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use gadgets::merkle::Tree;
 use gadgets::nullifier;
-use merkle_store::{NullifierSet, StoreError, Transaction, TreeStore};
+use merkle_store::{NumberSet, StoreError, Transaction, TreeStore};
 use storage::Engine;
 
 use crate::root_log;
@@ -54,40 +49,23 @@ pub enum GroupError {
         /// Number of leaves in the tree.
         leaves: u64,
     },
-    /// The proof is for a root that the tree never had.
-    #[error("public.root: the tree never had this root")]
-    UnknownRoot,
-    /// The proof is for a different subject (scope) than the verifier expects.
-    #[error("public.scope: the proof is for another subject (scope) than the current one")]
-    ForeignScope,
-    /// The member has already sent a message for this subject (scope).
-    #[error("public.nullifier: this member has already sent a message for this subject (scope)")]
-    NullifierUsed,
 }
 
-/// The tree and the used nullifiers of a group, in a storage engine.
+/// The tree of a group, in a storage engine.
 #[derive(Debug)]
 pub struct Group<E> {
     engine: E,
-    /// The root of the list, if it comes from a source that is trusted more than the store.
-    trusted_root: Option<Fr>,
+    /// The root that decides which stored leaves are members.
+    root: Fr,
     earlier_roots: BTreeSet<Fr>,
     /// The leaves that belong to public values.
-    values: NullifierSet,
-    used_nullifiers: NullifierSet,
+    values: NumberSet,
 }
 
 impl<E: Engine> Group<E> {
-    /// Opens the group whose state is stored in `engine`. Trusts the store: every stored leaf is a
-    /// member.
+    /// Creates a group without members in `engine`.
     pub fn new(engine: E) -> Self {
-        Self {
-            engine,
-            trusted_root: None,
-            earlier_roots: BTreeSet::new(),
-            values: NullifierSet::new("merkle/values"),
-            used_nullifiers: NullifierSet::new("merkle/heard"),
-        }
+        Self::at_root(engine, LEAVES.empty_root())
     }
 
     /// Opens the group with the root `root`, such as the root in a contract. Stored leaves that do
@@ -95,8 +73,10 @@ impl<E: Engine> Group<E> {
     /// stay in the store, so the group can be opened at any of these roots.
     pub fn at_root(engine: E, root: Fr) -> Self {
         Self {
-            trusted_root: Some(root),
-            ..Self::new(engine)
+            engine,
+            root,
+            earlier_roots: BTreeSet::new(),
+            values: NumberSet::new("merkle/values"),
         }
     }
 
@@ -143,7 +123,7 @@ impl<E: Engine> Group<E> {
 
         let mut tree = Tree::new(TREE);
         tree.append(leaves).map_err(StoreError::from)?;
-        if tree.root() != self.root()? {
+        if tree.root() != self.root {
             return Err(GroupError::WrongList);
         }
         self.mark_as_values(value_leaves)?;
@@ -157,7 +137,7 @@ impl<E: Engine> Group<E> {
     ///
     /// If the store fails.
     pub fn leaves(&self) -> Result<u64, GroupError> {
-        if let Ok(Some(count)) = LEAVES.leaf_count_at_root(&self.engine, self.root()?) {
+        if let Ok(Some(count)) = LEAVES.leaf_count_at_root(&self.engine, self.root) {
             return Ok(count);
         }
         match self.load() {
@@ -182,20 +162,14 @@ impl<E: Engine> Group<E> {
     }
 
     /// Returns the tree's current root.
-    ///
-    /// # Errors
-    ///
-    /// If the store fails.
-    pub fn root(&self) -> Result<Fr, GroupError> {
-        Ok(self
-            .trusted_root
-            .map_or_else(|| LEAVES.root(&self.engine), Ok)?)
+    pub fn root(&self) -> Fr {
+        self.root
     }
 
     /// Reads the leaves of the root from the stored tree, or from the history if the tree does not
     /// contain them.
     fn load(&self) -> Result<Tree<3>, GroupError> {
-        let root = self.root()?;
+        let root = self.root;
         let loaded = LEAVES.load(&self.engine, root).or_else(|error| {
             if matches!(error, StoreError::Storage(_)) {
                 return Err(error);
@@ -231,18 +205,19 @@ impl<E: Engine> Group<E> {
         };
         let parent = tree.root();
         let new = append_new(&mut tree, leaves)?;
-        if self.trusted_root.is_some() && !new.is_empty() {
+        if !new.is_empty() {
             root_log::record(&self.engine, parent, &new, tree.root())?;
         }
         LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?;
-        self.trusted_root = self.trusted_root.map(|_| tree.root());
+        self.root = tree.root();
         Ok(tree.root())
     }
 
     /// Appends `leaves` to the stored tree, or else to the empty tree. Stores the result if its
     /// root is one of the group's roots.
     fn restore(&self, leaves: &[Fr]) -> Result<Fr, GroupError> {
-        let (root, empty) = (self.root()?, LEAVES.empty_root());
+        let root = self.root;
+        let empty = LEAVES.empty_root();
         let stored = LEAVES
             .root(&self.engine)
             .and_then(|stored| LEAVES.load(&self.engine, stored));
@@ -346,30 +321,6 @@ impl<E: Engine> Group<E> {
             path: path.siblings,
         };
         Ok((tree.root(), path))
-    }
-
-    /// Accepts a member's message (signal) whose proof the caller has verified, and stores its
-    /// nullifier. `scope` is the subject for which messages are accepted now. Returns the
-    /// number of leaves that the tree had when the proof was made. The sender is hidden among the
-    /// members with these leaves.
-    ///
-    /// # Errors
-    ///
-    /// [`GroupError::ForeignScope`], [`GroupError::UnknownRoot`], [`GroupError::NullifierUsed`], or
-    /// [`GroupError::Store`] if the store fails.
-    pub fn accept(&mut self, public: &Public, scope: Fr) -> Result<u64, GroupError> {
-        if public.scope != scope {
-            return Err(GroupError::ForeignScope);
-        }
-        let known = LEAVES.leaf_count_at_root(&self.engine, public.root)?;
-        let members = known.ok_or(GroupError::UnknownRoot)?;
-        // A member's nullifier is different in each scope, so one set of used nullifiers is enough
-        // for all scopes.
-        if self.used_nullifiers.claim(&self.engine, public.nullifier)? {
-            Ok(members)
-        } else {
-            Err(GroupError::NullifierUsed)
-        }
     }
 }
 

@@ -5,7 +5,7 @@
 //! [`Membership`]: a member sends a message (*signal*) on a subject (*scope*), such as a poll, without showing which member it is. Each
 //! member can send one message on each subject. The member's leaf commits to a secret.
 //! [`PublicMembership`]: a public value is in the tree; only its position is hidden. [`app`] keeps
-//! the tree, its roots and, for a verifier, the nullifiers.
+//! the tree and its roots.
 //!
 //! # What it guarantees
 //!

@@ -4,8 +4,7 @@ use ark_bn254::Fr;
 use ark_ff::PrimeField;
 use gadgets::context::{self, Word, abi_encode_address, abi_encode_uint, keccak};
 
-/// Hashes a text to a field element: `keccak256(message) % r`. Use it for messages. With a single
-/// verifier, it can also compute the scope from a subject.
+/// Hashes a text to a field element: `keccak256(message) % r`. Use it for messages.
 #[must_use]
 pub fn number_of(message: &[u8]) -> Fr {
     Fr::from_be_bytes_mod_order(&keccak(message))

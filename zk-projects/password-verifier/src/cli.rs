@@ -20,10 +20,7 @@ use smart_contracts::words::{number, proof_argument, word};
 use storage::kvs::LogEngine;
 use zeroize::Zeroizing;
 
-use crate::{
-    Action, Challenge, Cost, Intent, KeyFile, Login, LoginError, Registration, Registry, Secrets,
-    user_word,
-};
+use crate::{Action, Challenge, Cost, KeyFile, Login, Registration, Salts, Secrets, user_word};
 
 /// Name of the service, a part of every commitment.
 const SERVICE: &str = "zk-prove";
@@ -208,7 +205,7 @@ fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>>
 struct Service<'w> {
     profile: &'w mut Profile,
     address: Address,
-    salts: Registry<LogEngine>,
+    salts: Salts<LogEngine>,
 }
 
 /// The name, the password and the key file of a user.
@@ -247,7 +244,7 @@ impl<'w> Service<'w> {
         let deployment = profile.deployment_or(NAME, |_| Ok(Parameters {}))?;
         let address = deployment.contract(CONTRACT).address;
         Ok(Self {
-            salts: Registry::new(profile.store("password-salts")?, SERVICE),
+            salts: Salts::new(profile.store("password-salts")?, SERVICE),
             profile,
             address,
         })
@@ -310,7 +307,7 @@ impl<'w> Service<'w> {
     /// Returns whether the contract has the commitment to these credentials.
     fn is_registered(&self, of: &Credentials<'_>) -> Result<bool> {
         let commitment = number(self.on_chain(of.user)?.commitment);
-        match self.salts.registration(of.user, commitment)? {
+        match self.salts.get(of.user, commitment)? {
             Some(registration) => Ok(of.secrets(&registration)?.commitment() == commitment),
             None => Ok(false),
         }
@@ -331,7 +328,7 @@ impl<'w> Service<'w> {
         // Save the salt before the transaction: without the salt, the user could never log in. If
         // the transaction fails, the name is still free, and the next registration saves
         // another salt.
-        self.salts.save_for_contract(of.user, &registration)?;
+        self.salts.save(of.user, &registration)?;
         let call = contract::registerCall {
             user: B256::from(user_word(SERVICE, of.user)),
             commitment: word(registration.commitment),
@@ -347,37 +344,30 @@ impl<'w> Service<'w> {
     fn login(&mut self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
         let on_chain = self.on_chain(of.user)?;
         if on_chain.commitment.is_zero() {
-            return Err(LoginError::Unknown.into());
+            return Err(Error::new("the user is not registered"));
         }
         let commitment = number(on_chain.commitment);
-        let registration = self.salts.registration(of.user, commitment)?;
+        let registration = self.salts.get(of.user, commitment)?;
         let registration = registration.ok_or_else(|| {
             Error::new("there is no salt for this user: pass the --dir that the registration used, or restore it from a backup")
         })?;
         let secrets = of.secrets(&registration)?;
         let sender = self.profile.sender()?;
-        let nonce = on_chain.nonce.saturating_to();
+
         // The contract compares the expiry with the chain's time, which can be ahead of this
         // machine's clock.
         let chain = self.profile.latest()?;
-        let intent = Intent {
+        let challenge = Challenge {
             chain_id: chain.chain_id(),
             contract: self.address.into_array(),
+            user: user_word(SERVICE, of.user),
+            nonce: on_chain.nonce.saturating_to(),
+            expiry_s: chain.now().saturating_add(EXPIRES_AFTER_S),
             action: Action::Login(keccak(action.as_bytes())),
             session: abi_encode_address(sender.into_array()),
-            nonce: Some(nonce),
-            latest_expiry_s: chain.now().saturating_add(EXPIRES_AFTER_S),
         };
-        let challenge = Challenge {
-            chain_id: intent.chain_id,
-            contract: intent.contract,
-            user: user_word(SERVICE, of.user),
-            nonce,
-            expiry_s: intent.latest_expiry_s,
-            action: intent.action,
-            session: intent.session,
-        };
-        let (public, private) = secrets.login(commitment, &intent, &challenge)?;
+
+        let (public, private) = secrets.login(commitment, &challenge)?;
         let timed = self
             .profile
             .load_prover::<Login>()?

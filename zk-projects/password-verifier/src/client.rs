@@ -1,8 +1,6 @@
 //! The user's side: derives the secrets behind a commitment from a password and a key file.
 //!
-//! Guarantees: a guess costs at least [`Cost::MINIMUM`], even if a malicious registry sends a low
-//! cost or a short salt to get a commitment that is cheap to guess. A challenge is answered only if
-//! it matches the user's [`Intent`].
+//! Guarantees: a guess costs at least [`Cost::MINIMUM`]. Wrong secrets never reach a proof.
 //!
 //! Limits: a weak password stays weak. Without a key file, an attacker who reads the registry or
 //! records a login can guess passwords.
@@ -11,11 +9,10 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, PrimeField};
 use ark_std::rand::{CryptoRng, RngCore};
-use gadgets::context::Word;
 use gadgets::encoding::{ChecksumTextError, decode_checksummed, encode_checksummed};
 use zeroize::Zeroizing;
 
-use crate::statement::{Action, Challenge, Private, Public, identity, user_word};
+use crate::statement::{Challenge, Private, Public, identity, user_word};
 
 /// Length of the Argon2id output in bytes. The output is 128 bits longer than r, so its remainder
 /// modulo r is almost uniform.
@@ -53,8 +50,7 @@ impl Cost {
         lanes: 1,
     };
 
-    /// The highest cost that the client accepts: 1 GiB of memory, 16 passes and 16 lanes. A
-    /// registry could otherwise block its users by asking for more than their machines have.
+    /// The highest cost that the client accepts: 1 GiB of memory, 16 passes and 16 lanes.
     pub const MAXIMUM: Self = Self {
         memory_kib: 1 << 20,
         passes: 16,
@@ -73,31 +69,26 @@ pub enum ClientError {
     ShortSalt(usize),
     /// The cost is below the minimum, so that guesses would be cheap.
     #[error(
-        "the registry asks for {found} {what}; at least {least} are needed to make guesses of the password expensive"
+        "the registration asks for {found} {what}; at least {least} are needed to make guesses of the password expensive"
     )]
     CheapGuess {
         /// Name of the parameter that is too low.
         what: &'static str,
-        /// The value that the registry asks for.
+        /// The value that the registration asks for.
         found: u32,
         /// The minimum value.
         least: u32,
     },
     /// The cost is above the maximum.
-    #[error("the registry asks for {found} {what}, but this client accepts at most {most}")]
+    #[error("the registration asks for {found} {what}, but this client accepts at most {most}")]
     Unaffordable {
         /// Name of the parameter that is too high.
         what: &'static str,
-        /// The value that the registry asks for.
+        /// The value that the registration asks for.
         found: u32,
         /// The maximum value.
         most: u32,
     },
-    /// The challenge differs from the user's intent. Contains the name of the part that differs.
-    #[error(
-        "the challenge is for another {0} than you asked for: an attacker may have replaced it"
-    )]
-    OtherChallenge(&'static str),
     /// The secrets are not those that the user has registered.
     #[error("the password or the key file is wrong")]
     WrongSecrets,
@@ -141,7 +132,7 @@ impl std::str::FromStr for KeyFile {
     }
 }
 
-/// The data that the registry stores for a user. Never printed: it allows guessing the password of
+/// A user's commitment with its salt and cost. Never printed: it allows guessing the password of
 /// a user without a key file.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Registration {
@@ -155,32 +146,9 @@ pub struct Registration {
 
 proof::secret_debug!(Registration);
 
-/// The login that the user wants. The client must know these values itself, and never copy them
-/// from a challenge: an attacker could ask the registry for a challenge for their own session, and
-/// pass it to the user.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Intent {
-    /// Id of the contract's chain; 0 for a registry without a blockchain.
-    pub chain_id: u64,
-    /// The registry's address; zeros for a registry without a blockchain.
-    pub contract: [u8; 20],
-    /// The effect that the proof allows.
-    pub action: Action,
-    /// The client's own session, as in [`Challenge::session`].
-    pub session: Word,
-    /// The user's next nonce, which the client has read from the contract. A service that chooses
-    /// nonces could collect several valid proofs by asking the user to try again. `None` is
-    /// accepted only for a registry without a blockchain, which is its own verifier.
-    pub nonce: Option<u64>,
-    /// The latest expiry that the user accepts, in seconds since 1970.
-    pub latest_expiry_s: u64,
-}
-
 /// The secrets of a user at one service. Wiped when dropped, never printed.
 #[derive(Clone)]
 pub struct Secrets {
-    /// The hash of the names of service and user. `private` has it only modulo r.
-    user: [u8; 32],
     private: Private,
 }
 
@@ -214,16 +182,15 @@ impl Secrets {
         Argon2::new(Algorithm::Argon2id, Version::V0x13, parameters)
             .hash_password_into(password, salt, &mut *hash)
             .map_err(ClientError::Argon2)?;
-        let user = user_word(service, user);
         let private = Private {
-            identity: identity(user),
+            identity: identity(user_word(service, user)),
             password: Fr::from_be_bytes_mod_order(&*hash),
             key: key.map_or(Fr::ZERO, KeyFile::number),
         };
-        Ok(Self { user, private })
+        Ok(Self { private })
     }
 
-    /// Creates the data that the registry stores for a new user, with a new salt.
+    /// Creates the registration of a new user, with a new salt.
     ///
     /// # Errors
     ///
@@ -254,52 +221,22 @@ impl Secrets {
 
     /// Returns the inputs of the proof with which the user answers a login challenge.
     ///
-    /// `registered` is the user's commitment. The client reads it from the contract, or keeps it
-    /// from its registration. **A registry without a blockchain must never send it**: anyone
-    /// could then ask for it, and guess the password. A client that has lost it can pass
-    /// [`Self::commitment`], but must then itself make sure that a user who has a key file never
-    /// logs in without it.
+    /// `registered` is the user's commitment in the contract. **Build the challenge yourself**: a
+    /// challenge from another party could name an attacker's session or action.
     ///
     /// # Errors
     ///
-    /// [`ClientError::OtherChallenge`] if the challenge is for another user, or differs from
-    /// `intent`. [`ClientError::WrongSecrets`] if the secrets have another commitment: a proof
-    /// without the key file would let the registry guess the password.
+    /// [`ClientError::WrongSecrets`] if the secrets have another commitment: a proof without the
+    /// key file would let an observer guess the password.
     pub fn login(
         &self,
         registered: Fr,
-        intent: &Intent,
         challenge: &Challenge,
     ) -> Result<(Public, Private), ClientError> {
-        // The pattern names every field, so that a new field cannot stay unchecked.
-        let Challenge {
-            chain_id,
-            contract,
-            user,
-            nonce,
-            expiry_s,
-            action,
-            session,
-        } = *challenge;
-        let is_next = intent
-            .nonce
-            .map_or(contract == [0; 20], |next| next == nonce);
-        for (part, is_same) in [
-            ("user", user == self.user),
-            ("chain", chain_id == intent.chain_id),
-            ("contract", contract == intent.contract),
-            ("action", action == intent.action),
-            ("session", session == intent.session),
-            ("nonce", is_next),
-            ("expiry", expiry_s <= intent.latest_expiry_s),
-        ] {
-            if !is_same {
-                return Err(ClientError::OtherChallenge(part));
-            }
-        }
         if self.commitment() != registered {
             return Err(ClientError::WrongSecrets);
         }
+
         let public = Public {
             commitment: registered,
             context: challenge.context(),

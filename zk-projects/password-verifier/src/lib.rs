@@ -2,9 +2,9 @@
 //!
 //! # What it is
 //!
-//! A registry stores a commitment for each user. A login proves knowledge of the committed numbers,
-//! for one challenge: [`statement`] describes what is proved, [`client`] derives the numbers from
-//! password and key file, [`registry`] stores commitments and nonces.
+//! A contract, the *registry*, stores a commitment for each user. A login proves knowledge of the
+//! committed numbers, for one challenge: [`statement`] describes what is proved, [`client`] derives
+//! the numbers from password and key file, [`salts`] stores their salts.
 //!
 //! # What it guarantees
 //!
@@ -20,11 +20,11 @@
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod client;
-pub mod registry;
+pub mod salts;
 pub mod statement;
 
-pub use client::{ClientError, Cost, Intent, KeyFile, Registration, Secrets};
+pub use client::{ClientError, Cost, KeyFile, Registration, Secrets};
 /// The error for a text that is not a valid key file.
 pub use gadgets::encoding::ChecksumTextError;
-pub use registry::{LoginError, Registry};
+pub use salts::Salts;
 pub use statement::{Action, Challenge, Login, Private, Public, user_word};

@@ -101,9 +101,9 @@ pub enum Action {
 /// The values that a login's proof is bound to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Challenge {
-    /// Id of the contract's chain; 0 for a registry without a blockchain.
+    /// Id of the contract's chain.
     pub chain_id: u64,
-    /// The registry's address; zeros for a registry without a blockchain.
+    /// The registry's address.
     pub contract: [u8; 20],
     /// Hash of the service's and the user's names: [`user_word`].
     pub user: Word,
@@ -113,8 +113,7 @@ pub struct Challenge {
     pub expiry_s: u64,
     /// The effect that the proof allows.
     pub action: Action,
-    /// The session that is logged in: the address of a transaction's sender, or the public key of
-    /// a session (or its hash).
+    /// The session that is logged in: the address of the transaction's sender.
     pub session: Word,
 }
 

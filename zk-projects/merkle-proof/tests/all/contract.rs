@@ -114,7 +114,7 @@ fn contract_refuses_a_message_with_any_changed_argument() {
     beyond.nullifier += word(-Fr::from(1)) + U256::ONE;
     let index = U256::ONE;
     assert_reverts(scene.send(&beyond), &InputNotInField { index });
-    let arguments = (FIXTURE.verifier(), ALICE, word(scene.group.root().unwrap()));
+    let arguments = (FIXTURE.verifier(), ALICE, word(scene.group.root()));
     let second = create(&mut scene.chain, contracts::MEMBERSHIP, &arguments);
     let elsewhere = scene.chain.call(BOB, second, U256::ZERO, &call);
     assert!(is_rejected(elsewhere));

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
 use gadgets::context::abi_encode_address;
-use password_verifier::{Action, Challenge, Cost, Intent, KeyFile, Login, Secrets, user_word};
+use password_verifier::{Action, Challenge, Cost, KeyFile, Login, Secrets, user_word};
 use smart_contracts::abi::Registry::{
     Expired, LoggedIn, UnknownUser, changeCall, loginCall, registerCall, usersCall,
 };
@@ -62,15 +62,7 @@ impl Scene {
             action,
             session: abi_encode_address(ALICE.into_array()),
         };
-        let intent = Intent {
-            chain_id: CHAIN_ID,
-            contract: challenge.contract,
-            action,
-            session: challenge.session,
-            nonce: Some(nonce),
-            latest_expiry_s: EXPIRY_S,
-        };
-        let (public, private) = ANN.login(ANN.commitment(), &intent, &challenge).unwrap();
+        let (public, private) = ANN.login(ANN.commitment(), &challenge).unwrap();
         FIXTURE.prove(&public, &private)
     }
 
@@ -84,6 +76,7 @@ impl Scene {
     }
 }
 
+/// An attacker who sees every proof must not be able to log in (bug Z18 in docs/security.md).
 #[test]
 fn contract_accepts_each_login_proof_only_once() {
     let mut scene = scene();

@@ -2,6 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+mod client;
 mod contract;
-mod login;
 mod statement;

@@ -2,16 +2,14 @@
 //!
 //! # What it is
 //!
-//! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NullifierSet`]
-//! stores used nullifiers and other numbers. A [`Transaction`] collects changes and reads its own
-//! writes, so that related changes are stored together or not at all. [`claim()`] lets only one of
-//! several processes use a nonce, a name or a nullifier.
+//! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NumberSet`]
+//! stores a set of field elements. A [`Transaction`] collects changes and reads its own
+//! writes, so that related changes are stored together or not at all.
 //!
 //! # What it guarantees
 //!
 //! After a crash the tree is that of a committed transaction: leaves, inner nodes, count and root
-//! agree. A root stays known, with its number of leaves, until one of these leaves is changed or
-//! removed.
+//! agree. A root stays known, with its number of leaves, until one of these leaves is removed.
 //!
 //! [`TreeStore::load`] compares the leaves with a root that the caller trusts.
 //! [`TreeStore::follow`] repairs a tree that differs from the caller's list of leaves.
@@ -27,18 +25,16 @@
 //! NAME/leaves                     number of leaves, 8 bytes
 //! NAME/node/LEVEL POSITION        number, 32 bytes           LEVEL 1 byte, POSITION 8 bytes
 //! NAME/known/ROOT                 number of leaves of the tree with this root
-//! NAME/NUMBER                     (a set) empty; after a claim, the key ends with 16 random bytes
+//! NAME/NUMBER                     (a set) empty
 //! ```
 //!
 //! All integers are big-endian, so that scans return them in ascending order.
 
-mod claim;
 mod numbers;
 mod transaction;
 mod tree;
 
-pub use claim::claim;
-pub use numbers::NullifierSet;
+pub use numbers::NumberSet;
 pub use transaction::Transaction;
 pub use tree::TreeStore;
 

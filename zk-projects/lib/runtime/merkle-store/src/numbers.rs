@@ -2,17 +2,17 @@
 
 use ark_bn254::Fr;
 use gadgets::encoding::{number_bytes, read_number};
-use storage::{Direction, Engine, KeyRange, Reader};
+use storage::{Direction, KeyRange, Reader};
 
-use crate::{StoreError, Transaction, claim};
+use crate::{StoreError, Transaction};
 
-/// A set of numbers, such as used nullifiers.
+/// A set of numbers.
 #[derive(Debug, Clone)]
-pub struct NullifierSet {
+pub struct NumberSet {
     prefix: Vec<u8>,
 }
 
-impl NullifierSet {
+impl NumberSet {
     /// Returns the set whose keys begin with `name`.
     #[must_use]
     pub fn new(name: &str) -> Self {
@@ -25,15 +25,6 @@ impl NullifierSet {
         [&self.prefix[..], &number_bytes(number)].concat()
     }
 
-    /// Returns whether a number is in the set.
-    ///
-    /// # Errors
-    ///
-    /// If the engine fails.
-    pub fn contains(&self, reader: &impl Reader, number: Fr) -> Result<bool, StoreError> {
-        Ok(claim::count(reader, &self.key(number))? > 0)
-    }
-
     /// Returns all numbers of the set in ascending order. Ignores keys that contain no number.
     ///
     /// # Errors
@@ -43,7 +34,7 @@ impl NullifierSet {
         let keys = reader.scan_keys(&KeyRange::prefix(&self.prefix), Direction::Forward);
         let mut numbers = Vec::new();
         for key in keys {
-            numbers.extend(key?[self.prefix.len()..].get(..32).and_then(read_number));
+            numbers.extend(read_number(&key?[self.prefix.len()..]));
         }
         Ok(numbers)
     }
@@ -51,15 +42,5 @@ impl NullifierSet {
     /// Adds a number to the set.
     pub fn insert(&self, transaction: &mut Transaction<'_>, number: Fr) {
         transaction.put(self.key(number), Vec::new());
-    }
-
-    /// Adds a number to the set, and returns whether it was new. If several processes add the same
-    /// number, at most one of them gets `true`: see [`claim()`].
-    ///
-    /// # Errors
-    ///
-    /// If the engine fails.
-    pub fn claim(&self, engine: &impl Engine, number: Fr) -> Result<bool, StoreError> {
-        Ok(claim(engine, &self.key(number))?)
     }
 }

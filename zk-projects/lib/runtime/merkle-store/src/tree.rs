@@ -84,29 +84,6 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         Ok((count, root))
     }
 
-    /// Replaces the leaf at `position`, and returns the new root. Roots that contain the old leaf
-    /// are no longer known, so that a removed member cannot use them.
-    ///
-    /// # Errors
-    ///
-    /// If there is no leaf at `position`, the engine fails or a stored value is damaged.
-    pub fn update(
-        &self,
-        transaction: &mut Transaction<'_>,
-        position: u64,
-        leaf: Fr,
-    ) -> Result<Fr, StoreError> {
-        let path = self.path(transaction, position)?;
-        self.forget_roots_after(transaction, position)?;
-        for node in path.nodes(leaf) {
-            let key = self.node_key(node.level, node.position);
-            transaction.put(key, number_bytes(node.value).to_vec());
-        }
-        let (count, root) = (self.leaves(transaction)?, self.root(transaction)?);
-        self.put_count(transaction, count, root);
-        Ok(root)
-    }
-
     /// Removes all leaves after the first `count`. Roots that contain a removed leaf are no longer
     /// known.
     ///

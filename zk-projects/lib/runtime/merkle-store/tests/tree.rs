@@ -5,7 +5,7 @@
 use ark_bn254::Fr;
 use gadgets::encoding::{number_bytes, read_number};
 use gadgets::merkle::{Quaternary, Tree};
-use merkle_store::{NullifierSet, StoreError, Transaction, TreeStore};
+use merkle_store::{NumberSet, StoreError, Transaction, TreeStore};
 use storage::kvs::{LogEngine, Options};
 use storage::{Engine, MemoryEngine};
 
@@ -63,17 +63,14 @@ fn transaction_reads_its_own_changes_and_stores_them_together() {
     let engine = MemoryEngine::new();
     let mut transaction = Transaction::new(&engine);
     let (_, early) = TREE.append(&mut transaction, &numbers(1..4)).unwrap();
-    let (_, late) = TREE.append(&mut transaction, &numbers(4..20)).unwrap();
-    let mut expected = numbers(1..20);
-    expected[17] = Fr::from(99);
-    let root = TREE.update(&mut transaction, 17, expected[17]).unwrap();
+    let (_, root) = TREE.append(&mut transaction, &numbers(4..20)).unwrap();
+    let expected = numbers(1..20);
     assert_eq!(root, root_of(&expected));
-    assert!(TREE.update(&mut transaction, 19, root).is_err());
     assert_eq!(TREE.leaves(&engine).unwrap(), 0);
     transaction.commit().unwrap();
     assert_eq!(TREE.path(&engine, 2).unwrap().root(expected[2]), root);
-    let known = [early, late, root].map(|root| TREE.leaf_count_at_root(&engine, root).unwrap());
-    assert_eq!(known, [Some(3), None, Some(19)]);
+    let known = [early, root].map(|root| TREE.leaf_count_at_root(&engine, root).unwrap());
+    assert_eq!(known, [Some(3), Some(19)]);
 }
 
 #[test]
@@ -146,18 +143,15 @@ fn full_tree_and_damaged_node_return_errors() {
 }
 
 #[test]
-fn inserted_nullifier_is_found_after_the_commit() {
-    let (engine, set) = (MemoryEngine::new(), NullifierSet::new("spent"));
+fn inserted_number_is_found_after_the_commit() {
+    let (engine, set) = (MemoryEngine::new(), NumberSet::new("spent"));
     let mut transaction = Transaction::new(&engine);
     set.insert(&mut transaction, Fr::from(3));
-    assert!(set.contains(&transaction, Fr::from(3)).unwrap());
-    assert!(!set.contains(&engine, Fr::from(3)).unwrap());
+    assert_eq!(set.all(&transaction).unwrap(), [Fr::from(3)]);
+    assert_eq!(set.all(&engine).unwrap(), []);
+
     transaction.commit().unwrap();
-    assert!(set.contains(&engine, Fr::from(3)).unwrap());
-    assert!(!set.contains(&engine, Fr::from(4)).unwrap());
-    let claims = [3, 4, 4].map(|number| set.claim(&engine, Fr::from(number)).unwrap());
-    assert_eq!(claims, [false, true, false]);
-    assert_eq!(set.all(&engine).unwrap(), numbers(3..5));
+    assert_eq!(set.all(&engine).unwrap(), [Fr::from(3)]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
-//! An engine for tests of failed writes and of simultaneous writes.
+//! An engine for tests of failed writes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use storage::{
@@ -14,10 +14,7 @@ use storage::{
 pub struct LimitedEngine {
     engine: Arc<MemoryEngine>,
     writes_left: Arc<AtomicUsize>,
-    before_write: Arc<Mutex<Hook>>,
 }
-
-type Hook = Option<Box<dyn FnOnce() + Send>>;
 
 impl LimitedEngine {
     /// Creates an empty engine that accepts `writes` writes.
@@ -26,20 +23,7 @@ impl LimitedEngine {
         Self {
             engine: Arc::default(),
             writes_left: Arc::new(AtomicUsize::new(writes)),
-            before_write: Arc::default(),
         }
-    }
-
-    fn before_write(&self) -> MutexGuard<'_, Hook> {
-        self.before_write
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Runs `other` directly before the next write, like another process that uses the store at the
-    /// same time.
-    pub fn before_next_write(&self, other: impl FnOnce() + Send + 'static) {
-        *self.before_write() = Some(Box::new(other));
     }
 
     /// Sets the number of writes that are still accepted.
@@ -82,10 +66,6 @@ impl Engine for LimitedEngine {
     }
 
     fn write(&self, batch: &Batch) -> storage::Result<()> {
-        let other = self.before_write().take();
-        if let Some(other) = other {
-            other();
-        }
         let Some(left) = self.writes_left().checked_sub(1) else {
             let path = "memory".into();
             return Err(storage::Error::DiskFull { path });
