@@ -11,6 +11,7 @@ use gadgets::prelude::*;
 use gadgets::sha256;
 use mixer::Withdraw;
 use proof::circuit;
+use proof::digest::Digest;
 use proof::r1cs::{R1cs, Term};
 use proof::statement::Statement;
 use serde::{Deserialize, Serialize};
@@ -81,12 +82,10 @@ impl Circuit {
 /// Returns the SHA-256 hash of a message as two numbers of 128 bits.
 fn sha256_halves(message: &[u32; 16]) -> [Fr; 2] {
     let bytes: Vec<u8> = message.iter().flat_map(|word| word.to_be_bytes()).collect();
-    let digest = sha256::digest(&bytes);
-    [0, 16].map(|at| {
-        Fr::from(u128::from_be_bytes(std::array::from_fn(|byte| {
-            digest[at + byte]
-        })))
-    })
+    let digits = Digest::of(&bytes).to_string();
+
+    [&digits[..32], &digits[32..]]
+        .map(|half| Fr::from(u128::from_str_radix(half, 16).expect("a digest is hexadecimal")))
 }
 
 /// Builds a circuit for the knowledge of 64 bytes with a given SHA-256 hash. The public inputs are
@@ -99,13 +98,61 @@ fn sha256_preimage(
     let words: Vec<UInt32<Fr>> = mark_private(cs, "message", || {
         Vec::new_witness(cs.clone(), || Ok(&message[..]))
     })?;
-    let hash = sha256::hash_variables(&words)?;
+
+    // The second block is the padding: a bit that is 1, zeros, and the message's length in bits.
+    let mut padding = [0; 16];
+    padding[0] = 1 << 31;
+    padding[15] = 512;
+
+    let mut hash = Vec::from_iter(sha256::initial_state().into_iter().map(UInt32::constant));
+    sha256_compress(&mut hash, words)?;
+    sha256_compress(&mut hash, padding.map(UInt32::constant).to_vec())?;
+
     for (half, words) in public.iter().zip(hash.chunks_exact(4)) {
         let mut joined = FpVar::zero();
         for word in words {
             joined = joined * Fr::from(1_u64 << 32) + word.to_fp()?;
         }
         joined.enforce_equal(half)?;
+    }
+    Ok(())
+}
+
+/// Compresses a block of 16 words into the state of 8 words (FIPS 180-4, section 6.2.2).
+fn sha256_compress(
+    state: &mut [UInt32<Fr>],
+    mut words: Vec<UInt32<Fr>>,
+) -> std::result::Result<(), SynthesisError> {
+    for t in 16..64 {
+        let x = &words[t - 15];
+        let y = &words[t - 2];
+        let sigma_0 = x.rotate_right(7) ^ x.rotate_right(18) ^ (x >> 3_u8);
+        let sigma_1 = y.rotate_right(17) ^ y.rotate_right(19) ^ (y >> 10_u8);
+        let terms = [
+            sigma_0,
+            sigma_1,
+            words[t - 7].clone(),
+            words[t - 16].clone(),
+        ];
+        words.push(UInt32::wrapping_add_many(&terms)?);
+    }
+
+    let mut working = std::array::from_fn(|index| state[index].clone());
+    for (word, constant) in words.into_iter().zip(sha256::round_constants()) {
+        let [a, b, c, d, e, f, g, h] = working;
+        let sigma_0 = a.rotate_right(2) ^ a.rotate_right(13) ^ a.rotate_right(22);
+        let sigma_1 = e.rotate_right(6) ^ e.rotate_right(11) ^ e.rotate_right(25);
+        let choice = ((&f ^ &g) & &e) ^ &g;
+        let majority = ((&a ^ &b) & (&a ^ &c)) ^ &a;
+
+        let t1 = [h, sigma_1, choice, UInt32::constant(constant), word];
+        let next_a = UInt32::wrapping_add_many(&[&t1[..], &[sigma_0, majority]].concat())?;
+        let next_e = UInt32::wrapping_add_many(&[&t1[..], &[d]].concat())?;
+        working = [next_a, a, b, c, next_e, e, f, g];
+    }
+
+    for (word, addend) in state.iter_mut().zip(working) {
+        *word = UInt32::wrapping_add_many(&[word.clone(), addend])?;
     }
     Ok(())
 }

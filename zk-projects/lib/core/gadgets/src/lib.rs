@@ -12,7 +12,7 @@
 //! | [`merkle`] | trees of arity 2 and 4, a path in them, and the change of a leaf | for each level those of a hash, and 2 (arity 2) or 5 (arity 4) |
 //! | [`nullifier`] | numbers that mark a secret as used without showing it | those of the hash |
 //! | [`range`] | splits a number into bits: into n bits, which shows that the number is below 2^n, or into all 254 bits | n + 1, or 354 |
-//! | [`sha256`] | the hash that most other software uses | 31,000 for 64 bytes |
+//! | [`sha256`] | only the constants of SHA-256 | |
 //! | [`context`] | the arguments of a contract call, bound by one public input | 1 |
 //! | [`payload`] | any number of public values, bound by three public inputs | 42 for each value |
 //! | [`babyjubjub`] | an elliptic curve with EdDSA signatures and ElGamal encryption, as in circomlib | 3,909 for a signature |

@@ -1,7 +1,7 @@
 //! The number of constraints of each circuit, compared with a golden file.
 //!
 //! For comparison, circomlib 2.0.5 with `--O2` needs as many for Poseidon of 1, 2, 4 and 16 inputs,
-//! 59,281 for SHA-256 of 64 bytes, 515 for `Num2Bits_strict`, and 4,217 for EdDSA.
+//! 515 for `Num2Bits_strict`, and 4,217 for EdDSA.
 //!
 //! After an intended change run `BLESS=1 cargo test -p gadgets --test all constraints`, and review
 //! the difference.
@@ -39,12 +39,6 @@ fn poseidon(count: u64) -> usize {
 fn strict() -> usize {
     let solved = solve(|cs| strict_bits(&inputs(cs, 1)[0]));
     solved.constraints.len()
-}
-
-/// Returns the number of constraints of the SHA-256 circuit for a message of `words` 32-bit words.
-/// Includes the constraints that the message's bits are 0 or 1.
-fn sha256(words: usize) -> usize {
-    crate::sha256::solved(&vec![5; 4 * words]).constraints.len()
 }
 
 fn path<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>) -> usize {
@@ -132,8 +126,6 @@ fn circuits_have_the_recorded_number_of_constraints() {
         count(&|w| drop(bits(&w[0], 128).unwrap())),
     );
     line("range, strict", strict());
-    line("sha256, 32 bytes", sha256(8));
-    line("sha256, 64 bytes", sha256(16));
     line(
         "context",
         count(&|w| context::constrain_unused_input(&w[0]).unwrap()),

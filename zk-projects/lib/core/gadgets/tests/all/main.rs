@@ -9,4 +9,3 @@ mod merkle;
 mod payload;
 mod poseidon;
 mod range;
-mod sha256;

@@ -1,0 +1,42 @@
+//! The constants of SHA-256 ([FIPS 180-4]), computed from the first primes.
+//!
+//! [FIPS 180-4]: https://doi.org/10.6028/NIST.FIPS.180-4
+
+/// Number of rounds for each block.
+const ROUNDS: usize = 64;
+
+fn primes() -> impl Iterator<Item = u128> {
+    (2..).filter(|n| (2..*n).all(|divisor| n % divisor != 0))
+}
+
+/// Returns the first 32 bits of the fractional parts of the square roots of the first eight primes
+/// (FIPS 180-4, section 5.3.3).
+#[must_use]
+pub fn initial_state() -> Vec<u32> {
+    let roots = primes().map(|prime| root(prime << 64, 2));
+    roots.take(8).collect()
+}
+
+/// Returns the first 32 bits of the fractional parts of the cube roots of the first 64 primes (FIPS
+/// 180-4, section 4.2.2).
+#[must_use]
+pub fn round_constants() -> Vec<u32> {
+    let roots = primes().map(|prime| root(prime << 96, 3));
+    roots.take(ROUNDS).collect()
+}
+
+/// Returns the lowest 32 bits of the root of `number`, rounded down. `power` is 2 for the square
+/// root and 3 for the cube root.
+fn root(number: u128, power: u32) -> u32 {
+    // The largest results, the square root of 2^64 * 19 and the cube root of 2^96 * 311, are below
+    // 2^35.
+    let bits = (0..36).rev().map(|bit| 1_u128 << bit);
+    let root = bits.fold(0, |root, bit| {
+        if (root | bit).pow(power) <= number {
+            root | bit
+        } else {
+            root
+        }
+    });
+    root as u32
+}
