@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, AttachArgs, DemoReport, DeployArgs, Error, Profile, ProfileArgs, Report, Result,
+    Application, AttachCommand, DemoReport, DeployArgs, Error, Profile, ProfileArgs, Report, Result,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use command_line::secrets::Secret;
@@ -36,12 +36,7 @@ enum Command {
         place: Place,
     },
     /// Check a contract that another person has deployed, and use it from now on
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Let the nodes sign the value of a key, prove this, and store the value in the contract. The
     /// value becomes public
     Import {
@@ -94,9 +89,7 @@ impl Application for App {
             Command::Deploy { place, options } => {
                 place.run(|profile, cluster| deployment::deploy(profile, cluster, &options))
             }
-            Command::Attach { place, options } => {
-                place.run(|profile| profile.attach::<Parameters>(&options))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Follow(place) => place.run(|profile, cluster| {
                 let mut client = LightClient::open(profile, cluster)?;
                 let current = cluster.settled_committee()?;

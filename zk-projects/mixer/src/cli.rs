@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use application::{
-    Amount, Application, AttachArgs, DemoReport, DeployArgs, Profile, ProfileArgs, Report, Result,
-    Unechoed, abbreviate, parse_address, read_secret,
+    Amount, Application, AttachCommand, DemoReport, DeployArgs, Profile, ProfileArgs, Report,
+    Result, Unechoed, abbreviate, parse_address, read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use relayer::RouteArgs;
@@ -62,12 +62,7 @@ enum Command {
         place: ProfileArgs,
     },
     /// Check another person's mixer against the chain, and read its deposits
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Deposit the mixer's denomination, and save the note that you need to withdraw it
     Deposit {
         /// File to create for the note; only you can read it. If it exists, its deposit is
@@ -147,8 +142,8 @@ impl Application for App {
                 };
                 place.run(|profile| profile.deploy(NAME, &parameters, &options))
             }
-            Command::Attach { options, place } => place.run(|profile| {
-                let report = profile.attach::<Parameters>(&options)?;
+            Command::Attach(attach) => attach.place.run(|profile| {
+                let report = profile.attach::<Parameters>(&attach.options)?;
                 Pool::open(profile)?.catch_up()?;
                 Ok(report)
             }),

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use application::{
-    Application, AttachArgs, Blueprint, DemoReport, DeployArgs, Error, Plan, Profile, ProfileArgs,
-    Report, Result, TimedProof, abbreviate, ask_secret, json, read_secret, read_secret_text,
+    Application, AttachCommand, Blueprint, DemoReport, DeployArgs, Error, Plan, Profile,
+    ProfileArgs, Report, Result, TimedProof, abbreviate, ask_secret, json, read_secret,
+    read_secret_text,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
@@ -49,12 +50,7 @@ enum Command {
         place: ProfileArgs,
     },
     /// Check a registry that another person has deployed, and use it from now on
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Register a user. If the command is interrupted, repeat it
     Register {
         #[command(flatten)]
@@ -130,9 +126,7 @@ impl Application for App {
             Command::Deploy { place, options } => {
                 place.run(|profile| profile.deploy(NAME, &Parameters {}, &options))
             }
-            Command::Attach { place, options } => {
-                place.run(|profile| profile.attach::<Parameters>(&options))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Register { user, key, .. } => {
                 let password = read_password(user.user_password_file.as_deref(), "password: ")?;
                 if user.user_password_file.is_none()

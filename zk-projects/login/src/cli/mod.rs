@@ -9,7 +9,7 @@ mod wallet_site;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, AttachArgs, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
+    Application, AttachCommand, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
     Report, Result, SMALL_ANONYMITY_SET, Unechoed, json, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
@@ -52,12 +52,7 @@ enum Command {
     },
     /// Check the issuer's public folder against the chain, and use its contracts
     #[command(after_help = NODE_EXAMPLES)]
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your
     /// secret
     #[command(
@@ -188,9 +183,7 @@ impl Application for App {
                 let parameters = Parameters::of_sender(profile)?;
                 profile.deploy(NAME, &parameters, &options)
             }),
-            Command::Attach { options, place } => {
-                place.run(|profile| profile.attach::<Parameters>(&options))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Enrol {
                 wallet,
                 enrolment,

@@ -8,7 +8,7 @@ mod relay;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, AttachArgs, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
+    Application, AttachCommand, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
     Report, Result, abbreviate, notice, read_secret,
 };
 use ark_bn254::Fr;
@@ -51,12 +51,7 @@ enum Command {
     },
     /// Check the administrator's public folder against the chain, and use its contracts
     #[command(after_help = NODE_EXAMPLES)]
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Create an identity: save its secret in a new file, and print its leaf for the group
     #[command(alias = "member")]
     NewIdentity {
@@ -139,9 +134,7 @@ impl Application for App {
                 let parameters = Parameters::of_sender(profile)?;
                 profile.deploy(NAME, &parameters, &options)
             }),
-            Command::Attach { options, place } => {
-                place.run(|profile| profile.attach::<Parameters>(&options))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::NewIdentity { secret } => new_identity(&secret),
             Command::Add {
                 place,

@@ -17,7 +17,8 @@ mod user;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Amount, Application, AttachArgs, DemoReport, Profile, ProfileArgs, Report, Result, read_secret,
+    Amount, Application, AttachCommand, DemoReport, Profile, ProfileArgs, Report, Result,
+    read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 
@@ -50,12 +51,7 @@ enum Command {
     Deploy(deployment::Deploy),
     /// Check the operator's public folder against the chain, and use its rollup
     #[command(after_help = "Example:\n  zk-prove rollup attach rollup-deployment --rpc-url URL")]
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Deposit ether. The first deposit creates the wallet, and opens an account that the signer
     /// owns
     #[command(after_help = "Example:\n  zk-prove rollup deposit --wallet ann.wallet 5")]
@@ -149,9 +145,7 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy(deploy) => deploy.run(),
-            Command::Attach { options, place } => {
-                place.run(|profile| profile.attach::<Parameters>(&options))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Deposit {
                 wallet,
                 amount,

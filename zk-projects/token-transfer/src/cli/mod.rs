@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use application::{
-    Amount, Application, AttachArgs, DemoReport, DeployArgs, Profile, ProfileArgs, Report, Result,
-    Unechoed, abbreviate, notice, parse_address,
+    Amount, Application, AttachCommand, DemoReport, DeployArgs, Profile, ProfileArgs, Report,
+    Result, Unechoed, abbreviate, notice, parse_address,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use relayer::RouteArgs;
@@ -54,12 +54,7 @@ enum Command {
         place: ProfileArgs,
     },
     /// Check a pool that another person has deployed, and use it from now on
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Mint demo tokens, and deposit them into a wallet, which is created if it does not exist
     Mint(DepositArgs),
     /// Deposit tokens of your account into a wallet, which is created if it does not exist
@@ -192,9 +187,7 @@ impl Application for App {
                 }
                 profile.deploy(pool::NAME, &Parameters { token }, &options)
             }),
-            Command::Attach { options, place } => {
-                place.run(|profile| profile.attach::<Parameters>(&options))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Mint(deposit) => deposit.run(Source::Mint),
             Command::Deposit(deposit) => deposit.run(Source::Account),
             Command::Send(send) => send.run(),

@@ -17,7 +17,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use application::{
-    AccountArgs, Application, AttachArgs, Blueprint, DemoReport, Error, Profile, ProfileArgs,
+    AccountArgs, Application, AttachCommand, Blueprint, DemoReport, Error, Profile, ProfileArgs,
     Report, Result, read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
@@ -75,12 +75,7 @@ enum Command {
     Deploy(Box<Deploy>),
     /// Check an organiser's public folder against the chain, and use its vote in your directory
     #[command(after_help = ATTACH_EXAMPLES)]
-    Attach {
-        #[command(flatten)]
-        folder: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have
     /// run it once
     #[command(after_help = TRUSTEE_EXAMPLES)]
@@ -163,9 +158,7 @@ impl Application for App {
             Command::NewTrustee { trustee, account } => {
                 deploy::new_trustee(&trustee, account.address()?)
             }
-            Command::Attach { folder, place } => {
-                place.run(|profile| profile.attach::<Parameters>(&folder))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Deploy(deploy) => deploy.run(),
             Command::Join { vote, trustee } => {
                 let key = read_secret(&trustee)?;

@@ -57,7 +57,9 @@ pub use args::{
 pub use chain::{self, Block, Contract, Event, Network, Prepared, Receipt, Snapshot};
 pub use command_line::print_to_stderr as notice;
 pub use demo::{DemoCost, DemoReport, abbreviate};
-pub use deployment::{AttachArgs, Blueprint, DeployArgs, Deployment, Plan, verifier_name};
+pub use deployment::{
+    AttachArgs, AttachCommand, Blueprint, DeployArgs, Deployment, Plan, verifier_name,
+};
 pub use error::{Error, ErrorKind, Result};
 pub use files::{
     create_private_directory, read, read_secret, read_secret_text, write as write_private,

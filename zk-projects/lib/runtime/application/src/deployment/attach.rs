@@ -8,7 +8,29 @@ use clap::Args;
 use super::folder::{self, ADVICE};
 use super::plan::{Plan, Source};
 use super::{Blueprint, Record, Stage};
-use crate::{Error, Profile, Report, Result};
+use crate::{Error, Profile, ProfileArgs, Report, Result};
+
+/// The command `attach` of an application.
+#[derive(Debug, Args)]
+pub struct AttachCommand {
+    /// The public folder, and the trust in its keys.
+    #[command(flatten)]
+    pub options: AttachArgs,
+    /// The user's directory and node.
+    #[command(flatten)]
+    pub place: ProfileArgs,
+}
+
+impl AttachCommand {
+    /// Opens the profile, and attaches it to a deployment of `B`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Profile::attach`].
+    pub fn run<B: Blueprint>(&self) -> Result<Report> {
+        self.place.run(|profile| profile.attach::<B>(&self.options))
+    }
+}
 
 /// The options of `attach`.
 #[derive(Debug, Clone, Args)]

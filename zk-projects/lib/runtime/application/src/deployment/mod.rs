@@ -19,7 +19,7 @@ use chain::Contract;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use attach::AttachArgs;
+pub use attach::{AttachArgs, AttachCommand};
 pub use deploy::DeployArgs;
 pub use plan::{Plan, verifier_name};
 use record::Stage;
