@@ -13,7 +13,6 @@ use proof::setup::SetupError;
 use proof::solidity::ExportError;
 use proof::verify::{VerifierError, VerifyError};
 use ptau::ceremony::CeremonyError;
-use ptau::powers::PrepareError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
@@ -72,8 +71,6 @@ pub(crate) enum CliError {
     Setup(#[from] SetupError),
     #[error(transparent)]
     Ceremony(#[from] CeremonyError),
-    #[error(transparent)]
-    Prepare(#[from] PrepareError),
     #[error(transparent)]
     Audit(#[from] AuditError),
     #[error(transparent)]

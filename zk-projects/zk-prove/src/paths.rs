@@ -1,10 +1,11 @@
-//! Reading and writing whole files. To write a file with secrets, use the crate [`secrets`]
+//! Reading and writing whole files. To write a file with secrets, use [`secrets`]
 //! instead.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use command_line::files::{Access, replace};
 use command_line::secrets;
 use program::MappedFile;
 use tempfile::TempDir;
@@ -57,52 +58,14 @@ pub(crate) fn create_dir(path: &Path) -> Result<(), CliError> {
 /// Writes a file atomically: after a crash, the file has either the old or the complete new
 /// content.
 pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
-    write_with(path, |file| {
-        file.write_all(bytes).map_err(CliError::io("write", path))
-    })
+    replace(path, Access::Umask, |out| out.write_all(bytes)).map_err(CliError::io("write", path))
 }
 
-/// Writes a file atomically. The closure `fill` writes the content.
-pub(crate) fn write_with<T>(
+/// Creates a file atomically, with the content that `fill` writes. Fails if the file exists.
+pub(crate) fn write_new(
     path: &Path,
-    fill: impl FnOnce(&mut io::BufWriter<&File>) -> Result<T, CliError>,
-) -> Result<T, CliError> {
-    let beside = unfinished(path);
-    let filled = fill_file(&beside, fill);
-    let named = filled.and_then(|result| {
-        fs::rename(&beside, path).map_err(CliError::io("rename to", path))?;
-        Ok(result)
-    });
-    if named.is_err() {
-        // Ignore an error here: the first error is more useful for the user.
-        let _ = fs::remove_file(&beside);
-    }
-    named
-}
-
-fn fill_file<T>(
-    path: &Path,
-    fill: impl FnOnce(&mut io::BufWriter<&File>) -> Result<T, CliError>,
-) -> Result<T, CliError> {
-    // A process that was killed may have left an incomplete file with this name.
-    if let Err(error) = fs::remove_file(path)
-        && error.kind() != io::ErrorKind::NotFound
-    {
-        return Err(CliError::io("remove", path)(error));
-    }
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    let file = options.open(path).map_err(CliError::io("create", path))?;
-    let mut writer = io::BufWriter::with_capacity(1 << 18, &file);
-    let result = fill(&mut writer)?;
-    writer.flush().map_err(CliError::io("write", path))?;
-    drop(writer);
-    file.sync_all().map_err(CliError::io("sync", path))?;
-    Ok(result)
-}
-
-fn unfinished(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".unfinished");
-    name.into()
+    fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), CliError> {
+    refuse_existing(path)?;
+    replace(path, Access::Umask, fill).map_err(CliError::io("write", path))
 }

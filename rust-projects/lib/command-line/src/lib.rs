@@ -8,6 +8,7 @@
 //! - the subcommand `completions SHELL`.
 
 mod config_file;
+pub mod files;
 pub mod secrets;
 mod terminal;
 

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use command_line::files::{Access, replace};
 use command_line::secrets;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -39,17 +40,9 @@ pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
 /// Writes a file, and creates its directory if necessary. The file gets its name only when it is
 /// complete.
 pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
-    let unfinished = path.with_added_extension("unfinished");
-    // Remove a leftover instead of writing to it: it could be a link to another file.
-    let _ = fs::remove_file(&unfinished);
     path.parent()
         .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::File::create_new(&unfinished))
-        .and_then(|mut file| {
-            io::Write::write_all(&mut file, bytes.as_ref())?;
-            file.sync_all()
-        })
-        .and_then(|()| fs::rename(&unfinished, path))
+        .and_then(|()| replace(path, Access::Umask, |out| out.write_all(bytes.as_ref())))
         .with_context(|| format!("cannot write {}", path.display()))
 }
 

@@ -1,7 +1,7 @@
 //! `ptau` and `zkey`: both phases of a ceremony.
 
 use std::fmt;
-use std::io::Write;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ark_std::rand::rngs::OsRng;
@@ -106,16 +106,7 @@ fn read_powers(path: &Path) -> Result<Powers, CliError> {
 }
 
 fn write_powers(path: &Path, powers: &Powers) -> Result<(), CliError> {
-    write_new(path, |out| ptau::write(powers, out))
-}
-
-/// Writes a new file of a ceremony. Fails if the file exists.
-fn write_new(
-    path: &Path,
-    fill: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
-) -> Result<(), CliError> {
-    paths::refuse_existing(path)?;
-    paths::write_with(path, |file| fill(file).map_err(CliError::io("write", path)))
+    paths::write_new(path, |out| ptau::write(powers, out))
 }
 
 fn beacon_value(beacon: &BeaconValue) -> Result<Vec<u8>, CliError> {
@@ -156,8 +147,8 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
             paths::refuse_existing(&out)?;
             let bytes = paths::map(&from)?;
             let file = parse_powers(&from, &bytes)?;
-            paths::write_with(&out, |writer| {
-                powers::prepare(&file, writer, &bar).map_err(CliError::from)
+            paths::write_new(&out, |writer| {
+                powers::prepare(&file, writer, &bar).map_err(io::Error::other)
             })?;
             Report::new(&out, "prepared for phase 2", file.contributions().len())
         }
@@ -174,7 +165,7 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
 }
 
 fn write_key(path: &Path, key: &ProvingKey) -> Result<(), CliError> {
-    write_new(path, |out| zkey::write(key, out))
+    paths::write_new(path, |out| zkey::write(key, out))
 }
 
 pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {

@@ -111,10 +111,8 @@ fn identifier(input: &ManifestInput) -> String {
 
 /// Writes constraints into a new .r1cs file.
 fn write_r1cs(circuit: &R1cs, out: &Path, output: Output) -> Result<Outcome, CliError> {
-    paths::refuse_existing(out)?;
-    paths::write_with(out, |file| {
+    paths::write_new(out, |file| {
         r1cs::write(circuit, &r1cs::Labels::identity(circuit), file)
-            .map_err(CliError::io("write", out))
     })?;
     let (file, constraints, wires) = (out.to_string_lossy(), circuit.constraints(), circuit.wires);
     output.report(

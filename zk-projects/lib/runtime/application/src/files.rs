@@ -3,12 +3,13 @@
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use command_line::files::{Access, replace};
 use command_line::secrets;
 use rustix::process::{getegid, geteuid};
 use serde::de::DeserializeOwned;
@@ -319,19 +320,7 @@ pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf>
 ///
 /// If the file cannot be written.
 pub fn write(path: &Path, bytes: &[u8]) -> Result<()> {
-    let unfinished = path.with_added_extension("unfinished");
-    // A process that was killed may have left this file. If it cannot be removed, `create_new`
-    // fails.
-    let _ = fs::remove_file(&unfinished);
-    let mut options = File::options();
-    let file = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&unfinished);
-    let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
-    written.map_err(Error::file(&unfinished))?;
-    rename(&unfinished, path)
+    replace(path, Access::Owner, |out| out.write_all(bytes)).map_err(Error::file(path))
 }
 
 /// Like [`write()`], but all users can read the file.
@@ -352,6 +341,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
     use std::os::unix::fs::{chown, symlink};
 
     use super::*;

@@ -39,10 +39,10 @@ use bn254::multiply::{Factor, Split, products, sums_and_differences};
 #[derive(Debug, thiserror::Error)]
 pub enum PrepareError {
     /// The file's points cannot be read.
-    #[error(transparent)]
+    #[error("the powers of tau are damaged: {0}")]
     File(#[from] FormatError),
     /// The result cannot be written.
-    #[error("the prepared powers of tau cannot be written: {0}")]
+    #[error(transparent)]
     Write(#[from] io::Error),
 }
 
