@@ -6,6 +6,7 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 
 use crate::commands::Outcome;
+use crate::commands::browser::PROVER;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::statements::{BuiltIn, Proves};
@@ -38,10 +39,10 @@ pub(crate) const APPLICATIONS: &[Entry] = &[
     Entry { application: &token_transfer::cli::App, statements: &[
         &Proves::<token_transfer::JoinSplit>::new("transfer notes of a token without showing amounts or owners"),
     ] },
-    Entry { application: &login::cli::App, statements: &[
+    Entry { application: &login::cli::App { prover: &PROVER }, statements: &[
         &Proves::<login::Credential>::new("show a minimum age and a region, under a pseudonym"),
     ] },
-    Entry { application: &vote::cli::App, statements: &[
+    Entry { application: &vote::cli::App { prover: &PROVER }, statements: &[
         &Proves::<vote::Ballot>::new("cast an encrypted ballot as one of the voters"),
         &Proves::<vote::Decryption>::new("decrypt the total of a vote with a trustee's share of the key"),
     ] },

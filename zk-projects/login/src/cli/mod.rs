@@ -170,7 +170,10 @@ fn parse_age(text: &str) -> std::result::Result<u8, String> {
 
 /// The command `zk-prove login`.
 #[derive(Debug, Clone, Copy)]
-pub struct App;
+pub struct App {
+    /// The prover that the application's pages run.
+    pub prover: &'static web::BrowserProver,
+}
 
 impl Application for App {
     fn command(&self) -> clap::Command {
@@ -226,7 +229,7 @@ impl Application for App {
             } => {
                 let (Some(request), Some(service), Some(wallet)) = (request, service, wallet)
                 else {
-                    return wallet_site::serve(place.reader()?, list, &listen);
+                    return wallet_site::serve(place.reader()?, list, &listen, self.prover);
                 };
                 let wallet = read_secret(&wallet)?;
                 place.run(|profile| {

@@ -8,8 +8,8 @@ use askama::Template;
 use command_line::print_to_stderr;
 use gadgets::encoding::number_bytes;
 use web::{
-    BINARY, Download, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response, StatusCode, TEXT,
-    respond, with_status,
+    BINARY, BrowserProver, Download, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response,
+    StatusCode, TEXT, respond, with_status,
 };
 
 use super::list;
@@ -28,6 +28,7 @@ pub(super) fn serve(
     profile: ProfileReader,
     source: Option<ListSource>,
     listen: &ListenArgs,
+    prover: &'static BrowserProver,
 ) -> Result<Report> {
     let contract = list::contract(&profile)?;
     let (key, digest) = profile.zkey::<Credential>()?;
@@ -58,7 +59,7 @@ pub(super) fn serve(
             "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
             "/list" => list.response(),
             path if path == key_path => key.answer(request),
-            path => web::shared_file(path),
+            path => web::shared_file(path, prover),
         }
     };
     match server.serve(handle)? {}

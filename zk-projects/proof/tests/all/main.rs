@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
-#[path = "../../../lib/core/ptau/tests/all/common/mod.rs"]
 mod ceremony;
 #[path = "../common/mod.rs"]
 mod common;
@@ -13,4 +12,5 @@ mod refused;
 mod setup;
 mod setup_key;
 mod snarkjs;
+mod snarkjs_powers;
 mod snarkjs_setup;

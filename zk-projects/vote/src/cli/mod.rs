@@ -145,7 +145,10 @@ fn parse_name(text: &str) -> std::result::Result<String, &'static str> {
 
 /// The command `zk-prove vote`.
 #[derive(Debug, Clone, Copy)]
-pub struct App;
+pub struct App {
+    /// The prover that the application's pages run.
+    pub prover: &'static web::BrowserProver,
+}
 
 impl Application for App {
     fn command(&self) -> clap::Command {
@@ -154,7 +157,7 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Serve(serve) => serve.run(),
+            Command::Serve(serve) => serve.run(self.prover),
             Command::NewTrustee { trustee, account } => {
                 deploy::new_trustee(&trustee, account.address()?)
             }
@@ -204,7 +207,7 @@ impl Application for App {
                     lists::check_trustees(&path, &election.parameters.terms.trustees)?;
                     print_to_stderr("The trustees are those in your list.");
                 }
-                audit(election, page.as_deref())
+                audit(election, page.as_deref(), self.prover)
             }),
         }
     }
@@ -230,7 +233,11 @@ impl VoteArgs {
 }
 
 /// Verifies all that the vote has published so far, and writes the result page to `page`.
-fn audit(election: &mut Election<'_>, page: Option<&Path>) -> Result<Report> {
+fn audit(
+    election: &mut Election<'_>,
+    page: Option<&Path>,
+    prover: &web::BrowserProver,
+) -> Result<Report> {
     if page.is_none() && election.published.record.counts.is_empty() {
         if election.have_all_joined() {
             election.audit_ballots()?;
@@ -239,10 +246,7 @@ fn audit(election: &mut Election<'_>, page: Option<&Path>) -> Result<Report> {
     }
     let verifiers = election.audit()?;
     if let Some(path) = page {
-        write_page(
-            path,
-            &page::render(&election.published, &verifiers, election.is_insecure())?,
-        )?;
+        write_page(path, &page::render(election, &verifiers, prover)?)?;
     }
     let mut status = Status::of(election);
     status.audited = true;

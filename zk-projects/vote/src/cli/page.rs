@@ -7,31 +7,31 @@ use askama::Template;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use proof::files::json::write_verifying_key;
 use proof::verify::Verifier;
-use web::{INSTANCE_JS, PROVER_WASM};
+use web::BrowserProver;
 
-use crate::contract::Published;
+use super::election::Election;
 use crate::record::Record;
 
 /// Returns the page for a vote that has a result. `verifiers` are those of ballots and of trustees.
 pub(super) fn render(
-    published: &Published,
+    election: &Election<'_>,
     verifiers: &[Verifier; 2],
-    is_insecure: bool,
+    prover: &BrowserProver,
 ) -> Result<String> {
-    let record = &published.record;
+    let record = &election.published.record;
     let [ballot_key, trustee_key] = verifiers
         .each_ref()
         .map(|verifier| write_verifying_key(verifier.key()));
     let evidence = serde_json::json!({
         "record": record,
         "keys": [ballot_key?, trustee_key?],
-        "program": BASE64_STANDARD.encode(PROVER_WASM),
-        "loader": INSTANCE_JS.replace("export ", ""),
+        "program": BASE64_STANDARD.encode(prover.wasm),
+        "loader": prover.instance_js.replace("export ", ""),
     });
     let page = ResultPage {
         record,
         contract: record.contract.into(),
-        is_insecure,
+        is_insecure: election.is_insecure(),
         // A text of the vote could otherwise end the element that contains the evidence.
         evidence: evidence.to_string().replace('<', "\\u003c"),
     };

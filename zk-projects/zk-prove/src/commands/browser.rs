@@ -8,10 +8,19 @@ use proof::circuit::{constraints, witness};
 use proof::files::{wtns, zkey};
 use proof::setup::insecure_setup;
 use proof::statement::Statement;
-use web::{BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
+use web::{BINARY, BrowserProver, HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
 
 use super::Outcome;
 use crate::error::CliError;
+
+/// The files of the package `keyproof-prover`, which the vote and the login serve too.
+pub(crate) static PROVER: BrowserProver = BrowserProver {
+    wasm: include_bytes!("../../../browser/package/prover.wasm"),
+    instance_js: include_str!("../../../browser/package/instance.js"),
+    index_js: include_str!("../../../browser/package/index.js"),
+    worker_js: include_str!("../../../browser/package/worker.js"),
+    circom_js: include_str!("../../../browser/package/circom.js"),
+};
 
 const PAGE: &str = include_str!("../../../browser/page/index.html");
 const SCRIPT: &str = include_str!("../../../browser/page/page.js");
@@ -51,7 +60,7 @@ pub(super) fn serve(listen: &ListenArgs) -> Result<Outcome, CliError> {
         "/page.js" => respond(JAVASCRIPT, SCRIPT),
         "/example/mixer.zkey" => respond(BINARY, EXAMPLE.zkey.as_slice()),
         "/example/withdrawal.wtns" => respond(BINARY, EXAMPLE.wtns.as_slice()),
-        path => web::shared_file(path),
+        path => web::shared_file(path, &PROVER),
     };
     match server.serve(handle).map_err(application::Error::from)? {}
 }

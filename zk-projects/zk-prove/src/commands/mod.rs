@@ -1,7 +1,7 @@
 //! Runs the commands.
 
 pub(crate) mod audit;
-mod browser;
+pub(crate) mod browser;
 mod ceremony;
 mod contract;
 mod export;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use chain::http::Url;
 use chain::{BuiltIn, Chain, Finality, Network, Node, NodeOptions};
+use http_client::Url;
 use serde::{Deserialize, Serialize};
 
 use crate::deployment::{DEPLOYMENTS, Record};

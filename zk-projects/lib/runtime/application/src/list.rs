@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use alloy_primitives::U256;
 use ark_bn254::Fr;
-use chain::{Contract, Snapshot, http};
+use chain::{Contract, Snapshot};
 use proof::field_text::parse_lines;
 use smart_contracts::abi::Roots;
 use smart_contracts::words::{number, word};
@@ -29,7 +29,7 @@ pub enum ListSource {
     /// A local file.
     File(PathBuf),
     /// A file on a web server.
-    Url(http::Url),
+    Url(http_client::Url),
 }
 
 impl ListSource {
@@ -88,8 +88,8 @@ fn read_file(path: &Path) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn download(url: &http::Url) -> Result<Vec<u8>> {
-    let response = http::Client::new(DOWNLOAD_TIMEOUT, MAX_BYTES).get(url)?;
+fn download(url: &http_client::Url) -> Result<Vec<u8>> {
+    let response = http_client::Client::new(DOWNLOAD_TIMEOUT, MAX_BYTES).get(url)?;
     match response.status {
         200 => Ok(response.body),
         status => Err(Error::new(format_args!(

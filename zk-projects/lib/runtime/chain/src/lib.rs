@@ -28,7 +28,6 @@
 mod built_in;
 mod error;
 mod files;
-pub mod http;
 mod network;
 mod node;
 mod signer;

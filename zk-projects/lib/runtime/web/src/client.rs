@@ -4,7 +4,6 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use chain::http;
 use hyper::StatusCode;
 
 /// Time for a whole request.
@@ -13,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The address of a server: HTTPS, or HTTP on this machine. It is printed without its path, which
 /// may contain a secret.
 #[derive(Debug, Clone)]
-pub struct Url(http::Url);
+pub struct Url(http_client::Url);
 
 /// The reason why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -34,8 +33,8 @@ pub enum ClientError {
     NoReply(String),
 }
 
-impl From<http::Error> for ClientError {
-    fn from(error: http::Error) -> Self {
+impl From<http_client::Error> for ClientError {
+    fn from(error: http_client::Error) -> Self {
         if error.may_have_arrived() {
             Self::NoReply(error.to_string())
         } else {
@@ -49,7 +48,7 @@ impl FromStr for Url {
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
         const FORM: &str = "expected a URL, such as https://example.com or http://127.0.0.1:8004";
-        let url: http::Url = text.parse().map_err(|_| FORM)?;
+        let url: http_client::Url = text.parse().map_err(|_| FORM)?;
         // Only browsers are sure to resolve NAME.localhost. Our services also answer without NAME.
         if let Some((name, rest)) = text.split_once(".localhost:")
             && name
@@ -85,7 +84,7 @@ impl Url {
     ///
     /// [`ClientError`].
     pub fn get(&self, max_bytes: usize) -> Result<Vec<u8>, ClientError> {
-        body(http::Client::new(TIMEOUT, max_bytes as u64).get(&self.0)?)
+        body(http_client::Client::new(TIMEOUT, max_bytes as u64).get(&self.0)?)
     }
 
     /// Posts a JSON document once, and returns a reply of at most `max_bytes`.
@@ -94,16 +93,16 @@ impl Url {
     ///
     /// [`ClientError`].
     pub fn post(&self, json: impl AsRef<[u8]>, max_bytes: usize) -> Result<Vec<u8>, ClientError> {
-        body(http::Client::new(TIMEOUT, max_bytes as u64).post(&self.0, json.as_ref())?)
+        body(http_client::Client::new(TIMEOUT, max_bytes as u64).post(&self.0, json.as_ref())?)
     }
 }
 
-fn body(response: http::Response) -> Result<Vec<u8>, ClientError> {
+fn body(response: http_client::Response) -> Result<Vec<u8>, ClientError> {
     let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY);
     if status.is_success() {
         return Ok(response.body);
     }
-    let text = http::printable(String::from_utf8_lossy(&response.body).trim());
+    let text = http_client::printable(String::from_utf8_lossy(&response.body).trim());
     Err(ClientError::Refused { status, text })
 }
 

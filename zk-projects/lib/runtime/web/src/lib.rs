@@ -1,5 +1,5 @@
-//! A small web server for the pages of the applications, their style, and the files of the prover
-//! for browsers. [`Url`] is the client for the services of the applications.
+//! A small web server for the pages of the applications, and their style.
+//! [`Url`] is the client for the services of the applications.
 //!
 //! # What it guarantees
 //!
@@ -35,10 +35,6 @@ pub type Response = hyper::Response<Bytes>;
 
 /// The style sheet of all pages.
 pub const STYLE: &str = include_str!("style.css");
-/// The prover as WebAssembly.
-pub const PROVER_WASM: &[u8] = include_bytes!("../../../../browser/package/prover.wasm");
-/// The JavaScript module that calls [`PROVER_WASM`].
-pub const INSTANCE_JS: &str = include_str!("../../../../browser/package/instance.js");
 
 /// Media type of a page.
 pub const HTML: &str = "text/html; charset=utf-8";
@@ -148,20 +144,35 @@ pub fn not_found() -> Response {
     error(StatusCode::NOT_FOUND, "There is no such page.")
 }
 
-/// Returns `/style.css`, or a file of the package `keyproof-prover` below `/prover/`. Returns
-/// [`not_found`] for other paths.
+/// The files of the prover for browsers. The program supplies them, because they are built from the
+/// applications.
+#[derive(Debug)]
+pub struct BrowserProver {
+    /// The prover as WebAssembly.
+    pub wasm: &'static [u8],
+    /// The JavaScript module that calls `wasm`.
+    pub instance_js: &'static str,
+    /// The module that pages import.
+    pub index_js: &'static str,
+    /// The module that runs in a web worker.
+    pub worker_js: &'static str,
+    /// The module that runs Circom's witness programs.
+    pub circom_js: &'static str,
+}
+
+/// Returns `/style.css`, or a file of `prover` below `/prover/`. Returns [`not_found`] for other
+/// paths.
 #[must_use]
-pub fn shared_file(path: &str) -> Response {
-    let script = match path {
-        "/style.css" => return respond(CSS, STYLE),
-        "/prover/prover.wasm" => return respond("application/wasm", PROVER_WASM),
-        "/prover/instance.js" => INSTANCE_JS,
-        "/prover/index.js" => include_str!("../../../../browser/package/index.js"),
-        "/prover/worker.js" => include_str!("../../../../browser/package/worker.js"),
-        "/prover/circom.js" => include_str!("../../../../browser/package/circom.js"),
-        _ => return not_found(),
-    };
-    respond(JAVASCRIPT, script)
+pub fn shared_file(path: &str, prover: &BrowserProver) -> Response {
+    match path {
+        "/style.css" => respond(CSS, STYLE),
+        "/prover/prover.wasm" => respond("application/wasm", prover.wasm),
+        "/prover/instance.js" => respond(JAVASCRIPT, prover.instance_js),
+        "/prover/index.js" => respond(JAVASCRIPT, prover.index_js),
+        "/prover/worker.js" => respond(JAVASCRIPT, prover.worker_js),
+        "/prover/circom.js" => respond(JAVASCRIPT, prover.circom_js),
+        _ => not_found(),
+    }
 }
 
 #[cfg(test)]

@@ -198,7 +198,7 @@ impl Driver {
         }
         election.tally()?;
         let verifiers = election.audit()?;
-        let html = page::render(&election.published, &verifiers, election.is_insecure())?;
+        let html = page::render(election, &verifiers, self.shared.prover)?;
         // The page contains its script and the rest of its policy.
         let page = with_header(
             CONTENT_SECURITY_POLICY,

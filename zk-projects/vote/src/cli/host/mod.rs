@@ -29,7 +29,7 @@ use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 use clap::{Args, value_parser};
 use command_line::secrets::Secret;
-use web::ListenArgs;
+use web::{BrowserProver, ListenArgs};
 
 use self::driver::Driver;
 use self::roll::{MAX_VOTERS, Roll};
@@ -67,7 +67,7 @@ pub(super) struct Serve {
 
 impl Serve {
     /// Serves the vote until the process ends.
-    pub(super) fn run(self) -> Result<Report> {
+    pub(super) fn run(self, prover: &'static BrowserProver) -> Result<Report> {
         let (mut profile, name) = (self.vote.place.open()?, self.vote.deployment());
         let reader = profile.reader();
         let folder = reader.directory().join("vote-host").join(&name);
@@ -108,7 +108,7 @@ impl Serve {
                 "WARNING: you are the only trustee, so you could decrypt every ballot. For a real vote, use --trustee-list.",
             );
         }
-        let shared = Arc::new(Shared::new(roll));
+        let shared = Arc::new(Shared::new(roll, prover));
         let site = VoteSite::new(
             shared.clone(),
             server.url.clone(),

@@ -98,7 +98,7 @@ impl VoteSite {
                 Some(deployed) if path == format!("/{}.zkey", deployed.key_digest) => {
                     deployed.key.answer(request)
                 }
-                _ => web::shared_file(path),
+                _ => web::shared_file(path, self.shared.prover),
             },
         }
     }

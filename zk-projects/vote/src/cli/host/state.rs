@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use chain::Contract;
 use relayer::Relayer;
 use serde::Serialize;
-use web::{Download, JSON, Response, respond};
+use web::{BrowserProver, Download, JSON, Response, respond};
 
 use super::roll::{Roll, Voter};
 use crate::ballot::{Rules, receipt};
@@ -17,6 +17,7 @@ pub(super) struct Shared {
     progress: Mutex<Progress>,
     pub(super) deployed: OnceLock<Deployed>,
     pub(super) result_page: OnceLock<Response>,
+    pub(super) prover: &'static BrowserProver,
 }
 
 /// The values that exist after the deployment.
@@ -89,12 +90,13 @@ struct State<'a> {
 }
 
 impl Shared {
-    pub(super) fn new(roll: Roll) -> Self {
+    pub(super) fn new(roll: Roll, prover: &'static BrowserProver) -> Self {
         Self {
             roll: Mutex::new(roll),
             progress: Mutex::default(),
             deployed: OnceLock::new(),
             result_page: OnceLock::new(),
+            prover,
         }
     }
 

@@ -5,4 +5,3 @@
 mod changes;
 mod common;
 mod golden;
-mod snarkjs;

@@ -4,9 +4,9 @@ use std::num::{NonZeroU32, NonZeroU64};
 use std::path::Path;
 use std::time::Duration;
 
-use chain::http::Url;
 use chain::{Chain, Finality, Network, Node, NodeOptions, Snapshot};
 use clap::Args;
+use http_client::Url;
 
 use super::setting::{Setting, parse};
 use super::{DEFAULT_DIRECTORY, ProfileArgs};

@@ -98,7 +98,7 @@ impl Record {
             Ok(record) if record.format != FORMAT => format!("unknown format {}", record.format),
             Ok(record) if record.digest == record.computed_digest() => return Ok(record),
             Ok(_) => "the content does not match the digest".to_owned(),
-            Err(error) => chain::http::printable(&error.to_string()),
+            Err(error) => http_client::printable(&error.to_string()),
         };
         Err(Error::file(path)(format_args!(
             "the file is damaged ({problem}): {advice}"
@@ -192,6 +192,6 @@ pub(super) fn checked_name(name: &str) -> Result<&str> {
     }
     Err(Error::new(format_args!(
         "invalid name `{}`: expected up to {MAX_NAME_BYTES} letters, digits, hyphens and underscores",
-        chain::http::printable(name)
+        http_client::printable(name)
     )))
 }

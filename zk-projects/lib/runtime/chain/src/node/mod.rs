@@ -30,11 +30,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, hex};
+use http_client::Url;
 use serde_json::json;
 
 use self::journal::Journal;
 use self::rpc::Rpc;
-use crate::http::Url;
 use crate::{
     Chain, Error, Estimate, Finality, Network, Pending, Prepared, Result, Signer, Snapshot, Stage,
     Transaction,

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use alloy_json_rpc::{ErrorPayload, Id, Request, Response, ResponsePayload};
 use alloy_primitives::{Address, B256, Bytes, U64};
+use http_client::{Client, Url, printable};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 use super::answer::{Answer, known};
 use super::progress::notice;
 use super::types::{BlockId, FullBlock, Header, MinedReceipt};
-use crate::http::{self, Client, Url, printable};
 use crate::{Error, Network, Result};
 
 /// Limits for the time of one request. Between them, the user's timeout applies.
@@ -316,8 +316,8 @@ impl Rpc {
     }
 }
 
-impl From<http::Error> for Failure {
-    fn from(error: http::Error) -> Self {
+impl From<http_client::Error> for Failure {
+    fn from(error: http_client::Error) -> Self {
         if error.may_have_arrived() {
             Self::Lost(error.to_string())
         } else {

@@ -1,8 +1,4 @@
-//! Helpers for tests of ceremonies. The tests of `proof` use this file too.
-
-#![allow(dead_code, reason = "each test program uses its own part")]
-
-pub(crate) mod snarkjs;
+//! Helpers for tests of ceremonies.
 
 use ark_bn254::{Fq2, G2Affine};
 use ark_ec::CurveGroup;

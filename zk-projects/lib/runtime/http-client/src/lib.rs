@@ -28,12 +28,6 @@ pub struct Url {
 }
 
 impl Url {
-    /// Returns the whole URL, which must not be printed.
-    #[must_use]
-    pub fn expose(&self) -> &str {
-        &self.text
-    }
-
     /// Appends `/` and `segment` to the path.
     ///
     /// # Panics
@@ -67,7 +61,8 @@ impl Url {
 
     /// Removes the parts of this URL that could be keys from a text, which a server may have
     /// echoed.
-    pub(crate) fn redact(&self, text: &str) -> String {
+    #[must_use]
+    pub fn redact(&self, text: &str) -> String {
         let parts = self.text.split(['/', '?', '&', '=', ':', '@', '#']);
         let keys = parts.filter(|part| part.len() >= 6 && *part != self.host());
         keys.fold(text.to_owned(), |text, key| text.replace(key, "..."))
@@ -323,10 +318,10 @@ mod tests {
             .parse()
             .unwrap();
         assert_eq!(format!("{url:?}"), "https://node.example:8443");
-        assert!(!url.redact(url.expose()).contains("secret"));
+        assert!(!url.redact(&url.text).contains("secret"));
         assert!(
             url.join("quote")
-                .expose()
+                .text
                 .ends_with("/secret2/quote?key=secret3")
         );
     }

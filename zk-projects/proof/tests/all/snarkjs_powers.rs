@@ -1,11 +1,11 @@
-//! A ceremony with contributions of both snarkjs and this crate. Without Node or `npm ci` in
+//! A ceremony with contributions of both snarkjs and `ptau`. Without Node or `npm ci` in
 //! `zk-projects`, the test prints that it was skipped.
 
 use ptau::ceremony::Quiet;
 use ptau::{Powers, Ptau, powers};
 
-use crate::common::snarkjs::Snarkjs;
-use crate::common::{prepared, seeded, verified};
+use crate::ceremony::snarkjs::Snarkjs;
+use crate::ceremony::{prepared, seeded, verified};
 
 const VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];
 
