@@ -74,7 +74,8 @@ impl Profile {
         self.sender_handle()?.finish_earlier()?;
 
         let prepared = self.prepare_transaction(repeatable(to, call))?;
-        self.wait(self.reader.connection.chain().send(prepared)?)
+        let pending = self.reader.connection.chain().send(prepared)?;
+        pending.wait().map_err(transaction_error)
     }
 
     /// Sends a transaction that must not happen twice, such as a payment of `value` wei, and waits
@@ -145,7 +146,7 @@ impl Profile {
     /// As [`Self::send`].
     pub fn send_unlocked(&mut self, prepared: Prepared) -> Result<Receipt> {
         let pending = self.broadcast(prepared)?;
-        let outcome = self.unlocked(|profile| profile.wait(pending));
+        let outcome = self.unlocked(|_| pending.wait().map_err(transaction_error));
         let outcome = outcome.map_err(Error::may_have_effect)?;
         outcome.inspect(|_| self.note_effect())
     }
