@@ -47,7 +47,7 @@ merkle/leaves/known 2
 merkle/leaves/leaves 1
 merkle/leaves/node 20
 merkle/parent 2
-c7caebc668ee0d5a332452846504d55a331b7226ce818f4d537f06ba8f558c2a"
+cf912fc58755f2e309c151d71d6e4f68e5aad3edafe54b4188db6d24fe1b421d"
     );
 }
 
