@@ -5,6 +5,10 @@ use std::process::Command;
 use test_support::{Anvil, is_installed, root, skip, stderr};
 
 fn run(scenario: &str) {
+    if !crate::is_full_run() {
+        return;
+    }
+
     run_with(Command::new("node"), scenario);
 }
 

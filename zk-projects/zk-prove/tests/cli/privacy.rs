@@ -104,6 +104,10 @@ fn token_payment_does_not_show_the_node_its_deposit() {
 
 #[test]
 fn user_is_warned_before_linking_a_withdrawal() {
+    if !crate::is_full_run() {
+        return;
+    }
+
     let script = format!(
         "zk-prove mixer deposit --note note --from {ACCOUNT}
         refused allow-link zk-prove mixer withdraw --note note --to {ACCOUNT}

@@ -56,6 +56,10 @@ fn arguments_reach_the_program_of_the_system() {
 
 #[test]
 fn compare_has_rows_only_for_systems_that_are_built() {
+    if !crate::is_full_run() {
+        return;
+    }
+
     let directory = installed();
     let output = run(&directory, "compare --runs 1 --out docs/page.md --json");
     assert!(output.status.success(), "{output:?}");

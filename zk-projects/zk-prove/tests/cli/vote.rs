@@ -137,6 +137,10 @@ fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
 
 #[test]
 fn trustee_refuses_a_second_total() {
+    if !crate::is_full_run() {
+        return;
+    }
+
     let place = TempDir::new().unwrap();
     let at = place.path();
     let options = "--option a --option b --voters 1 --trustees 1";

@@ -37,6 +37,10 @@ fn walkthroughs_of_the_toolkit_work() {
 
 #[test]
 fn readmes_show_the_output_of_their_commands() {
+    if !crate::is_full_run() {
+        return;
+    }
+
     for name in [
         "password-verifier",
         "merkle-proof",
@@ -72,7 +76,7 @@ pub(crate) fn has_store() -> bool {
 
 #[test]
 fn walkthrough_of_the_light_client_works() {
-    if has_store() {
+    if crate::is_full_run() && has_store() {
         let more = "zk-prove light-client import orders/18 | grep 'node 4 .* signed'
             refused 'attests only' zk-prove light-client import salaries/ann
             refused sign kvs-admin cluster remove 4 $admin
