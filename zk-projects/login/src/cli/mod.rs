@@ -9,7 +9,7 @@ mod wallet_site;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, AttachArgs, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
+    Application, AttachCommand, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
     Report, Result, SMALL_ANONYMITY_SET, Unechoed, json, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
@@ -52,12 +52,7 @@ enum Command {
     },
     /// Check the issuer's public folder against the chain, and use its contracts
     #[command(after_help = NODE_EXAMPLES)]
-    Attach {
-        #[command(flatten)]
-        options: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your
     /// secret
     #[command(
@@ -175,7 +170,10 @@ fn parse_age(text: &str) -> std::result::Result<u8, String> {
 
 /// The command `zk-prove login`.
 #[derive(Debug, Clone, Copy)]
-pub struct App;
+pub struct App {
+    /// The prover that the application's pages run.
+    pub prover: &'static web::BrowserProver,
+}
 
 impl Application for App {
     fn command(&self) -> clap::Command {
@@ -188,9 +186,7 @@ impl Application for App {
                 let parameters = Parameters::of_sender(profile)?;
                 profile.deploy(NAME, &parameters, &options)
             }),
-            Command::Attach { options, place } => {
-                place.run(|profile| profile.attach::<Parameters>(&options))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Enrol {
                 wallet,
                 enrolment,
@@ -233,7 +229,7 @@ impl Application for App {
             } => {
                 let (Some(request), Some(service), Some(wallet)) = (request, service, wallet)
                 else {
-                    return wallet_site::serve(place.reader()?, list, &listen);
+                    return wallet_site::serve(place.reader()?, list, &listen, self.prover);
                 };
                 let wallet = read_secret(&wallet)?;
                 place.run(|profile| {

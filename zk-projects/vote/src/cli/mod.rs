@@ -17,7 +17,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use application::{
-    AccountArgs, Application, AttachArgs, Blueprint, DemoReport, Error, Profile, ProfileArgs,
+    AccountArgs, Application, AttachCommand, Blueprint, DemoReport, Error, Profile, ProfileArgs,
     Report, Result, read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
@@ -75,12 +75,7 @@ enum Command {
     Deploy(Box<Deploy>),
     /// Check an organiser's public folder against the chain, and use its vote in your directory
     #[command(after_help = ATTACH_EXAMPLES)]
-    Attach {
-        #[command(flatten)]
-        folder: AttachArgs,
-        #[command(flatten)]
-        place: ProfileArgs,
-    },
+    Attach(AttachCommand),
     /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have
     /// run it once
     #[command(after_help = TRUSTEE_EXAMPLES)]
@@ -150,7 +145,10 @@ fn parse_name(text: &str) -> std::result::Result<String, &'static str> {
 
 /// The command `zk-prove vote`.
 #[derive(Debug, Clone, Copy)]
-pub struct App;
+pub struct App {
+    /// The prover that the application's pages run.
+    pub prover: &'static web::BrowserProver,
+}
 
 impl Application for App {
     fn command(&self) -> clap::Command {
@@ -159,13 +157,11 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Serve(serve) => serve.run(),
+            Command::Serve(serve) => serve.run(self.prover),
             Command::NewTrustee { trustee, account } => {
                 deploy::new_trustee(&trustee, account.address()?)
             }
-            Command::Attach { folder, place } => {
-                place.run(|profile| profile.attach::<Parameters>(&folder))
-            }
+            Command::Attach(attach) => attach.run::<Parameters>(),
             Command::Deploy(deploy) => deploy.run(),
             Command::Join { vote, trustee } => {
                 let key = read_secret(&trustee)?;
@@ -211,7 +207,7 @@ impl Application for App {
                     lists::check_trustees(&path, &election.parameters.terms.trustees)?;
                     print_to_stderr("The trustees are those in your list.");
                 }
-                audit(election, page.as_deref())
+                audit(election, page.as_deref(), self.prover)
             }),
         }
     }
@@ -237,7 +233,11 @@ impl VoteArgs {
 }
 
 /// Verifies all that the vote has published so far, and writes the result page to `page`.
-fn audit(election: &mut Election<'_>, page: Option<&Path>) -> Result<Report> {
+fn audit(
+    election: &mut Election<'_>,
+    page: Option<&Path>,
+    prover: &web::BrowserProver,
+) -> Result<Report> {
     if page.is_none() && election.published.record.counts.is_empty() {
         if election.have_all_joined() {
             election.audit_ballots()?;
@@ -246,10 +246,7 @@ fn audit(election: &mut Election<'_>, page: Option<&Path>) -> Result<Report> {
     }
     let verifiers = election.audit()?;
     if let Some(path) = page {
-        write_page(
-            path,
-            &page::render(&election.published, &verifiers, election.is_insecure())?,
-        )?;
+        write_page(path, &page::render(election, &verifiers, prover)?)?;
     }
     let mut status = Status::of(election);
     status.audited = true;

@@ -1,7 +1,7 @@
 //! `ptau` and `zkey`: both phases of a ceremony.
 
 use std::fmt;
-use std::io::Write;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ark_std::rand::rngs::OsRng;
@@ -31,8 +31,6 @@ struct Report {
     contribution_hash: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     circuit_hash: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    challenge_hash: Option<String>,
     /// All contributions of a valid file, to be compared with the published hashes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     history: Vec<Contributor>,
@@ -91,7 +89,6 @@ impl fmt::Display for Report {
         writeln!(out, " ({} contribution{plural})", self.contributions)?;
         for (name, hash) in [
             ("circuit", &self.circuit_hash),
-            ("challenge", &self.challenge_hash),
             ("contribution", &self.contribution_hash),
         ] {
             if let Some(hash) = hash {
@@ -109,16 +106,7 @@ fn read_powers(path: &Path) -> Result<Powers, CliError> {
 }
 
 fn write_powers(path: &Path, powers: &Powers) -> Result<(), CliError> {
-    write_new(path, |out| ptau::write(powers, out))
-}
-
-/// Writes a new file of a ceremony. Fails if the file exists.
-fn write_new(
-    path: &Path,
-    fill: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
-) -> Result<(), CliError> {
-    paths::refuse_existing(path)?;
-    paths::write_with(path, |file| fill(file).map_err(CliError::io("write", path)))
+    paths::write_new(path, |out| ptau::write(powers, out))
 }
 
 fn beacon_value(beacon: &BeaconValue) -> Result<Vec<u8>, CliError> {
@@ -155,23 +143,12 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
             write_powers(&out, &powers)?;
             Report::contributed(&out, powers.contributions.len(), &hash)
         }
-        Ptau::ExportChallenge { from, challenge } => export_challenge(&from, &challenge)?,
-        Ptau::ContributeChallenge {
-            challenge,
-            response,
-        } => contribute_challenge(&challenge, &response, &bar)?,
-        Ptau::ImportResponse {
-            from,
-            response,
-            out,
-            name,
-        } => import_response(&from, &response, &out, name.as_deref(), &bar)?,
         Ptau::Prepare { from, out } => {
             paths::refuse_existing(&out)?;
             let bytes = paths::map(&from)?;
             let file = parse_powers(&from, &bytes)?;
-            paths::write_with(&out, |writer| {
-                powers::prepare(&file, writer, &bar).map_err(CliError::from)
+            paths::write_new(&out, |writer| {
+                powers::prepare(&file, writer, &bar).map_err(io::Error::other)
             })?;
             Report::new(&out, "prepared for phase 2", file.contributions().len())
         }
@@ -187,60 +164,8 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
     report.print(output)
 }
 
-fn export_challenge(from: &Path, out: &Path) -> Result<Report, CliError> {
-    paths::refuse_existing(out)?;
-    let powers = read_powers(from)?;
-    let hash = paths::write_with(out, |file| {
-        powers::export_challenge(&powers, file).map_err(CliError::file(from))
-    })?;
-    Ok(Report {
-        challenge_hash: Some(format_hash(&hash)),
-        ..Report::new(
-            out,
-            "send it to the next contributor",
-            powers.contributions.len(),
-        )
-    })
-}
-
-fn contribute_challenge(challenge: &Path, out: &Path, bar: &Bar) -> Result<Report, CliError> {
-    paths::refuse_existing(out)?;
-    let bytes = paths::map(challenge)?;
-    let hash = paths::write_with(out, |file| {
-        powers::contribute_challenge(&bytes, file, &mut OsRng, bar)
-            .map_err(CliError::file(challenge))
-    })?;
-    Ok(Report {
-        what: "send it to the organiser, and publish its hash",
-        ..Report::contributed(out, 1, &hash)
-    })
-}
-
-fn import_response(
-    from: &Path,
-    response: &Path,
-    out: &Path,
-    name: Option<&str>,
-    bar: &Bar,
-) -> Result<Report, CliError> {
-    paths::refuse_existing(out)?;
-    let imported = powers::import_response(
-        read_powers(from)?,
-        &paths::map(response)?,
-        name,
-        &mut OsRng,
-        bar,
-    );
-    let (powers, hash) = imported.map_err(CliError::file(response))?;
-    write_powers(out, &powers)?;
-    Ok(Report {
-        what: "response verified and added; compare its hash with the published one",
-        ..Report::contributed(out, powers.contributions.len(), &hash)
-    })
-}
-
 fn write_key(path: &Path, key: &ProvingKey) -> Result<(), CliError> {
-    write_new(path, |out| zkey::write(key, out))
+    paths::write_new(path, |out| zkey::write(key, out))
 }
 
 pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {

@@ -74,7 +74,8 @@ impl Profile {
         self.sender_handle()?.finish_earlier()?;
 
         let prepared = self.prepare_transaction(repeatable(to, call))?;
-        self.wait(self.reader.connection.chain().send(prepared)?)
+        let pending = self.reader.connection.chain().send(prepared)?;
+        pending.wait().map_err(transaction_error)
     }
 
     /// Sends a transaction that must not happen twice, such as a payment of `value` wei, and waits
@@ -131,7 +132,10 @@ impl Profile {
     /// secrets if [`Self::has_sent`].
     pub fn send(&mut self, prepared: Prepared) -> Result<Receipt> {
         let pending = self.broadcast(prepared)?;
-        self.wait(pending).inspect(|_| self.note_effect())
+        pending
+            .wait()
+            .map_err(transaction_error)
+            .inspect(|_| self.note_effect())
     }
 
     /// Like [`Self::send`], but lets other commands use the directory while it waits. No store may
@@ -142,7 +146,7 @@ impl Profile {
     /// As [`Self::send`].
     pub fn send_unlocked(&mut self, prepared: Prepared) -> Result<Receipt> {
         let pending = self.broadcast(prepared)?;
-        let outcome = self.unlocked(|profile| profile.wait(pending));
+        let outcome = self.unlocked(|_| pending.wait().map_err(transaction_error));
         let outcome = outcome.map_err(Error::may_have_effect)?;
         outcome.inspect(|_| self.note_effect())
     }
@@ -174,12 +178,12 @@ impl Profile {
         let Sender { chain, signer } = self.sender_handle()?;
         chain
             .prepare(&signer, transaction)
-            .map_err(|error| self.explain(error))
+            .map_err(transaction_error)
     }
 
     fn broadcast(&mut self, prepared: Prepared) -> Result<Pending> {
         let sent = self.reader.connection.chain().send(prepared);
-        let sent = sent.map_err(|error| self.explain(error));
+        let sent = sent.map_err(transaction_error);
         self.has_sent |= sent
             .as_ref()
             .err()
@@ -187,25 +191,9 @@ impl Profile {
         sent
     }
 
-    fn wait(&self, pending: Pending) -> Result<Receipt> {
-        pending.wait().map_err(|error| self.explain(error))
-    }
-
     /// Records that a step which must not happen twice has succeeded. A later error then says so.
     pub fn note_effect(&mut self) {
         self.took_effect = true;
-    }
-
-    /// Converts an error. Unlike `?`, also knows the errors of the application's own contracts.
-    fn explain(&self, error: chain::Error) -> Error {
-        match error {
-            chain::Error::Reverted { data, mined } => {
-                let reason = describe_revert(&data, &self.artifacts);
-                let cost = mined.map(|hash| format!(" (transaction {hash}, which has cost gas)"));
-                Error::rejected(&(reason + &cost.unwrap_or_default()))
-            }
-            other => other.into(),
-        }
     }
 }
 
@@ -268,4 +256,15 @@ impl Sender {
 fn repeatable<C: SolCall>(to: Address, call: &C) -> Transaction {
     let function = C::SIGNATURE.split('(').next().unwrap_or_default();
     Transaction::call(&format!("the call of `{function}`"), to, U256::ZERO, call).repeatable()
+}
+
+/// Converts the error of a transaction. Unlike `?`, also says whether a revert has cost gas.
+fn transaction_error(error: chain::Error) -> Error {
+    match error {
+        chain::Error::Reverted { data, mined } => {
+            let cost = mined.map(|hash| format!(" (transaction {hash}, which has cost gas)"));
+            Error::rejected(&(describe_revert(&data) + &cost.unwrap_or_default()))
+        }
+        other => other.into(),
+    }
 }
