@@ -16,6 +16,7 @@
 //! | `node` | the thread that owns the replica, the queues in front of it, and the connections to other nodes |
 //! | `services` | one module for each kind of client: `redis`, `tikv`, `admin`, `http` |
 //! | `run`, `dev` | start one node, or a cluster for development |
+//! | `program` | the command line and the log of `kvs-node` |
 //!
 //! # What it guarantees
 //!
@@ -48,6 +49,7 @@ mod data_dir;
 mod dev;
 mod metrics;
 mod node;
+pub mod program;
 mod run;
 mod services;
 mod system;

@@ -5,9 +5,9 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use test_support::{DEADLINE, check_client_memory_budget, memory_bytes, until};
+use test_support::{Server, check_client_memory_budget, memory_bytes, size, skip, wait_until};
 
-use crate::harness::{Server, secret_file};
+use crate::harness::{guarded, in_memory, on_disk};
 
 fn is_alive(server: &Server) {
     let mut raw = server.raw();
@@ -20,7 +20,7 @@ fn resident_bytes(server: &Server) -> u64 {
 
 #[test]
 fn malformed_frames_get_an_error_and_end_the_connection() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     for frame in [
         &b"*x\r\n"[..],
         b"*1\r\n:1\r\n",
@@ -49,7 +49,7 @@ fn malformed_frames_get_an_error_and_end_the_connection() {
 
 #[test]
 fn commands_in_an_http_request_are_not_executed() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     for head in [
         "POST / HTTP/1.1",
         "SET /k HTTP/1.1\r\nHost: localhost",
@@ -65,17 +65,12 @@ fn commands_in_an_http_request_are_not_executed() {
     }
     let mut raw = server.raw();
     raw.ask(b"EXISTS k /k\r\n", b":0\r\n");
-    until("the warning", || {
-        server
-            .log()
-            .contains("HTTP request on the port for Redis clients")
-            .then_some(())
-    });
+    server.wait_for_log("HTTP request on the port for Redis clients");
 }
 
 #[test]
 fn too_long_value_is_refused_before_it_is_received() {
-    let (server, _dir) = Server::in_memory(&["--max-value-bytes", "100000"]);
+    let (server, _dir) = in_memory(&["--max-value-bytes", "100000"]);
     let mut raw = server.raw();
     raw.set_large(100_000);
     raw.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100001\r\n");
@@ -95,10 +90,7 @@ fn too_long_value_is_refused_before_it_is_received() {
 
 #[test]
 fn before_authentication_only_small_requests_are_read() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = secret_file(dir.path(), "s3cret\n");
-    let flags = ["--password-file", path.to_str().unwrap()];
-    let (server, _dir) = Server::in_memory(&flags);
+    let (server, _dir) = guarded();
     for frame in [&b"*11\r\n"[..], b"*2\r\n$3\r\nGET\r\n$16385\r\n"] {
         let mut raw = server.raw();
         raw.send(frame);
@@ -112,7 +104,7 @@ fn before_authentication_only_small_requests_are_read() {
 
 #[test]
 fn length_announced_by_a_request_allocates_no_memory() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let before = resident_bytes(&server);
     let half_open: Vec<_> = (0..100)
         .map(|_| {
@@ -132,7 +124,7 @@ fn length_announced_by_a_request_allocates_no_memory() {
 
 #[test]
 fn slow_senders_do_not_delay_other_clients() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut slow: Vec<_> = (0..50).map(|_| server.raw()).collect();
     for byte in b"*2\r\n$3\r\nGET\r\n$1\r\nk\r" {
         for raw in &mut slow {
@@ -147,7 +139,7 @@ fn slow_senders_do_not_delay_other_clients() {
 
 #[test]
 fn unread_replies_use_only_limited_memory_in_the_server() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut raw = server.raw();
     raw.set_large(100_000);
     let before = resident_bytes(&server);
@@ -168,13 +160,13 @@ fn unread_replies_use_only_limited_memory_in_the_server() {
 
 #[test]
 fn all_clients_share_one_memory_budget() {
-    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
+    let (server, _dir) = in_memory(&["--max-client-memory-mib", "16"]);
     check_client_memory_budget(server.addr.port(), server.process.id());
 }
 
 #[test]
 fn watched_keys_count_towards_the_memory_budget() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut raw = server.raw();
     for key in 0..100 {
         raw.ask(format!("WATCH {key:0>10000}\r\n").as_bytes(), b"+OK\r\n");
@@ -184,7 +176,7 @@ fn watched_keys_count_towards_the_memory_budget() {
 
 #[test]
 fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
-    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
+    let (server, _dir) = in_memory(&["--max-client-memory-mib", "16"]);
     let mut raw = server.raw();
     raw.set_large(1 << 20);
 
@@ -196,8 +188,7 @@ fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
 
 #[test]
 fn getrange_reply_does_not_keep_the_whole_value_in_memory() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
+    let (server, _dir) = on_disk(&[]);
     let mut raw = server.raw();
     raw.set_large(1 << 20);
     let before = memory_bytes(server.process.id(), "VmHWM");
@@ -210,7 +201,7 @@ fn getrange_reply_does_not_keep_the_whole_value_in_memory() {
 #[test]
 fn size_of_a_reply_with_many_values_is_limited() {
     // The limit on a reply is half of the memory budget plus 1 MiB.
-    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "126"]);
+    let (server, _dir) = in_memory(&["--max-client-memory-mib", "126"]);
     let mut raw = server.raw();
     raw.set_large(1_000_000);
     let before = memory_bytes(server.process.id(), "VmHWM");
@@ -233,24 +224,20 @@ fn size_of_a_reply_with_many_values_is_limited() {
 
 #[test]
 fn value_cannot_grow_beyond_the_limit_on_a_reply() {
-    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "126"]);
+    let (server, _dir) = in_memory(&["--max-client-memory-mib", "126"]);
     let mut raw = server.raw();
     raw.send(b"SETRANGE k 67108863 x\r\nAPPEND k y\r\n");
     raw.expect(b":67108864\r\n-ERR string exceeds maximum allowed size");
 }
 
 #[test]
-fn ten_thousand_idle_connections_take_little_memory() {
-    const CONNECTIONS: usize = 10_000;
+fn idle_connections_take_little_memory() {
     const BYTES_EACH: u64 = 10 << 10;
+    let connections = size(3000, 10_000);
     let limit = getrlimit(Resource::Nofile);
-    let needed = CONNECTIONS as u64 + 1000;
+    let needed = connections as u64 + 1000;
     if limit.maximum.is_some_and(|hard| hard < needed) {
-        eprintln!(
-            "SKIPPED: the hard limit on open files is {:?}, {needed} are needed",
-            limit.maximum
-        );
-        return;
+        return skip(&format!("the hard limit on open files is below {needed}"));
     }
     if limit.current.is_some_and(|soft| soft < needed) {
         let raised = Rlimit {
@@ -259,11 +246,9 @@ fn ten_thousand_idle_connections_take_little_memory() {
         };
         setrlimit(Resource::Nofile, raised).unwrap();
     }
-    let (server, _dir) = Server::in_memory(&["--max-connections", "10100"]);
+    let (server, _dir) = in_memory(&["--max-connections", "10100"]);
     let before = resident_bytes(&server);
-    let mut idle: Vec<TcpStream> = (0..CONNECTIONS)
-        .map(|_| TcpStream::connect(server.addr).unwrap())
-        .collect();
+    let mut idle: Vec<TcpStream> = (0..connections).map(|_| server.raw().stream).collect();
     // Each connection sends one command first, so that it has used buffers, which it must release.
     // They send one after another: requests that wait together need memory too, which the allocator
     // keeps.
@@ -271,18 +256,13 @@ fn ten_thousand_idle_connections_take_little_memory() {
     let mut reply = [0; 10_010];
     for stream in &mut idle {
         stream.write_all(request.as_bytes()).unwrap();
-        stream.set_read_timeout(Some(DEADLINE)).unwrap();
         stream.read_exact(&mut reply).unwrap();
     }
-    until("all connections", || {
-        (server.info("connected_clients") as usize > CONNECTIONS).then_some(())
+    wait_until("all connections", || {
+        server.info("connected_clients") as usize > connections
     });
     let grown = resident_bytes(&server).saturating_sub(before);
-    eprintln!("{} bytes per idle connection", grown / CONNECTIONS as u64);
-    assert!(
-        grown < CONNECTIONS as u64 * BYTES_EACH,
-        "{} bytes per idle connection",
-        grown / CONNECTIONS as u64
-    );
+    let bytes_each = grown / connections as u64;
+    assert!(bytes_each < BYTES_EACH, "{bytes_each} bytes each");
     is_alive(&server);
 }

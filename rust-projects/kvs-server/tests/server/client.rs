@@ -4,22 +4,23 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use redis::Commands;
-use test_support::{is_installed, skip, stderr, stdout};
+use resp::Reply;
+use test_support::{Server, call, is_installed, number, skip, stderr, stdout};
 
-use crate::harness::{CLIENT, Server, client};
+use crate::harness::{CLIENT, client, in_memory};
 
 #[test]
 fn exported_data_can_be_imported_into_another_server() {
-    let (from, dir) = Server::in_memory(&[]);
+    let (from, dir) = in_memory(&[]);
     let mut db = from.connect();
     for n in 0..3000 {
-        let () = db
-            .set(format!("key:{n:05}"), format!("value {n}\n"))
-            .unwrap();
+        call(
+            &mut db,
+            &["SET", &format!("key:{n:05}"), &format!("value {n}\n")],
+        );
     }
-    let () = db.set(&b"\xff\x00raw"[..], &b"\x80\x81"[..]).unwrap();
-    let () = db.set_ex("temporary", "v", 1000).unwrap();
+    db.call(&[b"SET", b"\xff\x00raw", b"\x80\x81"]).unwrap();
+    from.play("a1 SET temporary v EX 1000");
     from.raw()
         .ask(b"SELECT 15\r\nSET other v\r\n", b"+OK\r\n+OK\r\n");
     let file = dir.path().join("pairs.jsonl");
@@ -28,7 +29,7 @@ fn exported_data_can_be_imported_into_another_server() {
     assert!(export.status.success(), "{}", stderr(&export));
     assert_eq!(fs::read_to_string(file).unwrap().lines().count(), 3003);
 
-    let (to, _dir) = Server::in_memory(&[]);
+    let (to, _dir) = in_memory(&[]);
     let import = client(&to, &["import", file]);
     assert!(import.status.success(), "{}", stderr(&import));
     assert!(
@@ -39,12 +40,10 @@ fn exported_data_can_be_imported_into_another_server() {
     assert_eq!(to.keys(), 3002);
     to.raw()
         .ask(b"SELECT 15\r\nEXISTS other\r\n", b"+OK\r\n:1\r\n");
-    assert_eq!(db.get::<_, String>("key:02999").unwrap(), "value 2999\n");
-    assert_eq!(
-        db.get::<_, Vec<u8>>(&b"\xff\x00raw"[..]).unwrap(),
-        b"\x80\x81"
-    );
-    assert!(db.ttl::<_, i64>("temporary").unwrap() > 900);
+    assert_eq!(to.call(&["GET", "key:02999"]), Reply::bulk("value 2999\n"));
+    let raw = db.call(&[b"GET", b"\xff\x00raw"]).unwrap();
+    assert_eq!(raw, Reply::bulk(&b"\x80\x81"[..]));
+    assert!(number(&to.call(&["TTL", "temporary"])) > 900);
 
     let sorted = |server: &Server| {
         let export = client(server, &["export", "-"]);
@@ -72,8 +71,8 @@ fn collections(server: &Server) -> [resp::Reply; 6] {
 #[test]
 fn collections_larger_than_one_reply_are_exported() {
     // With this option, a request or a reply may have 9 MiB.
-    let (from, dir) = Server::in_memory(&["--max-client-memory-mib=16"]);
-    let [(expected, _first), (to, _second)] = [(); 2].map(|()| Server::in_memory(&[]));
+    let (from, dir) = in_memory(&["--max-client-memory-mib=16"]);
+    let [(expected, _first), (to, _second)] = [(); 2].map(|()| in_memory(&[]));
     for server in [&from, &expected] {
         let mut client = test_support::connect(server.addr.port());
         let mut call = |request: &[&str]| test_support::call(&mut client, request);
@@ -96,8 +95,7 @@ fn collections_larger_than_one_reply_are_exported() {
         ]);
         call(&["XDEL", "stream", "40"]);
     }
-    let refusal = redis::cmd("DUMP").arg("list").exec(&mut from.connect());
-    assert!(refusal.unwrap_err().to_string().contains("in parts"));
+    assert!(format!("{:?}", from.call(&["DUMP", "list"])).contains("in parts"));
     let file = dir.path().join("pairs.jsonl");
     for (server, action) in [(&from, "export"), (&to, "import")] {
         let output = client(server, &[action, file.to_str().unwrap()]);
@@ -114,7 +112,7 @@ fn line(key: &str) -> String {
 
 #[test]
 fn import_skips_byte_order_marks() {
-    let (server, dir) = Server::in_memory(&[]);
+    let (server, dir) = in_memory(&[]);
     let file = dir.path().join("pairs.jsonl");
     let parts = [line("a"), "\r\n".to_owned(), line("b")];
     fs::write(&file, parts.map(|part| format!("\u{feff}{part}")).concat()).unwrap();
@@ -131,7 +129,7 @@ fn import_says_which_line_cannot_be_stored() {
         (without_value, "line 3", "nothing was stored", 0),
         (with_long_key, "line 2", "2 pairs were stored", 2),
     ] {
-        let (server, dir) = Server::in_memory(&[]);
+        let (server, dir) = in_memory(&[]);
         let file = dir.path().join("pairs.jsonl");
         fs::write(&file, text).unwrap();
         let import = client(&server, &["import", file.to_str().unwrap()]);
@@ -147,7 +145,7 @@ fn import_says_which_line_cannot_be_stored() {
 
 #[test]
 fn import_names_the_line_with_a_value_that_is_too_large() {
-    let (server, dir) = Server::in_memory(&["--max-value-bytes=1000"]);
+    let (server, dir) = in_memory(&["--max-value-bytes=1000"]);
     let file = dir.path().join("pairs.jsonl");
     let large = format!(r#"{{"key":"b","value":"{}"}}"#, "x".repeat(32 << 20));
     fs::write(&file, line("a") + &large).unwrap();
@@ -158,7 +156,7 @@ fn import_names_the_line_with_a_value_that_is_too_large() {
 
 #[test]
 fn import_from_standard_input_stops_at_the_invalid_line() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut import = Command::new(CLIENT)
         .args(["import", "-", "--addr", &server.addr.to_string()])
         .stdin(Stdio::piped())
@@ -183,12 +181,12 @@ fn import_from_standard_input_stops_at_the_invalid_line() {
 
 #[test]
 fn failed_export_does_not_overwrite_the_existing_file() {
-    let (server, dir) = Server::in_memory(&[]);
+    let (server, dir) = in_memory(&[]);
     let file = dir.path().join("pairs.jsonl");
     let older = r#"{"key":"older","value":""}"#;
     fs::write(&file, older).unwrap();
     drop(server);
-    let (gone, _dir) = Server::in_memory(&[]);
+    let (gone, _dir) = in_memory(&[]);
     let addr = gone.addr.to_string();
     gone.kill();
     let export = Command::new(CLIENT)
@@ -201,7 +199,7 @@ fn failed_export_does_not_overwrite_the_existing_file() {
 
 #[test]
 fn export_replaces_only_an_earlier_export() {
-    let (server, dir) = Server::in_memory(&[]);
+    let (server, dir) = in_memory(&[]);
     let file = dir.path().join("file");
     for (content, is_replaced) in [
         ("a segment", false),
@@ -219,7 +217,7 @@ fn export_replaces_only_an_earlier_export() {
 /// As root, `export /dev/stdout` would replace this link.
 #[test]
 fn export_replaces_only_a_regular_file() {
-    let (server, dir) = Server::in_memory(&[]);
+    let (server, dir) = in_memory(&[]);
     let link = dir.path().join("stdout");
     std::os::unix::fs::symlink("/proc/self/fd/1", &link).unwrap();
     let export = client(&server, &["export", link.to_str().unwrap()]);
@@ -229,7 +227,7 @@ fn export_replaces_only_a_regular_file() {
 
 #[test]
 fn export_names_the_file_that_it_cannot_write() {
-    let (server, dir) = Server::in_memory(&[]);
+    let (server, dir) = in_memory(&[]);
     server.raw().set_large(1 << 20);
     let file = dir.path().join("pairs.jsonl");
     let export = Command::new("sh")
@@ -244,11 +242,8 @@ fn export_names_the_file_that_it_cannot_write() {
 
 #[test]
 fn scan_prints_keys_or_pairs_up_to_a_limit() {
-    let (server, _dir) = Server::in_memory(&[]);
-    let mut db = server.connect();
-    for key in ["user:1", "user:2", "user:3", "other"] {
-        let () = db.set(key, "v").unwrap();
-    }
+    let (server, _dir) = in_memory(&[]);
+    server.play("a1 MSET user:1 v user:2 v user:3 v other v");
     let lines = |args: &[&str]| {
         let output = client(&server, args);
         assert!(output.status.success(), "{}", stderr(&output));
@@ -269,13 +264,13 @@ fn scan_prints_keys_or_pairs_up_to_a_limit() {
 #[test]
 fn pairs_larger_than_socket_buffers_can_be_exported() {
     const PAIRS: usize = 300;
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut db = server.connect();
     // The requests and replies for one page of keys are much larger than the sockets' buffers, so
     // client and server must each read before they have written everything.
     let key = |n: usize| format!("{n:03}{}", "k".repeat(60_000));
     for n in 0..PAIRS {
-        let () = db.set(key(n), "v".repeat(100_000)).unwrap();
+        call(&mut db, &["SET", &key(n), &"v".repeat(100_000)]);
     }
     for args in [
         &["scan", "--json", "--timeout-s", "20"][..],
@@ -289,9 +284,9 @@ fn pairs_larger_than_socket_buffers_can_be_exported() {
 
 #[test]
 fn control_characters_are_escaped_only_for_a_terminal() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let value = b"\x1b[2J\xc2\x9b\xff caf\xc3\xa9";
-    let () = server.connect().set("k", &value[..]).unwrap();
+    server.connect().call(&[b"SET", b"k", value]).unwrap();
     assert_eq!(
         client(&server, &["get", "k"]).stdout.trim_ascii_end(),
         value

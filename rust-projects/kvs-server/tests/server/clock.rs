@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::Command;
 
-use redis::Commands;
-use test_support::{FakeClock, skip, until};
+use resp::Reply;
+use test_support::{FakeClock, Server, call, number, skip, wait_until};
 
-use crate::harness::{SERVER, Server};
+use crate::harness::SERVER;
 
 const DAY_S: i64 = 86_400;
 
@@ -14,7 +14,7 @@ fn start(dir: &Path, clock: &FakeClock) -> Server {
     let mut command = Command::new(SERVER);
     command.arg("--data-dir").arg(dir.join("data"));
     clock.attach(&mut command);
-    Server::run(command).unwrap()
+    Server::start(command)
 }
 
 #[test]
@@ -24,22 +24,22 @@ fn clock_jump_affects_only_absolute_expiry_times() {
         return skip("libfaketime is not installed");
     };
     let mut server = start(dir.path(), &clock);
-    let mut db = server.connect();
-    let () = db.set_ex("relative", "x", 3600).unwrap();
-    let () = db.set("absolute", "x").unwrap();
-    let in_an_hour: i64 = db.expire_time("relative").unwrap();
-    let () = db.expire_at("absolute", in_an_hour).unwrap();
+    server.play("a1 SET relative x EX 3600");
+    let in_an_hour = number(&server.call(&["EXPIRETIME", "relative"]));
+    server.play(&format!(
+        "a1 SET absolute x\n a1 EXPIREAT absolute {in_an_hour} => :1"
+    ));
 
     clock.set_offset(DAY_S).unwrap();
-    until("the server removes the key with the absolute time", || {
-        (server.info("expired_keys") == 1).then_some(())
+    wait_until("the server removes the key with the absolute time", || {
+        server.info("expired_keys") == 1
     });
     // The TTL also lasts across restarts, even if the clock is set back in between.
     for offset in [DAY_S, -DAY_S] {
         assert!(server.terminate().success());
         clock.set_offset(offset).unwrap();
         server = start(dir.path(), &clock);
-        let ttl: i64 = server.connect().ttl("relative").unwrap();
+        let ttl = number(&server.call(&["TTL", "relative"]));
         assert!((1..=3600).contains(&ttl), "{ttl}");
     }
 }
@@ -51,14 +51,18 @@ fn expired_key_stays_gone_if_the_clock_is_set_back() {
         return skip("libfaketime is not installed");
     };
     for (days, option) in [(1, "PXAT"), (2, "PX")] {
-        let server = start(dir.path(), &clock);
+        let mut server = start(dir.path(), &clock);
         let mut db = server.connect();
-        let (s, us): (u64, u64) = redis::cmd("TIME").query(&mut db).unwrap();
-        let time = 5 + u64::from(option == "PXAT") * (s * 1000 + us / 1000);
-        let set = ("key", "x", option, time);
-        redis::cmd("SET").arg(set).exec(&mut db).unwrap();
+        let Reply::Array(now) = call(&mut db, &["TIME"]) else {
+            panic!("TIME returns seconds and microseconds")
+        };
+        let now_ms = number(&now[0]) * 1000 + number(&now[1]) / 1000;
+        let time = if option == "PXAT" { now_ms + 5 } else { 5 };
+        let set = ["SET", "key", "x", option, &time.to_string()];
+        assert_eq!(call(&mut db, &set), Reply::OK);
+
         // The server usually stops before its next search for expired keys.
-        while db.exists("key").unwrap() {}
+        while number(&call(&mut db, &["EXISTS", "key"])) == 1 {}
         assert!(server.terminate().success());
         clock.set_offset(-days * DAY_S).unwrap();
         assert_eq!(start(dir.path(), &clock).keys(), 0, "{option}");

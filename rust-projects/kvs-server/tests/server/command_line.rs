@@ -6,9 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Output};
 
-use test_support::{Process, stderr, stdout, until};
+use test_support::{Process, assert_failure, private_file, stderr, stdout, until};
 
-use crate::harness::{CLIENT, SERVER, Server, client, engines, secret_file};
+use crate::harness::{CLIENT, SERVER, client, engines, in_memory, on_disk, run, start};
 
 fn server(flags: &[&str]) -> Output {
     Command::new(SERVER).args(flags).output().unwrap()
@@ -94,59 +94,50 @@ fn help_describes_each_program_and_has_examples() {
 
 #[test]
 fn invalid_command_line_exits_with_code_2_and_a_reason() {
-    for flags in [
-        &["--engine", "rocks"][..],
-        &["--addr", "nowhere"],
-        &["--sync", "sometimes"],
-        &["--log-level", "kvs_server=loud"],
-        &["--log-level", "warn,loud"],
-        &["--max-connections", "0"],
-        &["--threads", "0"],
-        &["--sync-interval-ms", "0"],
-        &["extra"],
+    let dir = tempfile::tempdir().unwrap();
+    for (program, arguments, message) in [
+        (SERVER, "--engine rocks", "rocks"),
+        (SERVER, "--addr nowhere", "--addr"),
+        (SERVER, "--sync sometimes", "sometimes"),
+        (SERVER, "--log-level kvs_server=loud", "loud"),
+        (SERVER, "--log-level warn,loud", "loud"),
+        (SERVER, "--max-connections 0", "--max-connections"),
+        (SERVER, "--threads 0", "--threads"),
+        (SERVER, "--sync-interval-ms 0", "--sync-interval-ms"),
+        (SERVER, "extra", "extra"),
+        (CLIENT, "", "Usage"),
+        (CLIENT, "get", "<KEY>"),
+        (CLIENT, "get a extra", "extra"),
+        (CLIENT, "set a", "<VALUE>"),
+        (CLIENT, "set a b extra", "extra"),
+        (CLIENT, "rm", "<KEY>"),
+        (CLIENT, "unknown", "unknown"),
+        (CLIENT, "get a --addr nowhere", "--addr"),
+        (CLIENT, "get a --password-file missing", "missing"),
     ] {
-        let output = server(flags);
-        assert_eq!(output.status.code(), Some(2), "{flags:?}");
-        assert!(!stderr(&output).is_empty());
-    }
-    for args in [
-        &[][..],
-        &["get"],
-        &["get", "a", "b"],
-        &["set", "a"],
-        &["set", "a", "b", "c"],
-        &["rm"],
-        &["unknown"],
-        &["get", "a", "--addr", "nowhere"],
-        &["get", "a", "--password-file", "/nonexistent"],
-    ] {
-        let output = bare_client(args);
-        assert_eq!(output.status.code(), Some(2), "{args:?}");
-        assert!(!stderr(&output).is_empty());
+        assert_failure(&run(program, dir.path(), arguments), 2, message);
     }
 }
 
 #[test]
 fn a_public_address_without_a_password_is_refused() {
     let output = server(&["--addr", "0.0.0.0:0", "--engine", "memory"]);
-    assert_eq!(output.status.code(), Some(2));
-    assert!(stderr(&output).contains("--password-file"));
+    assert_failure(&output, 2, "--password-file");
 }
 
 #[test]
 fn a_password_file_that_everyone_can_read_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let path = secret_file(dir.path(), "s3cret");
+    let path = dir.path().join("password");
+    private_file(&path, "s3cret");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
     let output = server(&["--password-file", path.to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(2));
-    assert!(stderr(&output).contains("chmod 600"));
+    assert_failure(&output, 2, "chmod 600");
 }
 
 #[test]
 fn log_has_version_address_engine_directory_and_sync_policy() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &["--sync", "interval"]);
+    let (server, dir) = on_disk(&["--sync", "interval"]);
     let log = server.log();
     for part in [
         env!("CARGO_PKG_VERSION"),
@@ -161,13 +152,12 @@ fn log_has_version_address_engine_directory_and_sync_policy() {
 
 #[test]
 fn error_says_which_port_is_in_use() {
-    let (first, _dir) = Server::in_memory(&[]);
+    let (first, _dir) = in_memory(&[]);
     let addr = first.addr.to_string();
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     let output = server(&["--addr", &addr, "--data-dir", path]);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains(&addr));
+    assert_failure(&output, 1, &addr);
     assert!(stderr(&output).contains("--addr"));
     // Because the port is in use, the server must not create any data.
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
@@ -176,32 +166,26 @@ fn error_says_which_port_is_in_use() {
 #[test]
 fn a_second_server_on_the_same_directory_is_refused() {
     for engine in engines(["kvs", "sled", "fjall"]) {
-        let dir = tempfile::tempdir().unwrap();
-        let first = Server::start(dir.path(), &["--engine", engine]);
-        let refusal = Server::try_start(dir.path(), &["--engine", engine]).err();
-        assert!(
-            refusal.as_ref().is_some_and(|log| log.contains("in use")),
-            "{engine}: {refusal:?}"
-        );
+        let (mut first, dir) = on_disk(&["--engine", engine]);
+        let options = format!("-p0 --data-dir=. --engine={engine}");
+        assert_failure(&run(SERVER, dir.path(), &options), 1, "in use");
         assert!(first.terminate().success());
-        Server::start(dir.path(), &[]);
+        start(dir.path(), &[]);
     }
 }
 
 #[test]
 fn engine_of_the_existing_data_is_the_default() {
     for (engine, other) in [("kvs", "sled"), ("sled", "kvs")] {
-        let dir = tempfile::tempdir().unwrap();
-        let server = Server::start(dir.path(), &["--engine", engine]);
+        let (server, dir) = on_disk(&["--engine", engine]);
         assert!(client(&server, &["set", "key", engine]).status.success());
         let warnings = server.log().matches("can lose acknowledged writes").count();
         assert_eq!(warnings, usize::from(engine == "sled"));
         server.kill();
-        let refusal = Server::try_start(dir.path(), &["--engine", other])
-            .err()
-            .unwrap();
+        let options = format!("-p0 --data-dir=. --engine={other}");
+        let refusal = stderr(&run(SERVER, dir.path(), &options));
         assert!(refusal.contains(&format!("engine `{engine}`")), "{refusal}");
-        let server = Server::start(dir.path(), &[]);
+        let server = start(dir.path(), &[]);
         assert!(server.log().contains(&format!("engine={engine}")));
         assert_eq!(
             stdout(&client(&server, &["get", "key"])),
@@ -222,9 +206,7 @@ fn missing_feature_is_refused_with_the_command_that_builds_it() {
     ] {
         if !is_built {
             let dir = tempfile::tempdir().unwrap();
-            let mut command = Command::new(SERVER);
-            command.arg(option).current_dir(&dir);
-            let refusal = Server::run(command).err().unwrap();
+            let refusal = stderr(&run(SERVER, dir.path(), &format!("-p0 {option}")));
             assert!(refusal.contains(&format!("-p kvs-server --features {feature}")));
             assert_eq!(dir.path().read_dir().unwrap().count(), 0);
         }
@@ -234,14 +216,14 @@ fn missing_feature_is_refused_with_the_command_that_builds_it() {
 #[test]
 fn port_replaces_the_port_of_the_address() {
     let port = test_support::free_ports(1).start.to_string();
-    let (server, _dir) = Server::in_memory(&["--port", &port]);
+    let (server, _dir) = in_memory(&["--port", &port]);
     bare_client(&["set", "key", "value", "--port", &port]);
     assert_eq!(server.keys(), 1);
 }
 
 #[test]
 fn client_output_and_exit_codes_match_the_talent_plan_course() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let set = client(&server, &["set", "key", "value"]);
     assert!(set.status.success() && set.stdout.is_empty() && set.stderr.is_empty());
     assert_eq!(stdout(&client(&server, &["get", "key"])), "value\n");
@@ -263,8 +245,7 @@ fn client_output_and_exit_codes_match_the_talent_plan_course() {
 fn client_reports_that_no_server_is_running() {
     let addr = format!("127.0.0.1:{}", test_support::free_ports(1).start);
     let output = bare_client(&["get", "key", "--addr", &addr]);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains(&addr), "{}", stderr(&output));
+    assert_failure(&output, 1, &addr);
 }
 
 #[test]
@@ -278,8 +259,7 @@ fn server_refuses_the_directories_of_a_node() {
     let addr = taken.local_addr().unwrap().to_string();
     for dir in [node.path(), &state] {
         let output = server(&["--addr", &addr, "--data-dir", dir.to_str().unwrap()]);
-        assert_eq!(output.status.code(), Some(1));
-        assert!(stderr(&output).contains("kvs-node"), "{output:?}");
+        assert_failure(&output, 1, "kvs-node");
     }
 }
 

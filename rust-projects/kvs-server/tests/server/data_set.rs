@@ -1,155 +1,97 @@
-//! Imports a data set, serves it, and repeatedly kills the server under load.
+//! Stores a data set, serves it, and repeatedly kills the server under load.
 //!
-//! The short run is part of the test suite. The long run takes any file that `kvs-client import`
-//! accepts:
+//! The short run is part of the test suite. The long run takes a file with lines such as
+//! `{"key":"a","value":"1"}`:
 //!
 //! ```console
-//! $ KEYPROOF_KILLS=100 KEYPROOF_PAIRS=pairs.jsonl cargo test --release -p kvs-server --test server data_set -- --nocapture
+//! $ KEYPROOF_KILLS=100 KEYPROOF_PAIRS=pairs.jsonl cargo test --release -p kvs-server --test server data_set
 //! ```
 
-use std::collections::HashMap;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::collections::BTreeMap;
+use std::net::TcpStream;
 use std::thread;
-use std::time::{Duration, Instant};
 
-use crate::harness::{CLIENT, Server};
+use resp::{Client, Reply};
+use test_support::size;
+
+use crate::harness::{kill_under_load, on_disk, start};
 
 const WRITERS: usize = 8;
+/// Number of keys in one request that stores or reads the data set.
+const BATCH: usize = 500;
 
-/// The writes of one client between a start of the server and its kill.
-struct Round {
-    /// Last acknowledged value of each key that the client wrote.
-    acknowledged: HashMap<String, String>,
-    /// The key and value that the client was writing when the server was killed.
-    in_flight: Option<(String, String)>,
-    writes: u64,
-}
-
-/// Overwrites the keys of one writer, starting at index `from`, until the connection fails. Each
-/// value contains the number `round`.
-fn write_until_killed(addr: SocketAddr, keys: &[String], from: usize, round: u64) -> Round {
-    let mut done = Round {
-        acknowledged: HashMap::new(),
-        in_flight: None,
-        writes: 0,
-    };
-    let client = redis::Client::open(format!("redis://{addr}/")).unwrap();
-    let Ok(mut db) = client.get_connection() else {
-        return done;
-    };
-    for key in keys.iter().cycle().skip(from) {
-        let value = format!("round {round}, write {}", done.writes);
-        let answer: redis::RedisResult<()> = redis::cmd("SET").arg(key).arg(&value).query(&mut db);
-        if answer.is_err() {
-            done.in_flight = Some((key.clone(), value));
-            break;
-        }
-        done.acknowledged.insert(key.clone(), value);
-        done.writes += 1;
+#[test]
+fn data_survives_kills_of_the_server_under_load() {
+    let kills = std::env::var("KEYPROOF_KILLS").map_or(size(2, 5), |it| it.parse().unwrap());
+    let mut expected = data_set();
+    let keys = Vec::from_iter(expected.keys().cloned());
+    let (mut server, dir) = on_disk(&["--sync=always"]);
+    for batch in keys.chunks(BATCH) {
+        let mut request = vec!["MSET"];
+        request.extend(batch.iter().flat_map(|key| [key.as_str(), &expected[key]]));
+        assert_eq!(server.call(&request), Reply::OK);
     }
-    done
+
+    for round in 0..kills {
+        let writes = thread::scope(|scope| {
+            let mut writers = Vec::new();
+            for share in keys.chunks(keys.len().div_ceil(WRITERS)) {
+                let client = server.connect();
+                writers.push(scope.spawn(move || write_until_killed(client, share, round)));
+            }
+            kill_under_load(server, round);
+            Vec::from_iter(writers.into_iter().map(|writer| writer.join().unwrap()))
+        });
+
+        server = start(dir.path(), &["--sync=always"]);
+        for mut writes in writes {
+            // The write that got no reply may have been stored or not.
+            let (key, value) = writes.pop().unwrap();
+            expected.extend(writes);
+            if server.call(&["GET", &key]) == Reply::bulk(value.clone()) {
+                expected.insert(key, value);
+            }
+        }
+
+        assert_eq!(server.keys(), keys.len() as i64);
+        for batch in keys.chunks(BATCH) {
+            let mut request = vec!["MGET"];
+            request.extend(batch.iter().map(String::as_str));
+            let values = batch.iter().map(|key| Reply::bulk(expected[key].clone()));
+            assert_eq!(server.call(&request), Reply::Array(values.collect()));
+        }
+    }
 }
 
-fn kvs_client(addr: SocketAddr, verb: &str, file: &Path) {
-    let output = Command::new(CLIENT)
-        .args([verb, "--addr", &addr.to_string()])
-        .arg(file)
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+/// Overwrites `keys` until the connection fails. Returns the pairs that it has sent: all but the
+/// last one were acknowledged.
+fn write_until_killed(
+    mut client: Client<TcpStream>,
+    keys: &[String],
+    round: usize,
+) -> Vec<(String, String)> {
+    let mut writes = Vec::new();
+    for key in keys.iter().cycle().skip(round * 7919) {
+        let value = format!("round {round}, write {}", writes.len());
+        let reply = client.call(&[b"SET", key.as_bytes(), value.as_bytes()]);
+        writes.push((key.clone(), value));
+        let Ok(reply) = reply else { break };
+        assert_eq!(reply, Reply::OK);
+    }
+    writes
 }
 
-fn pairs(file: &Path) -> HashMap<String, String> {
-    let text = std::fs::read_to_string(file).unwrap();
+fn data_set() -> BTreeMap<String, String> {
+    let Some(file) = std::env::var_os("KEYPROOF_PAIRS") else {
+        let pair = |number: usize| (format!("city:{number:05}"), "x".repeat(number % 200));
+        return (0..5000).map(pair).collect();
+    };
+
     let pair = |line: &str| {
         let value: serde_json::Value = serde_json::from_str(line).unwrap();
         let text = |field: &str| value[field].as_str().unwrap().to_owned();
         (text("key"), text("value"))
     };
+    let text = std::fs::read_to_string(file).unwrap();
     text.lines().map(pair).collect()
-}
-
-fn small_data_set(dir: &Path) -> PathBuf {
-    let file = dir.join("pairs.jsonl");
-    let line = |i: u32| {
-        format!(
-            "{{\"key\":\"city:{i:05}\",\"value\":\"{}\"}}\n",
-            "x".repeat(i as usize % 200)
-        )
-    };
-    std::fs::write(&file, (0..5_000).map(line).collect::<String>()).unwrap();
-    file
-}
-
-#[test]
-fn data_survives_kills_of_the_server_under_load() {
-    let kills: u64 = std::env::var("KEYPROOF_KILLS").map_or(5, |kills| kills.parse().unwrap());
-    let dir = tempfile::tempdir().unwrap();
-    let file = std::env::var_os("KEYPROOF_PAIRS")
-        .map_or_else(|| small_data_set(dir.path()), PathBuf::from);
-    let data = dir.path().join("data");
-    let flags = ["--sync", "always"];
-    let server = Server::start(&data, &flags);
-    let began = Instant::now();
-    kvs_client(server.addr, "import", &file);
-    let mut expected = pairs(&file);
-    let mut keys: Vec<String> = expected.keys().cloned().collect();
-    keys.sort();
-    eprintln!("imported {} pairs in {:?}", keys.len(), began.elapsed());
-    let shares: Vec<Vec<String>> = (0..WRITERS)
-        .map(|writer| keys.iter().skip(writer).step_by(WRITERS).cloned().collect())
-        .collect();
-    let mut server = server;
-    let mut writes = 0;
-    let mut slowest = Duration::ZERO;
-    for round in 0..kills {
-        let (addr, from) = (server.addr, (round * 7919) as usize);
-        let rounds: Vec<Round> = thread::scope(|scope| {
-            let mut writers = Vec::new();
-            for keys in &shares {
-                writers.push(scope.spawn(move || write_until_killed(addr, keys, from, round)));
-            }
-            thread::sleep(Duration::from_millis(50 + 17 * (round % 20)));
-            server.kill();
-            writers
-                .into_iter()
-                .map(|writer| writer.join().unwrap())
-                .collect()
-        });
-        let began = Instant::now();
-        server = Server::start(&data, &flags);
-        slowest = slowest.max(began.elapsed());
-        let mut db = server.connect();
-        for done in rounds {
-            writes += done.writes;
-            expected.extend(done.acknowledged);
-            if let Some((key, value)) = done.in_flight {
-                let found: String = redis::cmd("GET").arg(&key).query(&mut db).unwrap();
-                assert!(
-                    found == value || found == expected[&key],
-                    "kill {round}: {key} holds {found:?}, acknowledged was {:?}",
-                    expected[&key]
-                );
-                expected.insert(key, found);
-            }
-        }
-        let exported = dir.path().join("export.jsonl");
-        let _ = std::fs::remove_file(&exported);
-        kvs_client(server.addr, "export", &exported);
-        assert!(
-            pairs(&exported) == expected,
-            "kill {round}: the export differs from what was acknowledged"
-        );
-    }
-    assert!(
-        writes > kills * WRITERS as u64,
-        "hardly any load: {writes} writes"
-    );
-    eprintln!("{kills} kills, {writes} acknowledged writes, slowest restart {slowest:?}");
 }

@@ -1,21 +1,23 @@
 //! Tests that acknowledged writes survive crashes, and that concurrent writes share syncs.
 
+use std::net::TcpStream;
 use std::os::unix::fs::MetadataExt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use redis::Commands;
-use test_support::{Signal, until};
+use resp::{Client, Reply};
+use test_support::{Server, Signal, call, number, size, until, wait_until};
 
-use crate::harness::{Server, client, engines};
+use crate::harness::{
+    SERVER, client, command, engines, in_memory, kill_under_load, on_disk, start,
+};
 
 #[test]
 fn concurrent_increments_are_exact_and_share_syncs() {
     const CLIENTS: u64 = 64;
     const ROUNDS: u64 = 50;
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &["--sync", "always"]);
+    let (server, dir) = on_disk(&["--sync", "always"]);
     let before = server.info("syncs_total");
     thread::scope(|scope| {
         for _ in 0..CLIENTS {
@@ -23,7 +25,7 @@ fn concurrent_increments_are_exact_and_share_syncs() {
                 let mut db = server.connect();
                 let mut last = 0;
                 for _ in 0..ROUNDS {
-                    let n: u64 = db.incr("n", 1).unwrap();
+                    let n = number(&call(&mut db, &["INCR", "n"]));
                     assert!(n > last, "{n} after {last}");
                     last = n;
                 }
@@ -31,7 +33,7 @@ fn concurrent_increments_are_exact_and_share_syncs() {
         }
     });
     let syncs = server.info("syncs_total") - before;
-    let total: u64 = server.connect().get("n").unwrap();
+    let total = number(&server.call(&["GET", "n"])) as u64;
     assert_eq!(total, CLIENTS * ROUNDS);
     assert!(syncs > 0, "nothing was synced");
     assert!(
@@ -39,111 +41,70 @@ fn concurrent_increments_are_exact_and_share_syncs() {
         "{syncs} syncs for {total} acknowledged increments"
     );
     server.kill();
-    let server = Server::start(dir.path(), &[]);
-    let after: u64 = server.connect().get("n").unwrap();
+    let server = start(dir.path(), &[]);
+    let after = number(&server.call(&["GET", "n"])) as u64;
     assert_eq!(after, total);
 }
 
-/// Lets each writer count up its own key until the server is killed. Returns the last acknowledged
-/// number of each writer.
-fn count_up_until_killed(server: Server, writers: usize, run_for: Duration) -> Vec<u64> {
-    let addr = server.addr;
-    let counting: Vec<_> = (0..writers)
-        .map(|writer| {
-            thread::spawn(move || {
-                let client = redis::Client::open(format!("redis://{addr}/")).unwrap();
-                let Ok(mut db) = client.get_connection() else {
-                    return 0;
-                };
-                let key = format!("writer:{writer}");
-                let mut acknowledged = 0;
-                while let Ok(n) = db.incr::<_, _, u64>(&key, 1) {
-                    acknowledged = n;
-                }
-                acknowledged
-            })
-        })
-        .collect();
-    thread::sleep(run_for);
-    server.kill();
-    counting
-        .into_iter()
-        .map(|writer| writer.join().unwrap())
-        .collect()
+/// Increments `key` until the server stops answering. Returns the last acknowledged number.
+fn count_up(mut client: Client<TcpStream>, key: &str) -> i64 {
+    let mut acknowledged = 0;
+    while let Ok(Reply::Integer(number)) = client.call(&[b"INCR", key.as_bytes()]) {
+        acknowledged = number;
+    }
+    acknowledged
 }
 
 #[test]
 fn sigkill_under_load_loses_no_acknowledged_write() {
-    const KILLS: u64 = 10;
-    const WRITERS: usize = 8;
+    const KEYS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
     for sync in ["always", "interval", "never"] {
-        let dir = tempfile::tempdir().unwrap();
-        let mut progress = 0;
-        for round in 0..KILLS {
-            let server = Server::start(dir.path(), &["--sync", sync]);
-            let run_for = Duration::from_millis(20 + 13 * round);
-            let acknowledged = count_up_until_killed(server, WRITERS, run_for);
-            let server = Server::start(dir.path(), &["--sync", sync]);
-            let mut db = server.connect();
-            for (writer, acknowledged) in acknowledged.into_iter().enumerate() {
-                let stored: Option<u64> = db.get(format!("writer:{writer}")).unwrap();
-                let stored = stored.unwrap_or(0);
+        let (mut server, dir) = on_disk(&["--sync", sync]);
+        for round in 0..size(3, 10) {
+            let writers = KEYS.map(|key| {
+                let client = server.connect();
+                thread::spawn(move || count_up(client, key))
+            });
+            kill_under_load(server, round);
+            let acknowledged = writers.map(|writer| writer.join().unwrap());
+            assert!(acknowledged.iter().any(|&count| count > 10));
+
+            server = start(dir.path(), &["--sync", sync]);
+            for (key, acknowledged) in KEYS.into_iter().zip(acknowledged) {
                 // The store may contain one more write than the client got replies for.
-                assert!(
-                    stored >= acknowledged,
-                    "{sync}, kill {round}: writer {writer} heard {acknowledged}, found {stored}"
-                );
-                progress = progress.max(acknowledged);
+                let stored = number(&server.call(&["GET", key]));
+                assert!(stored >= acknowledged, "{sync}: {stored} < {acknowledged}");
             }
-            server.kill();
         }
-        assert!(progress > KILLS, "the writers hardly wrote: {progress}");
     }
 }
 
 #[test]
 fn sigterm_and_ctrl_c_finish_requests_and_keep_all_data() {
     for signal in [Signal::TERM, Signal::INT] {
-        let dir = tempfile::tempdir().unwrap();
-        let mut server = Server::start(dir.path(), &["--sync", "never"]);
-        let addr = server.addr;
-        let stopped = AtomicBool::new(false);
-        let acknowledged = thread::scope(|scope| {
-            let writer = scope.spawn(|| {
-                let client = redis::Client::open(format!("redis://{addr}/")).unwrap();
-                let mut db = client.get_connection().unwrap();
-                let mut acknowledged = 0;
-                while let Ok(n) = db.incr::<_, _, u64>("n", 1) {
-                    acknowledged = n;
-                }
-                assert!(stopped.load(Ordering::Acquire), "cut off before the signal");
-                acknowledged
-            });
-            let mut idle = server.raw();
-            let mut observer = server.connect();
-            until("the writer to be under way", || {
-                let n: Option<u64> = observer.get("n").unwrap();
-                n.filter(|&n| n > 10)
-            });
-            stopped.store(true, Ordering::Release);
-            let began = Instant::now();
-            server.process.signal(signal);
-            assert!(server.process.wait().unwrap().success());
-            // Idle connections don't delay the stop.
-            assert!(began.elapsed() < Duration::from_secs(5));
-            assert_eq!(idle.until_closed(), "");
-            writer.join().unwrap()
+        let (mut server, dir) = on_disk(&["--sync", "never"]);
+        let client = server.connect();
+        let writer = thread::spawn(|| count_up(client, "n"));
+        let mut idle = server.raw();
+        wait_until("the writer is under way", || {
+            number(&server.call(&["GET", "n"])) > 10
         });
-        assert!(acknowledged > 10);
-        let server = Server::start(dir.path(), &[]);
-        let stored: u64 = server.connect().get("n").unwrap();
-        assert_eq!(stored, acknowledged);
+        assert!(!writer.is_finished(), "cut off before the signal");
+
+        server.process.signal(signal);
+        assert!(server.process.wait().unwrap().success());
+        // Idle connections don't delay the stop.
+        assert!(!server.log().contains("did not finish in time"));
+        assert_eq!(idle.until_closed(), "");
+
+        let stored = start(dir.path(), &[]).call(&["GET", "n"]);
+        assert_eq!(number(&stored), writer.join().unwrap());
     }
 }
 
 #[test]
 fn client_that_reads_no_replies_does_not_delay_the_shutdown() {
-    let (mut server, _dir) = Server::in_memory(&[]);
+    let (mut server, _dir) = in_memory(&[]);
     let mut raw = server.raw();
     raw.set_large(1_000_000);
     // Request more data than the sockets' buffers can hold.
@@ -164,31 +125,25 @@ fn client_that_reads_no_replies_does_not_delay_the_shutdown() {
     // The server gives clients a limited time to read their replies.
     assert!(began.elapsed() > Duration::from_secs(4));
     assert!(began.elapsed() < Duration::from_secs(30));
-    until("the log to say so", || {
-        server
-            .log()
-            .contains("did not finish in time")
-            .then_some(())
-    });
+    server.wait_for_log("did not finish in time");
 }
 
 #[test]
 fn server_waits_until_its_predecessor_has_ended() {
     let dir = tempfile::tempdir().unwrap();
-    let mut old = Some(Server::start(dir.path(), &[]));
-    let mut command = std::process::Command::new(crate::harness::SERVER);
-    command.arg("--data-dir").arg(dir.path());
-    let new = Server::run_watched(command, |log| {
+    let mut old = Some(start(dir.path(), &[]));
+    let command = command(SERVER, dir.path(), "--data-dir=.");
+    let new = Server::start_watched(command, |log| {
         if let Some(old) = old.take_if(|_| log.contains("waiting for another process")) {
             old.kill();
         }
     });
-    assert_eq!(new.unwrap().keys(), 0);
+    assert_eq!(new.keys(), 0);
 }
 
 #[test]
 fn only_the_owner_can_read_an_export() {
-    let (server, dir) = Server::in_memory(&[]);
+    let (server, dir) = in_memory(&[]);
     let file = dir.path().join("pairs.jsonl");
     assert!(
         client(&server, &["export", file.to_str().unwrap()])
@@ -201,69 +156,56 @@ fn only_the_owner_can_read_an_export() {
 #[test]
 fn bgsave_replaces_the_backup_with_the_current_data() {
     for engine in engines(["kvs", "fjall"]) {
-        let dir = tempfile::tempdir().unwrap();
-        let server = Server::start(dir.path(), &["--engine", engine]);
-        let mut db = server.connect();
-        server.raw().ask(b"LASTSAVE\r\n", b":0\r\n");
-        for key in ["first", "second"] {
-            let () = db.set(key, 1).unwrap();
-            server
-                .raw()
-                .ask(b"BGSAVE\r\n", b"+Background saving started\r\n");
-            until("the end of the backup", || {
-                (server.info("rdb_bgsave_in_progress") == 0).then_some(())
-            });
-        }
-        assert!(redis::cmd("LASTSAVE").query::<u64>(&mut db).unwrap() > 0);
-        server.raw().ask(b"FLUSHALL\r\n", b"+OK\r\n");
-        let (_, data_dir): (String, String) = redis::cmd("CONFIG")
-            .arg(&["GET", "dir"])
-            .query(&mut db)
-            .unwrap();
-        let backup = std::path::Path::new(&data_dir).join("bgsave");
-        assert_eq!(Server::start(&backup, &[]).keys(), 2);
+        let (server, _dir) = on_disk(&["--engine", engine]);
+        server.play("a1 LASTSAVE => :0");
+        set_and_save(&server, "first");
+        set_and_save(&server, "second");
+        assert!(number(&server.call(&["LASTSAVE"])) > 0);
+
+        server.play("a1 FLUSHALL");
+        assert_eq!(start(&data_dir(&server).join("bgsave"), &[]).keys(), 2);
     }
 }
 
 #[test]
 fn bgsave_replaces_a_partly_deleted_backup() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
-    let mut db = server.connect();
-    let () = db.set("key", 1).unwrap();
-    let (_, data_dir): (String, String) = redis::cmd("CONFIG")
-        .arg(&["GET", "dir"])
-        .query(&mut db)
-        .unwrap();
-    let backup = std::path::Path::new(&data_dir).join("bgsave");
+    let (server, _dir) = on_disk(&[]);
+    let backup = data_dir(&server).join("bgsave");
     std::fs::create_dir(&backup).unwrap();
     std::fs::write(backup.join("LOCK"), "").unwrap();
-    server
-        .raw()
-        .ask(b"BGSAVE\r\n", b"+Background saving started\r\n");
-    until("the end of the backup", || {
-        (server.info("rdb_bgsave_in_progress") == 0).then_some(())
-    });
-    assert_eq!(Server::start(&backup, &[]).keys(), 1);
+    set_and_save(&server, "key");
+    assert_eq!(start(&backup, &[]).keys(), 1);
 }
 
 #[test]
 fn start_removes_the_files_of_an_interrupted_bgsave() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
-    let (_, data_dir): (String, String) = redis::cmd("CONFIG")
-        .arg(&["GET", "dir"])
-        .query(&mut server.connect())
-        .unwrap();
+    let (server, dir) = on_disk(&[]);
+    let data_dir = data_dir(&server);
     server.kill();
-    let path = |name| std::path::Path::new(&data_dir).join(name);
+    let path = |name| data_dir.join(name);
     let names = ["bgsave", "bgsave.partial", "bgsave.being-removed"];
     // Without `bgsave`, the server stopped between the two renamings, and the old backup must stay.
     for (first, left) in [(1, [false, false, true]), (0, [true, false, false])] {
         for name in &names[first..] {
             std::fs::create_dir_all(path(*name).join("file")).unwrap();
         }
-        let _server = Server::start(dir.path(), &[]);
+        let _server = start(dir.path(), &[]);
         assert_eq!(names.map(|name| path(name).exists()), left);
     }
+}
+
+/// Sets `key`, and waits for a new backup.
+fn set_and_save(server: &Server, key: &str) {
+    server.play(&format!("a1 SET {key} 1"));
+    server.play("a1 BGSAVE => +Background saving started");
+    wait_until("the end of the backup", || {
+        server.info("rdb_bgsave_in_progress") == 0
+    });
+}
+
+/// Returns the directory that the server reports to clients.
+fn data_dir(server: &Server) -> PathBuf {
+    let mut raw = server.raw();
+    raw.ask(b"CONFIG GET dir\r\nQUIT\r\n", b"*2\r\n$3\r\ndir\r\n");
+    raw.until_closed().lines().nth(1).unwrap().into()
 }

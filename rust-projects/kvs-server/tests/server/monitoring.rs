@@ -1,13 +1,11 @@
 //! Tests of the commands, metrics and log lines for operators.
 
-use std::io::Write;
-use std::net::TcpStream;
-
+use resp::Reply;
 use serde_json::{Value, json};
 use test_support::client_commands::{self, exchange};
-use test_support::{http_get, monitoring};
+use test_support::{RawConnection, Server, ask, call, connect, http_get, monitoring, number};
 
-use crate::harness::{Server, secret_file};
+use crate::harness::{guarded, in_memory, on_disk};
 
 const ALERTS: &str = include_str!("../../../../packaging/prometheus-alerts.yml");
 const DASHBOARD: &str = include_str!("../../../../packaging/grafana-dashboard.json");
@@ -20,68 +18,121 @@ fn metrics_port(server: &Server) -> u16 {
 
 #[test]
 fn client_reply_suppresses_only_the_chosen_replies() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     client_commands::check_reply_modes(server.addr.port());
 }
 
 #[test]
 fn slow_scripts_of_a_closed_connection_are_dropped() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     client_commands::check_scripts_of_closed_connection(server.addr.port());
 }
 
 #[test]
 fn listed_connection_can_be_killed() {
-    let (server, _dir) = Server::in_memory(&[]);
-    client_commands::check_list_and_kill(server.addr.port());
+    let (server, _dir) = in_memory(&[]);
+    let port = server.addr.port();
+    let mut operator = connect(port);
+    let mut worker = connect(port);
+    let id = number(&call(&mut worker, &["CLIENT", "ID"]));
+    for request in [
+        "CLIENT SETNAME worker",
+        "CLIENT SETINFO lib-ver 1.2",
+        "SELECT 3",
+        "MULTI",
+        "GET a",
+    ] {
+        call(&mut worker, &request.split(' ').collect::<Vec<_>>());
+    }
+    let list = exchange(port, &format!("CLIENT LIST ID {id}\nQUIT\n"));
+    let fields: Vec<_> = list.split_whitespace().collect();
+    let expected = format!(
+        "id={id} laddr=127.0.0.1:{port} name=worker flags=x db=3 multi=1 cmd=get lib-ver=1.2"
+    );
+    assert!(
+        expected.split(' ').all(|field| fields.contains(&field)),
+        "{list}"
+    );
+    assert_eq!(list.matches(" addr=").count(), 1, "{list}");
+    for killed in [1, 0] {
+        let reply = call(&mut operator, &["CLIENT", "KILL", "ID", &id.to_string()]);
+        assert_eq!(reply, Reply::Integer(killed));
+    }
+    assert!(worker.receive().is_err());
+    call(&mut operator, &["CLIENT", "KILL", "TYPE", "normal"]);
+    // Only the operator and the new connection are left.
+    assert_eq!(
+        exchange(port, "CLIENT KILL USER default SKIPME no\n"),
+        ":2\r\n"
+    );
 }
 
 #[test]
 fn slowlog_keeps_the_latest_slow_commands() {
-    let (server, _dir) = Server::in_memory(&["--slowlog-ms=0"]);
-    client_commands::check_slowlog(server.addr.port());
+    let (server, _dir) = in_memory(&["--slowlog-ms=0"]);
+    let port = server.addr.port();
+    ask(port, &["SET", "long", &"x".repeat(200)]);
+    exchange(port, "AUTH s3cret\nAUHT s3cret\nQUIT\n");
+    let log = exchange(port, "SLOWLOG GET -1\nQUIT\n");
+    assert!(
+        log.contains("xxx... (72 more bytes)") && !log.contains("s3cret"),
+        "{log}"
+    );
+    let mut client = connect(port);
+    for _ in 0..130 {
+        call(&mut client, &["GET", "other"]);
+    }
+    assert_eq!(call(&mut client, &["SLOWLOG", "LEN"]), Reply::Integer(128));
+    assert!(!exchange(port, "SLOWLOG RESET\nSLOWLOG GET\nQUIT\n").contains("other"));
 }
 
 #[test]
 fn monitor_shows_commands_without_passwords() {
-    let (server, _dir) = Server::in_memory(&[]);
-    client_commands::check_monitor(server.addr.port());
+    let (server, _dir) = in_memory(&[]);
+    let port = server.addr.port();
+    let mut monitor = connect(port);
+    assert_eq!(call(&mut monitor, &["MONITOR"]), Reply::OK);
+    exchange(
+        port,
+        "SET k \"a\\r\\n\\x1b\"\nauth s3cret\nAUHT s3cret\nHELLO 2 AUTH default s3cret\nQUIT\n",
+    );
+    for expected in [
+        r#"] "SET" "k" "a\r\n\x1b""#,
+        r#"] "auth" "(redacted)""#,
+        r#"] "HELLO" "2" "(redacted)" "(redacted)" "(redacted)""#,
+    ] {
+        let line = monitor.receive();
+        assert!(
+            matches!(&line, Ok(Reply::Simple(line)) if line.ends_with(expected)),
+            "{line:?}"
+        );
+    }
 }
 
 #[test]
 fn redis_exporter_reads_the_statistics() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
+    let (server, _dir) = on_disk(&[]);
     monitoring::check_redis_exporter(server.addr.port());
 }
 
 #[test]
 fn wrong_passwords_are_counted_and_logged() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = secret_file(dir.path(), "s3cret");
-    let (server, _dir) = Server::in_memory(&["--password-file", path.to_str().unwrap()]);
+    let (server, _dir) = guarded();
     client_commands::check_wrong_passwords(server.addr.port(), || server.log());
 }
 
 #[test]
-fn sighup_is_ignored() {
-    let (server, _dir) = Server::in_memory(&[]);
+fn sighup_is_ignored_and_sigterm_is_logged() {
+    let (mut server, _dir) = in_memory(&[]);
     assert!(server.process.signal(test_support::Signal::HUP));
     assert_eq!(server.keys(), 0);
     assert!(server.terminate().success());
-}
-
-#[test]
-fn sigterm_is_logged() {
-    let (mut server, _dir) = Server::in_memory(&[]);
-    server.process.terminate().unwrap();
     assert!(server.log().contains("received SIGTERM"));
 }
 
 #[test]
 fn metrics_of_the_dashboard_and_the_alerts_exist() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &["--metrics-addr=127.0.0.1:0"]);
+    let (server, _dir) = on_disk(&["--metrics-addr=127.0.0.1:0"]);
     server.raw().ask(b"SET a 1\r\n", b"+OK\r\n");
     let (_, page) = http_get(("127.0.0.1", metrics_port(&server)), "/metrics").unwrap();
     assert!(
@@ -93,7 +144,7 @@ fn metrics_of_the_dashboard_and_the_alerts_exist() {
 
 #[test]
 fn metrics_port_refuses_web_pages_and_invalid_requests() {
-    let (server, _dir) = Server::in_memory(&["--metrics-addr=127.0.0.1:0"]);
+    let (server, _dir) = in_memory(&["--metrics-addr=127.0.0.1:0"]);
     for (request, status) in [
         ("GET /healthz?x HTTP/1.1\r\nHost: localhost", "200"),
         ("GET /metrics HTTP/1.1\r\nHost: example.com", "403"),
@@ -111,18 +162,15 @@ fn metrics_port_refuses_web_pages_and_invalid_requests() {
 
 #[test]
 fn idle_connections_do_not_block_the_metrics_port() {
-    let (server, _dir) = Server::in_memory(&["--metrics-addr=127.0.0.1:0"]);
+    let (server, _dir) = in_memory(&["--metrics-addr=127.0.0.1:0"]);
     let addr = ("127.0.0.1", metrics_port(&server));
-    let connect = |_| TcpStream::connect(addr).unwrap();
+    let connect = |_| RawConnection::open(metrics_port(&server));
     let _before: Vec<_> = (0..300).map(connect).collect();
     let mut probe = connect(0);
     let _after: Vec<_> = (0..30).map(connect).collect();
     assert_eq!(http_get(addr, "/livez").unwrap(), (200, "ok\n".to_owned()));
-    probe
-        .set_read_timeout(Some(test_support::DEADLINE))
-        .unwrap();
-    probe.write_all(b"GET /livez HTTP/1.1\r\n\r\n").unwrap();
-    let response = std::io::read_to_string(probe).unwrap();
+    probe.send(b"GET /livez HTTP/1.1\r\n\r\n");
+    let response = probe.until_closed();
     assert!(response.ends_with("ok\n"), "{response}");
 }
 

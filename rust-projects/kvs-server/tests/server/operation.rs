@@ -4,48 +4,37 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 use resp::Reply;
 use test_support::administration::{
     check_memory_limit, check_scripts_see_server, check_users, play,
 };
+use test_support::certificates::Authority;
 use test_support::client_commands::exchange;
 use test_support::{
-    Process, ask, free_ports, http_get, is_installed, private_file, skip, stderr, until,
+    Process, Server, ask, free_ports, http_get, is_installed, private_file, skip, stderr, until,
 };
 
-use crate::harness::{CLIENT, SERVER, Server};
-
-fn command(program: &str, dir: &Path, arguments: &str) -> Command {
-    let mut command = Command::new(program);
-    command.current_dir(dir).args(arguments.split(' '));
-    command
-}
+use crate::harness::{CLIENT, SERVER, command, in_memory, on_disk, run, start};
 
 fn can_write(dir: &Path, options: &str) -> bool {
-    command(CLIENT, dir, &format!("set a 1 {options}"))
-        .output()
-        .unwrap()
-        .status
-        .success()
+    let output = run(CLIENT, dir, &format!("set a 1 {options}"));
+    output.status.success()
 }
 
 #[test]
 fn scripts_see_the_server() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
+    let (server, _dir) = on_disk(&[]);
     check_scripts_see_server(server.addr.port());
 }
 
 #[test]
 fn users_are_enforced_and_survive_a_crash_but_settings_do_not() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
+    let (server, dir) = on_disk(&[]);
     check_users([server.addr.port(); 2]);
     check_memory_limit([server.addr.port(); 2]);
     server.kill();
-    let server = Server::start(dir.path(), &[]);
+    let server = start(dir.path(), &[]);
     play(
         [server.addr.port(); 2],
         "0 AUTH gone password => WRONGPASS\n0 AUTH app new\n0 SET app:1 1",
@@ -54,7 +43,7 @@ fn users_are_enforced_and_survive_a_crash_but_settings_do_not() {
 
 #[test]
 fn sort_and_georadius_reach_only_the_keys_of_their_user() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     play(
         [server.addr.port(); 2],
         "
@@ -75,7 +64,7 @@ fn sort_and_georadius_reach_only_the_keys_of_their_user() {
 
 #[test]
 fn changed_settings_take_effect() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut idle = server.raw();
     play(
         [server.addr.port(); 2],
@@ -98,7 +87,7 @@ fn commands_have_the_categories_of_redis() {
     if !is_installed("redis-server") {
         return skip("redis-server is not installed");
     }
-    let ((server, dir), port) = (Server::in_memory(&[]), free_ports(1).start);
+    let ((server, dir), port) = (in_memory(&[]), free_ports(1).start);
     let options = format!("--bind 127.0.0.1 --port {port} --logfile log");
     let _redis = Process::start(command("redis-server", dir.path(), &options)).unwrap();
     let names = |port, request: &[&str]| match ask(port, request) {
@@ -136,7 +125,7 @@ fn command_line_overrides_the_environment_and_the_file() {
         ("KVS_SERVER_MAX_CONNECTIONS", "22"),
         ("KVS_SERVER_PORT", "tcp://10.0.0.1:4000"),
     ]);
-    let server = Server::run(start).unwrap();
+    let server = Server::start(start);
     assert_eq!(
         [server.info("maxmemory"), server.info("maxclients")],
         [33, 22]
@@ -154,11 +143,8 @@ fn unix_socket_replaces_only_the_socket_of_a_dead_server() {
     let dir = tempfile::tempdir().unwrap();
     let (dir, port) = (dir.path(), free_ports(1).start);
     let start = |addr: &str| {
-        command(
-            SERVER,
-            dir,
-            &format!("--engine memory --log-level off --addr {addr}"),
-        )
+        let options = format!("--engine memory --log-level off --addr {addr}");
+        command(SERVER, dir, &options)
     };
     let mut server = Process::start(start(&format!("a.sock,127.0.0.1:{port}"))).unwrap();
     ask(port, &["PING"]);
@@ -183,12 +169,7 @@ fn replaced_certificate_and_password_are_used_without_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     for name in ["old", "new"] {
-        let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        fs::write(dir.join(format!("{name}.crt")), pair.cert.pem()).unwrap();
-        private_file(
-            &dir.join(format!("{name}.key")),
-            &pair.signing_key.serialize_pem(),
-        );
+        Authority::new(name).issue(dir, name);
         private_file(&dir.join(format!("{name}.password")), name);
     }
     let install = |name, kinds: &[&str]| {
@@ -198,25 +179,14 @@ fn replaced_certificate_and_password_are_used_without_a_restart() {
         }
     };
     install("old", &["crt", "key", "password"]);
-    let server = Server::run(command(
-        SERVER,
-        dir,
-        "--tls-cert crt --tls-key key --password-file password",
-    ))
-    .unwrap();
+    let options = "--tls-cert crt --tls-key key --password-file password";
+    let server = Server::start(command(SERVER, dir, options));
     let works = |ca, password| {
-        can_write(
-            dir,
-            &format!(
-                "--addr {} --user default --tls-ca {ca}.crt --password-file {password}.password",
-                server.addr
-            ),
-        )
+        let access = format!("--user default --tls-ca {ca}.ca --password-file {password}.password");
+        can_write(dir, &format!("--addr {} {access}", server.addr))
     };
     install("new", &["crt"]);
-    until("the warning about the key", || {
-        server.log().find("cannot reload")
-    });
+    server.wait_for_log("cannot reload");
     assert!(works("old", "old"));
     install("new", &["key", "password"]);
     until("the new files are used", || {
@@ -229,12 +199,7 @@ fn replaced_certificate_and_password_are_used_without_a_restart() {
 fn server_answers_and_stops_while_it_opens_its_data() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_ports(2).start);
     // Opening a named pipe blocks.
-    assert!(
-        command("mkfifo", dir.path(), "KEYPROOF")
-            .status()
-            .unwrap()
-            .success()
-    );
+    assert!(run("mkfifo", dir.path(), "KEYPROOF").status.success());
     let options = format!(
         "--data-dir . --log-level off --port {port} --metrics-addr 127.0.0.1:{}",
         port + 1

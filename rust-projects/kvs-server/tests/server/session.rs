@@ -3,44 +3,40 @@
 use std::thread;
 use std::time::Duration;
 
-use redis::{Commands, RedisResult};
-use test_support::{stderr, stdout, until};
+use resp::Reply;
+use test_support::client_commands::exchange;
+use test_support::{assert_failure, call, number, size, stdout, wait_until};
 
-use crate::harness::{Server, client, engines, secret_file};
+use crate::harness::{CLIENT, engines, guarded, in_memory, on_disk, run, start};
 
 #[test]
-fn the_redis_crate_works_against_every_engine() {
+fn every_engine_works_with_every_sync_policy() {
     for engine in engines(["kvs", "sled", "fjall", "memory"]) {
         for sync in ["always", "interval", "never"] {
-            let dir = tempfile::tempdir().unwrap();
-            let server = Server::start(dir.path(), &["--engine", engine, "--sync", sync]);
-            let mut db = server.connect();
-            let () = db.set("greeting", "hello").unwrap();
-            assert_eq!(db.get::<_, String>("greeting").unwrap(), "hello");
-            assert_eq!(db.get::<_, Option<String>>("absent").unwrap(), None);
-            assert_eq!(db.incr::<_, _, i64>("counter", 41).unwrap(), 41);
-            assert_eq!(db.incr::<_, _, i64>("counter", 1).unwrap(), 42);
-            let () = db.mset(&[("a", "1"), ("b", "2")]).unwrap();
-            let values: Vec<Option<String>> = db.mget(&["a", "absent", "b"]).unwrap();
-            assert_eq!(values, [Some("1".into()), None, Some("2".into())]);
-            assert_eq!(db.del::<_, i64>(&["a", "b", "absent"]).unwrap(), 2);
-            let mut keys: Vec<String> = db.scan().unwrap().map(Result::unwrap).collect();
-            keys.sort();
-            assert_eq!(keys, ["counter", "greeting"]);
-            let refused: RedisResult<i64> = db.incr("greeting", 1);
-            assert!(refused.unwrap_err().to_string().contains("not an integer"));
+            let (server, _dir) = on_disk(&["--engine", engine, "--sync", sync]);
+            server.play(
+                "
+                a1 SET greeting hello
+                a1 INCRBY counter 41 => :41
+                a1 INCR counter => :42
+                a1 MSET a 1 b 2
+                a1 MGET a absent b greeting => *4 1 $-1 2 hello
+                a1 DEL a b absent => :2
+                a1 SCAN 0 => *2 0 *2 counter greeting
+                a1 INCR greeting => -ERR value is not an integer
+                ",
+            );
         }
     }
 }
 
 #[test]
 fn pipelined_requests_are_executed_and_answered_in_order() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
+    let (server, _dir) = on_disk(&[]);
     let mut raw = server.raw();
     let mut requests = Vec::new();
     let mut expected = Vec::new();
-    for n in 1..=5000 {
+    for n in 1..=size(1000, 5000) {
         requests.extend_from_slice(b"INCR n\r\nGET n\r\n");
         let digits = n.to_string();
         expected.extend_from_slice(format!(":{n}\r\n${}\r\n{n}\r\n", digits.len()).as_bytes());
@@ -53,7 +49,7 @@ fn pipelined_requests_are_executed_and_answered_in_order() {
 
 #[test]
 fn a_request_may_arrive_byte_by_byte() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut raw = server.raw();
     raw.stream.set_nodelay(true).unwrap();
     for byte in b"*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nva\r\nl\r\nGET key\r\n" {
@@ -64,7 +60,7 @@ fn a_request_may_arrive_byte_by_byte() {
 
 #[test]
 fn requests_before_the_end_of_the_stream_are_answered() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut raw = server.raw();
     raw.send(b"PING\r\nSET a b\r\nGET a\r\n*2\r\n$3\r\nGE");
     raw.stream.shutdown(std::net::Shutdown::Write).unwrap();
@@ -72,141 +68,94 @@ fn requests_before_the_end_of_the_stream_are_answered() {
 }
 
 #[test]
-fn hello_switches_to_resp3() {
-    let (server, _dir) = Server::in_memory(&[]);
-    let mut raw = server.raw();
-    raw.ask(b"GET absent\r\n", b"$-1\r\n");
-    raw.ask(b"HELLO 3\r\n", b"%");
-    let mut raw = server.raw();
-    raw.send(b"HELLO 3\r\nPING\r\nGET absent\r\nQUIT\r\nPING\r\n");
-    let all = raw.until_closed();
-    assert!(all.ends_with("+PONG\r\n_\r\n+OK\r\n"), "{all}");
-}
-
-#[test]
 fn other_connections_never_see_half_a_transaction() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &["--sync", "never"]);
-    let transfers = 200;
-    let () = server
-        .connect()
-        .mset(&[("from", transfers), ("to", 0)])
-        .unwrap();
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            let mut db = server.connect();
-            for _ in 0..transfers {
-                let moved: (i64, i64) = redis::pipe()
-                    .atomic()
-                    .decr("from", 1)
-                    .incr("to", 1)
-                    .query(&mut db)
-                    .unwrap();
-                assert_eq!(moved.0 + moved.1, transfers);
-            }
-        });
-        scope.spawn(|| {
-            let mut db = server.connect();
-            loop {
-                let (from, to): (i64, i64) = db.mget(&["from", "to"]).unwrap();
-                assert_eq!(from + to, transfers);
-                if from == 0 {
-                    break;
-                }
-            }
-        });
+    let (server, _dir) = on_disk(&["--sync", "never"]);
+    server.play("a1 MSET from 200 to 0");
+    let mut raw = server.raw();
+    let writer = thread::spawn(move || {
+        for moved in 1..=200 {
+            raw.send(b"MULTI\r\nDECR from\r\nINCR to\r\nEXEC\r\n");
+            raw.expect(b"+OK\r\n+QUEUED\r\n+QUEUED\r\n");
+            raw.expect(format!("*2\r\n:{}\r\n:{moved}\r\n", 200 - moved).as_bytes());
+        }
     });
-}
 
-#[test]
-fn watch_makes_exec_fail_when_another_connection_wrote() {
-    let (server, _dir) = Server::in_memory(&[]);
-    let (mut one, mut two) = (server.raw(), server.raw());
-    one.send(b"SET k 1\r\nWATCH k\r\nGET k\r\nMULTI\r\nSET k 2\r\n");
-    one.expect(b"+OK\r\n+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n");
-    two.ask(b"SET k 3\r\n", b"+OK\r\n");
-    one.ask(b"EXEC\r\nGET k\r\n", b"*-1\r\n$1\r\n3\r\n");
-    // Without a conflict, the transaction succeeds, even after the other connection has closed.
-    one.ask(
-        b"WATCH k\r\nMULTI\r\nSET k 4\r\n",
-        b"+OK\r\n+OK\r\n+QUEUED\r\n",
-    );
-    drop(two);
-    one.ask(b"EXEC\r\nGET k\r\n", b"*1\r\n+OK\r\n$1\r\n4\r\n");
+    let mut reader = server.connect();
+    while !writer.is_finished() {
+        let Reply::Array(balances) = call(&mut reader, &["MGET", "from", "to"]) else {
+            panic!("MGET returns an array")
+        };
+        assert_eq!(balances.iter().map(number).sum::<i64>(), 200);
+    }
+    writer.join().unwrap();
 }
 
 #[test]
 fn watched_increments_of_many_connections_are_all_counted() {
-    let (server, _dir) = Server::in_memory(&["--threads", "2"]);
-    let (connections, rounds) = (8, 25);
+    let (server, _dir) = in_memory(&["--threads", "2"]);
+    let connections = 8;
+    let rounds = 25;
     thread::scope(|scope| {
         for _ in 0..connections {
             scope.spawn(|| {
                 let mut db = server.connect();
-                for _ in 0..rounds {
-                    let _: (i64,) = redis::transaction(&mut db, &["n"], |db, pipe| {
-                        let n: i64 = db.get("n").unwrap_or(0);
-                        pipe.set("n", n + 1).ignore().get("n").query(db)
-                    })
-                    .unwrap();
+                let mut increments = 0;
+                while increments < rounds {
+                    call(&mut db, &["WATCH", "n"]);
+                    let next = number(&call(&mut db, &["GET", "n"])) + 1;
+                    call(&mut db, &["MULTI"]);
+                    call(&mut db, &["SET", "n", &next.to_string()]);
+                    if call(&mut db, &["EXEC"]) != Reply::NullArray {
+                        increments += 1;
+                    }
                 }
             });
         }
     });
-    let total: i64 = server.connect().get("n").unwrap();
+    let total = number(&server.call(&["GET", "n"]));
     assert_eq!(total, connections * rounds);
 }
 
 #[test]
 fn expired_keys_are_hidden_at_once_and_removed_later() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &["--sync", "never"]);
-    let mut db = server.connect();
-    for n in 0..1000 {
-        let () = db.pset_ex(format!("short:{n}"), "v", 1).unwrap();
-    }
-    let () = db.set_ex("long", "v", 100).unwrap();
-    until("the background removal", || {
-        (server.info("expired_keys") == 1000).then_some(())
+    let (mut server, dir) = on_disk(&["--sync", "never"]);
+    let sets = String::from_iter((0..1000).map(|key| format!("a1 PSETEX {key} 1 v\n")));
+    server.play(&(sets + "a1 SETEX long 100 v"));
+    wait_until("the background removal", || {
+        server.info("expired_keys") == 1000
     });
     assert_eq!(server.keys(), 1);
     assert!(server.terminate().success());
-    let server = Server::start(dir.path(), &[]);
-    let left: i64 = server.connect().ttl("long").unwrap();
+    let server = start(dir.path(), &[]);
+    let left = number(&server.call(&["TTL", "long"]));
     assert!((1..=100).contains(&left), "{left}");
 }
 
 #[test]
 fn commands_are_refused_before_authentication() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = secret_file(dir.path(), "s3cret\n");
-    let path = path.to_str().unwrap();
-    let (server, _dir) = Server::in_memory(&["--password-file", path]);
-    let mut raw = server.raw();
-    raw.ask(b"GET a\r\n", b"-NOAUTH Authentication required.\r\n");
-    raw.ask(b"AUTH wrong\r\n", b"-WRONGPASS");
-    let mut raw = server.raw();
-    raw.ask(b"AUTH s3cret\r\nSET a b\r\n", b"+OK\r\n+OK\r\n");
-    let mut raw = server.raw();
-    raw.send(b"HELLO 3 AUTH default s3cret\r\nGET a\r\nQUIT\r\n");
-    assert!(raw.until_closed().ends_with("$1\r\nb\r\n+OK\r\n"));
-    let mut raw = server.raw();
-    raw.ask(b"AUTH nobody s3cret\r\n", b"-WRONGPASS");
+    let (server, dir) = guarded();
+    server.play(
+        "
+        a1 GET a => -NOAUTH Authentication required.
+        a1 AUTH wrong => -WRONGPASS
+        a1 AUTH nobody s3cret => -WRONGPASS
+        a2 AUTH s3cret; SET a b
+        a2 => +OK
+        a3 HELLO 3 AUTH default s3cret => ...
+        a3 GET a => b
+        ",
+    );
 
-    let refused = client(&server, &["get", "a"]);
-    assert_eq!(refused.status.code(), Some(1));
-    assert!(stderr(&refused).contains("NOAUTH"));
-    let allowed = client(&server, &["get", "a", "--password-file", path]);
+    let get = format!("get a --addr {}", server.addr);
+    assert_failure(&run(CLIENT, dir.path(), &get), 1, "NOAUTH");
+    let allowed = run(CLIENT, dir.path(), &(get + " --password-file password"));
     assert_eq!(stdout(&allowed), "b\n");
 }
 
 #[test]
 fn server_answers_the_info_and_config_commands_of_clients() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
-    let mut db = server.connect();
-    let () = db.set("a", "b").unwrap();
-    let info: String = redis::cmd("INFO").query(&mut db).unwrap();
+    let (server, _dir) = on_disk(&[]);
+    let info = exchange(server.addr.port(), "SET a b\nINFO\nQUIT\n");
     for part in [
         "# Server\r\n",
         "# Clients\r\n",
@@ -219,19 +168,15 @@ fn server_answers_the_info_and_config_commands_of_clients() {
     ] {
         assert!(info.contains(part), "no {part} in {info}");
     }
-    let keyspace: String = redis::cmd("INFO").arg("keyspace").query(&mut db).unwrap();
-    assert_eq!(keyspace, "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n");
-    let save: Vec<String> = redis::cmd("CONFIG")
-        .arg("GET")
-        .arg("save")
-        .query(&mut db)
-        .unwrap();
-    assert_eq!(save, ["save", ""]);
+    let keyspace = "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n";
+    assert_eq!(server.call(&["INFO", "keyspace"]), Reply::bulk(keyspace));
+    let save = Reply::Array(vec![Reply::bulk("save"), Reply::bulk("")]);
+    assert_eq!(server.call(&["CONFIG", "GET", "save"]), save);
 }
 
 #[test]
 fn only_connections_over_the_limit_get_an_error() {
-    let (server, _dir) = Server::in_memory(&["--max-connections", "2"]);
+    let (server, _dir) = in_memory(&["--max-connections", "2"]);
     let (mut one, mut two) = (server.raw(), server.raw());
     for raw in [&mut one, &mut two] {
         raw.ask(b"PING\r\n", b"+PONG\r\n");
@@ -242,16 +187,16 @@ fn only_connections_over_the_limit_get_an_error() {
     );
     one.ask(b"PING\r\n", b"+PONG\r\n");
     drop(two);
-    until("a place", || {
+    wait_until("a place", || {
         let mut raw = server.raw();
         raw.send(b"QUIT\r\n");
-        (raw.until_closed() == "+OK\r\n").then_some(())
+        raw.until_closed() == "+OK\r\n"
     });
 }
 
 #[test]
 fn a_silent_connection_is_closed_after_the_idle_timeout() {
-    let (server, _dir) = Server::in_memory(&["--idle-timeout-s", "1"]);
+    let (server, _dir) = in_memory(&["--idle-timeout-s", "1"]);
     let mut silent = server.raw();
     let began = std::time::Instant::now();
     assert_eq!(silent.until_closed(), "");
@@ -260,11 +205,7 @@ fn a_silent_connection_is_closed_after_the_idle_timeout() {
 
 #[test]
 fn server_evicts_unused_keys_above_the_memory_limit() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(
-        dir.path(),
-        &["--max-memory=10kb", "--max-memory-policy=allkeys-lru"],
-    );
+    let (server, _dir) = on_disk(&["--max-memory=10kb", "--max-memory-policy=allkeys-lru"]);
     let mut watcher = server.raw();
     watcher.ask(b"MSET hot 1 cold 1\r\nWATCH cold\r\n", b"+OK\r\n+OK\r\n");
     let pipeline: String = (0..500)

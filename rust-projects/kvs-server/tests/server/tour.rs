@@ -4,115 +4,48 @@
 //! The tests use the programs of this build, an empty directory and a free port.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
 
-use test_support::{is_installed, matches, session, skip};
+use test_support::{check_session, session, sibling_program};
 
-use crate::harness::{SERVER, Server};
+use crate::harness::SERVER;
 
 const README: &str = include_str!("../../../../README.md");
 const TOUR: &str = include_str!("../../../../docs/tour.md");
 const SECURITY: &str = include_str!("../../../../docs/security.md");
 
-/// The port used in the documented commands.
-const PORT: &str = "4000";
-
 /// The marker of the code blocks whose commands are run.
 const MARKER: &str = "console tour";
 
-/// Adapts a documented command to the address and process id of `server`.
-fn fit(server: &Server, command: &str) -> String {
-    let port = server.addr.port();
-    command
-        .replace(
-            "kvs-client ",
-            &format!("kvs-client --addr {} ", server.addr),
-        )
-        // The option `--no-raw` makes redis-cli print replies as on a terminal.
-        .replace(
-            &format!("redis-cli -p {PORT}"),
-            &format!("redis-cli --no-raw -p {port}"),
-        )
-        .replace("$!", &server.process.id().to_string())
-}
+/// Gives the programs an explicit port, and shows their standard error, as a terminal does.
+fn adapt(command: &str) -> String {
+    if let Some(server) = command.strip_suffix('&') {
+        let wait = "until grep -q listening log; do sleep 0.02; done";
+        return format!(": > log; {server} --port 4000 2>> log & {wait}; cat log");
+    }
+    // The shell itself may report a killed process.
+    if command.starts_with("kill ") {
+        return command.to_owned();
+    }
 
-/// Returns the directory of the programs of this build.
-fn programs() -> &'static Path {
-    Path::new(SERVER).parent().expect("a file has a folder")
-}
-
-fn shell(command: &str, dir: &Path) -> String {
-    let programs = programs().display();
-    let path = std::env::var("PATH").unwrap_or_default();
-    let output = Command::new("sh")
-        .args(["-c", &format!("exec 2>&1\n{command}")])
-        .current_dir(dir)
-        .env("PATH", format!("{programs}:{path}"))
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    String::from_utf8(output.stdout).unwrap()
+    let command = command.replace("kvs-client ", "kvs-client --port 4000 ");
+    format!("({command}) 2>&1")
 }
 
 #[test]
 fn commands_in_docs_tour_md_print_the_documented_output() {
     let steps = session(TOUR, MARKER, "$ ");
     assert!(steps.len() > 10, "the tour was not found: {steps:?}");
-    run(steps);
+    if sibling_program(SERVER, "kvs-admin").is_some() {
+        check_session(SERVER, &steps, adapt);
+    }
 }
 
 #[test]
 fn quick_start_commands_print_the_output_in_the_readme() {
-    let start = ("kvs-server &", "...".to_owned());
-    let steps = session(README, MARKER, "$ ");
+    let mut steps = session(README, MARKER, "$ ");
     assert!(steps.len() > 1, "the quick start was not found: {steps:?}");
-    run([start].into_iter().chain(steps));
-}
-
-/// Runs commands in an empty directory and compares their output with the expected output.
-fn run(steps: impl IntoIterator<Item = (&'static str, String)>) {
-    let dir = tempfile::tempdir().unwrap();
-    let has_redis = is_installed("redis-cli");
-    let mut server = None;
-    for (command, expected) in steps {
-        let words: Vec<_> = command.split(' ').collect();
-        let printed = match &words[..] {
-            ["kvs-server", flags @ .., "&"] => {
-                let mut start = Command::new(SERVER);
-                start.args(flags).current_dir(dir.path());
-                let started = server.insert(Server::run(start).unwrap());
-                let own_port = format!(":{} ", started.addr.port());
-                started.log().replace(&own_port, &format!(":{PORT} "))
-            }
-            ["redis-cli", ..] if !has_redis => {
-                skip(&format!("redis-cli is not installed: {command}"));
-                continue;
-            }
-            ["kvs-admin", ..] if !programs().join("kvs-admin").exists() => {
-                // `kvs-admin` belongs to another package: `cargo test` builds it, `-p
-                // kvs-server` does not.
-                skip(&format!("kvs-admin is not built: {command}"));
-                continue;
-            }
-            ["kill", ..] => {
-                let mut ended = server.take().expect("a server to end");
-                let printed = shell(&fit(&ended, command), dir.path());
-                ended.process.wait().unwrap();
-                printed
-            }
-            _ => {
-                let command = match &server {
-                    Some(server) => fit(server, command),
-                    None => command.to_owned(),
-                };
-                shell(&command, dir.path())
-            }
-        };
-        assert!(
-            matches(&expected, &printed),
-            "$ {command}\n{printed}instead of\n{expected}"
-        );
-    }
+    steps.insert(0, ("kvs-server &", "...".to_owned()));
+    check_session(SERVER, &steps, adapt);
 }
 
 /// Appends the Rust code of all crates in a directory to `into`.

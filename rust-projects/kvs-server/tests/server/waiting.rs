@@ -4,26 +4,24 @@ use test_support::tracking::check_tracking;
 use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
 use test_support::{call, connect, info_number};
 
-use crate::harness::Server;
+use crate::harness::{in_memory, on_disk};
 
 #[test]
 fn clients_wait_and_receive() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
+    let (server, _dir) = on_disk(&[]);
     check_waiting_clients([server.addr.port(); 2], PublishCounts::AllServers);
 }
 
 #[test]
 fn caches_of_clients_are_invalidated() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     check_tracking([server.addr.port(); 2]);
 }
 
 #[test]
 fn eviction_invalidates_the_key() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
-    Players::new([server.addr.port(); 2]).play(
+    let (server, _dir) = on_disk(&[]);
+    server.play(
         "
         a1 HELLO 3 => ...
         a1 CLIENT TRACKING ON
@@ -39,18 +37,15 @@ fn eviction_invalidates_the_key() {
 #[test]
 fn keys_that_the_server_stops_tracking_are_invalidated() {
     const KEYS: usize = 1000;
-    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib=16"]);
+    let (server, _dir) = in_memory(&["--max-client-memory-mib=16"]);
     let port = server.addr.port();
     let mut client = connect(port);
     call(&mut client, &["HELLO", "3"]);
     call(&mut client, &["CLIENT", "TRACKING", "ON"]);
 
     let keys = Vec::from_iter((0..KEYS).map(|number| format!("{number:04000}")));
-    let request = Vec::from_iter(
-        ["EXISTS"]
-            .into_iter()
-            .chain(keys.iter().map(String::as_str)),
-    );
+    let mut request = vec!["EXISTS"];
+    request.extend(keys.iter().map(String::as_str));
     call(&mut client, &request);
 
     let tracked = info_number(port, "tracking_total_items") as usize;
@@ -62,7 +57,7 @@ fn keys_that_the_server_stops_tracking_are_invalidated() {
 
 #[test]
 fn idle_timeout_spares_a_waiting_client() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let mut players = Players::new([server.addr.port(); 2]);
     players.play("a1 BLPOP q 0 => waits\n a2 CONFIG SET timeout 2\n a2 => is closed");
     assert_eq!(info_number(server.addr.port(), "blocked_clients"), 1);

@@ -5,174 +5,120 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use kvstore_raft::{Credentials, Operator, Token};
 use proto::admin::admin_client::AdminClient;
 use proto::peer::peer_client::PeerClient;
 use proto::tikv::pdpb::{GetMembersRequest, pd_client::PdClient};
 use resp::Reply;
-use test_support::{
-    Place, Process, call, connect, http_get, is_installed, private_file, skip, until,
-};
+use test_support::administration::{check_memory_limit, check_users, play};
+use test_support::certificates::Authority;
+use test_support::client_commands::exchange;
+use test_support::{Cluster, call, connect, until, wait_until};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::support::place;
-
-const MISUSE: Option<i32> = Some(2);
-const PASSWORD: &str = "s3cret";
-
-/// Starts a cluster of `count` nodes that require a password.
-fn guarded(count: usize) -> (Place, Vec<Process>) {
-    let place = place(count, count);
-    let file = place.path().join("password");
-    private_file(&file, &format!("{PASSWORD}\n"));
-    let option = [format!("--password-file={}", file.display())];
-    let nodes = (1..=count).map(|id| place.found_with(id, &option));
-    let nodes = nodes.collect();
-    (place, nodes)
-}
-
-fn is_error(reply: &Reply, code: &str) -> bool {
-    matches!(reply, Reply::Error(text) if text.starts_with(code))
-}
+use crate::support::{MISUSE, guarded, reserve, running};
 
 #[test]
 fn every_node_requires_the_password() {
-    let (place, _nodes) = guarded(3);
+    let cluster = guarded(3);
     for id in 1..=3 {
-        let mut client = connect(place.port(id));
-        for request in [
-            &["GET", "a"][..],
-            &["SET", "a", "no"],
-            &["INFO"],
-            &["MULTI"],
-        ] {
-            let refused = call(&mut client, request);
-            assert!(is_error(&refused, "NOAUTH"), "{request:?}: {refused:?}");
-        }
-        for attempt in [
-            &["AUTH", "wrong"][..],
-            &["AUTH", "somebody", PASSWORD],
-            &["AUTH", ""],
-        ] {
-            let refused = call(&mut client, attempt);
-            assert!(is_error(&refused, "WRONGPASS"), "{attempt:?}: {refused:?}");
-        }
-        assert!(is_error(&call(&mut client, &["GET", "a"]), "NOAUTH"));
-        assert_eq!(call(&mut client, &["AUTH", PASSWORD]), Reply::OK);
+        cluster.play(
+            id,
+            "
+            a1 GET a => -NOAUTH
+            a1 SET a no => -NOAUTH
+            a1 INFO => -NOAUTH
+            a1 MULTI => -NOAUTH
+            a1 AUTH wrong => -WRONGPASS
+            a1 AUTH somebody s3cret => -WRONGPASS
+            a1 GET a => -NOAUTH
+            ",
+        );
+        let refused = exchange(
+            cluster.port(id),
+            "AUTH ''\r\n*2\r\n$3\r\nGET\r\n$100000\r\n",
+        );
+        assert!(refused.starts_with("-WRONGPASS"), "{refused}");
+        assert!(refused.contains("-ERR Protocol error"), "{refused}");
+
         // Two of the nodes forward the request to the leader, which does not ask them for a
         // password.
-        until("a leader executes the write", || {
-            let reply = call(&mut client, &["SET", "a", &id.to_string()]);
-            (reply == Reply::OK).then_some(())
+        let large = id.to_string().repeat(100_000);
+        let mut client = connect(cluster.port(id));
+        assert_eq!(call(&mut client, &["AUTH", "s3cret"]), Reply::OK);
+        wait_until("a leader executes the write", || {
+            call(&mut client, &["SET", "a", &large]) == Reply::OK
         });
-        let read = call(&mut client, &["GET", "a"]);
-        assert_eq!(read, Reply::bulk(id.to_string()));
+        assert_eq!(call(&mut client, &["GET", "a"]), Reply::bulk(large));
     }
 }
 
 #[test]
-fn unauthenticated_requests_must_be_small() {
-    let (place, _nodes) = guarded(1);
-    let large = "x".repeat(100_000);
-    let mut unauthenticated = connect(place.port(1));
-    let refused = unauthenticated.call(&[b"SET", b"a", large.as_bytes()]);
-    assert!(
-        !matches!(&refused, Ok(reply) if !is_error(reply, "ERR Protocol error")),
-        "{refused:?}"
-    );
-    let mut client = connect(place.port(1));
-    assert_eq!(call(&mut client, &["AUTH", PASSWORD]), Reply::OK);
-    until("the node leads", || {
-        let reply = call(&mut client, &["SET", "a", &large]);
-        (reply == Reply::OK).then_some(())
-    });
-    assert_eq!(call(&mut client, &["STRLEN", "a"]), Reply::Integer(100_000));
-}
-
-#[test]
-fn redis_cli_authenticates_with_the_password() {
-    if !is_installed("redis-cli") {
-        skip("redis-cli is not installed");
-        return;
+fn unsafe_options_are_refused_before_any_data_is_written() {
+    let mut cluster = reserve(1, 1);
+    cluster.write_file("short", &"x".repeat(31));
+    for (name, mode) in [("group", 0o640), ("world", 0o604)] {
+        let file = cluster.write_file(name, "s3cret\n");
+        fs::set_permissions(file, fs::Permissions::from_mode(mode)).unwrap();
     }
-    let (place, _nodes) = guarded(1);
-    let redis = |password: Option<&str>, request: &[&str]| {
-        let mut command = Command::new("redis-cli");
-        command.args(["-p", &place.port(1).to_string()]);
-        command.env_remove("REDISCLI_AUTH");
-        if let Some(password) = password {
-            command.env("REDISCLI_AUTH", password);
-        }
-        let output = command.args(request).output().unwrap();
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
-    };
-    until("redis-cli can write", || {
-        (redis(Some(PASSWORD), &["SET", "a", "b"]) == "OK").then_some(())
-    });
-    assert_eq!(redis(Some(PASSWORD), &["GET", "a"]), "b");
-    let refused = redis(None, &["GET", "a"]);
-    assert!(refused.starts_with("NOAUTH"), "{refused}");
-    let refused = redis(Some("wrong"), &["GET", "a"]);
-    assert!(refused.contains("NOAUTH"), "{refused}");
-}
+    let tls = Authority::new("ca").issue(cluster.path(), "node").options();
 
-#[test]
-fn missing_or_publicly_readable_password_file_is_refused() {
-    let place = place(1, 1);
-    let file = place.path().join("password");
-    private_file(&file, "s3cret\n");
-    let option = [format!("--password-file={}", file.display())];
-    for mode in [0o640, 0o604] {
-        fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
-        let (code, said) = place.refusal(&option);
-        assert_eq!(code, MISUSE, "{said}");
-        assert!(said.contains("--password-file"), "{said}");
-        assert!(said.contains("chmod 600"), "{said}");
-        assert!(!said.contains("s3cret"), "{said}");
+    for (options, message) in [
+        ("--password-file=group", "chmod 600"),
+        ("--password-file=world", "chmod 600"),
+        ("--password-file=world", "--password-file"),
+        ("--password-file=missing", "cannot read"),
+        ("--token-file=short", "openssl rand"),
+        ("--metrics-addr=0.0.0.0:0", "--metrics-public"),
+        ("--metrics-public", "--metrics-addr"),
+        ("--peer=2=10.0.0.2:2379", "is not a loopback address"),
+        (&tls, "--token-file token"),
+        (&format!("{tls} --peer=2=127.0.0.1:1"), "--token-file token"),
+    ] {
+        cluster.assert_refuses(options, MISUSE, message);
+        assert!(!cluster.log(1).contains("s3cret"), "{options}");
+        assert!(!cluster.data_dir(1).exists(), "{options}");
     }
-    fs::remove_file(&file).unwrap();
-    let (code, said) = place.refusal(&option);
-    assert_eq!(code, MISUSE, "{said}");
-    assert!(said.contains("cannot read"), "{said}");
-    assert!(
-        !place.data_dir(1).exists(),
-        "a refused start must not create the data directory"
-    );
 }
 
 #[test]
 fn public_address_without_password_or_tls_is_refused() {
-    let place = place(1, 1);
-    let file = place.path().join("password");
-    private_file(&file, "s3cret\n");
-    let password = [format!("--password-file={}", file.display())];
-    let (local, beyond) = ("127.0.0.1:0", "0.0.0.0:0");
-    let (code, said) = place.refusal_on([beyond, local], &[]);
-    assert_eq!(code, MISUSE, "{said}");
-    assert!(said.contains("--password-file"), "{said}");
-    let (code, said) = place.refusal_on([local, beyond], &password);
-    assert_eq!(code, MISUSE, "{said}");
-    assert!(said.contains("--peer-addr"), "{said}");
+    const LOCAL: &str = "127.0.0.1:0";
+    const PUBLIC: &str = "0.0.0.0:0";
+    let mut cluster = reserve(1, 1);
+    cluster.write_file("password", "s3cret\n");
+    let tls = Authority::new("ca").issue(cluster.path(), "node").options();
+    let client_tls = "--client-tls-cert=node.crt --client-tls-key=node.key";
+
+    for (addr, peer_addr, options, message) in [
+        (PUBLIC, LOCAL, "", "--password-file"),
+        (PUBLIC, LOCAL, client_tls, "--client-tls-ca"),
+        (LOCAL, PUBLIC, "--password-file=password", "--peer-addr"),
+        (LOCAL, "10.0.0.1:0", "", "--tls-cert"),
+        (LOCAL, PUBLIC, &tls, "--advertise-peer-addr"),
+    ] {
+        let command = cluster.command_on(1, [addr, peer_addr], options);
+        cluster.assert_fails(command, MISUSE, message);
+        assert!(!cluster.data_dir(1).exists(), "{message}");
+    }
 }
 
 /// Returns a connection to the peer port of node 1 that has no proof of the token.
-fn unauthenticated(place: &Place) -> Channel {
+fn unauthenticated(cluster: &Cluster) -> Channel {
     until("the node listens", || {
-        TcpStream::connect(place.peer_addr(1)).ok()
+        TcpStream::connect(cluster.peer_addr(1)).ok()
     });
-    Endpoint::from_shared(format!("http://{}", place.peer_addr(1)))
+    Endpoint::from_shared(format!("http://{}", cluster.peer_addr(1)))
         .unwrap()
         .connect_lazy()
 }
 
 #[tokio::test]
 async fn peer_messages_need_a_proof_of_the_token() {
-    let place = place(2, 1);
-    let _node = place.found_with(1, &[format!("--metrics-addr={}", place.peer_addr(2))]);
-    let mut peer = PeerClient::new(unauthenticated(&place));
+    let cluster = running(1, "");
+    let mut peer = PeerClient::new(unauthenticated(&cluster));
     let refused = peer.messages(tokio_stream::empty()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
     let refused = peer.snapshot(tokio_stream::empty()).await.unwrap_err();
@@ -180,14 +126,13 @@ async fn peer_messages_need_a_proof_of_the_token() {
     let founder = proto::peer::Founder::default();
     let refused = peer.found(founder).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    let mut admin = AdminClient::new(unauthenticated(&place));
+    let mut admin = AdminClient::new(unauthenticated(&cluster));
     let refused = admin
         .backup(proto::admin::BackupRequest {})
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    let (_, page) = http_get(place.peer_addr(2), "/metrics").unwrap();
-    assert!(page.contains("\nkvs_token_failures_total 4\n"), "{page}");
+    assert_eq!(cluster.metrics(1).get("kvs_token_failures_total"), 4.0);
 }
 
 #[tokio::test]
@@ -211,55 +156,38 @@ async fn token_is_not_sent_to_a_program_that_is_not_a_node() {
 
 #[test]
 fn token_can_be_changed_node_by_node() {
-    let place = place(2, 2);
-    let [old, new] = ["old", "new"].map(|token| {
-        let file = place.path().join(token);
-        private_file(&file, &token.repeat(11));
-        format!("--token-file={}", file.display())
-    });
-    let mut nodes = [1, 2].map(|id| place.found_with(id, std::slice::from_ref(&old)));
-    place.ask(1, &["SET", "a", "1"]);
-    nodes[1].kill();
-    nodes[1] = place.found_with(2, &[new, old.replace("--token", "--previous-token")]);
-    place.ask(2, &["SET", "a", "2"]);
+    let mut cluster = running(2, "");
+    cluster.ask(1, &["SET", "a", "1"]);
+
+    cluster.write_file("new", &"new".repeat(11));
+    cluster.start(2, "--token-file=new --previous-token-file=initial-token");
+    cluster.ask(2, &["SET", "a", "2"]);
 }
 
 #[test]
 fn program_with_another_token_does_not_stop_an_initial_member() {
-    let place = place(2, 2);
-    let file = place.path().join("other");
-    private_file(&file, &"x".repeat(32));
-    let mut unauthenticated = place.found_with(2, &[format!("--token-file={}", file.display())]);
-    let _first = place.start(1);
-    place.logs(1, "has another token");
-    unauthenticated.kill();
-    let _second = place.start(2);
-    assert_eq!(place.ask(1, &["SET", "a", "1"]), Reply::OK);
-}
+    let mut cluster = reserve(2, 2);
+    cluster.write_file("other", &"x".repeat(32));
+    cluster.start(2, "--token-file=other");
+    cluster.start(1, "");
+    cluster.wait_for_log(1, "has another token");
 
-#[test]
-fn new_cluster_needs_a_long_token() {
-    let place = place(2, 2);
-    let file = place.path().join("short");
-    private_file(&file, &"x".repeat(31));
-    let (code, said) = place.refusal(&[format!("--token-file={}", file.display())]);
-    assert_eq!(code, MISUSE, "{said}");
-    assert!(said.contains("openssl rand"), "{said}");
-    assert!(!place.data_dir(1).exists());
+    cluster.start(2, "");
+    assert_eq!(cluster.ask(1, &["SET", "a", "1"]), Reply::OK);
 }
 
 #[test]
 fn initial_members_use_the_token_in_the_home_directory() {
-    let place = place(2, 2);
-    let _nodes = [(1, 2), (2, 1)].map(|(id, other)| {
-        let addr = format!("127.0.0.1:{}", place.port(id));
-        let mut command = place.command(id, [addr, place.peer_addr(id)]);
-        command.arg(format!("--peer={other}={}", place.peer_addr(other)));
-        command.env("HOME", place.path());
-        Process::start(command).unwrap()
-    });
-    assert_eq!(place.ask(2, &["SET", "a", "1"]), Reply::OK);
-    let [of_user, of_node] = [place.path().join(".keyproof-token"), place.token_file(2)];
+    let mut cluster = reserve(2, 2);
+    for (id, other) in [(1, 2), (2, 1)] {
+        let peer = format!("--peer={other}={}", cluster.peer_addr(other));
+        cluster.run(id, cluster.command(id, &peer));
+    }
+    assert_eq!(cluster.ask(2, &["SET", "a", "1"]), Reply::OK);
+    let [of_user, of_node] = [
+        cluster.path().join(".keyproof-token"),
+        cluster.token_file(2),
+    ];
     assert_eq!(fs::read(&of_user).unwrap(), fs::read(of_node).unwrap());
     assert_eq!(
         fs::metadata(of_user).unwrap().permissions().mode() & 0o77,
@@ -268,19 +196,11 @@ fn initial_members_use_the_token_in_the_home_directory() {
 }
 
 #[test]
-fn short_token_is_refused() {
-    let place = place(1, 1);
-    let file = place.path().join("short");
-    private_file(&file, "short");
-    let option = [format!("--token-file={}", file.display())];
-    assert_eq!(place.refusal(&option).0, MISUSE);
-}
-
-#[test]
 fn nodes_log_settings_that_differ() {
-    let place = place(2, 2);
-    let _nodes = [1, 2].map(|id| place.found_with(id, &[format!("--election-timeout-ms={id}00")]));
-    place.logs(
+    let mut cluster = reserve(2, 2);
+    cluster.start(1, "--election-timeout-ms=100");
+    cluster.start(2, "--election-timeout-ms=200");
+    cluster.wait_for_log(
         1,
         r#"peer=2 option="--election-timeout-ms" here="100" there="200""#,
     );
@@ -288,28 +208,23 @@ fn nodes_log_settings_that_differ() {
 
 #[tokio::test]
 async fn tikv_clients_do_not_get_around_the_password() {
-    let (place, nodes) = guarded(1);
-    let ask = async || {
-        PdClient::new(unauthenticated(&place))
-            .get_members(GetMembersRequest::default())
-            .await
+    let mut cluster = guarded(1);
+    let ask = async |cluster: &Cluster| {
+        let mut client = PdClient::new(unauthenticated(cluster));
+        client.get_members(GetMembersRequest::default()).await
     };
-    let refused = ask().await.unwrap_err();
-    assert!(
-        refused.message().contains("--tikv-without-password"),
-        "{refused}"
-    );
-    drop(nodes);
-    let password = format!("--password-file={}/password", place.path().display());
-    let _node = place.start_with(1, &[password, "--tikv-without-password".to_owned()]);
-    ask().await.unwrap();
+    let refused = ask(&cluster).await.unwrap_err().to_string();
+    assert!(refused.contains("--tikv-without-password"), "{refused}");
+
+    cluster.start(1, "--password-file=password --tikv-without-password");
+    ask(&cluster).await.unwrap();
 }
 
 #[test]
 fn unauthenticated_peer_has_low_http2_stream_and_header_limits() {
-    let (place, _nodes) = guarded(1);
+    let cluster = guarded(1);
     let mut stream = until("the node listens", || {
-        TcpStream::connect(place.peer_addr(1)).ok()
+        TcpStream::connect(cluster.peer_addr(1)).ok()
     });
     stream
         .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
@@ -330,12 +245,11 @@ fn unauthenticated_peer_has_low_http2_stream_and_header_limits() {
 
 #[tokio::test]
 async fn http2_refusal_has_an_empty_body() {
-    let place = place(1, 1);
-    let _node = place.start(1);
-    place.ask(1, &["PING"]);
+    let cluster = running(1, "");
+    cluster.ask(1, &["PING"]);
     let request = hyper::Request::get("/livez").header("origin", "null");
     let request = request.body(tonic::body::Body::empty()).unwrap();
-    let response = tower::ServiceExt::oneshot(unauthenticated(&place), request)
+    let response = tower::ServiceExt::oneshot(unauthenticated(&cluster), request)
         .await
         .unwrap();
     assert_eq!(response.status(), 403);
@@ -344,11 +258,10 @@ async fn http2_refusal_has_an_empty_body() {
 
 #[test]
 fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
-    let place = place(2, 1);
-    let _node = place.start_with(1, &[format!("--metrics-addr={}", place.peer_addr(2))]);
-    place.ask(1, &["PING"]);
-    let check = |port, request, header, status: &str| {
-        let mut stream = TcpStream::connect(place.peer_addr(port)).unwrap();
+    let cluster = running(1, "");
+    cluster.ask(1, &["PING"]);
+    let check = |addr, request, header, status: &str| {
+        let mut stream = TcpStream::connect(addr).unwrap();
         write!(stream, "{request} HTTP/1.1\r\n{header}\r\n\r\n").unwrap();
         let mut reply = [0; "HTTP/1.1 200".len()];
         stream.read_exact(&mut reply).unwrap();
@@ -363,33 +276,37 @@ fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
         ("Referer: http://example.com/", "403"),
         ("Host: localhost.example:80", "403"),
     ] {
-        check(1, "GET /pd/api/v1/regions", header, status);
-        check(2, "GET /status.json", header, status);
+        check(
+            cluster.peer_addr(1),
+            "GET /pd/api/v1/regions",
+            header,
+            status,
+        );
+        check(cluster.metrics_addr(1), "GET /status.json", header, status);
     }
+    let grpc = "Content-Type: application/grpc";
     check(
-        1,
+        cluster.peer_addr(1),
         "POST /tikvpb.Tikv/RawPut",
-        "Content-Type: application/grpc",
+        grpc,
         "404",
     );
 }
 
 #[test]
 fn users_and_the_memory_limit_apply_to_all_nodes_and_survive_a_crash() {
-    use test_support::administration::{check_memory_limit, check_users, play};
-    let place = place(3, 3);
-    let config = place.path().join("config");
-    std::fs::write(&config, "cache-mib 1").unwrap();
-    let start =
-        || [1, 2, 3].map(|id| place.found_with(id, &[format!("--config={}", config.display())]));
-    let (nodes, ports) = (start(), [place.port(1), place.port(2)]);
+    let mut cluster = reserve(3, 3);
+    cluster.write_file("config", "cache-mib 1");
+    cluster.start_all("--config=config");
+    let ports = [cluster.port(1), cluster.port(2)];
     check_users(ports);
     check_memory_limit(ports);
-    drop(nodes);
-    let _nodes = start();
-    place.ask(3, &["GET", "a"]);
+
+    (1..=3).for_each(|id| cluster.kill(id));
+    cluster.start_all("--config=config");
+    cluster.ask(3, &["GET", "a"]);
     play(
-        [place.port(3); 2],
+        [cluster.port(3); 2],
         "0 AUTH gone password => WRONGPASS\n0 AUTH app new\n0 SET app:1 1 => OOM",
     );
 }

@@ -4,34 +4,33 @@ use kvstore_raft::messages::command_request::AdminCommand;
 use kvstore_raft::{Operator, Token};
 use proto::tikv::pdpb::{GetMembersRequest, pd_client::PdClient};
 use resp::Reply;
-use test_support::{Process, http_get, leader, until};
+use test_support::certificates::Authority;
+use test_support::until;
 use tokio::runtime::Runtime;
 
-use crate::support::certificates::Authority;
-use crate::support::place;
+use crate::support::{operator, reserve};
 use crate::tls::credentials;
 
 #[test]
 fn members_with_one_peer_list_know_each_other_by_name() {
-    let place = place(3, 2);
+    let mut cluster = reserve(3, 2);
     let files =
-        Authority::new("this cluster").issue_with(place.path(), "all", &["localhost"], 4096);
-    let name = |id| place.peer_addr(id).replace("127.0.0.1", "localhost");
-    let start = |id, more: &[String]| {
-        place.start_with(
-            id,
-            &[&files.options(), more, &[place.token_option()]].concat(),
-        )
-    };
-    let peers = [format!("--peer=1={},2={}", name(1), name(2))];
-    let _nodes = [1, 2].map(|id| start(id, &peers));
-    place.ask(1, &["SET", "key", "value"]);
-    let follower = 3 - leader(place.port(1));
+        Authority::new("this cluster").issue_with(cluster.path(), "all", &["localhost"], 4096);
+    let names = [1, 2, 3].map(|id| cluster.peer_addr(id).replace("127.0.0.1", "localhost"));
+    let name = |id: usize| names[id - 1].clone();
+    let access = files.options() + " --token-file=initial-token";
+    for id in [1, 2] {
+        let options = format!("{access} --peer=1={},2={}", name(1), name(2));
+        cluster.run(id, cluster.command(id, &options));
+    }
+    cluster.ask(1, &["SET", "key", "value"]);
+    let follower = 3 - cluster.leader();
     let advertise = format!("--advertise-peer-addr={}", name(3));
-    let _joined = start(3, &[format!("--join={}", name(follower)), advertise]);
-    assert_eq!(place.ask(3, &["GET", "key"]), Reply::bulk("value"));
+    let options = format!("{access} {advertise} --join={}", name(follower));
+    cluster.run(3, cluster.command(3, &options));
+    assert_eq!(cluster.ask(3, &["GET", "key"]), Reply::bulk("value"));
 
-    let token = Token::read(&place.token_file(1)).ok();
+    let token = Token::read(&cluster.token_file(1)).ok();
     let mut operator = Operator::new(name(follower), token, credentials(&files));
     let runtime = Runtime::new().unwrap();
     until("the cluster has stored all names", || {
@@ -46,33 +45,32 @@ fn members_with_one_peer_list_know_each_other_by_name() {
 
 #[test]
 fn node_waits_until_dns_knows_its_name() {
-    let place = place(1, 1);
+    let mut cluster = reserve(1, 1);
     // The resolver of glibc asks no name server if it has no attempts.
-    let mut command = place.command(1, ["127.0.0.1:0", "node.invalid:2379"]);
+    let metrics = format!("--metrics-addr={}", cluster.metrics_addr(1));
+    let mut command = cluster.command_on(1, ["127.0.0.1:0", "node.invalid:2379"], &metrics);
     command.env("RES_OPTIONS", "attempts:0");
-    command.arg(format!("--metrics-addr={}", place.peer_addr(1)));
-    let mut node = Process::start(command).unwrap();
-    place.logs(1, "waiting until DNS knows this node");
-    assert_eq!(http_get(place.peer_addr(1), "/livez").unwrap().0, 200);
-    assert!(node.terminate().unwrap().success());
+    cluster.run(1, command);
+
+    cluster.wait_for_log(1, "waiting until DNS knows this node");
+    assert_eq!(cluster.page(1, "/livez").0, 200);
+    cluster.stop(1);
 }
 
 #[tokio::test]
 async fn tikv_clients_get_a_port_of_their_own() {
-    let place = place(2, 1);
-    let tikv_addr = format!("--tikv-addr={}", place.peer_addr(2));
-    let _node = place.found_with(1, &[tikv_addr, "--advertise-tikv-addr=kv.example:1".into()]);
-    place.ask(1, &["SET", "key", "value"]);
+    let mut cluster = reserve(2, 1);
+    let tikv_addr = format!("--tikv-addr={}", cluster.peer_addr(2));
+    cluster.start(1, &(tikv_addr + " --advertise-tikv-addr=kv.example:1"));
+    cluster.ask(1, &["SET", "key", "value"]);
     let members = async |addr| {
         let mut client = PdClient::connect(format!("http://{addr}")).await.unwrap();
         client.get_members(GetMembersRequest::default()).await
     };
-    let found = members(place.peer_addr(2)).await.unwrap().into_inner();
+    let found = members(cluster.peer_addr(2)).await.unwrap().into_inner();
     assert_eq!(found.members[0].client_urls, ["http://kv.example:1"]);
-    let refused = members(place.peer_addr(1)).await.unwrap_err();
+    let refused = members(cluster.peer_addr(1)).await.unwrap_err();
     assert!(refused.message().contains("--tikv-addr"), "{refused}");
-    let token = Token::read(&place.token_file(1)).ok();
-    let operator = Operator::new(place.peer_addr(2), token, Default::default());
-    let refused = operator.status().await.unwrap_err();
+    let refused = operator(&cluster, 2).status().await.unwrap_err();
     assert!(refused.to_string().contains("--peer-addr"), "{refused}");
 }

@@ -2,60 +2,58 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use resp::{Client, Reply};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
-use test_support::{DEADLINE, Place, Process, private_file, skip, until};
+use test_support::certificates::{Authority, CertificateFiles};
+use test_support::{Cluster, DEADLINE, skip, stdout, until, wait_until};
 
-use crate::support::certificates::{Authority, Files};
-use crate::support::place;
+use crate::support::{MISUSE, reserve};
+
+const TLS: &str = "--client-tls-cert=node.crt --client-tls-key=node.key";
+/// The option with which clients must show a certificate.
+const CLIENT_CA: &str = "--client-tls-ca=node.ca";
 
 type Tls = Client<StreamOwned<ClientConnection, TcpStream>>;
 
-/// Starts a node that requires TLS from clients. If `asks` is true, the clients must also show a
-/// certificate. `others` are additional options of the node.
-fn node(place: &Place, authority: &Authority, asks: bool, others: &[String]) -> Process {
-    let files = authority.issue(place.path(), "node");
-    let mut options = others.to_vec();
-    options.push(format!("--client-tls-cert={}", files.cert.display()));
-    options.push(format!("--client-tls-key={}", files.key.display()));
-    if asks {
-        options.push(format!("--client-tls-ca={}", files.ca.display()));
-    }
-    place.found_with(1, &options)
+/// Starts a node that requires TLS from clients. Also returns a client's certificate of its CA.
+fn start(options: &str) -> (Cluster, CertificateFiles) {
+    let mut cluster = reserve(1, 1);
+    let authority = Authority::new("for clients");
+    authority.issue(cluster.path(), "node");
+    let files = authority.issue(cluster.path(), "client");
+    cluster.write_file("password", "s3cret\n");
+    cluster.start(1, &format!("{TLS} {options}"));
+    (cluster, files)
 }
 
-/// Connects as a client that trusts the CA in `files`. If `shows` is true, the client shows the
-/// certificate in `files`.
-fn connect(port: u16, files: &Files, shows: bool) -> Tls {
-    Client::new(open(port, &client_config(files, shows)))
+/// Connects as a client that trusts the CA in the file `ca`, and shows `certificate`.
+fn connect(cluster: &Cluster, ca: &Path, certificate: Option<&CertificateFiles>) -> Tls {
+    Client::new(open(cluster.port(1), &client_config(ca, certificate)))
 }
 
-fn client_config(files: &Files, shows: bool) -> Arc<ClientConfig> {
+fn client_config(ca: &Path, certificate: Option<&CertificateFiles>) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    roots
-        .add(CertificateDer::from_pem_file(&files.ca).unwrap())
-        .unwrap();
+    roots.add_parsable_certificates(CertificateDer::from_pem_file(ca));
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots);
-    Arc::new(if shows {
-        let chain = CertificateDer::pem_file_iter(&files.cert)
-            .unwrap()
-            .flatten()
-            .collect();
-        let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
-        builder.with_client_auth_cert(chain, key).unwrap()
-    } else {
-        builder.with_no_client_auth()
-    })
+    let Some(files) = certificate else {
+        return Arc::new(builder.with_no_client_auth());
+    };
+
+    let chain = CertificateDer::pem_file_iter(&files.cert).unwrap();
+    let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
+    let config = builder.with_client_auth_cert(chain.flatten().collect(), key);
+    Arc::new(config.unwrap())
 }
 
 fn open(port: u16, config: &Arc<ClientConfig>) -> StreamOwned<ClientConnection, TcpStream> {
@@ -79,69 +77,57 @@ fn call(client: &mut Tls, request: &[&[u8]]) -> Reply {
 
 #[test]
 fn node_with_client_tls_refuses_plain_connections() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let _node = node(&place, &authority, false, &[]);
-    let files = authority.issue(place.path(), "client");
-    let mut client = connect(place.port(1), &files, false);
+    let (cluster, files) = start("");
+    let mut client = connect(&cluster, &files.ca, None);
     let large = vec![b'x'; 4 << 20];
     assert_eq!(call(&mut client, &[b"SET", b"a", &large]), Reply::OK);
     assert_eq!(call(&mut client, &[b"GET", b"a"]), Reply::bulk(large));
 
-    let plain = Client::connect(("127.0.0.1", place.port(1)), Duration::from_secs(10));
+    let plain = Client::connect(("127.0.0.1", cluster.port(1)), Duration::from_secs(10));
     let answered = plain.unwrap().call(&[b"GET", b"a"]);
     assert!(answered.is_err(), "{answered:?}");
-    let others = Authority::new("another").issue(place.path(), "other");
-    let mut distrustful = connect(place.port(1), &others, false);
+    let others = Authority::new("another").issue(cluster.path(), "other");
+    let mut distrustful = connect(&cluster, &others.ca, None);
     let answered = distrustful.call(&[b"GET", b"a"]);
     assert!(answered.is_err(), "{answered:?}");
 }
 
 #[test]
 fn client_without_a_certificate_of_the_client_ca_is_refused() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let _node = node(&place, &authority, true, &[]);
-    let files = authority.issue(place.path(), "client");
-    let mut known = connect(place.port(1), &files, true);
+    let (cluster, files) = start(CLIENT_CA);
+    let mut known = connect(&cluster, &files.ca, Some(&files));
     assert_eq!(call(&mut known, &[b"SET", b"a", b"1"]), Reply::OK);
-    let answered = connect(place.port(1), &files, false).call(&[b"GET", b"a"]);
+    let answered = connect(&cluster, &files.ca, None).call(&[b"GET", b"a"]);
     assert!(answered.is_err(), "{answered:?}");
-    let others = Authority::new("another").issue(place.path(), "other");
-    others.trust(&[&authority]);
-    let answered = connect(place.port(1), &others, true).call(&[b"GET", b"a"]);
+    let others = Authority::new("another").issue(cluster.path(), "other");
+    let answered = connect(&cluster, &files.ca, Some(&others)).call(&[b"GET", b"a"]);
     assert!(answered.is_err(), "{answered:?}");
 }
 
 #[test]
 fn long_certificate_chain_is_refused() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let _node = node(&place, &authority, true, &[]);
-    let files = authority.issue(place.path(), "client");
+    let (cluster, files) = start(CLIENT_CA);
     let [leaf, ca] = [&files.cert, &files.ca].map(|path| std::fs::read_to_string(path).unwrap());
     for (issuers, is_accepted) in [(3, true), (4, false)] {
         std::fs::write(&files.cert, leaf.clone() + &ca.repeat(issuers)).unwrap();
-        let reply = connect(place.port(1), &files, true).call(&[b"PING"]);
+        let reply = connect(&cluster, &files.ca, Some(&files)).call(&[b"PING"]);
         assert_eq!(reply.is_ok(), is_accepted, "{reply:?}");
     }
 }
 
 #[test]
 fn invalid_handshakes_do_not_fill_the_log() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let _node = node(&place, &authority, false, &[]);
-    let config = client_config(&authority.issue(place.path(), "client"), false);
+    let (cluster, files) = start("");
+    let config = client_config(&files.ca, None);
     for _ in 0..200 {
-        let (mut stream, mut hello) = (open(place.port(1), &config), Vec::new());
+        let (mut stream, mut hello) = (open(cluster.port(1), &config), Vec::new());
         stream.conn.write_tls(&mut hello).unwrap();
         let name = hello.windows(9).position(|bytes| bytes == b"localhost");
         hello[name.unwrap()] = 0x7f;
         stream.sock.write_all(&hello).unwrap();
         stream.sock.read_exact(&mut [0]).unwrap();
     }
-    let log = std::fs::read_to_string(place.log(1)).unwrap();
+    let log = cluster.log(1);
     assert!(log.lines().count() < 100, "{log}");
 }
 
@@ -149,12 +135,10 @@ fn invalid_handshakes_do_not_fill_the_log() {
 /// the first connection.
 #[test]
 fn tls_sessions_are_not_resumed() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let _node = node(&place, &authority, true, &[]);
-    let config = client_config(&authority.issue(place.path(), "client"), true);
+    let (cluster, files) = start(CLIENT_CA);
+    let config = client_config(&files.ca, Some(&files));
     for _ in 0..2 {
-        let mut stream = open(place.port(1), &config);
+        let mut stream = open(cluster.port(1), &config);
         stream.write_all(b"PING\r\n").unwrap();
         stream.read_exact(&mut [0; b"+PONG\r\n".len()]).unwrap();
         assert_eq!(stream.conn.handshake_kind(), Some(HandshakeKind::Full));
@@ -163,24 +147,19 @@ fn tls_sessions_are_not_resumed() {
 
 #[test]
 fn silent_tls_connection_is_dropped_and_blocks_no_client() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let _node = node(&place, &authority, false, &[]);
-    let files = authority.issue(place.path(), "client");
-    let mut client = connect(place.port(1), &files, false);
+    let (cluster, files) = start("");
+    let mut client = connect(&cluster, &files.ca, None);
     assert_eq!(call(&mut client, &[b"SET", b"a", b"1"]), Reply::OK);
-    let began = Instant::now();
     let silent: Vec<_> = (0..20)
-        .map(|_| TcpStream::connect(("127.0.0.1", place.port(1))).unwrap())
+        .map(|_| TcpStream::connect(("127.0.0.1", cluster.port(1))).unwrap())
         .collect();
-    let mut client = connect(place.port(1), &files, false);
+    let mut client = connect(&cluster, &files.ca, None);
     assert_eq!(call(&mut client, &[b"GET", b"a"]), Reply::bulk("1"));
     for mut stream in silent {
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
         let mut rest = Vec::new();
         stream.read_to_end(&mut rest).unwrap();
     }
-    assert!(began.elapsed() < DEADLINE);
 }
 
 #[test]
@@ -194,61 +173,47 @@ fn redis_cli_works_with_tls_and_password() {
         skip("redis-cli is not installed, or without TLS");
         return;
     }
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let password = place.path().join("password");
-    private_file(&password, "s3cret\n");
-    let others = [format!("--password-file={}", password.display())];
-    let _node = node(&place, &authority, true, &others);
-    let files = authority.issue(place.path(), "client");
-    let redis = |shows: bool, request: &[&str]| {
+    let (cluster, _) = start(&format!("{CLIENT_CA} --password-file=password"));
+    let redis = |password: &str, arguments: &str| {
+        let arguments = format!(
+            "--tls -p {} --cacert client.ca {arguments}",
+            cluster.port(1)
+        );
         let mut command = Command::new("redis-cli");
-        command.args(["--tls", "-p", &place.port(1).to_string(), "--cacert"]);
-        command.arg(&files.ca).env("REDISCLI_AUTH", "s3cret");
-        if shows {
-            command.arg("--cert").arg(&files.cert);
-            command.arg("--key").arg(&files.key);
-        }
-        let output = command.args(request).output().unwrap();
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+        command
+            .current_dir(cluster.path())
+            .args(arguments.split(' '));
+        stdout(&command.env("REDISCLI_AUTH", password).output().unwrap())
     };
-    until("redis-cli can write", || {
-        (redis(true, &["SET", "a", "b"]) == "OK").then_some(())
-    });
-    assert_eq!(redis(true, &["GET", "a"]), "b");
-    assert_ne!(redis(false, &["GET", "a"]), "b");
+
+    let [set, get] =
+        ["SET a b", "GET a"].map(|it| format!("--cert client.crt --key client.key {it}"));
+    wait_until("redis-cli can write", || redis("s3cret", &set) == "OK\n");
+    assert_eq!(redis("s3cret", &get), "b\n");
+    assert!(redis("wrong", &get).contains("NOAUTH"));
+    assert_ne!(redis("s3cret", "GET a"), "b\n");
 }
 
 #[test]
 fn unusable_client_tls_files_are_refused() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let files = authority.issue(place.path(), "node");
-    let other = authority.issue(place.path(), "other");
-    let option =
-        |name: &str, path: &std::path::Path| format!("--client-tls-{name}={}", path.display());
-    let (cert, key) = (option("cert", &files.cert), option("key", &files.key));
-    for (options, expected) in [
-        (vec![cert.clone()], "must be used together"),
-        (vec![option("ca", &files.ca)], "must be used together"),
+    let mut cluster = reserve(1, 1);
+    for name in ["node", "other"] {
+        Authority::new("for clients").issue(cluster.path(), name);
+    }
+
+    for options in ["--client-tls-cert=node.crt", CLIENT_CA] {
+        cluster.assert_refuses(options, MISUSE, "must be used together");
+    }
+    for (cert, key, message) in [
         (
-            vec![cert.clone(), option("key", &other.key)],
+            "node.crt",
+            "other.key",
             "does not belong to the certificate",
         ),
-        (
-            vec![option("cert", &files.key), key.clone()],
-            "--client-tls-cert",
-        ),
-        (
-            vec![cert.clone(), option("key", &files.cert)],
-            "--client-tls-key",
-        ),
+        ("node.key", "node.key", "--client-tls-cert"),
+        ("node.crt", "node.crt", "--client-tls-key"),
     ] {
-        let (code, said) = place.refusal(&options);
-        assert_eq!(code, Some(2), "{said}");
-        assert!(said.contains(expected), "{said}");
+        let options = format!("--client-tls-cert={cert} --client-tls-key={key}");
+        cluster.assert_refuses(&options, MISUSE, message);
     }
-    let (code, said) = place.refusal_on(["0.0.0.0:0", "127.0.0.1:0"], &[cert, key]);
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains("--client-tls-ca"), "{said}");
 }

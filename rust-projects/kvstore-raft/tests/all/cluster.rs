@@ -4,56 +4,66 @@
 use std::net::{TcpListener, TcpStream};
 
 use resp::{Client, Reply};
+use test_support::client_commands::exchange;
 use test_support::{
-    FakeClock, LibraryTests, Place, Process, call, connect, info_number, leader, private_file,
-    skip, until,
+    Cluster, FakeClock, LibraryTests, call, connect, info_number, skip, skips_slow_test, until,
 };
 
-use crate::support::place;
+use crate::support::{guarded, reserve, running};
 
 #[test]
 fn cluster_keeps_all_writes_when_the_leader_dies() {
-    let place = place(3, 3);
-    let mut nodes: Vec<_> = (1..=3).map(|id| Some(place.start(id))).collect();
-    assert_eq!(place.ask(1, &["SET", "greeting", "hello"]), Reply::OK);
+    let mut cluster = running(3, "");
+    assert_eq!(cluster.ask(1, &["SET", "greeting", "hello"]), Reply::OK);
     for id in 1..=3 {
-        assert_eq!(place.ask(id, &["GET", "greeting"]), Reply::bulk("hello"));
+        assert_eq!(cluster.ask(id, &["GET", "greeting"]), Reply::bulk("hello"));
     }
-    let dead = leader(place.port(1));
-    nodes[dead - 1].take().unwrap().kill();
+    let dead = cluster.leader();
+    cluster.kill(dead);
     let alive: Vec<_> = (1..=3).filter(|&id| id != dead).collect();
-    assert_eq!(place.ask(alive[0], &["SET", "after", "it"]), Reply::OK);
+    assert_eq!(cluster.ask(alive[0], &["SET", "after", "it"]), Reply::OK);
     for key in [("greeting", "hello"), ("after", "it")] {
-        assert_eq!(place.ask(alive[1], &["GET", key.0]), Reply::bulk(key.1));
+        assert_eq!(cluster.ask(alive[1], &["GET", key.0]), Reply::bulk(key.1));
     }
     // The restarted node receives the entries that it missed, and serves clients again.
-    nodes[dead - 1] = Some(place.start(dead));
-    assert_eq!(place.ask(dead, &["GET", "after"]), Reply::bulk("it"));
+    cluster.restart(dead);
+    assert_eq!(cluster.ask(dead, &["GET", "after"]), Reply::bulk("it"));
 }
 
 #[test]
 fn new_leader_knows_the_scripts_and_aborts_older_watches() {
-    let place = place(3, 3);
-    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
-    let loaded = place.ask(1, &["SCRIPT", "LOAD", "return redis.call('incr', 'n')"]);
+    let mut cluster = running(3, "");
+    let loaded = cluster.ask(1, &["SCRIPT", "LOAD", "return redis.call('incr', 'n')"]);
     let Reply::Bulk(sha) = loaded else {
         panic!("{loaded:?}")
     };
     let increment = ["EVALSHA", str::from_utf8(&sha).unwrap(), "0"];
-    let dead = leader(place.port(1));
+    for version in 1..=2 {
+        let code = format!(
+            "#!lua name=app\nredis.register_function('v', function() return {version} end)"
+        );
+        cluster.ask(version, &["FUNCTION", "LOAD", "REPLACE", &code]);
+        let reply = cluster.ask(3, &["FCALL", "v", "0"]);
+        assert_eq!(reply, Reply::Integer(version as i64));
+    }
+
+    let dead = cluster.leader();
     let alive = dead % 3 + 1;
-    let mut clients = [(); 3].map(|()| connect(place.port(alive)));
+    let mut clients = [(); 3].map(|()| connect(cluster.port(alive)));
     for client in &mut clients {
         assert_eq!(call(client, &["SELECT", "1"]), Reply::OK);
         assert_eq!(call(client, &["WATCH", "n"]), Reply::OK);
     }
     call(&mut clients[2], &["UNWATCH"]);
-    nodes.remove(dead - 1).kill();
-    place.ask(alive, &["SET", "new", "leader"]);
+
+    cluster.kill(dead);
+    cluster.ask(alive, &["SET", "new", "leader"]);
+    assert_eq!(cluster.ask(alive, &["FCALL", "v", "0"]), Reply::Integer(2));
+
     call(&mut clients[1], &["UNWATCH"]);
     assert_eq!(call(&mut clients[1], &["WATCH", "n"]), Reply::OK);
     // This SET uses database 0, so it does not change the watched key in database 1.
-    assert_eq!(place.ask(alive, &["SET", "n", "10"]), Reply::OK);
+    assert_eq!(cluster.ask(alive, &["SET", "n", "10"]), Reply::OK);
     let replies = clients.map(|mut client| {
         call(&mut client, &["MULTI"]);
         call(&mut client, &increment);
@@ -65,105 +75,69 @@ fn new_leader_knows_the_scripts_and_aborts_older_watches() {
 
 #[test]
 fn scripts_see_their_node() {
-    let place = place(1, 1);
-    let _node = place.start(1);
-    place.ask(1, &["SET", "is", "ready"]);
-    test_support::administration::check_scripts_see_server(place.port(1));
-}
-
-#[test]
-fn new_leader_calls_the_latest_version_of_a_function() {
-    let place = place(3, 3);
-    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
-    for version in 1..=2 {
-        let code = format!(
-            "#!lua name=app\nredis.register_function('version', function() return {version} end)"
-        );
-        place.ask(version, &["FUNCTION", "LOAD", "REPLACE", &code]);
-        let reply = place.ask(3, &["FCALL", "version", "0"]);
-        assert_eq!(reply, Reply::Integer(version as i64));
-    }
-
-    let dead = leader(place.port(1));
-    nodes.remove(dead - 1).kill();
-    let reply = place.ask(dead % 3 + 1, &["FCALL", "version", "0"]);
-    assert_eq!(reply, Reply::Integer(2));
+    let cluster = running(1, "");
+    cluster.ask(1, &["SET", "is", "ready"]);
+    test_support::administration::check_scripts_see_server(cluster.port(1));
 }
 
 #[test]
 fn unwatch_in_a_transaction_is_queued_and_has_no_effect() {
-    let place = place(1, 1);
-    let _node = place.start(1);
-    assert_eq!(place.ask(1, &["SET", "n", "0"]), Reply::OK);
-    let mut client = connect(place.port(1));
-    let mut last_reply = |lines: &str| {
-        let send = |line: &str| call(&mut client, &line.split(' ').collect::<Vec<_>>());
-        lines
-            .split(", ")
-            .map(send)
-            .collect::<Vec<_>>()
-            .pop()
-            .unwrap()
-    };
-    assert_eq!(
-        last_reply("MULTI, UNWATCH, EXEC"),
-        Reply::Array(vec![Reply::OK])
-    );
-    assert_eq!(
-        last_reply("WATCH n, MULTI, INCR n, unwatch, INCR n, UNWATCH, EXEC"),
-        Reply::Array(vec![
-            Reply::Integer(1),
-            Reply::OK,
-            Reply::Integer(2),
-            Reply::OK
-        ])
-    );
-    assert_eq!(
-        last_reply("WATCH n, INCR n, MULTI, UNWATCH, EXEC"),
-        Reply::NullArray
-    );
+    let cluster = running(1, "");
+    assert_eq!(cluster.ask(1, &["SET", "n", "0"]), Reply::OK);
+    for (requests, last_reply) in [
+        ("MULTI\nUNWATCH", "*1 +OK"),
+        (
+            "WATCH n\nMULTI\nINCR n\nunwatch\nINCR n\nUNWATCH",
+            "*4 :1 +OK :2 +OK",
+        ),
+        ("WATCH n\nINCR n\nMULTI\nUNWATCH", "*-1"),
+    ] {
+        let replies = exchange(cluster.port(1), &format!("{requests}\nEXEC\nQUIT\n"));
+        let end = format!("+QUEUED {last_reply} +OK ").replace(' ', "\r\n");
+        assert!(replies.ends_with(&end), "{replies}");
+    }
 }
 
 #[test]
 fn node_with_a_wrong_clock_reports_it() {
-    let place = place(3, 3);
-    let Some(clock) = FakeClock::new(&place.path().join("clock")) else {
+    let mut cluster = reserve(3, 3);
+    let Some(clock) = FakeClock::new(&cluster.path().join("clock")) else {
         return skip("libfaketime is not installed");
     };
     clock.set_offset(3600).unwrap();
-    let mut command = place.command(
-        3,
-        [format!("127.0.0.1:{}", place.port(3)), place.peer_addr(3)],
-    );
-    command.args([1, 2].map(|id| format!("--peer={id}={}", place.peer_addr(id))));
-    command.arg(place.token_option());
+    let mut command = cluster.member_command(3, "");
     clock.attach(&mut command);
-    let _nodes = [
-        place.start(1),
-        place.start(2),
-        Process::start(command).unwrap(),
-    ];
-    place.logs(3, "the clock of this node differs");
-    assert!(info_number(place.port(3), "clock_skew_ms") > 3_000_000);
+    cluster.start(1, "");
+    cluster.start(2, "");
+    cluster.run(3, command);
+
+    cluster.wait_for_log(3, "the clock of this node differs");
+    assert!(info_number(cluster.port(3), "clock_skew_ms") > 3_000_000);
+}
+
+/// The treatment of hint files. Without them, a node finds damage when it opens its state.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Hints {
+    Keep,
+    Remove,
 }
 
 /// Starts a cluster, stores the key `photo`, stops node 2 and changes one byte of the value on its
 /// disk.
-fn cluster_with_damaged_value(removes_hints: bool) -> (Place, Vec<Process>) {
-    let place = place(3, 3);
-    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
-    assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
-    nodes[1].terminate().unwrap();
-    damage_value(&place, 2, removes_hints);
-    (place, nodes)
+fn cluster_with_damaged_value(hints: Hints) -> Cluster {
+    let mut cluster = running(3, "");
+    assert_eq!(cluster.ask(2, &["SET", "photo", "precious"]), Reply::OK);
+    cluster.stop(2);
+    damage_value(&cluster, 2, hints);
+    cluster
 }
 
 /// Changes one byte of the value `precious` on the disk of a node.
-pub(crate) fn damage_value(place: &Place, node: usize, removes_hints: bool) {
-    for file in std::fs::read_dir(place.data_dir(node).join("state")).unwrap() {
+pub(crate) fn damage_value(cluster: &Cluster, node: usize, hints: Hints) {
+    for file in std::fs::read_dir(cluster.data_dir(node).join("state")).unwrap() {
         let path = file.unwrap().path();
         match path.extension().and_then(|extension| extension.to_str()) {
-            Some("hint") if removes_hints => std::fs::remove_file(path).unwrap(),
+            Some("hint") if hints == Hints::Remove => std::fs::remove_file(path).unwrap(),
             Some("segment") => {
                 let mut content = std::fs::read(&path).unwrap();
                 if let Some(at) = content.windows(8).rposition(|bytes| bytes == b"precious") {
@@ -176,42 +150,33 @@ pub(crate) fn damage_value(place: &Place, node: usize, removes_hints: bool) {
     }
 }
 
-/// Starts node 2, and checks that it repairs itself and has `value`.
-fn assert_repaired(place: &Place, node: &mut Process, value: &str) {
-    node.restart().unwrap();
-    place.logs(2, "repaired the state");
-    assert_eq!(
-        place.ask(2, &["GET", "photo"]),
-        Reply::bulk(value.to_owned())
-    );
+/// Starts a node again, and checks that it repairs its damaged value.
+pub(crate) fn assert_repaired(cluster: &mut Cluster, id: usize) {
+    cluster.restart(id);
+    cluster.wait_for_log(id, "repaired the state");
+    assert_eq!(cluster.ask(id, &["GET", "photo"]), Reply::bulk("precious"));
 }
 
 #[test]
 fn read_of_a_damaged_value_waits_for_the_repair() {
-    let (place, mut nodes) = cluster_with_damaged_value(false);
-    nodes[1].restart().unwrap();
-    let mut client = connect(place.port(2));
-    call(&mut client, &["READONLY"]);
-    assert_eq!(
-        call(&mut client, &["GET", "photo"]),
-        Reply::bulk("precious")
-    );
-    place.logs(2, "repaired the state");
+    let mut cluster = cluster_with_damaged_value(Hints::Keep);
+    cluster.restart(2);
+    cluster.play(2, "a1 READONLY\n a1 GET photo => precious");
+    cluster.wait_for_log(2, "repaired the state");
 }
 
 #[test]
 fn stale_reads_do_not_return_older_data_after_a_repair() {
-    let place = place(3, 3);
-    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
-    assert_eq!(place.ask(1, &["SET", "photo", "old"]), Reply::OK);
-    nodes[0].terminate().unwrap();
-    assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
-    nodes[1].terminate().unwrap();
-    nodes[2].kill();
-    damage_value(&place, 2, false);
-    nodes[0].restart().unwrap();
-    nodes[1].restart().unwrap();
-    let mut client = connect(place.port(2));
+    let mut cluster = running(3, "");
+    assert_eq!(cluster.ask(1, &["SET", "photo", "old"]), Reply::OK);
+    cluster.stop(1);
+    assert_eq!(cluster.ask(2, &["SET", "photo", "precious"]), Reply::OK);
+    cluster.stop(2);
+    cluster.kill(3);
+    damage_value(&cluster, 2, Hints::Keep);
+    cluster.restart(1);
+    cluster.restart(2);
+    let mut client = connect(cluster.port(2));
     call(&mut client, &["READONLY"]);
     let value = until("the read gets a value", || {
         Some(call(&mut client, &["GET", "photo"])).filter(|reply| !matches!(reply, Reply::Error(_)))
@@ -221,46 +186,49 @@ fn stale_reads_do_not_return_older_data_after_a_repair() {
 
 #[test]
 fn damaged_value_is_repaired_although_no_client_reads_it() {
-    let (place, mut nodes) = cluster_with_damaged_value(false);
-    assert_repaired(&place, &mut nodes[1], "precious");
+    let mut cluster = cluster_with_damaged_value(Hints::Keep);
+    assert_repaired(&mut cluster, 2);
 }
 
 #[test]
 fn damaged_value_is_repaired_when_a_log_entry_changes_it() {
-    let (place, mut nodes) = cluster_with_damaged_value(false);
-    place.ask(1, &["SETRANGE", "photo", "8", "!"]);
-    nodes[1].restart().unwrap();
-    assert_eq!(place.ask(2, &["GET", "photo"]), Reply::bulk("precious!"));
+    let mut cluster = cluster_with_damaged_value(Hints::Keep);
+    cluster.ask(1, &["SETRANGE", "photo", "8", "!"]);
+    cluster.restart(2);
+    assert_eq!(cluster.ask(2, &["GET", "photo"]), Reply::bulk("precious!"));
 }
 
 #[test]
 fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
-    let (place, mut nodes) = cluster_with_damaged_value(true);
-    place.ask(1, &["GET", "photo"]);
-    nodes[2].kill();
-    assert_repaired(&place, &mut nodes[1], "precious");
+    let mut cluster = cluster_with_damaged_value(Hints::Remove);
+    cluster.ask(1, &["GET", "photo"]);
+    cluster.kill(3);
+    assert_repaired(&mut cluster, 2);
 }
 
 #[test]
 fn repair_asks_all_nodes_repeatedly_although_the_first_ones_hang() {
-    let (place, mut nodes) = cluster_with_damaged_value(true);
-    place.ask(3, &["GET", "photo"]);
-    nodes[2].terminate().unwrap();
+    if skips_slow_test() {
+        return;
+    }
+
+    let mut cluster = cluster_with_damaged_value(Hints::Remove);
+    cluster.ask(3, &["GET", "photo"]);
+    cluster.stop(3);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (hanging, working) = (listener.local_addr().unwrap(), place.peer_addr(3));
+    let (hanging, working) = (listener.local_addr().unwrap(), cluster.peer_addr(3));
     let peers = format!("--peer=1={hanging},3={hanging},4={working}");
-    let _node = place.start_with(2, &[peers]);
-    place.logs(2, "did not get a copy of the state peer=4");
-    nodes[2].restart().unwrap();
-    place.logs(2, "repaired the state");
+    cluster.run(2, cluster.command(2, &peers));
+    cluster.wait_for_log(2, "did not get a copy of the state peer=4");
+    cluster.restart(3);
+    cluster.wait_for_log(2, "repaired the state");
 }
 
 #[test]
 fn pipelined_commands_use_the_selected_database() {
-    let place = place(1, 1);
-    let _node = place.start(1);
-    assert_eq!(place.ask(1, &["SET", "k", "0"]), Reply::OK);
-    let mut client = connect(place.port(1));
+    let cluster = running(1, "");
+    assert_eq!(cluster.ask(1, &["SET", "k", "0"]), Reply::OK);
+    let mut client = connect(cluster.port(1));
     let pipeline = "SELECT 1,SET k 1,MULTI,APPEND k a,SELECT 2,SET k 2,EXEC,APPEND k b,GET k,FLUSHDB,SELECT 1,GET k,RESET,GET k";
     for request in pipeline.split(',') {
         let words: Vec<_> = request.split(' ').map(str::as_bytes).collect();
@@ -291,17 +259,13 @@ fn wait_for_nodes(client: &mut Client<TcpStream>, is_expected: impl Fn(&str) -> 
 
 fn run_with_failover(tests: Option<LibraryTests>) {
     let Some(tests) = tests else { return };
-    let place = place(3, 3);
-    let password = place.path().join("password");
-    private_file(&password, "open sesame");
-    let flags = [format!("--password-file={}", password.display())];
-    let mut nodes = [1, 2, 3].map(|id| place.found_with(id, &flags));
-    let mut client = connect(place.port(1));
-    call(&mut client, &["AUTH", "open sesame"]);
+    let mut cluster = guarded(3);
+    let mut client = connect(cluster.port(1));
+    call(&mut client, &["AUTH", "s3cret"]);
     wait_for_nodes(&mut client, |text| text.matches(" connected").count() == 3);
-    tests.with_failover().run(place.port(1), "open sesame");
+    tests.with_failover().run(cluster.port(1), "s3cret");
     until("a node was killed", || {
-        nodes.iter_mut().find_map(Process::ended)
+        (1..=3).find_map(|id| cluster.node(id).ended())
     });
 }
 
@@ -317,16 +281,17 @@ fn javascript_libraries_work_and_fail_over() {
 
 #[test]
 fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
-    let place = place(3, 3);
-    let mut nodes =
-        [1, 2, 3].map(|id| place.found_with(id, &[format!("--advertise-addr=kv{id}:7000")]));
-    let mut clients = [1, 2, 3].map(|id| connect(place.port(id)));
+    let mut cluster = reserve(3, 3);
+    for id in 1..=3 {
+        cluster.start(id, &format!("--advertise-addr=kv{id}:7000"));
+    }
+    let mut clients = [1, 2, 3].map(|id| connect(cluster.port(id)));
     for client in &mut clients {
         wait_for_nodes(client, |text| text.lines().count() == 3);
         call(client, &["SUBSCRIBE", "+switch-master"]);
     }
-    let dead = leader(place.port(1));
-    nodes[dead - 1].kill();
+    let dead = cluster.leader();
+    cluster.kill(dead);
     let alive = dead % 3 + 1;
     let change = format!("keyproof kv{dead} 7000 kv");
     until("the subscriber gets the message", || {
@@ -334,10 +299,10 @@ fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
         message.contains(&change).then_some(())
     });
     let failed = format!("kv{dead}:7000@0 slave,fail");
-    wait_for_nodes(&mut connect(place.port(alive)), |text| {
+    wait_for_nodes(&mut connect(cluster.port(alive)), |text| {
         text.contains(&failed)
     });
-    let slots = format!("{:?}", place.ask(alive, &["CLUSTER", "SLOTS"]));
+    let slots = format!("{:?}", cluster.ask(alive, &["CLUSTER", "SLOTS"]));
     assert!(slots.contains(&format!("kv{alive}")), "{slots}");
     assert!(!slots.contains(&format!("kv{dead}")), "{slots}");
 }
@@ -345,16 +310,12 @@ fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
 #[test]
 fn single_node_serves_clients_while_many_keys_expire() {
     const KEYS: i64 = 10_000;
-    let place = place(1, 1);
-    let _node = place.start(1);
-    assert_eq!(place.ask(1, &["SET", "0", "v"]), Reply::OK);
-    let mut client = connect(place.port(1));
+    let cluster = running(1, "");
+    assert_eq!(cluster.ask(1, &["SET", "0", "v"]), Reply::OK);
+    let mut client = connect(cluster.port(1));
     until("a client sees that some keys are removed", || {
-        call(&mut client, &["MULTI"]);
-        for key in 0..KEYS {
-            call(&mut client, &["SET", &key.to_string(), "v", "PX", "1"]);
-        }
-        call(&mut client, &["EXEC"]);
+        let script = format!("for key = 0, {KEYS} - 1 do redis.call('set', key, 'v', 'px', 1) end");
+        assert_eq!(call(&mut client, &["EVAL", &script, "0"]), Reply::Null);
         loop {
             match call(&mut client, &["DBSIZE"]) {
                 Reply::Integer(0) => return None,

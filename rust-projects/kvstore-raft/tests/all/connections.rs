@@ -6,16 +6,19 @@ use std::process::{Command, Stdio};
 
 use proto::tikv::pdpb::{UpdateServiceGcSafePointRequest, pd_client::PdClient};
 use resp::Reply;
-use test_support::{Process, check_client_memory_budget, http_get, leader, memory_bytes, until};
+use test_support::{
+    Process, RawConnection, check_client_memory_budget, connect, http_get, memory_bytes,
+    skips_slow_test, until,
+};
 
-use crate::support::place;
+use crate::support::{reserve, running};
 
 #[test]
 fn idle_connections_do_not_stop_a_node() {
     const OPEN_FILES: usize = 640;
-    let place = place(1, 1);
-    let client_addr = format!("127.0.0.1:{}", place.port(1));
-    let node = place.command(1, [&client_addr, &place.peer_addr(1)]);
+    let cluster = reserve(1, 1);
+    let client_addr = cluster.addr(1);
+    let node = cluster.command(1, "");
     let mut command = Command::new("sh");
     command
         .args(["-c", &format!("ulimit -n {OPEN_FILES}; exec \"$@\""), "sh"])
@@ -23,8 +26,8 @@ fn idle_connections_do_not_stop_a_node() {
         .args(node.get_args())
         .stderr(Stdio::null());
     let mut node = Process::start(command).unwrap();
-    place.ask(1, &["SET", "key", "value"]);
-    for addr in [place.peer_addr(1), client_addr] {
+    cluster.ask(1, &["SET", "key", "value"]);
+    for addr in [cluster.peer_addr(1), client_addr] {
         let idle: Vec<_> = (0..OPEN_FILES)
             .map(|index| {
                 let mut stream = TcpStream::connect(&addr).unwrap();
@@ -34,28 +37,27 @@ fn idle_connections_do_not_stop_a_node() {
                 stream
             })
             .collect();
-        if addr == place.peer_addr(1) {
-            place.ask(1, &["SET", "key", "value"]);
+        if addr == cluster.peer_addr(1) {
+            cluster.ask(1, &["SET", "key", "value"]);
         }
         drop(idle);
-        assert_eq!(place.ask(1, &["GET", "key"]), Reply::bulk("value"));
+        assert_eq!(cluster.ask(1, &["GET", "key"]), Reply::bulk("value"));
     }
     until("the peer port answers again", || {
-        http_get(place.peer_addr(1), "/pd/api/v1/regions").ok()
+        http_get(cluster.peer_addr(1), "/pd/api/v1/regions").ok()
     });
     assert_eq!(node.ended(), None);
 }
 
 #[tokio::test]
 async fn follower_forwards_requests_on_one_connection() {
-    let place = place(2, 2);
-    let nodes = [1, 2].map(|id| place.start(id));
-    place.ask(1, &["SET", "key", "value"]);
-    let follower = 3 - leader(place.port(1));
-    let files = format!("/proc/{}/fd", nodes[follower - 1].id());
+    let cluster = running(2, "");
+    cluster.ask(1, &["SET", "key", "value"]);
+    let follower = 3 - cluster.leader();
+    let files = format!("/proc/{}/fd", cluster.pid(follower));
     let count_files = || std::fs::read_dir(&files).unwrap().count();
     let before = count_files();
-    let url = format!("http://{}", place.peer_addr(follower));
+    let url = format!("http://{}", cluster.peer_addr(follower));
     let client = PdClient::connect(url).await.unwrap();
     let mut requests = tokio::task::JoinSet::new();
     for _ in 0..200 {
@@ -74,16 +76,15 @@ async fn follower_forwards_requests_on_one_connection() {
 fn replies_to_a_pipeline_take_bounded_memory() {
     const VALUE_BYTES: usize = 4 << 20;
     const REQUESTS: usize = 150;
-    let place = place(1, 1);
-    let node = place.start(1);
-    place.ask(1, &["SET", "key", &"x".repeat(VALUE_BYTES)]);
-    let mut client = TcpStream::connect(("127.0.0.1", place.port(1))).unwrap();
+    let cluster = running(1, "");
+    cluster.ask(1, &["SET", "key", &"x".repeat(VALUE_BYTES)]);
+    let mut client = RawConnection::open(cluster.port(1)).stream;
     client.write_all(&b"GET key\r\n".repeat(REQUESTS)).unwrap();
     let reply_bytes = format!("${VALUE_BYTES}\r\n").len() + VALUE_BYTES + 2;
     let mut replies = client.take((reply_bytes * REQUESTS) as u64);
     let read = std::io::copy(&mut replies, &mut std::io::sink()).unwrap();
     assert_eq!(read, (reply_bytes * REQUESTS) as u64);
-    let peak = memory_bytes(node.id(), "VmHWM") >> 20;
+    let peak = memory_bytes(cluster.pid(1), "VmHWM") >> 20;
     assert!(
         peak < 400,
         "the node used {peak} MB of memory for 600 MB of replies"
@@ -92,53 +93,47 @@ fn replies_to_a_pipeline_take_bounded_memory() {
 
 #[test]
 fn all_clients_share_one_memory_budget() {
-    let place = place(1, 1);
-    let node = place.found_with(1, &["--max-client-memory-mib=16".into()]);
-    check_client_memory_budget(place.port(1), node.id());
+    let cluster = running(1, "--max-client-memory-mib=16");
+    check_client_memory_budget(cluster.port(1), cluster.pid(1));
 }
 
 #[test]
 fn memory_budget_limits_the_reply_to_a_read() {
-    let place = place(1, 1);
-    let _node = place.found_with(1, &["--max-client-memory-mib=32".into()]);
-    place.ask(1, &["SET", "k", &"x".repeat(1 << 20)]);
-    let mut client = test_support::connect(place.port(1));
+    let cluster = running(1, "--max-client-memory-mib=32");
+    cluster.ask(1, &["SET", "k", &"x".repeat(1 << 20)]);
+    let mut client = connect(cluster.port(1));
     let reply = test_support::call(&mut client, &[&["MGET"][..], &["k"; 20]].concat());
     assert!(matches!(reply, resp::Reply::Error(text) if text.contains("reply")));
 }
 
 #[test]
 fn requests_before_an_invalid_request_are_executed() {
-    let place = place(1, 1);
-    let _node = place.start(1);
-    place.ask(1, &["SET", "large", &"x".repeat(2 << 20)]);
-    let mut client = TcpStream::connect(("127.0.0.1", place.port(1))).unwrap();
-    client
-        .write_all(b"GET large\r\nSET a 1\r\n*1\r\n$invalid\r\n")
-        .unwrap();
-    let mut replies = Vec::new();
-    client.read_to_end(&mut replies).unwrap();
-    let end = String::from_utf8_lossy(&replies[replies.len() - 100..]).into_owned();
+    let cluster = running(1, "");
+    cluster.ask(1, &["SET", "large", &"x".repeat(2 << 20)]);
+    let mut raw = RawConnection::open(cluster.port(1));
+    raw.send(b"GET large\r\nSET a 1\r\n*1\r\n$invalid\r\n");
+    let end = raw.until_closed().split_off(2 << 20);
     assert!(end.contains("x\r\n+OK\r\n-ERR Protocol error"), "{end}");
-    assert_eq!(place.ask(1, &["GET", "a"]), Reply::bulk("1"));
+    assert_eq!(cluster.ask(1, &["GET", "a"]), Reply::bulk("1"));
 }
 
 #[test]
 fn idle_connections_keep_no_memory_of_earlier_pipelines() {
-    let place = place(1, 1);
-    let mut command = place.command(
-        1,
-        [format!("127.0.0.1:{}", place.port(1)), place.peer_addr(1)],
-    );
+    if skips_slow_test() {
+        return;
+    }
+
+    let mut cluster = reserve(1, 1);
+    let mut command = cluster.command(1, "");
     // Otherwise, the allocator keeps freed memory for each thread.
     command.env("MALLOC_ARENA_MAX", "1");
-    let node = Process::start(command).unwrap();
-    place.ask(1, &["PING"]);
+    cluster.run(1, command);
+    cluster.ask(1, &["PING"]);
     let after_pipeline = |_| {
-        let mut client = TcpStream::connect(("127.0.0.1", place.port(1))).unwrap();
+        let mut client = RawConnection::open(cluster.port(1)).stream;
         client.write_all(&b"a\n".repeat(65_000)).unwrap();
         assert_eq!(BufReader::new(&client).lines().take(65_000).count(), 65_000);
-        (client, memory_bytes(node.id(), "VmRSS"))
+        (client, memory_bytes(cluster.pid(1), "VmRSS"))
     };
     let idle: Vec<_> = (0..12).map(after_pipeline).collect();
     let mut grown: Vec<_> = idle
@@ -151,11 +146,10 @@ fn idle_connections_keep_no_memory_of_earlier_pipelines() {
 
 #[test]
 fn value_that_is_too_long_for_a_reply_is_not_built() {
-    let place = place(1, 1);
-    let _node = place.found_with(1, &["--max-client-memory-mib=32".into()]);
-    place.ask(1, &["SETRANGE", "long", "100000000", "x"]);
-    place.ask(1, &["SETRANGE", "longest", "500000000", "x"]);
-    let mut client = test_support::connect(place.port(1));
+    let cluster = running(1, "--max-client-memory-mib=32");
+    cluster.ask(1, &["SETRANGE", "long", "100000000", "x"]);
+    cluster.ask(1, &["SETRANGE", "longest", "500000000", "x"]);
+    let mut client = connect(cluster.port(1));
     let mut call = |text: &str| test_support::call(&mut client, &Vec::from_iter(text.split(' ')));
     let is_refused = |reply: &Reply| matches!(reply, Reply::Error(it) if it.contains("the reply"));
     for read in [
@@ -178,13 +172,9 @@ fn value_that_is_too_long_for_a_reply_is_not_built() {
 
 #[test]
 fn pipeline_of_reads_may_exceed_the_memory_budget() {
-    let place = place(1, 1);
-    let _node = place.found_with(1, &["--max-client-memory-mib=16".into()]);
-    place.ask(1, &["SETRANGE", "key", "999999", "x"]);
-    let mut client = TcpStream::connect(("127.0.0.1", place.port(1))).unwrap();
-    client
-        .set_read_timeout(Some(test_support::DEADLINE))
-        .unwrap();
+    let cluster = running(1, "--max-client-memory-mib=16");
+    cluster.ask(1, &["SETRANGE", "key", "999999", "x"]);
+    let mut client = RawConnection::open(cluster.port(1)).stream;
     client.write_all(&b"GET key\r\n".repeat(30)).unwrap();
     let read = std::io::copy(&mut client.take(30_000_000), &mut std::io::sink());
     assert_eq!(read.unwrap(), 30_000_000);

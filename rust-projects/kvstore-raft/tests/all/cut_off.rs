@@ -3,17 +3,16 @@
 use resp::Reply;
 use test_support::client_commands::exchange;
 use test_support::waiting::Players;
-use test_support::{call, connect, leader, until};
+use test_support::{call, connect, until};
 
-use crate::support::place;
+use crate::support::running;
 
 #[test]
 fn cut_off_leader_sends_its_clients_away() {
-    let place = place(3, 3);
-    let mut nodes = [1, 2, 3].map(|id| place.start(id));
-    place.ask(1, &["SET", "key", "value"]);
-    let id = leader(place.port(1));
-    let port = place.port(id);
+    let mut cluster = running(3, "");
+    cluster.ask(1, &["SET", "key", "value"]);
+    let id = cluster.leader();
+    let port = cluster.port(id);
 
     let mut players = Players::new([port; 2]);
     players.play(
@@ -30,8 +29,8 @@ fn cut_off_leader_sends_its_clients_away() {
     );
 
     // The connections to paused nodes stay open, as in a network that drops packets.
-    for other in [id % 3, (id + 1) % 3] {
-        nodes[other].pause(true);
+    for other in (1..=3).filter(|&other| other != id) {
+        cluster.node(other).pause(true);
     }
     players.play(
         "
@@ -49,25 +48,24 @@ fn cut_off_leader_sends_its_clients_away() {
     // The node may be behind, so a new subscriber could get messages for a second time.
     assert!(exchange(port, "SUBSCRIBE news\n").ends_with("news\r\n:1\r\n"));
 
-    for node in &mut nodes {
-        node.pause(false);
+    for id in 1..=3 {
+        cluster.node(id).pause(false);
     }
-    place.ask(id, &["SENTINEL", "MASTERS"]);
+    cluster.ask(id, &["SENTINEL", "MASTERS"]);
 }
 
 #[test]
 fn node_without_majority_answers_only_stale_reads() {
-    let place = place(3, 3);
-    let mut nodes = [1, 2, 3].map(|id| place.start(id));
-    assert_eq!(place.ask(1, &["SET", "key", "value"]), Reply::OK);
-    let survivor = leader(place.port(1)) % 3 + 1;
-    assert_eq!(place.ask(survivor, &["GET", "key"]), Reply::bulk("value"));
+    let mut cluster = running(3, "");
+    assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);
+    let survivor = cluster.leader() % 3 + 1;
+    assert_eq!(cluster.ask(survivor, &["GET", "key"]), Reply::bulk("value"));
 
-    let mut stale = connect(place.port(survivor));
+    let mut stale = connect(cluster.port(survivor));
     assert_eq!(call(&mut stale, &["READONLY"]), Reply::OK);
-    let mut strict = connect(place.port(survivor));
+    let mut strict = connect(cluster.port(survivor));
     for other in (1..=3).filter(|&id| id != survivor) {
-        nodes[other - 1].kill();
+        cluster.kill(other);
     }
     until("the node closes the connection", || {
         strict.call(&[b"GET", b"key"]).err()
@@ -83,7 +81,7 @@ fn node_without_majority_answers_only_stale_reads() {
     );
 
     // A local cache that is filled now would never be invalidated.
-    let mut caching = connect(place.port(survivor));
+    let mut caching = connect(cluster.port(survivor));
     assert_eq!(call(&mut caching, &["READONLY"]), Reply::OK);
     let _ = caching.call(&[b"CLIENT", b"TRACKING", b"ON"]);
     until("the node closes the tracking connection", || {

@@ -10,7 +10,7 @@ use proto::tikv::tikvpb::tikv_client::TikvClient;
 use resp::{ClientError, Reply};
 use test_support::{DEADLINE, Process, call, connect, is_installed, leader, until};
 
-use crate::support::place;
+use crate::support::running;
 
 /// A delay that counts as slow.
 const SLOW: Duration = Duration::from_millis(1100);
@@ -24,10 +24,10 @@ fn can_trace() -> bool {
     can
 }
 
-/// Delays a system call of `node` until the result is dropped.
-fn delay(node: &Process, system_call: &str, by: Duration) -> Process {
+/// Delays a system call of a process until the result is dropped.
+fn delay(pid: u32, system_call: &str, by: Duration) -> Process {
     let mut strace = Command::new("strace");
-    strace.args(["-fqq", "-o/dev/null", &format!("-p{}", node.id())]);
+    strace.args(["-fqq", "-o/dev/null", &format!("-p{pid}")]);
     strace.arg(format!("--trace=preadv2,{system_call}"));
     // The node finds nothing in the cache of the operating system.
     strace.arg("--inject=preadv2:error=EAGAIN");
@@ -42,23 +42,22 @@ fn check_transfer(system_call: &str, by: Duration, command: &[&str]) {
     if !can_trace() {
         return;
     }
-    let place = place(3, 3);
-    let nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    let cluster = running(3, "");
     // Each value is read only once, so that the cache does not hide the disk.
     let keys = Vec::from_iter((0..30).map(|number| format!("key{number}")));
     for key in &keys {
-        assert_eq!(place.ask(1, &["SET", key, &"v".repeat(5000)]), Reply::OK);
+        assert_eq!(cluster.ask(1, &["SET", key, &"v".repeat(5000)]), Reply::OK);
     }
-    let slow = leader(place.port(1));
-    let _strace = delay(&nodes[slow - 1], system_call, by);
+    let slow = cluster.leader();
+    let _strace = delay(cluster.pid(slow), system_call, by);
 
     let (other, mut keys) = (slow % 3 + 1, keys.iter().cycle());
     until("another node leads", || {
         let request = [command, &[keys.next().unwrap(), "v"]].concat();
         let request = Vec::from_iter(request.iter().map(|word| word.as_bytes()));
         // The command may fail while the disk is slow.
-        let _ = connect(place.port(other)).call(&request);
-        (leader(place.port(other)) != slow).then_some(())
+        let _ = connect(cluster.port(other)).call(&request);
+        (leader(cluster.port(other)) != slow).then_some(())
     });
 }
 
@@ -83,17 +82,16 @@ async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
     if !can_trace() {
         return;
     }
-    let place = place(3, 3);
-    let nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
-    assert_eq!(place.ask(1, &["SET", "key", "before"]), Reply::OK);
-    let stuck = leader(place.port(1));
-    let url = format!("http://{}", place.peer_addr(stuck));
+    let cluster = running(3, "");
+    assert_eq!(cluster.ask(1, &["SET", "key", "before"]), Reply::OK);
+    let stuck = cluster.leader();
+    let url = format!("http://{}", cluster.peer_addr(stuck));
     let mut tikv = PdClient::connect(url).await.unwrap();
     let no_requests = tokio_stream::pending::<TsoRequest>();
     let mut timestamps = tikv.tso(no_requests).await.unwrap().into_inner();
-    let mut redis = connect(place.port(stuck));
+    let mut redis = connect(cluster.port(stuck));
 
-    let strace = delay(&nodes[stuck - 1], "fdatasync", 10 * DEADLINE);
+    let strace = delay(cluster.pid(stuck), "fdatasync", 10 * DEADLINE);
     let error = until("the node closes the connection of a waiting write", || {
         redis.call(&[b"SET", b"other", b"value"]).err()
     });
@@ -105,7 +103,10 @@ async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
             .await
             .is_err()
     );
-    let refusal = call(&mut connect(place.port(stuck)), &["SET", "key", "refused"]);
+    let refusal = call(
+        &mut connect(cluster.port(stuck)),
+        &["SET", "key", "refused"],
+    );
     assert!(
         format!("{refusal:?}").contains("CLUSTERDOWN"),
         "{refusal:?}"
@@ -113,7 +114,7 @@ async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
 
     drop(strace);
     assert_eq!(
-        place.ask(stuck, &["GET", "key"]),
+        cluster.ask(stuck, &["GET", "key"]),
         Reply::Bulk("before".into())
     );
     assert!(tikv.get_members(GetMembersRequest::default()).await.is_ok());
@@ -124,10 +125,9 @@ async fn read_that_hangs_does_not_delay_other_tikv_requests() {
     if !can_trace() {
         return;
     }
-    let place = place(1, 1);
-    let node = place.start(1);
-    assert_eq!(place.ask(1, &["SET", "key", "value"]), Reply::OK);
-    let url = format!("http://{}", place.peer_addr(1));
+    let cluster = running(1, "");
+    assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);
+    let url = format!("http://{}", cluster.peer_addr(1));
     let mut driver = PdClient::connect(url.clone()).await.unwrap();
     let reply = driver.get_region(GetRegionRequest::default()).await;
     let reply = reply.unwrap().into_inner();
@@ -150,7 +150,7 @@ async fn read_that_hangs_does_not_delay_other_tikv_requests() {
         ..RawGetRequest::default()
     };
 
-    let _strace = delay(&node, "pread64", 10 * DEADLINE);
+    let _strace = delay(cluster.pid(1), "pread64", 10 * DEADLINE);
     // Reads succeed until strace has attached. Each value is read only once, so that no cache hides
     // the disk.
     for number in 0.. {

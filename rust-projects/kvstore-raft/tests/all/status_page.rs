@@ -1,22 +1,12 @@
 //! The status page, and the commands that stop and start the nodes of `kvs-node dev`.
 
-use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
-use test_support::{Process, http_get, is_installed, skip, stderr, until};
+use test_support::{http_get, is_installed, skip, skips_slow_test, stderr, until};
 
-use crate::support::place;
-
-fn dev(dir: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-node"));
-    command
-        .args(["dev", "--json"])
-        .args(arguments)
-        .current_dir(dir);
-    command
-}
+use crate::support::{kvs_node, running, start_dev};
 
 /// Waits until the page at `addr` shows these states in any order. Returns the nodes in this order.
 fn nodes_in_states(addr: &str, sorted_states: &[&str]) -> Vec<Value> {
@@ -31,14 +21,10 @@ fn nodes_in_states(addr: &str, sorted_states: &[&str]) -> Vec<Value> {
 
 #[test]
 fn page_of_a_node_shows_all_members() {
-    let place = place(3, 2);
-    let addr = place.peer_addr(3);
-    let _nodes = [
-        place.found_with(1, &[format!("--metrics-addr={addr}")]),
-        place.start(2),
-    ];
+    let cluster = running(2, "");
+    let addr = cluster.metrics_addr(1);
     for id in [1, 2] {
-        place.ask(id, &["SET", "key", "value"]);
+        cluster.ask(id, &["SET", "key", "value"]);
     }
     for node in nodes_in_states(&addr, &["follower", "leader"]) {
         for figure in [
@@ -56,25 +42,23 @@ fn page_of_a_node_shows_all_members() {
 fn page_shows_the_new_leader_after_a_kill() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
-    let mut command = dev(dir, &["--port=0", "--log-level=error"]);
-    command.stdout(File::create(dir.join("output")).unwrap());
-    let mut cluster = Process::start(command).unwrap();
-    let printed: Value = until("the addresses are printed", || {
-        serde_json::from_slice(&fs::read(dir.join("output")).unwrap()).ok()
-    });
+    let (mut cluster, printed) = start_dev(dir, "--log-level=error");
     let addr = printed["status_addr"].as_str().unwrap();
-    let run = |verb, node: &str| dev(dir, &[verb, node]).output().unwrap();
+    let run = |verb, node: &str| {
+        let arguments = format!("dev --json {verb} {node}");
+        kvs_node(dir, &arguments).output().unwrap()
+    };
 
     let killed: Value = serde_json::from_slice(&run("kill", "leader").stdout).unwrap();
     let nodes = nodes_in_states(addr, &["follower", "leader", "unreachable"]);
     assert_eq!(nodes[2]["id"], killed["id"]);
-    if is_installed("chromium") {
+    if !is_installed("chromium") {
+        skip("chromium is not installed");
+    } else if !skips_slow_test() {
         until("Chromium shows the leader", || {
             let leader = &nodes_in_states(addr, &["follower", "leader", "unreachable"])[1];
             rendered(addr, dir).find(&format!("Node {} is the leader", leader["id"]))
         });
-    } else {
-        skip("chromium is not installed");
     }
 
     assert!(run("start", "leader").status.success());

@@ -3,33 +3,32 @@
 use resp::Reply;
 use test_support::tracking::check_tracking;
 use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
-use test_support::{ask, info_number, leader, until};
+use test_support::{ask, info_number, wait_until};
 
-use crate::support::place;
+use crate::support::running;
 
 #[test]
 fn clients_wait_and_receive_on_all_nodes() {
-    let place = place(3, 3);
-    let _nodes = [1, 2, 3].map(|id| place.start(id));
+    let cluster = running(3, "");
     for id in 1..=3 {
-        place.ask(id, &["SET", "has", "started"]);
+        cluster.ask(id, &["SET", "has", "started"]);
     }
-    let id = leader(place.port(1));
-    let ports = [id % 3 + 1, id].map(|id| place.port(id));
+    let id = cluster.leader();
+    let ports = [id % 3 + 1, id].map(|id| cluster.port(id));
     check_tracking(ports);
     check_waiting_clients(ports, PublishCounts::AllServers);
 }
 
 #[test]
 fn nodes_count_the_clients_of_the_other_nodes() {
-    let place = place(3, 3);
-    let mut nodes = [1, 2, 3].map(|id| place.start(id));
-    let leader = leader(place.port(1));
+    let mut cluster = running(3, "");
+    let leader = cluster.leader();
     let [first, second] = [leader % 3 + 1, (leader + 1) % 3 + 1];
-    let publish = |id| place.ask(id, &["PUBLISH", "news", "x"]);
-    place.ask(first, &["SET", "has", "started"]);
+    let port = cluster.port(second);
+    let publish = || ask(port, &["PUBLISH", "news", "x"]);
+    cluster.ask(first, &["SET", "has", "started"]);
 
-    let mut players = Players::new([place.port(first), place.port(leader)]);
+    let mut players = Players::new([cluster.port(first), cluster.port(leader)]);
     players.play(
         "
         a1 CLIENT SETNAME worker
@@ -41,24 +40,23 @@ fn nodes_count_the_clients_of_the_other_nodes() {
     );
 
     // A node that starts learns the numbers from the others.
-    nodes[second - 1].kill();
-    nodes[second - 1].restart().unwrap();
-    until("the subscriber is counted", || {
-        (publish(second) == Reply::Integer(1)).then_some(())
+    cluster.kill(second);
+    cluster.restart(second);
+    wait_until("the subscriber is counted", || {
+        publish() == Reply::Integer(1)
     });
 
-    nodes[first - 1].kill();
-    until("the subscriber of the dead node is not counted", || {
-        (publish(second) == Reply::Integer(0)).then_some(())
+    cluster.kill(first);
+    wait_until("the subscriber of the dead node is not counted", || {
+        publish() == Reply::Integer(0)
     });
 }
 
 #[test]
 fn waiting_clients_survive_the_death_of_the_leader() {
-    let place = place(3, 3);
-    let mut nodes = [1, 2, 3].map(|id| place.start(id));
-    let dead = leader(place.port(1));
-    let ports = [dead, dead + 1].map(|id| place.port(id % 3 + 1));
+    let mut cluster = running(3, "");
+    let dead = cluster.leader();
+    let ports = [dead, dead + 1].map(|id| cluster.port(id % 3 + 1));
     let mut players = Players::new(ports);
     players.play(
         "
@@ -70,7 +68,7 @@ fn waiting_clients_survive_the_death_of_the_leader() {
         ",
     );
 
-    nodes[dead - 1].kill();
+    cluster.kill(dead);
     ask(ports[1], &["SET", "has", "a leader"]);
     players.play(
         "
@@ -87,9 +85,8 @@ fn waiting_clients_survive_the_death_of_the_leader() {
 #[test]
 fn waiting_for_an_empty_list_adds_no_log_entries() {
     const CALLS: u64 = 200;
-    let place = place(1, 1);
-    let _node = place.start(1);
-    let port = place.port(leader(place.port(1)));
+    let cluster = running(1, "");
+    let port = cluster.port(cluster.leader());
     let before = info_number(port, "raft_applied");
     Players::new([port; 2]).play(&"a1 BLPOP q 0.001 => *-1\n".repeat(CALLS as usize));
     assert!(info_number(port, "raft_applied") < before + CALLS / 2);

@@ -82,18 +82,6 @@ impl Address {
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
-
-    /// Returns the address of the namespace `name` within the namespace of this address.
-    ///
-    /// # Errors
-    /// [`AddressError::Namespace`] if `name` cannot be part of a namespace.
-    pub fn join(&self, name: &str) -> Result<Self, AddressError> {
-        Ok(Self {
-            nodes: self.nodes.clone(),
-            tls: self.tls.clone(),
-            namespace: namespace(&format!("{}/{name}", self.namespace))?,
-        })
-    }
 }
 
 fn node(text: &str) -> Result<String, AddressError> {
@@ -186,14 +174,15 @@ mod tests {
         assert_eq!(parse(&address.to_string()).unwrap(), address);
         let plain = parse("tikv://localhost:2379").unwrap();
         assert_eq!(plain.namespace(), "default");
-        assert_eq!(plain.join("a").unwrap().namespace(), "default/a");
     }
 
     #[test]
     fn tls_needs_all_three_files() {
         let address = parse("tikv://a:1?key=/k&ca=/a&cert=c").unwrap();
-        let inner = address.join("b").unwrap().to_string();
-        assert_eq!(inner, "tikv://a:1/default/b?ca=/a&cert=c&key=/k");
+        assert_eq!(
+            address.to_string(),
+            "tikv://a:1/default?ca=/a&cert=c&key=/k"
+        );
         for query in ["", "ca=a", "ca=a&cert=c&key=", "ca=a&cert=c&key=k&x=y"] {
             assert_eq!(
                 parse(&format!("tikv://a:1?{query}")),
@@ -228,11 +217,6 @@ mod tests {
         assert_eq!(parse("tikv://a:1/a b"), space("a b"));
         let long = "x".repeat(129);
         assert_eq!(parse(&format!("tikv://a:1/{long}")), space(&long));
-        let address = parse("tikv://a:1/b").unwrap();
-        assert_eq!(address.join(""), space("b/"));
-        assert_eq!(
-            address.join(&long[..127]),
-            space(&format!("b/{}", &long[..127]))
-        );
+        assert_eq!(parse("tikv://a:1/b/"), space("b/"));
     }
 }

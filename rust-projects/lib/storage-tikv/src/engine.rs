@@ -169,26 +169,6 @@ impl TikvEngine {
         self.client.cluster.address()
     }
 
-    /// Sets `key` to `value` unless it has a value; in that case returns the existing value. If
-    /// several processes call this at the same time, only one of them sets its value.
-    ///
-    /// # Errors
-    /// As [`Engine::write`].
-    pub fn put_if_absent(&self, key: &[u8], value: &[u8]) -> Result<Option<Bytes>> {
-        self.limits().check_put(key.len(), value.len())?;
-        let _beside = self.ranges.read().unwrap_or_else(PoisonError::into_inner);
-        self.transact(|view, _| {
-            let (found, mut changes) = (view.get(key)?, Changes::default());
-            if found.is_none() {
-                changes.writes.insert(
-                    Bytes::copy_from_slice(key),
-                    Some(Bytes::copy_from_slice(value)),
-                );
-            }
-            Ok((found, changes))
-        })
-    }
-
     /// Returns the current content of the namespace.
     ///
     /// # Errors

@@ -4,10 +4,11 @@
 //! The node exits when its standard input is closed. So no node keeps running if a test is killed.
 
 mod fixed_clock;
-#[path = "../../../kvstore-raft/src/bin/kvs-node.rs"]
-mod kvs_node;
 
 use std::process::ExitCode;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     // When the standard input is closed, the test that started this node has ended. Then exit at
@@ -17,5 +18,5 @@ fn main() -> ExitCode {
         std::process::exit(0);
     });
     fixed_clock::install();
-    kvs_node::main()
+    kvstore_raft::program::main()
 }

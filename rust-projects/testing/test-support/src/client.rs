@@ -40,6 +40,16 @@ pub fn ask(port: u16, request: &[&str]) -> Reply {
     })
 }
 
+/// Returns the number in an integer or a string. A missing value counts as 0, as for INCR.
+pub fn number(reply: &Reply) -> i64 {
+    match reply {
+        Reply::Integer(number) => *number,
+        Reply::Bulk(text) => String::from_utf8_lossy(text).parse().expect("a number"),
+        Reply::Null => 0,
+        other => panic!("{other:?} is not a number"),
+    }
+}
+
 /// Returns the number of the leader, as known to the node on this port.
 pub fn leader(port: u16) -> usize {
     until("a leader is known", || {

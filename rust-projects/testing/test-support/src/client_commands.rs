@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use resp::Reply;
 
-use crate::{DEADLINE, ask, call, connect, until};
+use crate::{DEADLINE, ask, connect, until};
 
 /// Sends `requests` on a new connection, and returns all that the server sends until it closes the
 /// connection.
@@ -71,84 +71,6 @@ pub fn check_scripts_of_closed_connection(port: u16) {
     });
     sent.expect("the server receives the requests");
     until("the connection is closed", || (!is_listed()).then_some(()));
-}
-
-/// Checks that CLIENT LIST shows another connection, and that CLIENT KILL closes only the chosen
-/// one.
-pub fn check_list_and_kill(port: u16) {
-    ask(port, &["SELECT", "3"]);
-    let (mut operator, mut worker) = (connect(port), connect(port));
-    let Reply::Integer(id) = call(&mut worker, &["CLIENT", "ID"]) else {
-        panic!("the id is a number");
-    };
-    for request in [
-        "CLIENT SETNAME worker",
-        "CLIENT SETINFO lib-ver 1.2",
-        "SELECT 3",
-        "MULTI",
-        "GET a",
-    ] {
-        call(&mut worker, &request.split(' ').collect::<Vec<_>>());
-    }
-    let list = exchange(port, &format!("CLIENT LIST ID {id}\nQUIT\n"));
-    let fields: Vec<_> = list.split_whitespace().collect();
-    let expected = format!(
-        "id={id} laddr=127.0.0.1:{port} name=worker flags=x db=3 multi=1 cmd=get lib-ver=1.2"
-    );
-    assert!(
-        expected.split(' ').all(|field| fields.contains(&field)),
-        "{list}"
-    );
-    assert_eq!(list.matches(" addr=").count(), 1, "{list}");
-    for killed in [1, 0] {
-        let reply = call(&mut operator, &["CLIENT", "KILL", "ID", &id.to_string()]);
-        assert_eq!(reply, Reply::Integer(killed));
-    }
-    assert!(worker.receive().is_err());
-    call(&mut operator, &["CLIENT", "KILL", "TYPE", "normal"]);
-    // Only the operator and the new connection are left.
-    assert_eq!(
-        exchange(port, "CLIENT KILL USER default SKIPME no\n"),
-        ":2\r\n"
-    );
-}
-
-/// Checks the entries of the slow log. The server must run with `--slowlog-ms 0`.
-pub fn check_slowlog(port: u16) {
-    ask(port, &["SET", "long", &"x".repeat(200)]);
-    exchange(port, "AUTH s3cret\nAUHT s3cret\nQUIT\n");
-    let log = exchange(port, "SLOWLOG GET -1\nQUIT\n");
-    assert!(
-        log.contains("xxx... (72 more bytes)") && !log.contains("s3cret"),
-        "{log}"
-    );
-    let mut client = connect(port);
-    for _ in 0..130 {
-        call(&mut client, &["GET", "other"]);
-    }
-    assert_eq!(call(&mut client, &["SLOWLOG", "LEN"]), Reply::Integer(128));
-    assert!(!exchange(port, "SLOWLOG RESET\nSLOWLOG GET\nQUIT\n").contains("other"));
-}
-
-/// Checks that MONITOR shows the commands of another client, without passwords.
-pub fn check_monitor(port: u16) {
-    let mut monitor = connect(port);
-    assert_eq!(call(&mut monitor, &["MONITOR"]), Reply::OK);
-    exchange(
-        port,
-        "SET k \"a\\r\\n\\x1b\"\nauth s3cret\nAUHT s3cret\nHELLO 2 AUTH default s3cret\nQUIT\n",
-    );
-    for expected in [
-        r#"] "SET" "k" "a\r\n\x1b""#,
-        r#"] "auth" "(redacted)""#,
-        r#"] "HELLO" "2" "(redacted)" "(redacted)" "(redacted)""#,
-    ] {
-        let line = monitor.receive();
-        assert!(
-            matches!(&line, Ok(Reply::Simple(line)) if line.ends_with(expected)),
-            "{line:?}"
-        );
-    }
 }
 
 /// Checks that wrong passwords are counted and logged, and that the right one, `s3cret`, still

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use resp::Reply;
 
-use crate::{DEADLINE, ask, call, connect, memory_bytes, until};
+use crate::{RawConnection, ask, call, connect, memory_bytes, until};
 
 /// Returns the value of a field of INFO, as a number.
 ///
@@ -62,9 +62,7 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
 }
 
 fn send(port: u16, requests: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("the server listens");
-    let limited = stream.set_write_timeout(Some(DEADLINE));
-    limited.expect("the timeout is not zero");
+    let mut stream = RawConnection::open(port).stream;
     // The server may close the connection before it has received everything.
     let _ = stream.write_all(requests.as_bytes());
     stream

@@ -3,10 +3,13 @@
 
 pub mod administration;
 mod anvil;
+#[cfg(feature = "certificates")]
+pub mod certificates;
 mod client;
 pub mod client_commands;
 mod client_memory;
 mod clock;
+mod cluster;
 #[cfg(feature = "async")]
 mod connection;
 mod console;
@@ -14,7 +17,6 @@ pub mod differential;
 mod disk;
 mod libraries;
 pub mod monitoring;
-mod nodes;
 mod ports;
 mod process;
 mod provider;
@@ -33,22 +35,25 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 pub use anvil::{Anvil, foundry_program};
-pub use client::{ask, call, connect, http_get, leader};
+pub use client::{ask, call, connect, http_get, leader, number};
 pub use client_memory::{check_client_memory_budget, info_number};
 pub use clock::FakeClock;
+pub use cluster::{Cluster, initial_token, node_command};
 #[cfg(feature = "async")]
 pub use connection::{Info, Resp};
-pub use console::{matches, session, skip, stderr, stdout};
+pub use console::{assert_failure, check_session, matches, session, skip, stderr, stdout};
 pub use disk::SmallDisk;
 pub use libraries::LibraryTests;
-pub use nodes::{Place, initial_token, node_command};
+pub use monitoring::Metrics;
 pub use ports::{free_addrs, free_ports};
-pub use process::{DEADLINE, Process, is_installed, memory_bytes, poll, until};
+pub use process::{
+    DEADLINE, Process, is_installed, memory_bytes, poll, sibling_program, until, wait_until,
+};
 pub use provider::{Mined, Provider, Seen};
 pub use rpc_proxy::{Fault, RpcProxy};
 pub use rustix::process::Signal;
 pub use scenarios::{check_scenarios, scenarios, show_next_reply, show_reply};
-pub use server::Server;
+pub use server::{RawConnection, Server};
 
 /// Returns the seeds of a random test: only 0, or `full_rounds` of them with `KEYPROOF_SEEDS=all`,
 /// which takes too long for CI. The variable can also be a range, such as `7..8`.
@@ -66,6 +71,23 @@ pub fn seeds(full_rounds: u64) -> Range<u64> {
         Ok(text) => parse(&text).expect("KEYPROOF_SEEDS is a range, such as 7..8"),
         Err(_) => 0..1,
     }
+}
+
+/// Returns the size of a test: `full` with `KEYPROOF_FULL_TESTS=1`, and otherwise `default`.
+pub fn size<T>(default: T, full: T) -> T {
+    if is_full_run() { full } else { default }
+}
+
+/// Reports the current test as skipped and returns true, unless `KEYPROOF_FULL_TESTS` is 1.
+pub fn skips_slow_test() -> bool {
+    if !is_full_run() {
+        skip("a slow check runs only with KEYPROOF_FULL_TESTS=1");
+    }
+    !is_full_run()
+}
+
+fn is_full_run() -> bool {
+    std::env::var_os("KEYPROOF_FULL_TESTS").is_some_and(|value| value == "1")
 }
 
 /// An error of a test or benchmark that runs programs.

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::{is_installed, skip, stderr, stdout};
+use crate::{is_installed, skip, skips_slow_test, stderr, stdout};
 
-/// The tests with the Redis libraries of one language.
+/// The tests with the Redis libraries of one language. They run only with `KEYPROOF_FULL_TESTS=1`.
 #[derive(Debug)]
 pub struct LibraryTests(Command);
 
@@ -25,6 +25,10 @@ impl LibraryTests {
     }
 
     fn find(interpreter: &str, script: &str, modules: &str) -> Option<Self> {
+        if skips_slow_test() {
+            return None;
+        }
+
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
         if !dir.join(modules).exists() || !is_installed(interpreter) {
             skip(&format!(

@@ -1,6 +1,7 @@
 //! Checks with the tools of Prometheus, which both servers must pass. Each function panics if its
 //! check fails.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Command, Stdio};
 
@@ -8,6 +9,36 @@ use crate::{Process, ask, free_addrs, http_get, is_installed, root, skip, stderr
 
 /// The name of redis_exporter in Debian.
 const EXPORTER: &str = "prometheus-redis-exporter";
+
+/// The values on a page of metrics.
+#[derive(Debug)]
+pub struct Metrics {
+    /// The value of each series. The key is its name with its labels.
+    pub series: BTreeMap<String, f64>,
+}
+
+impl Metrics {
+    /// Returns the value of a series, which must exist.
+    pub fn get(&self, series: &str) -> f64 {
+        *self.series.get(series).expect(series)
+    }
+
+    /// Returns the number of requests of TiKV clients with this kind and outcome.
+    pub fn tikv_requests(&self, kind: &str, outcome: &str) -> f64 {
+        let labels = format!(r#"protocol="tikv",kind="{kind}",outcome="{outcome}""#);
+        self.get(&format!("kvs_requests_total{{{labels}}}"))
+    }
+
+    pub(crate) fn parse(page: &str) -> Self {
+        let mut series = BTreeMap::new();
+        for line in page.lines().filter(|line| !line.starts_with('#')) {
+            let (name, value) = line.rsplit_once(' ').expect(line);
+            let earlier = series.insert(name.to_owned(), value.parse().expect(line));
+            assert_eq!(earlier, None, "{name} comes twice");
+        }
+        Self { series }
+    }
+}
 
 /// Checks the values that redis_exporter reads from a new server on this port.
 pub fn check_redis_exporter(port: u16) {

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus};
 use std::time::{Duration, Instant};
 
@@ -21,8 +22,10 @@ pub fn poll<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> Optio
         if found.is_some() || began.elapsed() > limit {
             return found;
         }
-        // Other processes do not notify this one, so ask again after a short pause.
-        std::thread::sleep(Duration::from_millis(5));
+        // Other processes do not notify this one, so ask again after a pause. It grows during a
+        // long wait, because each attempt costs processor time.
+        let pause = began.elapsed() / 20;
+        std::thread::sleep(pause.clamp(Duration::from_millis(5), Duration::from_millis(40)));
     }
 }
 
@@ -33,6 +36,11 @@ pub fn poll<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> Optio
 /// Panics if there is no value within [`DEADLINE`].
 pub fn until<T>(event: &str, attempt: impl FnMut() -> Option<T>) -> T {
     poll(DEADLINE, attempt).unwrap_or_else(|| panic!("timed out while waiting: {event}"))
+}
+
+/// Waits like [`until`], for a condition.
+pub fn wait_until(event: &str, mut condition: impl FnMut() -> bool) {
+    until(event, || condition().then_some(()));
 }
 
 /// A program that can be stopped and started again. Dropping it kills the program.
@@ -206,6 +214,20 @@ pub fn memory_bytes(process: u32, field: &str) -> u64 {
 pub fn is_installed(program: impl AsRef<OsStr>) -> bool {
     let output = Command::new(program).arg("--version").output();
     output.is_ok_and(|output| output.status.success())
+}
+
+/// Returns the path of the program `name` of another package, which lies next to `own_program`.
+/// `cargo test` builds it, but `cargo test -p` does not. If it is missing, reports the test as
+/// skipped and returns `None`.
+pub fn sibling_program(own_program: &str, name: &str) -> Option<PathBuf> {
+    let path = Path::new(own_program).with_file_name(name);
+    if !path.exists() {
+        crate::skip(&format!(
+            "{name} is missing: run `cargo build --bin {name}`"
+        ));
+        return None;
+    }
+    Some(path)
 }
 
 #[cfg(test)]

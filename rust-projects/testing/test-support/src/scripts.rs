@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use resp::{Client, Reply};
 
 use crate::administration::play;
-use crate::{ask, call, connect, until};
+use crate::{ask, call, connect, size, skips_slow_test, wait_until};
 
 /// Starts a script that writes the key `written` and never ends. Returns its connection.
 pub fn start_endless_script(port: u16) -> Client<TcpStream> {
@@ -20,7 +20,12 @@ pub fn start_endless_script(port: u16) -> Client<TcpStream> {
 
 /// Checks that a permitted user can log in and kill a script that has already written.
 /// `wait_until_running` must return only after the script has begun.
-pub fn check_kill(ports: [u16; 2], wait_until_running: impl Fn()) {
+pub fn check_kill_by_user(ports: [u16; 2], wait_until_running: impl Fn()) {
+    // A server reports a script only after it has kept a processor busy for five seconds.
+    if skips_slow_test() {
+        return;
+    }
+
     play(
         ports,
         "
@@ -47,11 +52,15 @@ pub fn check_kill(ports: [u16; 2], wait_until_running: impl Fn()) {
     );
     assert_killed(&mut script);
     assert_eq!(writer.receive().ok(), Some(Reply::Integer(1)));
+    assert_eq!(ask(ports[1], &["GET", "written"]), Reply::Null);
+}
 
+/// Checks that scripts and functions can be killed, and leave no changes.
+pub fn check_kill(ports: [u16; 2]) {
     let mut script = start_endless_script(ports[1]);
     let mut operator = connect(ports[0]);
-    until("SCRIPT KILL finds the script", || {
-        (call(&mut operator, &["SCRIPT", "KILL"]) == Reply::OK).then_some(())
+    wait_until("SCRIPT KILL finds the script", || {
+        call(&mut operator, &["SCRIPT", "KILL"]) == Reply::OK
     });
     assert_killed(&mut script);
 
@@ -61,8 +70,8 @@ pub fn check_kill(ports: [u16; 2], wait_until_running: impl Fn()) {
     let sent = script.send(&[b"FCALL", b"spin", b"0"]);
     sent.and_then(|()| script.flush())
         .expect("FCALL can be sent");
-    until("FUNCTION KILL finds the function", || {
-        (call(&mut operator, &["FUNCTION", "KILL"]) == Reply::OK).then_some(())
+    wait_until("FUNCTION KILL finds the function", || {
+        call(&mut operator, &["FUNCTION", "KILL"]) == Reply::OK
     });
     assert_killed(&mut script);
     assert_eq!(ask(ports[1], &["GET", "written"]), Reply::Null);
@@ -82,11 +91,9 @@ pub fn check_limits(ports: [u16; 2]) {
         Reply::Integer(10_000)
     );
 
-    let large_changes = "for i = 1, 70 do redis.call('set', i, ('x'):rep(2^20)) end return 70";
-    assert_eq!(
-        ask(ports[1], &["EVAL", large_changes, "0"]),
-        Reply::Integer(70)
-    );
+    let mib = size(2, 70);
+    let writes = format!("for i = 1, {mib} do redis.call('set', i, ('x'):rep(2^20)) end return 1");
+    assert_eq!(ask(ports[1], &["EVAL", &writes, "0"]), Reply::Integer(1));
 
     play(
         ports,

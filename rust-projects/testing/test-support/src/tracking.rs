@@ -4,7 +4,7 @@
 use resp::Reply;
 
 use crate::waiting::Players;
-use crate::{call, connect};
+use crate::{call, connect, size};
 
 fn check_options(ports: [u16; 2]) {
     Players::new(ports).play(
@@ -130,7 +130,7 @@ fn check_broadcast(ports: [u16; 2]) {
 
 /// Checks that each reply to a read is followed by its invalidation while another client writes.
 fn check_races(ports: [u16; 2]) {
-    const WRITES: usize = 200;
+    let writes = size(20, 200);
     let mut reader = connect(ports[0]);
     call(&mut reader, &["HELLO", "3"]);
     call(&mut reader, &["CLIENT", "TRACKING", "ON"]);
@@ -139,7 +139,7 @@ fn check_races(ports: [u16; 2]) {
     call(&mut writer, &["SETRANGE", "large", "1100000", "x"]);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            for _ in 0..WRITES {
+            for _ in 0..writes {
                 call(&mut writer, &["INCR", "counter"]);
             }
         });
@@ -154,7 +154,7 @@ fn check_races(ports: [u16; 2]) {
 
             let replies = requests.map(|_| reader.receive().expect("the server replies"));
             assert!(!replies.iter().any(|it| matches!(it, Reply::Push(_))));
-            if replies[1] == Reply::bulk(WRITES.to_string()) {
+            if replies[1] == Reply::bulk(writes.to_string()) {
                 break;
             }
 

@@ -3,11 +3,11 @@
 
 use tikv_client::{Config, KvPair};
 
-use crate::support::Cluster;
+use crate::support::TikvCluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_cluster_serves_clients_with_and_without_a_keyspace() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let raw = [
         cluster.raw_with(Config::default()).await,
         cluster.raw().await,
@@ -58,7 +58,7 @@ async fn one_cluster_serves_clients_with_and_without_a_keyspace() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_transaction_gets_the_lock_and_the_newest_value() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.transactions().await;
     let mut increments = tokio::task::JoinSet::new();
     for _ in 0..8 {
@@ -108,14 +108,14 @@ fn run_python(test: &str, package: &str) {
             "the Python package {package} is not installed: see docs/clients.md"
         ));
     }
-    let cluster = Cluster::start(3);
-    let leader = test_support::leader(cluster.place.port(1));
+    let cluster = TikvCluster::start(3);
+    let leader = cluster.nodes.leader();
     let mut python = std::process::Command::new("python3");
     python.args([
         "tikv_clients.py",
         test,
         &cluster.endpoints().join(","),
-        &cluster.pid(leader).to_string(),
+        &cluster.nodes.pid(leader).to_string(),
     ]);
     let output = python
         .env("PYTHONPATH", "python_modules")

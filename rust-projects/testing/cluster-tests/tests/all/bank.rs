@@ -13,7 +13,7 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use simulation::history::snapshot::Fate;
 
-use crate::support::{Cluster, until};
+use crate::support::{TikvCluster, until};
 
 const ACCOUNTS: u64 = 8;
 const TRANSFERRERS: u64 = 4;
@@ -33,7 +33,7 @@ async fn more_transfers(bank: &Bank, what: &str) {
 
 /// Creates the accounts. Repeats this until it succeeds, because the client may request a timestamp
 /// from a node that is no longer the leader.
-async fn open(cluster: &Cluster) -> Arc<Bank> {
+async fn open(cluster: &TikvCluster) -> Arc<Bank> {
     let bank = until("the accounts are opened", async || {
         let client = cluster.transactions().await;
         Bank::open(client, ACCOUNTS).await.ok()
@@ -43,7 +43,7 @@ async fn open(cluster: &Cluster) -> Arc<Bank> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bank_total_is_constant_while_nodes_are_killed() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = TikvCluster::start(3);
     let bank = open(&cluster).await;
     let over = Arc::new(AtomicBool::new(false));
     let transferrers = (0..TRANSFERRERS).map(|worker| {
@@ -72,7 +72,7 @@ async fn bank_total_is_constant_while_nodes_are_killed() {
     for kill in 0..KILLS {
         more_transfers(&bank, "transfers are committed").await;
         let victim = kill % 3 + 1;
-        cluster.kill(victim);
+        cluster.nodes.kill(victim);
         more_transfers(&bank, "transfers are committed while a node is down").await;
         cluster.run(victim);
     }
@@ -101,7 +101,7 @@ async fn bank_total_is_constant_while_nodes_are_killed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_faults_every_reported_commit_can_be_read() {
     // Use a single node, because it has no reason to lose leadership.
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let bank = open(&cluster).await;
     let transferrers = (0..TRANSFERRERS).map(|worker| {
         let bank = Arc::clone(&bank);
@@ -139,7 +139,7 @@ async fn without_faults_every_reported_commit_can_be_read() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bank_test_fails_if_an_acknowledged_commit_is_lost() {
     const NOBODY: usize = 99;
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let bank = open(&cluster).await;
     let client = cluster.transactions().await;
     let now = client.current_timestamp().await.unwrap();

@@ -15,9 +15,9 @@ use storage::{
     SyncPolicy,
 };
 use storage_tikv::{Address, Options, TikvEngine, ValueHash};
-use test_support::{DEADLINE, Place, until};
+use test_support::{Cluster, DEADLINE, until};
 
-use crate::support::Cluster;
+use crate::support::TikvCluster;
 use crate::{Subject, all, get, keys, pairs, put};
 
 /// Opens the engine `tikv` for the general tests. All engines use the same cluster, each with its
@@ -37,15 +37,15 @@ impl Subject for Tikv {
 
 /// Returns a cluster with one node that all tests share. The cluster is stopped after the last
 /// test.
-fn shared_cluster() -> Arc<Cluster> {
-    static SHARED: Mutex<Weak<Cluster>> = Mutex::new(Weak::new());
+fn shared_cluster() -> Arc<TikvCluster> {
+    static SHARED: Mutex<Weak<TikvCluster>> = Mutex::new(Weak::new());
     thread_local! {
         /// Keeps the cluster running as long as the thread of a test exists.
-        static HELD: RefCell<Option<Arc<Cluster>>> = const { RefCell::new(None) };
+        static HELD: RefCell<Option<Arc<TikvCluster>>> = const { RefCell::new(None) };
     }
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
     let cluster = shared.upgrade().unwrap_or_else(|| {
-        let cluster = Arc::new(Cluster::any_tikv(Vec::new()));
+        let cluster = Arc::new(TikvCluster::any_tikv(Vec::new()));
         *shared = Arc::downgrade(&cluster);
         cluster
     });
@@ -75,7 +75,7 @@ fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 
 #[test]
 fn write_to_a_key_that_stays_locked_fails_with_contended() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let options = Options {
         timeout: Duration::from_secs(3),
         ..Options::default()
@@ -102,7 +102,7 @@ fn write_to_a_key_that_stays_locked_fails_with_contended() {
 #[test]
 fn reads_of_a_snapshot_below_the_safe_point_fail() {
     // Use a separate cluster, because a safe point affects all tests in a cluster.
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let engine = cluster.engine("old");
     let mut batch = Batch::new();
     for number in 0..100_u32 {
@@ -171,8 +171,8 @@ fn unreachable_address_is_reported_quickly() {
 
 #[test]
 fn redis_port_is_refused_with_the_option_to_use() {
-    let cluster = Cluster::start(1);
-    let port = cluster.place.port(1);
+    let cluster = TikvCluster::start(1);
+    let port = cluster.nodes.port(1);
     test_support::ask(port, &["PING"]);
     let address = format!("tikv://127.0.0.1:{port}/shop").parse().unwrap();
     let options = Options {
@@ -185,7 +185,7 @@ fn redis_port_is_refused_with_the_option_to_use() {
 
 #[test]
 fn addresses_of_different_clusters_are_refused() {
-    let clusters = [Cluster::start(1), Cluster::start(1)];
+    let clusters = [TikvCluster::start(1), TikvCluster::start(1)];
     let nodes = clusters.each_ref().map(|cluster| {
         cluster.engine("shop");
         cluster.endpoints().remove(0)
@@ -200,15 +200,15 @@ fn addresses_of_different_clusters_are_refused() {
 
 #[test]
 fn other_cluster_at_a_known_address_is_not_used() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = TikvCluster::start(1);
     let options = Options {
         timeout: Duration::from_secs(1),
         ..Options::default()
     };
     let engine = cluster.patient_engine("shop", &options);
     let view = until("the engine gets a timestamp", || engine.view().ok());
-    cluster.kill(1);
-    std::fs::remove_dir_all(cluster.place.data_dir(1)).unwrap();
+    cluster.nodes.kill(1);
+    std::fs::remove_dir_all(cluster.nodes.data_dir(1)).unwrap();
     cluster.run(1);
     let other = cluster.engine("shop");
     // The first read uses the known route, without the placement driver.
@@ -225,16 +225,15 @@ fn other_cluster_at_a_known_address_is_not_used() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn engine_learns_members_that_join_later() {
-    let mut cluster = Cluster::place(3);
-    cluster.place = Place::new(env!("CARGO_BIN_EXE_test-node"), 6, 1);
+    let mut cluster = TikvCluster::reserve(3);
+    cluster.nodes = Cluster::new(env!("CARGO_BIN_EXE_test-node"), 3, 1);
     cluster.run(1);
-    let place = &cluster.place;
-    let first: Address = format!("tikv://{}/shop", place.peer_addr(1))
+    let first: Address = format!("tikv://{}/shop", cluster.nodes.peer_addr(1))
         .parse()
         .unwrap();
     let engine = until("the engine connects", || TikvEngine::connect(&first).ok());
-    let _others = [2, 3].map(|id| place.join(id, 1, &place.token_file(1), &[]));
     for id in [2, 3] {
+        cluster.nodes.join(id as usize, "1/TOKEN", "");
         let promote = async || {
             cluster
                 .operator()
@@ -250,7 +249,7 @@ async fn engine_learns_members_that_join_later() {
         let is_later = promoted.elapsed() > Duration::from_secs(1);
         engine.put(b"k", b"v").is_ok() && is_later
     });
-    cluster.kill(1);
+    cluster.nodes.kill(1);
     wait_until("another node answers", || engine.get(b"k").is_ok());
 }
 
@@ -267,7 +266,7 @@ fn locks_count_towards_the_size_of_a_transaction() {
 
 #[test]
 fn acknowledged_batches_survive_killed_nodes() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = TikvCluster::start(3);
     let engine = cluster.engine("killed");
     let (over, written) = (AtomicBool::new(false), AtomicU32::new(0));
     let acknowledged = Mutex::new(Vec::new());
@@ -301,7 +300,7 @@ fn acknowledged_batches_survive_killed_nodes() {
                 wait_until("writes go on", grown);
             };
             more();
-            cluster.kill(id);
+            cluster.nodes.kill(id);
             more();
             cluster.run(id);
             more();
@@ -333,7 +332,7 @@ fn acknowledged_batches_survive_killed_nodes() {
 
 #[test]
 fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = TikvCluster::start(1);
     let options = Options {
         timeout: Duration::from_millis(700),
         ..Options::default()
@@ -361,7 +360,7 @@ fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
                 });
             }
             wait_until("writes go on", || started.load(Ordering::Relaxed) > 16);
-            cluster.kill(1);
+            cluster.nodes.kill(1);
         });
         cluster.run(1);
         for (name, error) in errors.into_inner().unwrap() {
@@ -390,7 +389,7 @@ fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
 
 #[test]
 fn batch_with_a_long_primary_key_is_written() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let options = Options {
         timeout: DEADLINE,
         ..Options::default()
@@ -405,11 +404,11 @@ fn batch_with_a_long_primary_key_is_written() {
 
 #[test]
 fn failure_of_a_node_is_learned_for_all_its_regions() {
-    let mut cluster = Cluster::start_with(3, vec!["--split-at=keyproof/shop%00m".into()]);
+    let mut cluster = TikvCluster::start_with(3, vec!["--split-at=keyproof/shop%00m".into()]);
     let engine = cluster.engine("shop");
     engine.multi_get(&[b"a", b"z"]).unwrap();
     assert!(engine.known_region(b"z").is_some());
-    cluster.kill(test_support::leader(cluster.place.port(1)));
+    cluster.nodes.kill(cluster.nodes.leader());
     wait_until("another node answers", || engine.get(b"a").is_ok());
     assert_eq!(engine.known_region(b"z"), None);
 }

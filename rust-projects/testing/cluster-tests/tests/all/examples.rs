@@ -5,7 +5,7 @@ use std::process::Command;
 
 use test_support::until;
 
-use crate::support::{Cluster, example};
+use crate::support::{TikvCluster, example};
 
 const PAGE: &str = include_str!("../../../../../docs/tikv.md");
 const GREETING: &str = include_str!("../../examples/greeting.rs");
@@ -29,7 +29,7 @@ fn documented_greeting_example_matches_the_tested_program() {
 
 #[test]
 fn greeting_example_works_with_every_node() {
-    let cluster = Cluster::start(3);
+    let cluster = TikvCluster::start(3);
     for node in cluster.endpoints() {
         let said = until("a greeting", || prints("greeting", &[&node]));
         assert_eq!(said, "greeting/en hello\ngreeting/fr salut\n");

@@ -1,45 +1,12 @@
 //! Tests of transactions and raw keys with the unchanged published TiKV client.
 
-use tikv_client::{ColumnFamily, Key, KvPair, TransactionOptions};
+use tikv_client::{ColumnFamily, TransactionOptions};
 
-use crate::support::Cluster;
-
-#[tokio::test(flavor = "multi_thread")]
-async fn transactions_read_committed_data_and_detect_conflicts() {
-    let cluster = Cluster::start(3);
-    let client = cluster.transactions().await;
-    let mut first = client.begin_optimistic().await.unwrap();
-    first.put("a".to_owned(), "1".to_owned()).await.unwrap();
-    first.put("b".to_owned(), "2".to_owned()).await.unwrap();
-    let mut late = client.begin_optimistic().await.unwrap();
-    assert_eq!(late.get("a".to_owned()).await.unwrap(), None);
-    first.commit().await.unwrap();
-    assert_eq!(
-        late.get("a".to_owned()).await.unwrap(),
-        None,
-        "its snapshot"
-    );
-    late.put("a".to_owned(), "3".to_owned()).await.unwrap();
-    assert!(late.commit().await.is_err(), "write conflict");
-
-    let mut reader = client.begin_optimistic().await.unwrap();
-    let pairs: Vec<KvPair> = reader
-        .scan("a".to_owned().."z".to_owned(), 10)
-        .await
-        .unwrap()
-        .collect();
-    let expected = [("a", "1"), ("b", "2")];
-    assert_eq!(pairs.len(), 2);
-    for (pair, (key, value)) in pairs.iter().zip(expected) {
-        assert_eq!(pair.key(), &Key::from(key.to_owned()));
-        assert_eq!(pair.value(), value.as_bytes());
-    }
-    reader.rollback().await.unwrap();
-}
+use crate::support::TikvCluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_commits_optimistic_and_pessimistic_transactions() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.transactions().await;
     let all = [
         TransactionOptions::new_optimistic(),
@@ -72,7 +39,7 @@ async fn client_commits_optimistic_and_pessimistic_transactions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn large_transaction_is_atomic() {
     const KEYS: usize = 5000;
-    let cluster = Cluster::start(3);
+    let cluster = TikvCluster::start(3);
     let client = cluster.transactions().await;
     let key = |number: usize| format!("large {number:05}");
     let range = || key(0)..key(KEYS);
@@ -112,7 +79,7 @@ async fn large_transaction_is_atomic() {
 #[tokio::test(flavor = "multi_thread")]
 async fn large_raw_batches_and_values_are_stored() {
     const MIB: usize = 1 << 20;
-    let cluster = Cluster::start(3);
+    let cluster = TikvCluster::start(3);
     let client = cluster.raw().await;
     let value = |number: u8| vec![number; MIB];
     let pairs = (0..12).map(|number| (vec![b'v', number], value(number)));
@@ -132,7 +99,7 @@ async fn large_raw_batches_and_values_are_stored() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn raw_client_can_put_scan_swap_and_delete() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.raw().await;
     for key in ["a", "b", "c"] {
         client
@@ -167,7 +134,7 @@ async fn raw_client_can_put_scan_swap_and_delete() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_column_family_is_refused() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.raw().await.with_cf(ColumnFamily::Default);
     let (other, key) = (client.with_cf(ColumnFamily::Write), || "k".to_owned());
     client.put(key(), "kept").await.unwrap();

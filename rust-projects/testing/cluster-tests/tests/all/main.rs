@@ -11,6 +11,7 @@ mod frameworks;
 mod lost;
 mod metrics;
 mod protocol;
+mod redis_crate;
 mod service;
 mod shared_store;
 mod support;

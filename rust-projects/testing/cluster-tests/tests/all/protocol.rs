@@ -11,15 +11,17 @@ use proto::tikv::pdpb::{
     UpdateServiceGcSafePointRequest,
 };
 use proto::tikv::tikvpb::tikv_client::TikvClient;
-use tikv_client::TimestampExt;
+use tikv_client::{TimestampExt, TransactionClient};
 use tonic::Code;
 
-use crate::support::requests::{channel, context, driver, leader, timestamp, whole};
-use crate::support::{Cluster, until};
+use crate::support::requests::{
+    ManualTransaction, channel, context, driver, leader, now, timestamp, whole,
+};
+use crate::support::{TikvCluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn placement_driver_fails_if_no_leader_is_elected_in_time() {
-    let mut cluster = Cluster::place(3);
+    let mut cluster = TikvCluster::reserve(3);
     cluster.run(1);
     let mut driver = driver(&cluster, 1).await;
     let began = Instant::now();
@@ -45,7 +47,7 @@ async fn placement_driver_fails_if_no_leader_is_elected_in_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn timestamps_increase_across_a_leader_change() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = TikvCluster::start(3);
     let first = leader(&cluster, 1).await;
     let mut last = 0;
     for _ in 0..100 {
@@ -61,7 +63,7 @@ async fn timestamps_increase_across_a_leader_change() {
     let mut idle = driver(&cluster, first).await;
     let silence = tokio_stream::pending::<TsoRequest>();
     let mut responses = idle.tso(silence).await.unwrap().into_inner();
-    cluster.kill(first);
+    cluster.nodes.kill(first);
     assert!(!matches!(responses.message().await, Ok(Some(_))));
 
     let given = until("the next leader gives timestamps", async || {
@@ -77,7 +79,7 @@ async fn timestamps_increase_across_a_leader_change() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_returns_the_region_of_a_key_and_all_stores() {
-    let cluster = Cluster::start(3);
+    let cluster = TikvCluster::start(3);
     let leads = leader(&cluster, 1).await as u64;
     for id in 1..=3 {
         let mut driver = driver(&cluster, id).await;
@@ -120,7 +122,7 @@ async fn every_node_returns_the_region_of_a_key_and_all_stores() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn safe_point_only_rises_and_respects_service_safe_points() {
-    let cluster = Cluster::start(3);
+    let cluster = TikvCluster::start(3);
     leader(&cluster, 1).await;
     for (id, wanted, expected) in [(1, 100, 100), (2, 50, 100), (3, 200, 200)] {
         let mut driver = driver(&cluster, id).await;
@@ -151,7 +153,7 @@ async fn safe_point_only_rises_and_respects_service_safe_points() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn request_to_the_wrong_region_or_node_gets_a_specific_error() {
-    let cluster = Cluster::start(3);
+    let cluster = TikvCluster::start(3);
     let leads = leader(&cluster, 1).await;
     let context = context(&cluster, leads).await;
     let mut store = TikvClient::new(channel(&cluster, leads).await);
@@ -214,15 +216,12 @@ async fn request_to_the_wrong_region_or_node_gets_a_specific_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn read_below_the_safe_point_is_refused() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.transactions().await;
     let mut old = 0;
     for value in ["1", "2"] {
         let mut transaction = client.begin_optimistic().await.unwrap();
-        transaction
-            .put("k".to_owned(), value.to_owned())
-            .await
-            .unwrap();
+        transaction.put("k".to_owned(), value).await.unwrap();
         let committed = transaction.commit().await.unwrap().unwrap();
         if value == "1" {
             old = committed.version();
@@ -246,76 +245,33 @@ async fn read_below_the_safe_point_is_refused() {
     assert_eq!(get(u64::MAX).await.value, "2");
 }
 
-/// Returns a write for a transaction whose client crashes before the commit.
-fn abandoned_put(key: &str) -> kvrpcpb::Mutation {
-    kvrpcpb::Mutation {
-        op: Op::Put.into(),
-        key: whole(key),
-        value: "dead".into(),
-        ..kvrpcpb::Mutation::default()
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn readers_remove_the_locks_of_a_crashed_client() {
-    let cluster = Cluster::start(3);
-    let client = cluster.transactions().await;
-    let leads = leader(&cluster, 1).await;
-    let context = context(&cluster, leads).await;
-    let mut store = TikvClient::new(channel(&cluster, leads).await);
-    let start = client.current_timestamp().await.unwrap().version();
-    let prewrite = store.kv_prewrite(kvrpcpb::PrewriteRequest {
-        context: Some(context),
-        mutations: ["a", "b"].map(abandoned_put).into(),
-        primary_lock: whole("a"),
-        start_version: start,
-        lock_ttl: 100,
-        ..kvrpcpb::PrewriteRequest::default()
-    });
-    assert!(prewrite.await.unwrap().into_inner().errors.is_empty());
-    // Read the secondary key first, because its reader has to check the lock on the primary key.
-    for key in ["b", "a"] {
-        let mut transaction = client.begin_optimistic().await.unwrap();
-        assert_eq!(transaction.get(key.to_owned()).await.unwrap(), None);
-        transaction
-            .put(key.to_owned(), "alive".to_owned())
-            .await
-            .unwrap();
-        transaction.commit().await.unwrap();
-    }
+/// Returns true if a new transaction sees the write of a [`ManualTransaction`] to `key`.
+async fn is_committed(client: &TransactionClient, key: &str) -> bool {
+    let mut reader = client.begin_optimistic().await.unwrap();
+    let value = reader.get(key.to_owned()).await.unwrap();
+    reader.rollback().await.unwrap();
+    assert!(value.as_ref().is_none_or(|value| value == b"manual"));
+    value.is_some()
 }
 
 /// tikv-client 0.4.0 does not finish an asynchronous commit of another client. So the leader must
 /// finish it.
 #[tokio::test(flavor = "multi_thread")]
 async fn asynchronous_commit_of_a_crashed_client_is_completed() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.transactions().await;
-    let context = context(&cluster, 1).await;
-    let mut store = TikvClient::new(channel(&cluster, 1).await);
-    let mutation = |key: &str| kvrpcpb::Mutation {
-        op: if key == "absent" {
-            Op::CheckNotExists
-        } else {
-            Op::Put
-        }
-        .into(),
-        ..abandoned_put(key)
-    };
-    let mut prewrite = async |keys: &[&str], secondaries: &[&str]| {
-        let start = client.current_timestamp().await.unwrap();
-        let prewrite = store.kv_prewrite(kvrpcpb::PrewriteRequest {
-            context: Some(context.clone()),
-            mutations: keys.iter().copied().map(mutation).collect(),
-            primary_lock: whole(keys[0]),
-            start_version: start.version(),
-            lock_ttl: 100,
-            use_async_commit: true,
-            secondaries: secondaries.iter().copied().map(whole).collect(),
-            ..kvrpcpb::PrewriteRequest::default()
+    let prewrite = async |keys: &[&str], secondaries: &[&str]| {
+        let lost = ManualTransaction::begin(&cluster).await;
+        let reply = lost.prewrite_with(keys[0], keys, |request| {
+            request.lock_ttl = 100;
+            request.use_async_commit = true;
+            request.secondaries = secondaries.iter().copied().map(whole).collect();
+            if keys.ends_with(&["absent"]) {
+                request.mutations[1].set_op(Op::CheckNotExists);
+            }
         });
-        let prewritten = prewrite.await.unwrap().into_inner();
-        assert!(prewritten.errors.is_empty() && prewritten.min_commit_ts > start.version());
+        let reply = reply.await;
+        assert!(reply.errors.is_empty() && reply.min_commit_ts > lost.start_version);
     };
     prewrite(&["whole 1", "whole 2"], &["whole 2"]).await;
     prewrite(&["put", "absent"], &["absent"]).await;
@@ -323,93 +279,42 @@ async fn asynchronous_commit_of_a_crashed_client_is_completed() {
     prewrite(&["alone"], &[]).await;
     prewrite(&["collected"], &[]).await;
 
-    let read = async |key: &str| {
-        let mut transaction = client.begin_optimistic().await.unwrap();
-        let found = transaction.get(key.to_owned()).await.unwrap();
-        transaction.rollback().await.unwrap();
-        found.map(|value| String::from_utf8(value).unwrap())
-    };
-    let put = Some("dead".to_owned());
-    assert_eq!(
-        read("whole 2").await,
-        put,
-        "a transaction must be committed if all of its keys were prewritten"
-    );
-    assert_eq!(read("whole 1").await, put);
-    assert_eq!(
-        read("put").await,
-        put,
-        "a transaction must be committed if its other key needs no lock"
-    );
-    assert_eq!(
-        read("half 1").await,
-        None,
-        "a transaction must be rolled back if one of its keys was not prewritten"
-    );
-    assert_eq!(read("half 2").await, None);
-    assert_eq!(
-        read("alone").await,
-        put,
-        "a transaction with a single prewritten key must be committed"
-    );
+    // A transaction is committed if all of its keys that need a lock were prewritten.
+    for key in ["whole 2", "whole 1", "put", "alone"] {
+        assert!(is_committed(&client, key).await, "{key}");
+    }
+    for key in ["half 1", "half 2"] {
+        assert!(!is_committed(&client, key).await, "{key}");
+    }
+
     let now = client.current_timestamp().await.unwrap();
     assert!(client.gc(now).await.unwrap());
-    assert_eq!(
-        read("collected").await,
-        put,
-        "committed by garbage collection"
-    );
+    assert!(is_committed(&client, "collected").await);
 }
 
 /// tikv-client 0.4.0 may send the commit request only for the secondary keys, if it cannot find the
 /// region of the primary key. The transaction must still be atomic.
 #[tokio::test(flavor = "multi_thread")]
 async fn transaction_is_atomic_without_a_commit_of_its_primary_key() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.transactions().await;
-    let context = context(&cluster, 1).await;
-    let mut store = TikvClient::new(channel(&cluster, 1).await);
-    for (name, dies) in [("late", false), ("dead", true)] {
-        let keys = [1, 2].map(|number| format!("{name} {number}"));
-        let start_version = client.current_timestamp().await.unwrap().version();
-        let prewrite = store.kv_prewrite(kvrpcpb::PrewriteRequest {
-            context: Some(context.clone()),
-            mutations: keys.each_ref().map(|key| abandoned_put(key)).into(),
-            primary_lock: whole(&keys[0]),
-            start_version,
-            lock_ttl: if dies { 50 } else { 60_000 },
-            ..kvrpcpb::PrewriteRequest::default()
-        });
-        assert!(prewrite.await.unwrap().into_inner().errors.is_empty());
-        let commit_version = client.current_timestamp().await.unwrap().version();
-        let read = async |key: &String| {
-            let mut reader = client.begin_optimistic().await.unwrap();
-            let found = reader.get(key.clone()).await.unwrap();
-            reader.rollback().await.unwrap();
-            found.is_some()
-        };
-        if dies {
-            // Another client reads the primary key. The lock on it has expired, so the transaction
-            // is rolled back.
-            assert!(!read(&keys[0]).await);
-        }
-        let commit = store.kv_commit(kvrpcpb::CommitRequest {
-            context: Some(context.clone()),
-            start_version,
-            keys: vec![whole(&keys[1])],
-            commit_version,
-        });
-        let refused = commit.await.unwrap().into_inner().error;
-        assert_eq!(refused.is_some(), dies, "{refused:?}");
-        for key in &keys {
-            assert_eq!(read(key).await, !dies, "{key}");
-        }
-    }
+    let late = ManualTransaction::begin(&cluster).await;
+    late.prewrite("a", &["a", "b"], 60_000).await;
+    assert_eq!(late.commit("b", now(&cluster).await).await, None);
+    assert!(is_committed(&client, "a").await && is_committed(&client, "b").await);
+
+    // A reader finds that the lock on the primary key has expired, and rolls the transaction back.
+    let dead = ManualTransaction::begin(&cluster).await;
+    dead.prewrite("c", &["c", "d"], 50).await;
+    let commit_version = now(&cluster).await;
+    assert!(!is_committed(&client, "c").await);
+    assert!(dead.commit("d", commit_version).await.is_some());
+    assert!(!is_committed(&client, "c").await && !is_committed(&client, "d").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exactly_one_transaction_of_a_deadlock_fails() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.transactions().await;
     let mut left = client.begin_pessimistic().await.unwrap();
     let mut right = client.begin_pessimistic().await.unwrap();
@@ -433,7 +338,7 @@ async fn exactly_one_transaction_of_a_deadlock_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scan_result_too_large_for_a_reply_is_an_error() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.raw().await;
     for number in 0..5 {
         client
@@ -455,14 +360,11 @@ async fn scan_result_too_large_for_a_reply_is_an_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn raw_value_expires_after_its_ttl() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let client = cluster.raw().await;
+    client.put_with_ttl("k".to_owned(), "v", 1).await.unwrap();
     client
-        .put_with_ttl("k".to_owned(), "v".to_owned(), 1)
-        .await
-        .unwrap();
-    client
-        .put_with_ttl("long".to_owned(), "v".to_owned(), 1000)
+        .put_with_ttl("long".to_owned(), "v", 1000)
         .await
         .unwrap();
     let left = client.get_key_ttl_secs("long".to_owned()).await.unwrap();

@@ -15,11 +15,11 @@ use resp::{Client, Reply};
 use storage::{Direction, KeyRange, Reader};
 use test_support::client_commands::exchange;
 use test_support::{
-    DEADLINE, FakeClock, Process, call, connect, free_ports, leader, memory_bytes, skip, until,
+    DEADLINE, FakeClock, Process, call, connect, free_ports, memory_bytes, skip, until,
 };
 
-use crate::lost::Lost;
-use crate::support::Cluster;
+use crate::support::TikvCluster;
+use crate::support::requests::ManualTransaction;
 
 /// Returns the options for regions in the namespace `shop` that change every 300 ms.
 fn changing_regions() -> Vec<String> {
@@ -28,11 +28,11 @@ fn changing_regions() -> Vec<String> {
     [&splits[..], &["--split-interval-ms=300".into()]].concat()
 }
 
-fn cluster(nodes: usize) -> Cluster {
-    Cluster::imitation(nodes, changing_regions())
+fn cluster(nodes: usize) -> TikvCluster {
+    TikvCluster::imitation(nodes, changing_regions())
 }
 
-fn server_command(cluster: &Cluster, port: u16) -> Command {
+fn server_command(cluster: &TikvCluster, port: u16) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_test-server"));
     command.arg(format!("--store={}", cluster.address("shop")));
     command
@@ -41,11 +41,11 @@ fn server_command(cluster: &Cluster, port: u16) -> Command {
     command
 }
 
-fn server(cluster: &Cluster) -> (Process, u16) {
+fn server(cluster: &TikvCluster) -> (Process, u16) {
     server_with(cluster, &[])
 }
 
-fn server_with(cluster: &Cluster, options: &[&str]) -> (Process, u16) {
+fn server_with(cluster: &TikvCluster, options: &[&str]) -> (Process, u16) {
     let port = free_ports(1).start;
     let mut command = server_command(cluster, port);
     command.args(options);
@@ -68,9 +68,7 @@ fn pipeline(client: &mut Client<TcpStream>, requests: &[&str]) -> Option<Reply> 
 fn sum(reply: &Reply) -> i64 {
     match reply {
         Reply::Array(items) => items.iter().map(sum).sum(),
-        Reply::Bulk(text) => str::from_utf8(text).unwrap().parse().unwrap(),
-        Reply::Null => 0,
-        other => panic!("{other:?}"),
+        other => test_support::number(other),
     }
 }
 
@@ -126,12 +124,12 @@ fn work(number: usize, port: u16, counts: &Counts) {
 #[test]
 fn changes_count_once_while_a_server_and_a_node_are_killed() {
     assert_changes_count_once(cluster(3), |cluster| {
-        cluster.kill(leader(cluster.place.port(1)));
+        cluster.nodes.kill(cluster.nodes.leader());
     });
 }
 
 /// Lets clients work on three servers. Meanwhile calls `fault`, and kills one server.
-fn assert_changes_count_once(mut cluster: Cluster, fault: impl FnOnce(&mut Cluster)) {
+fn assert_changes_count_once(mut cluster: TikvCluster, fault: impl FnOnce(&mut TikvCluster)) {
     let mut servers: Vec<_> = (0..3).map(|_| server(&cluster)).collect();
     let counts = &Counts::default();
     let progress = || {
@@ -194,7 +192,7 @@ fn replies_about_the_server_in_a_transaction_are_limited() {
 fn peak_mib(prepare: &[String], command: &str, further_keys: &[&str]) -> u64 {
     let regions = || (10..50).map(|number| number.to_string());
     let splits = regions().map(|key| format!("--split-at=keyproof/shop%00r{key}"));
-    let cluster = Cluster::start_with(1, splits.collect());
+    let cluster = TikvCluster::start_with(1, splits.collect());
     cluster.engine("shop");
     let (server, port) = server_with(&cluster, &["--max-client-memory-mib=64"]);
     let prepare = Vec::from_iter(prepare.iter().map(String::as_str));
@@ -232,14 +230,13 @@ fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
 
 #[test]
 fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
-    let cluster = Cluster::place(1);
-    let place = &cluster.place;
-    let Some(clock) = FakeClock::new(&place.path().join("clock")) else {
+    let cluster = TikvCluster::reserve(1);
+    let nodes = &cluster.nodes;
+    let Some(clock) = FakeClock::new(&nodes.path().join("clock")) else {
         return skip("libfaketime is not installed");
     };
     clock.set_offset(3600).unwrap();
-    let addresses = [format!("127.0.0.1:{}", place.port(1)), place.peer_addr(1)];
-    let mut command = place.command(1, addresses);
+    let mut command = nodes.command(1, "");
     clock.attach(&mut command);
     let _node = Process::start(command).unwrap();
     cluster.engine("shop");
@@ -277,27 +274,27 @@ fn garbage_collection_keeps_what_a_view_needs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_collection_passes_many_locks_with_long_keys() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let engine = cluster.engine("shop");
-    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let lost = ManualTransaction::begin(&cluster).await;
     let keys: Vec<_> = (0..300)
         .map(|number| format!("keyproof/shop\0r{number:08170}"))
         .collect();
     for part in keys.chunks(50) {
         let part: Vec<_> = part.iter().map(String::as_str).collect();
-        lost.prewrite(&keys[0], &part, 0, false).await;
+        lost.prewrite(&keys[0], &part, 0).await;
     }
     engine.collect_garbage(std::time::Duration::ZERO).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn locked_key_fails_no_command_for_other_keys() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     cluster.engine("shop");
     let (_server, port) = server_with(&cluster, &["--store-timeout=4"]);
-    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let lost = ManualTransaction::begin(&cluster).await;
     let key = "keyproof/shop\0rlocked";
-    lost.prewrite(key, &[key], 600_000, false).await;
+    lost.prewrite(key, &[key], 600_000).await;
     let mut clients = Vec::new();
     for key in ["locked", "a", "d", "locked", "b", "e", "locked", "c", "f"] {
         for name in ["GET", "INCR"] {
@@ -319,12 +316,12 @@ async fn locked_key_fails_no_command_for_other_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scan_that_times_out_fails_no_other_command() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     cluster.engine("shop");
     let (_server, port) = server_with(&cluster, &["--store-timeout=4"]);
-    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let lost = ManualTransaction::begin(&cluster).await;
     let key = "keyproof/shop\0rlocked";
-    lost.prewrite(key, &[key], 60_000, false).await;
+    lost.prewrite(key, &[key], 60_000).await;
     // The commands of a pipeline share a transaction.
     let replies = exchange(port, "DBSIZE\r\nEXISTS other\r\nQUIT\r\n");
     assert!(
@@ -335,18 +332,18 @@ async fn scan_that_times_out_fails_no_other_command() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn expired_keys_that_are_locked_are_skipped() {
-    let cluster = Cluster::start(1);
+    let cluster = TikvCluster::start(1);
     let (engine, mut batch) = (cluster.engine("shop"), storage::Batch::new());
     commands::keyspace::set(&mut batch, b"used", b"", Some(1));
     commands::keyspace::set(&mut batch, b"written", b"", Some(1));
     commands::keyspace::set(&mut batch, b"later", b"", Some(2));
     storage::Engine::write(&engine, &batch).unwrap();
-    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let lost = ManualTransaction::begin(&cluster).await;
     let key = "keyproof/shop\0rused";
-    lost.lock(key, &[key], 600_000).await;
-    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    assert_eq!(lost.lock(key, &[key], 600_000).await, []);
+    let lost = ManualTransaction::begin(&cluster).await;
     let key = "keyproof/shop\0rwritten";
-    lost.prewrite(key, &[key], 600_000, false).await;
+    lost.prewrite(key, &[key], 600_000).await;
     let _server = server(&cluster);
     until("the other key is removed", || {
         (!engine.contains(b"rlater").unwrap()).then_some(())

@@ -102,27 +102,6 @@ fn batch_with_too_many_keys_is_refused() {
 }
 
 #[test]
-fn only_one_concurrent_put_if_absent_succeeds() {
-    let cluster = shared_cluster();
-    let engines: Vec<_> = (0..4).map(|_| cluster.engine("absent")).collect();
-    let first = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for (number, engine) in (0_u8..).zip(&engines) {
-            let first = &first;
-            scope.spawn(
-                move || match engine.put_if_absent(b"owner", &[number]).unwrap() {
-                    None => first.lock().unwrap().push(number),
-                    Some(found) => assert_eq!(&found, &engine.get(b"owner").unwrap().unwrap()),
-                },
-            );
-        }
-    });
-    let first = first.into_inner().unwrap();
-    assert_eq!(first.len(), 1);
-    assert_eq!(get(&engines[0], b"owner").unwrap(), first);
-}
-
-#[test]
 fn concurrent_writers_of_one_key_all_succeed() {
     let cluster = shared_cluster();
     let engines: Vec<_> = (0..3).map(|_| cluster.engine("contended")).collect();

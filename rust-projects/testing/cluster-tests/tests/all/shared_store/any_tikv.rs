@@ -6,12 +6,12 @@ use super::*;
 
 #[test]
 fn changes_count_once_while_a_server_is_killed() {
-    assert_changes_count_once(Cluster::any_tikv(changing_regions()), |_| ());
+    assert_changes_count_once(TikvCluster::any_tikv(changing_regions()), |_| ());
 }
 
 #[test]
 fn watchers_of_an_unchanged_key_do_not_abort_each_other() {
-    let cluster = Cluster::any_tikv(Vec::new());
+    let cluster = TikvCluster::any_tikv(Vec::new());
     let (_server, port) = server(&cluster);
     let [mut first, mut second] = [port; 2].map(connect);
     let commits = |client: &mut Client<_>| {
@@ -35,7 +35,7 @@ fn watchers_of_an_unchanged_key_do_not_abort_each_other() {
 
 #[test]
 fn watch_sees_changes_through_another_server() {
-    let cluster = Cluster::any_tikv(Vec::new());
+    let cluster = TikvCluster::any_tikv(Vec::new());
     let servers = [server(&cluster), server(&cluster)];
     let [mut watcher, mut other] = servers.each_ref().map(|(_, port)| connect(*port));
     for (changes, is_aborted) in [
@@ -56,7 +56,7 @@ fn watch_sees_changes_through_another_server() {
 
 #[test]
 fn pipeline_of_slow_scripts_lets_other_clients_write() {
-    let cluster = Cluster::any_tikv(changing_regions());
+    let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
     let (mut slow, mut other) = (connect(port), connect(port));
     let short_time = ["CONFIG", "SET", "max-script-time-ms", "1000"];
@@ -72,7 +72,7 @@ fn pipeline_of_slow_scripts_lets_other_clients_write() {
 
 #[test]
 fn script_that_keeps_conflicting_lets_other_clients_write() {
-    let cluster = Cluster::any_tikv(changing_regions());
+    let cluster = TikvCluster::any_tikv(changing_regions());
     let [(_server, port), (_second, second_port)] = [(); 2].map(|()| server(&cluster));
     let (mut slow, mut other, stop) = (connect(port), connect(port), AtomicBool::new(false));
     let script = "redis.call('get', 'hot') for i = 1, 1e6 do end return redis.call('incr', 'x')";
@@ -100,7 +100,7 @@ fn script_that_keeps_conflicting_lets_other_clients_write() {
 
 #[test]
 fn transaction_does_not_keep_keys_that_are_too_long() {
-    let cluster = Cluster::any_tikv(changing_regions());
+    let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
     // Locks for these keys would exceed the size of a transaction.
     let keys = ["a", "b", "c"].map(|letter| letter.repeat(3 << 20));
@@ -110,7 +110,7 @@ fn transaction_does_not_keep_keys_that_are_too_long() {
 
 #[test]
 fn flushall_deletes_more_keys_than_one_transaction_holds() {
-    let cluster = Cluster::any_tikv(changing_regions());
+    let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
     let mut client = connect(port);
     for part in 0..17 {
@@ -130,7 +130,7 @@ fn flushall_deletes_more_keys_than_one_transaction_holds() {
 
 #[test]
 fn expired_keys_are_removed_from_the_cluster() {
-    let cluster = Cluster::any_tikv(changing_regions());
+    let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
     assert_eq!(
         call(&mut connect(port), &["SET", "k", "1", "PX", "1"]),
@@ -163,7 +163,7 @@ fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
 
 #[test]
 fn expired_key_is_removed_while_another_one_is_rewritten() {
-    let cluster = Cluster::any_tikv(changing_regions());
+    let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
     let (engine, head) = (cluster.engine("shop"), b"rcold");
     while_repeating(port, &["SET hot 1 PX 1"], || {
@@ -178,21 +178,21 @@ fn expired_key_is_removed_while_another_one_is_rewritten() {
 
 #[test]
 fn users_apply_on_all_servers() {
-    let cluster = Cluster::any_tikv(Vec::new());
+    let cluster = TikvCluster::any_tikv(Vec::new());
     let servers = [server(&cluster), server(&cluster)];
     test_support::administration::check_users(servers.each_ref().map(|(_, port)| *port));
 }
 
 #[test]
 fn scripts_see_their_server() {
-    let cluster = Cluster::any_tikv(Vec::new());
+    let cluster = TikvCluster::any_tikv(Vec::new());
     let (_server, port) = server(&cluster);
     test_support::administration::check_scripts_see_server(port);
 }
 
 #[test]
 fn clients_wait_and_receive_on_all_servers() {
-    let cluster = Cluster::any_tikv(Vec::new());
+    let cluster = TikvCluster::any_tikv(Vec::new());
     let servers = [server(&cluster), server(&cluster)];
     let ports = servers.each_ref().map(|(_, port)| *port);
     check_waiting_clients(ports, PublishCounts::OwnServer);

@@ -7,7 +7,7 @@ use storage::{Direction, KeyRange, Reader};
 use test_support::differential::{play_round, seeds};
 
 use super::server;
-use crate::support::Cluster;
+use crate::support::TikvCluster;
 
 fn assert_consistent(data: &dyn Reader, seed: u64) {
     let mut keys = data.scan_keys(&KeyRange::prefix(b"r"), Direction::Forward);
@@ -18,11 +18,11 @@ fn assert_consistent(data: &dyn Reader, seed: u64) {
 #[test]
 fn raft_backend_gives_the_replies_of_redis() {
     for seed in seeds(50) {
-        let mut cluster = Cluster::start(1);
-        cluster.place.ask(1, &["DBSIZE"]);
-        play_round(cluster.place.port(1), seed, 2000);
-        cluster.kill(1);
-        let state = cluster.place.data_dir(1).join("state");
+        let mut cluster = TikvCluster::start(1);
+        cluster.nodes.ask(1, &["DBSIZE"]);
+        play_round(cluster.nodes.port(1), seed, 2000);
+        cluster.nodes.kill(1);
+        let state = cluster.nodes.data_dir(1).join("state");
         assert_consistent(&LogEngine::open(&state, Options::small()).unwrap(), seed);
     }
 }
@@ -30,7 +30,7 @@ fn raft_backend_gives_the_replies_of_redis() {
 #[test]
 fn tikv_backend_gives_the_replies_of_redis() {
     for seed in seeds(140) {
-        let cluster = Cluster::start(1);
+        let cluster = TikvCluster::start(1);
         let engine = cluster.engine("shop");
         let (_server, port) = server(&cluster);
         test_support::ask(port, &["DBSIZE"]);

@@ -1,9 +1,5 @@
 //! Tests of the ways in which TiKV differs from `kvs-node`, with `kvs-node --imitate-tikv`.
 
-#[path = "../../../../../kvstore-raft/tests/all/support/certificates.rs"]
-#[allow(dead_code, reason = "shared with the tests of kvs-node")]
-mod certificates;
-
 use std::time::Duration;
 
 use proto::tikv::kvrpcpb::{self as kv, ApiVersion, Op};
@@ -11,24 +7,24 @@ use proto::tikv::pdpb::UpdateGcSafePointRequest;
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use storage::{Batch, Engine, Error};
 use storage_tikv::{Options, TikvEngine};
+use test_support::certificates::{Authority, CertificateFiles};
 
 use super::*;
-use crate::support::figures::Figures;
 use crate::support::requests::{channel, context, driver};
 
 /// Starts a node with a region for each of `starts`, and opens the namespace `shop`. The first of
 /// these regions has the id 2.
-fn start(starts: &[String]) -> (Cluster, TikvEngine) {
+fn start(starts: &[String]) -> (TikvCluster, TikvEngine) {
     let splits = starts
         .iter()
         .map(|key| format!("--split-at=keyproof/shop%00{key}"));
-    let cluster = Cluster::imitation(1, splits.collect());
+    let cluster = TikvCluster::imitation(1, splits.collect());
     let engine = cluster.engine("shop");
     (cluster, engine)
 }
 
 /// Returns an engine for operations that must fail.
-fn impatient(cluster: &Cluster, ms: u64) -> TikvEngine {
+fn impatient(cluster: &TikvCluster, ms: u64) -> TikvEngine {
     let timeout = Duration::from_millis(ms);
     cluster.patient_engine(
         "shop",
@@ -56,8 +52,8 @@ fn batch_of(keys: &[String]) -> Batch {
     keys.iter().map(put).collect()
 }
 
-fn requests(cluster: &Cluster, kind: &str, outcome: &str) -> u64 {
-    Figures::of(cluster, 1).requests(kind, outcome) as u64
+fn requests(cluster: &TikvCluster, kind: &str, outcome: &str) -> u64 {
+    cluster.nodes.metrics(1).tikv_requests(kind, outcome) as u64
 }
 
 /// Sends a request of another application to the first region.
@@ -88,7 +84,7 @@ fn mutation(op: Op, key: bytes::Bytes) -> kv::Mutation {
 }
 
 /// Locks `names`, of which the first is the primary key.
-async fn prewrite(cluster: &Cluster, names: &[&str], start_version: u64, lock_ttl: u64) {
+async fn prewrite(cluster: &TikvCluster, names: &[&str], start_version: u64, lock_ttl: u64) {
     let mutations = names
         .iter()
         .map(|name| mutation(Op::Put, key(name)))
@@ -106,7 +102,7 @@ async fn prewrite(cluster: &Cluster, names: &[&str], start_version: u64, lock_tt
     assert_eq!(reply.errors, []);
 }
 
-async fn locks(cluster: &Cluster) -> usize {
+async fn locks(cluster: &TikvCluster) -> usize {
     send!(
         cluster,
         kv_scan_lock,
@@ -304,7 +300,7 @@ fn slow_regions_are_visited_in_parallel() {
 
 #[test]
 fn stores_lead_to_a_leader_that_the_placement_driver_does_not_know() {
-    let cluster = Cluster::imitation(3, Vec::new());
+    let cluster = TikvCluster::imitation(3, Vec::new());
     cluster.inject("get_region old_leader");
     cluster.engine("shop").put(b"k", b"v").unwrap();
 }
@@ -363,7 +359,7 @@ fn errors_in_the_headers_of_the_placement_driver_are_reported() {
 
 #[test]
 fn server_waits_for_a_cluster_that_is_starting() {
-    let (mut cluster, port) = (Cluster::place(1), free_ports(1).start);
+    let (mut cluster, port) = (TikvCluster::reserve(1), free_ports(1).start);
     let _server = Process::start(server_command(&cluster, port)).unwrap();
     until("the server listens", || {
         TcpStream::connect(("127.0.0.1", port)).ok()
@@ -375,15 +371,16 @@ fn server_waits_for_a_cluster_that_is_starting() {
 
 #[test]
 fn cluster_with_tls_needs_certificates_in_the_address() {
-    let dir = tempfile::tempdir().unwrap();
-    let [trusted, other] = ["trusted", "other"].map(certificates::Authority::new);
-    let cluster = Cluster::start_with(1, trusted.issue(dir.path(), "node").options());
-    let open = |files: &certificates::Files| {
+    let mut cluster = TikvCluster::reserve(1);
+    let [trusted, other] = ["trusted", "other"].map(Authority::new);
+    let node = trusted.issue(cluster.nodes.path(), "node");
+    cluster.nodes.start(1, &node.options());
+    let open = |files: &CertificateFiles| {
         let [ca, cert, key] = [&files.ca, &files.cert, &files.key].map(|path| path.display());
         let address = format!("{}?ca={ca}&cert={cert}&key={key}", cluster.address("shop"));
         TikvEngine::connect(&address.parse().unwrap())
     };
-    let files = trusted.issue(dir.path(), "client");
+    let files = trusted.issue(cluster.nodes.path(), "client");
     until("the engine connects", || open(&files).ok())
         .put(b"k", b"v")
         .unwrap();

@@ -15,7 +15,7 @@ use storage_tikv::TikvEngine;
 use test_support::{DEADLINE, Process, call, connect, free_ports, leader, show_next_reply, until};
 
 use super::{changing_regions, pipeline};
-use crate::support::Cluster;
+use crate::support::TikvCluster;
 
 const START_MS: u64 = 1_700_000_000_000;
 
@@ -53,7 +53,7 @@ impl Backend {
 
 /// The server and the connections of one scenario.
 struct Player<'a> {
-    cluster: &'a Cluster,
+    cluster: &'a TikvCluster,
     backend: &'a Backend,
     /// `kvs-server` and its port. A change of the settings stops it, and the next request starts
     /// it again.
@@ -64,8 +64,8 @@ struct Player<'a> {
     cursor: String,
 }
 
-fn append_line(cluster: &Cluster, file: &str, line: impl std::fmt::Display) {
-    let path = cluster.place.path().join(file);
+fn append_line(cluster: &TikvCluster, file: &str, line: impl std::fmt::Display) {
+    let path = cluster.nodes.path().join(file);
     let file = std::fs::File::options()
         .create(true)
         .append(true)
@@ -74,11 +74,11 @@ fn append_line(cluster: &Cluster, file: &str, line: impl std::fmt::Display) {
 }
 
 impl<'a> Player<'a> {
-    fn new(cluster: &'a Cluster, backend: &'a Backend) -> Self {
+    fn new(cluster: &'a TikvCluster, backend: &'a Backend) -> Self {
         match backend {
             // The directory does not exist before the first scenario.
-            Backend::Local => drop(std::fs::remove_dir_all(cluster.place.data_dir(1))),
-            Backend::Raft => assert_eq!(cluster.place.ask(1, &["FLUSHALL"]), Reply::OK),
+            Backend::Local => drop(std::fs::remove_dir_all(cluster.nodes.data_dir(1))),
+            Backend::Raft => assert_eq!(cluster.nodes.ask(1, &["FLUSHALL"]), Reply::OK),
             Backend::Tikv(engine) => engine
                 .write(Batch::new().delete_range(KeyRange::all()))
                 .unwrap(),
@@ -108,12 +108,12 @@ impl<'a> Player<'a> {
 
     /// Returns the port of the server. Starts `kvs-server` if it does not run.
     fn port(&mut self) -> u16 {
-        let place = &self.cluster.place;
+        let nodes = &self.cluster.nodes;
         if let Backend::Raft = self.backend {
-            return place.port(leader(place.port(1)) % 3 + 1);
+            return nodes.port(leader(nodes.port(1)) % 3 + 1);
         }
         let start = || {
-            let (port, dir) = (free_ports(1).start, place.path());
+            let (port, dir) = (free_ports(1).start, nodes.path());
             let limit = |name| self.settings.get(name).copied().unwrap_or("8000000");
             let mut command = Command::new(env!("CARGO_BIN_EXE_test-server"));
             command
@@ -122,7 +122,7 @@ impl<'a> Player<'a> {
             if let Backend::Local = self.backend {
                 command
                     .arg("--max-client-memory-mib=64")
-                    .arg(format!("--data-dir={}", place.data_dir(1).display()));
+                    .arg(format!("--data-dir={}", nodes.data_dir(1).display()));
             } else {
                 command
                     .arg(format!("--store={}", self.cluster.address("shop")))
@@ -248,7 +248,7 @@ fn without_id(reply: &str) -> [&str; 2] {
     [before, after.trim_start_matches(|letter| letter != '\n')]
 }
 
-fn play_all(cluster: &Cluster, backend: &Backend) {
+fn play_all(cluster: &TikvCluster, backend: &Backend) {
     let mut wrong = String::new();
     let package = test_support::root().join("rust-projects/lib/redis/commands");
     for (path, text) in test_support::scenarios(package.to_str().unwrap()) {
@@ -299,29 +299,29 @@ fn transfer_above_the_budget_changes_nothing(port: u16) {
 
 #[test]
 fn local_backend_gives_the_expected_replies() {
-    play_all(&Cluster::place(1), &Backend::Local);
+    play_all(&TikvCluster::reserve(1), &Backend::Local);
 }
 
 #[test]
 fn raft_backend_gives_the_expected_replies() {
-    let mut cluster = Cluster::place(3);
+    let mut cluster = TikvCluster::reserve(3);
     append_line(&cluster, "fixed-clock", START_MS);
     (1..=3).for_each(|id| cluster.run(id));
     for id in 1..=3 {
-        leader(cluster.place.port(id));
+        leader(cluster.nodes.port(id));
     }
     play_all(&cluster, &Backend::Raft);
 }
 
 #[test]
 fn tikv_backend_gives_the_expected_replies() {
-    let cluster = Cluster::start_with(1, changing_regions());
+    let cluster = TikvCluster::start_with(1, changing_regions());
     play_all(&cluster, &Backend::Tikv(cluster.engine("shop")));
 }
 
 /// Uses a node with `--imitate-tikv`, or a real cluster.
 #[test]
 fn any_tikv_gives_the_expected_replies() {
-    let cluster = Cluster::any_tikv(vec!["--split-at=keyproof/shop%00rb".into()]);
+    let cluster = TikvCluster::any_tikv(vec!["--split-at=keyproof/shop%00rb".into()]);
     play_all(&cluster, &Backend::Tikv(cluster.engine("shop")));
 }

@@ -1,7 +1,5 @@
 //! Starts clusters of node processes, and creates clients for them.
 
-pub(crate) mod figures;
-pub(crate) mod locks;
 pub(crate) mod requests;
 
 use std::path::{Path, PathBuf};
@@ -9,20 +7,20 @@ use std::time::{Duration, Instant};
 
 use kvstore_raft::{Credentials, Operator, Token};
 use storage_tikv::{Options, TikvEngine};
-use test_support::{DEADLINE, Place, Process};
+use test_support::{Cluster, DEADLINE};
 use tikv_client::{Config, RawClient, TransactionClient};
 
-/// A running cluster. Its nodes are numbered from 1.
-pub(crate) struct Cluster {
-    pub(crate) place: Place,
-    nodes: Vec<Option<Process>>,
+/// A cluster as TiKV clients see it: our own nodes, or a real TiKV.
+pub(crate) struct TikvCluster {
+    pub(crate) nodes: Cluster,
+    node_count: usize,
     /// Additional arguments for each node.
     arguments: Vec<String>,
     /// For a cluster that the tests have not started: a namespace that only this value uses.
     external: Option<storage_tikv::Address>,
 }
 
-impl Cluster {
+impl TikvCluster {
     /// Starts a cluster with this number of nodes.
     pub(crate) fn start(nodes: usize) -> Self {
         Self::start_with(nodes, Vec::new())
@@ -32,7 +30,7 @@ impl Cluster {
     pub(crate) fn start_with(nodes: usize, arguments: Vec<String>) -> Self {
         let mut cluster = Self {
             arguments,
-            ..Self::place(nodes)
+            ..Self::reserve(nodes)
         };
         (1..=nodes).for_each(|id| cluster.run(id));
         cluster
@@ -42,9 +40,9 @@ impl Cluster {
     pub(crate) fn imitation(nodes: usize, arguments: Vec<String>) -> Self {
         let mut cluster = Self {
             arguments,
-            ..Self::place(nodes)
+            ..Self::reserve(nodes)
         };
-        let faults = cluster.place.path().join("faults");
+        let faults = cluster.nodes.path().join("faults");
         cluster
             .arguments
             .push(format!("--imitate-tikv={}", faults.display()));
@@ -55,7 +53,7 @@ impl Cluster {
 
     /// Replaces the faults of an imitation.
     pub(crate) fn inject(&self, faults: &str) {
-        let [new, path] = ["new-faults", "faults"].map(|name| self.place.path().join(name));
+        let [new, path] = ["new-faults", "faults"].map(|name| self.nodes.path().join(name));
         std::fs::write(&new, faults).unwrap();
         std::fs::rename(new, path).unwrap();
     }
@@ -69,18 +67,18 @@ impl Cluster {
         };
         let address = address.parse::<storage_tikv::Address>();
         let address = address.unwrap_or_else(|error| panic!("TEST_STORE: {error}"));
-        let own = address.join(&format!("test-{:x}", rand::random::<u64>()));
+        let own = format!("test-{:x}", rand::random::<u64>());
         Self {
-            external: Some(own.unwrap()),
-            ..Self::place(1)
+            external: Some(nested(&address, &own)),
+            ..Self::reserve(1)
         }
     }
 
     /// Reserves ports and directories for this number of nodes, without starting them.
-    pub(crate) fn place(nodes: usize) -> Self {
+    pub(crate) fn reserve(nodes: usize) -> Self {
         Self {
-            place: Place::new(env!("CARGO_BIN_EXE_test-node"), 2 * nodes, nodes),
-            nodes: (0..nodes).map(|_| None).collect(),
+            nodes: Cluster::new(env!("CARGO_BIN_EXE_test-node"), nodes, nodes),
+            node_count: nodes,
             arguments: Vec::new(),
             external: None,
         }
@@ -88,35 +86,20 @@ impl Cluster {
 
     /// Starts or restarts a node.
     pub(crate) fn run(&mut self, id: usize) {
-        let metrics = format!("--metrics-addr={}", self.metrics_addr(id));
-        let arguments = [&self.arguments[..], &["--segment-mib=16".into(), metrics]].concat();
-        let node = self.place.found_with(id, &arguments);
-        self.nodes[id - 1] = Some(node);
-    }
-
-    pub(crate) fn metrics_addr(&self, id: usize) -> String {
-        self.place.peer_addr(self.nodes.len() + id)
-    }
-
-    /// Returns the process id of a running node.
-    pub(crate) fn pid(&self, id: usize) -> u32 {
-        self.nodes[id - 1].as_ref().expect("the node runs").id()
-    }
-
-    /// Kills a node with SIGKILL, and waits until it has ended.
-    pub(crate) fn kill(&mut self, id: usize) {
-        self.nodes[id - 1] = None;
+        let mut command = self.nodes.member_command(id, "--segment-mib=16");
+        command.args(&self.arguments);
+        self.nodes.run(id, command);
     }
 
     /// Returns the address of each node for TiKV clients.
     pub(crate) fn endpoints(&self) -> Vec<String> {
-        let ids = 1..=self.nodes.len();
-        ids.map(|id| self.place.peer_addr(id)).collect()
+        let ids = 1..=self.node_count;
+        ids.map(|id| self.nodes.peer_addr(id)).collect()
     }
 
     /// Returns a client for administrative commands, as `kvs-admin` uses it.
     pub(crate) fn operator(&self) -> Operator {
-        let token = Token::read(&self.place.token_file(1));
+        let token = Token::read(&self.nodes.token_file(1));
         let token = token.expect("a running node has a token file");
         let first = self.endpoints().swap_remove(0);
         Operator::new(first, Some(token), Credentials::default())
@@ -125,7 +108,7 @@ impl Cluster {
     /// Returns the address with which the storage engine `tikv` opens a namespace in this cluster.
     pub(crate) fn address(&self, namespace: &str) -> storage_tikv::Address {
         if let Some(external) = &self.external {
-            return external.join(namespace).unwrap();
+            return nested(external, namespace);
         }
         let nodes = self.endpoints().join(",");
         let address = format!("tikv://{nodes}/{namespace}").parse();
@@ -175,6 +158,13 @@ impl Cluster {
         })
         .await
     }
+}
+
+/// Returns the address of the namespace `name` within the namespace of `address`.
+fn nested(address: &storage_tikv::Address, name: &str) -> storage_tikv::Address {
+    let text = address.to_string();
+    let (path, query) = text.split_at(text.find('?').unwrap_or(text.len()));
+    format!("{path}/{name}{query}").parse().unwrap()
 }
 
 /// Returns the path of an example program, which `cargo test` has built.

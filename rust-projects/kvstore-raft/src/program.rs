@@ -4,15 +4,11 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use kvstore_raft::{Config, Dev, runtime};
 use resp_server::LogThread;
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
-/// One thread allocates a request, and another thread frees it. The allocator of glibc is slow at
-/// this.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::{Config, Dev, runtime};
 
 /// Exit code for an invalid command line.
 const MISUSE: u8 = 2;
@@ -89,7 +85,8 @@ enum LogFormat {
     Json,
 }
 
-pub(crate) fn main() -> ExitCode {
+/// Runs `kvs-node` with the arguments of this process, and returns its exit code.
+pub fn main() -> ExitCode {
     let Arguments { verb, log_level } = command_line::parse();
     let format = match &verb {
         Verb::Dev(_) => LogFormat::Text,
@@ -152,7 +149,7 @@ async fn run(verb: Verb, log_level: &str) -> Result<(), (u8, String)> {
         }
         Verb::Run(arguments) => arguments.config,
     };
-    let result = kvstore_raft::run(config, stop()).await;
+    let result = crate::run(config, stop()).await;
     result.map_err(|error| (error.exit_code(), error.to_string()))
 }
 

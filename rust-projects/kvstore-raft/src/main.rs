@@ -1,0 +1,10 @@
+//! The program `kvs-node`.
+
+/// One thread allocates a request, and another thread frees it. The allocator of glibc is slow at
+/// this.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> std::process::ExitCode {
+    kvstore_raft::program::main()
+}
