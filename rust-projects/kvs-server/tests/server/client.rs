@@ -2,18 +2,14 @@
 
 use std::process::Command;
 
-use redis::Commands;
 use test_support::{is_installed, skip, stderr, stdout};
 
-use crate::harness::{CLIENT, Server, client};
+use crate::harness::{CLIENT, client, in_memory};
 
 #[test]
 fn scan_prints_keys_up_to_a_limit() {
-    let (server, _dir) = Server::in_memory(&[]);
-    let mut db = server.connect();
-    for key in ["user:1", "user:2", "user:3", "other"] {
-        let () = db.set(key, "v").unwrap();
-    }
+    let (server, _dir) = in_memory(&[]);
+    server.play("a1 MSET user:1 v user:2 v user:3 v other v");
     let lines = |args: &[&str]| {
         let output = client(&server, args);
         assert!(output.status.success(), "{}", stderr(&output));
@@ -29,9 +25,9 @@ fn scan_prints_keys_up_to_a_limit() {
 
 #[test]
 fn control_characters_are_escaped_only_for_a_terminal() {
-    let (server, _dir) = Server::in_memory(&[]);
+    let (server, _dir) = in_memory(&[]);
     let value = b"\x1b[2J\xc2\x9b\xff caf\xc3\xa9";
-    let () = server.connect().set("k", &value[..]).unwrap();
+    server.connect().call(&[b"SET", b"k", value]).unwrap();
     assert_eq!(
         client(&server, &["get", "k"]).stdout.trim_ascii_end(),
         value
