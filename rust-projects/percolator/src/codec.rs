@@ -9,6 +9,7 @@ use crate::Timestamp;
 /// only one seek. Longer values have their own column. TiKV has the same limit.
 pub const SHORT_VALUE_BYTES: usize = 255;
 
+/// Appends the length of `bytes` as a varint, and then the bytes.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -18,15 +19,20 @@ pub(crate) fn put_timestamp(out: &mut Vec<u8>, timestamp: Timestamp) {
     out.extend_from_slice(&timestamp.0.to_be_bytes());
 }
 
+/// Returns `bit` if `is_set` is true, and otherwise 0.
+pub(crate) const fn flag(is_set: bool, bit: u8) -> u8 {
+    if is_set { bit } else { 0 }
+}
+
 /// A decoder for lock and commit records. Each method returns `None` if the bytes end too early or
 /// are malformed.
-pub(crate) struct Parts<'a> {
+pub(crate) struct Decoder<'a> {
     bytes: &'a Bytes,
     cursor: Cursor<'a>,
 }
 
-impl<'a> Parts<'a> {
-    pub(crate) fn of(bytes: &'a Bytes) -> Self {
+impl<'a> Decoder<'a> {
+    pub(crate) fn new(bytes: &'a Bytes) -> Self {
         Self {
             bytes,
             cursor: Cursor { bytes, position: 0 },
@@ -37,7 +43,7 @@ impl<'a> Parts<'a> {
         self.cursor.byte()
     }
 
-    pub(crate) fn number(&mut self) -> Option<u64> {
+    pub(crate) fn varint(&mut self) -> Option<u64> {
         self.cursor.varint()
     }
 
@@ -66,7 +72,7 @@ impl<'a> Parts<'a> {
     }
 
     /// Returns `value` if the whole record was decoded, or `None` if bytes are left.
-    pub(crate) fn end<T>(self, value: T) -> Option<T> {
+    pub(crate) fn finish<T>(self, value: T) -> Option<T> {
         (self.cursor.position == self.bytes.len()).then_some(value)
     }
 }

@@ -37,6 +37,11 @@ impl<'a> MvccReader<'a> {
         stored.map(|bytes| Lock::decode(key, &bytes)).transpose()
     }
 
+    /// Returns the lock on `key` if it belongs to the transaction that started at `start_ts`.
+    pub(crate) fn own_lock(&self, key: &[u8], start_ts: Timestamp) -> Result<Option<Lock>> {
+        Ok(self.lock(key)?.filter(|lock| lock.start_ts == start_ts))
+    }
+
     /// Returns the locks on the keys of `range`, in the given direction.
     pub fn locks(
         &self,
@@ -80,9 +85,11 @@ impl<'a> MvccReader<'a> {
         oldest: Timestamp,
     ) -> impl Iterator<Item = Result<(Timestamp, Write)>> + use<'a> {
         let range = Column::Write.versions(key, newest, oldest);
-        self.reader
-            .scan(&range, Direction::Forward)
-            .map(|entry| decode_record(&entry?).map(|(_, commit_ts, write)| (commit_ts, write)))
+        self.reader.scan(&range, Direction::Forward).map(|entry| {
+            let (engine_key, bytes) = entry?;
+            let (key, commit_ts) = decode_key(Column::Write, &engine_key)?;
+            Ok((commit_ts, Write::decode(&key, commit_ts, &bytes)?))
+        })
     }
 
     /// Returns the newest commit or rollback record of `key` if its timestamp is at least `since`.
@@ -185,15 +192,6 @@ pub enum Fate {
     Committed(Timestamp),
     /// Rolled back.
     RolledBack,
-}
-
-/// Decodes an entry of the write column into user key, commit timestamp and record.
-pub(crate) fn decode_record(
-    (engine_key, bytes): &(Bytes, Bytes),
-) -> Result<(Bytes, Timestamp, Write)> {
-    let (key, commit_ts) = decode_key(Column::Write, engine_key)?;
-    let write = Write::decode(&key, commit_ts, bytes)?;
-    Ok((key, commit_ts, write))
 }
 
 /// Returns the part of `range` that comes after `key` in the given direction.

@@ -37,7 +37,7 @@ use storage::KeyRange;
 
 use crate::effects::Draft;
 use crate::{
-    Effects, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
+    Effects, Error, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
 };
 
 /// A request to commit `keys`. The reply is the commit timestamp. It differs from `commit_ts` only
@@ -64,39 +64,39 @@ impl Request for Commit {
     const NAME: &'static str = "commit";
 
     fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
-        let (start_ts, commit_ts) = (self.start_ts, self.commit_ts);
-        check_order(start_ts, commit_ts)?;
+        check_order(self.start_ts, self.commit_ts)?;
+
         let mut draft = Draft::new(columns);
-        let (mut at, mut committed_at) = (commit_ts, commit_ts);
-        // The primary named by the previous lock. All locks of a transaction usually name the same
-        // primary, so it is checked only once.
-        let mut primary = None;
+        let mut commit_ts = self.commit_ts;
+        let mut reply_ts = self.commit_ts;
+        let mut checked_primary = None;
         let keys = LazyCell::new(|| self.keys_to_latch());
+
         for key in &self.keys {
-            let lock = columns.lock(key)?;
-            if let Some(lock) = lock.as_ref().filter(|lock| lock.start_ts == start_ts) {
-                if lock.primary == *key && lock.kind == LockKind::Pessimistic {
-                    // The primary was not prewritten, so the transaction can't be committed.
-                    return Err(Refusal::LockNotFound {
-                        start_ts,
-                        key: key.clone(),
-                    }
-                    .into());
-                }
-                if primary.as_ref() != Some(&lock.primary) && lock.primary != *key {
-                    if self.held.contains(&lock.primary) {
-                        let is_with_them = keys.contains(&lock.primary);
-                        at = as_primary(columns, key, lock, is_with_them)?.unwrap_or(commit_ts);
-                        committed_at = at;
-                    }
-                    primary = Some(lock.primary.clone());
-                }
+            let Some(lock) = columns.own_lock(key, self.start_ts)? else {
+                reply_ts = earlier_commit_ts(columns, key, self.start_ts)?;
+                continue;
+            };
+
+            // The transaction can't be committed if its primary was not prewritten.
+            let is_primary = lock.primary == *key;
+            if is_primary && lock.kind == LockKind::Pessimistic {
+                return Err(lock_not_found(key, self.start_ts));
             }
-            if let Some(earlier) = commit_found(&mut draft, key, lock, start_ts, at)? {
-                committed_at = earlier;
+
+            // All locks of a transaction usually name the same primary, so it is checked only once.
+            if !is_primary && checked_primary.as_ref() != Some(&lock.primary) {
+                if self.held.contains(&lock.primary) {
+                    let primary_ts = check_primary(columns, key, &lock, &keys)?;
+                    commit_ts = primary_ts.unwrap_or(self.commit_ts);
+                    reply_ts = commit_ts;
+                }
+                checked_primary = Some(lock.primary.clone());
             }
+
+            commit_lock(&mut draft, key, &lock, commit_ts)?;
         }
-        Ok(draft.finish(committed_at))
+        Ok(draft.finish(reply_ts))
     }
 
     fn highest_ts(&self) -> Timestamp {
@@ -122,26 +122,27 @@ fn check_order(start_ts: Timestamp, commit_ts: Timestamp) -> Result<()> {
 }
 
 /// Checks that `key` may be committed, and returns the primary's commit timestamp if it has one.
-/// The primary must be committed, or be part of this request (`is_with_them`), or be prewritten in
+/// The primary must be committed, or be among the keys of this request, or be prewritten in
 /// an asynchronous commit.
-fn as_primary(
+fn check_primary(
     columns: MvccReader<'_>,
     key: &Bytes,
     lock: &Lock,
-    is_with_them: bool,
+    request_keys: &BTreeSet<Bytes>,
 ) -> Result<Option<Timestamp>> {
     // An earlier request may have committed the primary at another timestamp without the client
     // getting the reply. All keys must use that timestamp.
-    if let Some(Fate::Committed(at)) = columns.fate(&lock.primary, lock.start_ts)? {
-        return Ok(Some(at));
+    if let Some(Fate::Committed(commit_ts)) = columns.fate(&lock.primary, lock.start_ts)? {
+        return Ok(Some(commit_ts));
     }
+
     // An asynchronous commit needs no commit record on the primary: the locks on all keys are
     // enough.
     let is_prewritten = lock.secondaries.is_some()
-        && columns.lock(&lock.primary)?.is_some_and(|primary| {
-            primary.start_ts == lock.start_ts && primary.kind != LockKind::Pessimistic
-        });
-    if is_with_them || is_prewritten {
+        && columns
+            .own_lock(&lock.primary, lock.start_ts)?
+            .is_some_and(|primary| primary.kind != LockKind::Pessimistic);
+    if request_keys.contains(&lock.primary) || is_prewritten {
         Ok(None)
     } else {
         Err(Refusal::PrimaryNotCommitted {
@@ -153,40 +154,22 @@ fn as_primary(
     }
 }
 
-/// Commits `key` at `commit_ts`. If an earlier request has already committed the key, returns the
-/// timestamp of that commit, otherwise `None`.
-pub(crate) fn commit_key(
-    draft: &mut Draft<'_>,
+/// Returns the timestamp at which an earlier request committed `key`, on which the transaction has
+/// no lock. Refuses the commit if there was no such request.
+pub(crate) fn earlier_commit_ts(
+    columns: MvccReader<'_>,
     key: &Bytes,
     start_ts: Timestamp,
-    commit_ts: Timestamp,
-) -> Result<Option<Timestamp>> {
-    let lock = draft.columns.lock(key)?;
-    commit_found(draft, key, lock, start_ts, commit_ts)
+) -> Result<Timestamp> {
+    match columns.fate(key, start_ts)? {
+        Some(Fate::Committed(commit_ts)) => Ok(commit_ts),
+        Some(Fate::RolledBack) | None => Err(lock_not_found(key, start_ts)),
+    }
 }
 
-/// Commits `key`, on which the caller found `lock`, at `commit_ts`. If an earlier request has
-/// already committed the key, returns the timestamp of that commit, otherwise `None`.
-fn commit_found(
-    draft: &mut Draft<'_>,
-    key: &Bytes,
-    lock: Option<Lock>,
-    start_ts: Timestamp,
-    commit_ts: Timestamp,
-) -> Result<Option<Timestamp>> {
-    match lock {
-        Some(lock) if lock.start_ts == start_ts => {
-            commit_lock(draft, key, &lock, commit_ts).map(|()| None)
-        }
-        _ => match draft.columns.fate(key, start_ts)? {
-            Some(Fate::Committed(earlier)) => Ok(Some(earlier)),
-            Some(Fate::RolledBack) | None => Err(Refusal::LockNotFound {
-                start_ts,
-                key: key.clone(),
-            }
-            .into()),
-        },
-    }
+pub(crate) fn lock_not_found(key: &Bytes, start_ts: Timestamp) -> Error {
+    let key = key.clone();
+    Refusal::LockNotFound { start_ts, key }.into()
 }
 
 /// Replaces `lock`, the lock on `key`, by a commit record at `commit_ts`.
@@ -218,12 +201,13 @@ pub(crate) fn record_commit(
         .into());
     }
     check_order(lock.start_ts, commit_ts)?;
+
     // Write no record for a pessimistic lock: its key was not prewritten, so the transaction does
     // not change the key.
     if let Some(kind) = lock.kind.write_kind() {
         let mut write = Write::new(kind, lock.start_ts, lock.short_value.clone());
-        let there = draft.columns.record(key, commit_ts)?;
-        write.overlapped_rollback = there.is_some_and(|there| there.rolls_back());
+        let replaced = draft.columns.record(key, commit_ts)?;
+        write.overlapped_rollback = replaced.is_some_and(|record| record.rolls_back());
         draft.put_write(key, commit_ts, &write);
     }
     Ok(())

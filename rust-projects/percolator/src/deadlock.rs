@@ -91,22 +91,31 @@ impl WaitGraph {
         holder: Timestamp,
         key: &Bytes,
     ) -> BTreeSet<Timestamp> {
-        let (mut reached, mut todo) = (BTreeSet::from([holder]), vec![holder]);
-        while let Some(at) = todo.pop() {
-            let holders = self.edges.get(&at).into_iter().flat_map(BTreeMap::keys);
-            todo.extend(holders.filter(|&&next| reached.insert(next)));
+        // Find all transactions for which the holder waits, directly or indirectly.
+        let mut reached = BTreeSet::from([holder]);
+        let mut todo = vec![holder];
+        while let Some(current) = todo.pop() {
+            for &next in self
+                .edges
+                .get(&current)
+                .into_iter()
+                .flat_map(BTreeMap::keys)
+            {
+                if reached.insert(next) {
+                    todo.push(next);
+                }
+            }
         }
-        let (refused, others): (BTreeSet<_>, _) =
-            waiters.partition(|waiter| reached.contains(waiter));
-        for waiter in others {
-            self.insert(waiter, holder, key.clone());
+
+        let mut refused = BTreeSet::new();
+        for waiter in waiters {
+            if reached.contains(&waiter) {
+                refused.insert(waiter);
+            } else {
+                self.insert(waiter, holder, key.clone());
+            }
         }
         refused
-    }
-
-    fn insert(&mut self, waiter: Timestamp, holder: Timestamp, key: Bytes) {
-        let holders = self.edges.entry(waiter).or_default();
-        holders.insert(holder, key);
     }
 
     /// Removes the wait of `waiter` for `holder`.
@@ -131,15 +140,22 @@ impl WaitGraph {
         self.edges.is_empty()
     }
 
+    fn insert(&mut self, waiter: Timestamp, holder: Timestamp, key: Bytes) {
+        let holders = self.edges.entry(waiter).or_default();
+        holders.insert(holder, key);
+    }
+
     /// Returns the waits that lead from one transaction to another, found by depth-first search.
     /// Empty if both are the same transaction; `None` if there is no path.
     fn path(&self, from: Timestamp, to: Timestamp) -> Option<Vec<WaitFor>> {
         let mut visited = BTreeSet::from([from]);
         let mut path: Vec<WaitFor> = Vec::new();
+        // For each transaction on the path, the waits that are not tried yet.
         let mut todo: Vec<Vec<WaitFor>> = Vec::new();
-        let mut at = from;
-        while at != to {
-            todo.push(self.waits_of(at, &visited));
+
+        let mut current = from;
+        while current != to {
+            todo.push(self.waits_of(current, &visited));
             // Go back to the last transaction on the path that has waits not tried yet.
             let next = loop {
                 match todo.last_mut()?.pop() {
@@ -151,12 +167,13 @@ impl WaitGraph {
                     }
                 }
             };
-            at = next.holder;
+            current = next.holder;
             path.push(next);
         }
         Some(path)
     }
 
+    /// Returns the waits of `waiter` for transactions that are not in `visited`.
     fn waits_of(&self, waiter: Timestamp, visited: &BTreeSet<Timestamp>) -> Vec<WaitFor> {
         let holders = self.edges.get(&waiter).into_iter().flatten();
         holders
@@ -178,7 +195,8 @@ mod tests {
 
     #[test]
     fn wait_all_refuses_only_waiters_that_close_a_cycle() {
-        let (mut graph, key) = (WaitGraph::new(), Bytes::new());
+        let mut graph = WaitGraph::new();
+        let key = Bytes::new();
         for (waiter, holder) in [(1, 2), (2, 3)] {
             graph.wait_all([Timestamp(waiter)].into_iter(), Timestamp(holder), &key);
         }

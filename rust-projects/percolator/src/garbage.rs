@@ -75,7 +75,8 @@ impl Request for Collect {
 
     fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
-        let (mut removed, max_versions) = (0, self.max_versions());
+        let max_versions = self.max_versions();
+        let mut removed = 0;
         for key in &self.keys {
             let lock = columns.lock(key)?;
             if lock.is_none_or(|lock| lock.start_ts > self.safe_point) {
@@ -89,44 +90,6 @@ impl Request for Collect {
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
     }
-}
-
-/// Removes up to `limit` versions of `key`, and returns their number.
-fn collect_key(
-    draft: &mut Draft<'_>,
-    key: &[u8],
-    safe_point: Timestamp,
-    limit: usize,
-) -> Result<usize> {
-    let mut is_newest = true;
-    let mut removed = 0;
-    // If the newest version is a deletion, it hides the older values. So it is removed last.
-    let mut deletion = None;
-    for record in draft.columns.records(key, safe_point) {
-        if removed == limit {
-            break;
-        }
-        let (commit_ts, write) = record?;
-        let is_kept = is_newest && write.kind == WriteKind::Put;
-        let is_deletion = is_newest && write.kind == WriteKind::Delete;
-        if matches!(write.kind, WriteKind::Put | WriteKind::Delete) {
-            is_newest = false;
-        }
-        if is_deletion {
-            deletion = Some(commit_ts);
-        } else if !is_kept {
-            removed += 1;
-            draft.delete_write(key, commit_ts);
-            if write.kind == WriteKind::Put && write.short_value.is_none() {
-                draft.delete_value(key, write.start_ts);
-            }
-        }
-    }
-    if let Some(commit_ts) = deletion.filter(|_| removed < limit) {
-        removed += 1;
-        draft.delete_write(key, commit_ts);
-    }
-    Ok(removed)
 }
 
 /// The result of a search for removable versions in a range of keys.
@@ -156,7 +119,10 @@ pub fn garbage(
             return Ok(found);
         };
         rest = rest_of(&rest, key.clone(), Direction::Forward);
-        if collect_key(&mut Draft::new(columns), &key, safe_point, 1)? > 0 {
+
+        // This is only a trial: the changes are dropped.
+        let removable = collect_key(&mut Draft::new(columns), &key, safe_point, 1)?;
+        if removable > 0 {
             found.keys.push(key);
         }
     }
@@ -174,4 +140,47 @@ pub fn destroy(range: &KeyRange) -> Batch {
         changes.delete_range(column.range(range));
     }
     changes
+}
+
+/// Removes up to `limit` versions of `key`, and returns their number.
+fn collect_key(
+    draft: &mut Draft<'_>,
+    key: &[u8],
+    safe_point: Timestamp,
+    limit: usize,
+) -> Result<usize> {
+    let mut is_newest = true;
+    let mut removed = 0;
+    // If the newest version is a deletion, it hides the older values. So it is removed last.
+    let mut deletion = None;
+
+    for record in draft.columns.records(key, safe_point) {
+        if removed == limit {
+            break;
+        }
+        let (commit_ts, write) = record?;
+        match write.kind {
+            // Reads at the safe point need this value.
+            WriteKind::Put if is_newest => is_newest = false,
+            WriteKind::Delete if is_newest => {
+                is_newest = false;
+                deletion = Some(commit_ts);
+            }
+            _ => {
+                removed += 1;
+                draft.delete_write(key, commit_ts);
+                if write.kind == WriteKind::Put && write.short_value.is_none() {
+                    draft.delete_value(key, write.start_ts);
+                }
+            }
+        }
+    }
+
+    if let Some(commit_ts) = deletion
+        && removed < limit
+    {
+        removed += 1;
+        draft.delete_write(key, commit_ts);
+    }
+    Ok(removed)
 }

@@ -68,9 +68,9 @@ impl ConcurrencyManager {
     /// locking one of `keys`. Retry after [`ConcurrencyManager::done`] was called for that
     /// transaction's request.
     pub fn read_keys(&mut self, keys: &[Bytes], at: &ReadAt) -> Result<(), Refusal> {
-        self.raise(at);
+        self.record_read(at);
         let in_flight = keys.iter().filter_map(|key| self.keys.get(key));
-        refuse(in_flight, at)
+        check_locks(in_flight, at)
     }
 
     /// Records a scan of `range`. Call it before taking the snapshot for the scan.
@@ -79,12 +79,12 @@ impl ConcurrencyManager {
     /// [`Refusal::Locked`] if a transaction that may commit at or below the reader's timestamp is
     /// locking a key in `range`.
     pub fn read_range(&mut self, range: &KeyRange, at: &ReadAt) -> Result<(), Refusal> {
-        self.raise(at);
+        self.record_read(at);
         if range.is_empty() {
             return Ok(());
         }
         let in_flight = self.keys.range::<[u8], _>(range.as_slices());
-        refuse(in_flight.map(|(_, entry)| entry), at)
+        check_locks(in_flight.map(|(_, entry)| entry), at)
     }
 
     /// Registers `request` and raises the minimum commit timestamp in its [`Mode`] above all reads
@@ -98,6 +98,7 @@ impl ConcurrencyManager {
                 *max_read_ts = self.max_read_ts;
             }
         }
+
         let min_commit_ts = request.lowest_commit_ts();
         for mutation in &request.mutations {
             let kind = match mutation.intent {
@@ -117,9 +118,10 @@ impl ConcurrencyManager {
                 min_commit_ts,
                 secondaries: None,
             };
+
             self.keys.insert(mutation.key.clone(), lock);
-            let of_ticket = self.tickets.entry(ticket).or_default();
-            of_ticket.push(mutation.key.clone());
+            let ticket_keys = self.tickets.entry(ticket).or_default();
+            ticket_keys.push(mutation.key.clone());
         }
     }
 
@@ -133,7 +135,7 @@ impl ConcurrencyManager {
         }
     }
 
-    fn raise(&mut self, at: &ReadAt) {
+    fn record_read(&mut self, at: &ReadAt) {
         // A read of the latest version has no timestamp that later commits must exceed.
         if at.ts != Timestamp::MAX {
             self.saw(at.ts);
@@ -143,12 +145,12 @@ impl ConcurrencyManager {
 
 /// Refuses a read with the first lock that blocks it. A list of all locks could be much larger than
 /// the read's request.
-fn refuse<'a>(
+fn check_locks<'a>(
     mut in_flight: impl Iterator<Item = &'a LockInfo>,
     at: &ReadAt,
 ) -> Result<(), Refusal> {
-    let matters = |lock: &LockInfo| at.must_be_latest || lock.min_commit_ts <= at.ts;
-    match in_flight.find(|lock| matters(lock) && !at.bypass.contains(&lock.start_ts)) {
+    let affects_read = |lock: &LockInfo| at.must_be_latest || lock.min_commit_ts <= at.ts;
+    match in_flight.find(|lock| affects_read(lock) && !at.bypass.contains(&lock.start_ts)) {
         None => Ok(()),
         Some(lock) => Err(Refusal::Locked(vec![lock.clone()])),
     }
@@ -243,7 +245,11 @@ mod tests {
 
     #[test]
     fn commit_timestamp_is_above_the_timestamps_of_earlier_reads() {
-        let (mut refused, mut unseen, mut seen) = (0, 0, 0);
+        let mut refused = 0;
+        let mut unseen = 0;
+        let mut seen = 0;
+
+        // The two set bits are the positions of the reader's steps among all six steps.
         let orders = (0_u32..1 << 6).filter(|mask| mask.count_ones() == 2);
         for (mask, by_range) in orders.flat_map(|mask| [(mask, false), (mask, true)]) {
             for mode in modes() {
@@ -256,7 +262,9 @@ mod tests {
                     saw: None,
                 };
                 all.in_flight.saw(Timestamp(30));
-                let (mut reader, mut writer) = (0, 0);
+
+                let mut reader = 0;
+                let mut writer = 0;
                 for bit in 0..6 {
                     if mask & (1 << bit) == 0 {
                         all.writer(writer);
@@ -266,6 +274,7 @@ mod tests {
                         reader += 1;
                     }
                 }
+
                 let commit_ts = all.effects.unwrap().reply.min_commit_ts;
                 match all.saw {
                     None => refused += 1,

@@ -36,17 +36,17 @@ use bytes::Bytes;
 pub type Ticket = u64;
 
 #[derive(Debug)]
-struct Request {
+struct LatchRequest {
     keys: BTreeSet<Bytes>,
-    /// Number of keys on which another request is ahead in the queue.
-    behind: usize,
+    /// Number of latches that the request does not hold yet.
+    missing: usize,
 }
 
 /// The latches of all keys.
 #[derive(Debug, Default)]
 pub struct Latches {
     queues: BTreeMap<Bytes, VecDeque<Ticket>>,
-    requests: BTreeMap<Ticket, Request>,
+    requests: BTreeMap<Ticket, LatchRequest>,
 }
 
 impl Latches {
@@ -67,14 +67,18 @@ impl Latches {
             !self.requests.contains_key(&ticket),
             "ticket {ticket} is in use"
         );
-        let mut behind = 0;
+
+        let mut missing = 0;
         for key in &keys {
             let queue = self.queues.entry(key.clone()).or_default();
-            behind += usize::from(!queue.is_empty());
+            if !queue.is_empty() {
+                missing += 1;
+            }
             queue.push_back(ticket);
         }
-        self.requests.insert(ticket, Request { keys, behind });
-        behind == 0
+
+        self.requests.insert(ticket, LatchRequest { keys, missing });
+        missing == 0
     }
 
     /// Removes `ticket`, whether it holds its latches or waits. Returns the tickets that now hold
@@ -83,6 +87,7 @@ impl Latches {
         let Some(request) = self.requests.remove(&ticket) else {
             return Vec::new();
         };
+
         let mut ready = Vec::new();
         for key in request.keys {
             let Entry::Occupied(mut queue) = self.queues.entry(key) else {
@@ -90,16 +95,15 @@ impl Latches {
             };
             let was_first = queue.get().front() == Some(&ticket);
             queue.get_mut().retain(|&waiting| waiting != ticket);
-            let first = queue.get().front().copied();
-            if first.is_none() {
+            let Some(&first) = queue.get().front() else {
                 queue.remove();
-            }
-            if was_first
-                && let Some(first) = first
-                && let Some(next) = self.requests.get_mut(&first)
-            {
-                next.behind -= 1;
-                if next.behind == 0 {
+                continue;
+            };
+
+            // If the request held this latch, the next request in the queue gets it.
+            if was_first && let Some(next) = self.requests.get_mut(&first) {
+                next.missing -= 1;
+                if next.missing == 0 {
                     ready.push(first);
                 }
             }

@@ -60,20 +60,22 @@ impl Column {
     /// Returns the range of engine keys in this column that holds the user keys in `range`.
     #[must_use]
     pub fn range(self, range: &KeyRange) -> KeyRange {
-        let before = |key: &Bytes| self.encode(key, &[]);
-        let behind = |key: &Bytes| match self {
+        // All engine keys of one user key lie between these two bounds, inclusive.
+        let lowest = |key: &Bytes| self.encode(key, &[]);
+        let highest = |key: &Bytes| match self {
             Self::Lock => self.encode(key, &[]),
             Self::Default | Self::Write => self.encode(key, &OLDEST),
         };
+
         KeyRange {
             start: match &range.start {
-                Bound::Included(key) => Bound::Included(before(key)),
-                Bound::Excluded(key) => Bound::Excluded(behind(key)),
+                Bound::Included(key) => Bound::Included(lowest(key)),
+                Bound::Excluded(key) => Bound::Excluded(highest(key)),
                 Bound::Unbounded => Bound::Included(vec![self.byte()].into()),
             },
             end: match &range.end {
-                Bound::Included(key) => Bound::Included(behind(key)),
-                Bound::Excluded(key) => Bound::Excluded(before(key)),
+                Bound::Included(key) => Bound::Included(highest(key)),
+                Bound::Excluded(key) => Bound::Excluded(lowest(key)),
                 Bound::Unbounded => Bound::Excluded(vec![self.byte() + 1].into()),
             },
         }
@@ -93,12 +95,12 @@ impl Column {
         self.encode(key, &(!timestamp.0).to_be_bytes())
     }
 
-    fn encode(self, key: &[u8], tail: &[u8]) -> Bytes {
-        let len = 1 + memcomparable::encoded_len(key.len()) + tail.len();
+    fn encode(self, key: &[u8], suffix: &[u8]) -> Bytes {
+        let len = 1 + memcomparable::encoded_len(key.len()) + suffix.len();
         let mut out = Vec::with_capacity(len);
         out.push(self.byte());
         memcomparable::encode(key, &mut out);
-        out.extend_from_slice(tail);
+        out.extend_from_slice(suffix);
         out.into()
     }
 }
@@ -128,19 +130,22 @@ pub fn write_key(key: &[u8], commit_ts: Timestamp) -> Bytes {
 /// # Errors
 /// [`Error::Corrupt`] if the engine key does not have this layout.
 pub fn decode_key(column: Column, engine_key: &[u8]) -> Result<(Bytes, Timestamp)> {
-    let foreign = || Error::Corrupt {
+    let malformed = || Error::Corrupt {
         column,
         key: Bytes::copy_from_slice(engine_key),
         what: "the engine key does not have the format of its column",
     };
+
     let bytes = engine_key.strip_prefix(&[column.byte()]);
-    let (key, tail) = bytes.and_then(memcomparable::decode).ok_or_else(foreign)?;
-    let timestamp = match (column, tail.first_chunk()) {
-        (Column::Lock, None) if tail.is_empty() => Timestamp::ZERO,
-        (Column::Default | Column::Write, Some(inverted)) if tail.len() == TIMESTAMP_BYTES => {
+    let (key, suffix) = bytes
+        .and_then(memcomparable::decode)
+        .ok_or_else(malformed)?;
+    let timestamp = match (column, suffix.first_chunk()) {
+        (Column::Lock, None) if suffix.is_empty() => Timestamp::ZERO,
+        (Column::Default | Column::Write, Some(inverted)) if suffix.len() == TIMESTAMP_BYTES => {
             Timestamp(!u64::from_be_bytes(*inverted))
         }
-        _ => return Err(foreign()),
+        _ => return Err(malformed()),
     };
     Ok((key.into(), timestamp))
 }
@@ -170,8 +175,8 @@ mod tests {
             a in keys(), at_a in any::<u64>(), b in keys(), at_b in any::<u64>()
         ) {
             let order = a.cmp(&b).then(at_b.cmp(&at_a));
-            for of in [write_key, default_key] {
-                prop_assert_eq!(of(&a, Timestamp(at_a)).cmp(&of(&b, Timestamp(at_b))), order);
+            for encode in [write_key, default_key] {
+                prop_assert_eq!(encode(&a, Timestamp(at_a)).cmp(&encode(&b, Timestamp(at_b))), order);
             }
             prop_assert_eq!(lock_key(&a).cmp(&lock_key(&b)), a.cmp(&b));
         }
@@ -216,13 +221,13 @@ mod tests {
     fn malformed_engine_key_is_reported_with_its_column_family() {
         let cut = write_key(b"k", Timestamp(3)).slice(..12);
         let with_time = [&lock_key(b"k")[..], &[0; 8]].concat();
-        let foreign = [
+        let malformed = [
             (Column::Write, Bytes::new()),
             (Column::Write, cut),
             (Column::Write, lock_key(b"k")),
             (Column::Lock, with_time.into()),
         ];
-        for (column, engine_key) in foreign {
+        for (column, engine_key) in malformed {
             let error = decode_key(column, &engine_key).unwrap_err();
             assert!(matches!(error, Error::Corrupt { column: found, .. } if found == column));
         }

@@ -41,6 +41,60 @@
 //! The write that replaces the primary's lock by a record commits the transaction. A client that
 //! meets a lock of a dead client asks the primary, and then commits or rolls back the key
 //! accordingly.
+//!
+//! # Example
+//!
+//! Two transactions change the same account. The first one to commit wins.
+//!
+//! ```
+//! use std::time::{Duration, UNIX_EPOCH};
+//!
+//! use percolator::client::{CommitOutcome, Config};
+//! use percolator::{Client, Clock, Local};
+//! use storage::MemoryEngine;
+//!
+//! struct WallClock;
+//!
+//! impl Clock for WallClock {
+//!     fn now_ms(&self) -> u64 {
+//!         UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+//!     }
+//!
+//!     fn pause(&self, ms: u64) {
+//!         std::thread::sleep(Duration::from_millis(ms));
+//!     }
+//! }
+//!
+//! let store = Local::open(MemoryEngine::new(), WallClock)?;
+//! let client = Client::new(store, Config::default());
+//! let mut first = client.begin()?;
+//! let mut second = client.begin()?;
+//!
+//! first.set("bob", "3");
+//! first.set("joe", "9");
+//! assert!(first.commit().is_committed());
+//!
+//! // The second transaction still reads the data as of its start, so its write is refused.
+//! assert_eq!(second.get(b"bob")?, None);
+//! second.set("bob", "100");
+//! assert!(matches!(second.commit(), CommitOutcome::Aborted(_)));
+//!
+//! let mut reader = client.begin()?;
+//! assert_eq!(reader.get(b"bob")?, Some("3".into()));
+//! assert_eq!(reader.get(b"joe")?, Some("9".into()));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Files to read, in order
+//!
+//! 1. `tests/scenarios/two_phases.txt`: the changes that each request of a transaction makes.
+//! 2. `layout.rs` and `columns.rs`: how values, locks and commit records are stored.
+//! 3. `read.rs`, `prewrite.rs` and `commit.rs`: the store's part of the paper's Figure 6.
+//! 4. `client/transaction.rs` and `client/commit.rs`: the client's part.
+//! 5. `client/locks.rs`, `status.rs` and `rollback.rs`: the clean-up after a client has died.
+//! 6. `oracle.rs` and `local.rs`: timestamps, and the smallest complete server.
+//!
+//! Then read TiKV's extensions: `pessimistic.rs`, `secondaries.rs` and `garbage.rs`.
 
 pub mod client;
 mod codec;

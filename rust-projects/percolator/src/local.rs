@@ -28,7 +28,8 @@ use storage::{Batch, Engine};
 
 use crate::client::{AskError, Store};
 use crate::{
-    Column, ConcurrencyManager, Error, MvccReader, Oracle, OracleError, Request, Ticket, Timestamp,
+    Column, ConcurrencyManager, Effects, Error, MvccReader, Oracle, OracleError, Request, Ticket,
+    Timestamp,
 };
 
 /// Engine key under which the end of the oracle's reserved window is stored. The value is a time in
@@ -68,19 +69,14 @@ impl<E: Engine, C: Clock> Local<E, C> {
     pub fn open(engine: E, clock: C) -> crate::Result<Self> {
         let window_ms = match engine.get(WINDOW_KEY)? {
             None => 0,
-            Some(bytes) => bytes
-                .as_array::<8>()
-                .map(|bytes| u64::from_be_bytes(*bytes))
-                .ok_or_else(|| Error::Corrupt {
-                    column: Column::Default,
-                    key: Bytes::from_static(WINDOW_KEY),
-                    what: "the stored upper limit of the timestamp oracle is not eight bytes long",
-                })?,
+            Some(bytes) => decode_window(&bytes)?,
         };
+
         let mut in_flight = ConcurrencyManager::new();
         // All timestamps issued before the restart lie below the end of the oracle's reserved
         // window.
         in_flight.saw(Timestamp::new(window_ms, 0));
+
         Ok(Self {
             engine,
             clock,
@@ -111,6 +107,15 @@ impl<E: Engine, C: Clock> Local<E, C> {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Announces a request and computes its effects. The caller must hold `changing`.
+    fn execute<R: Request>(&self, request: &R) -> Result<Effects<R::Reply>, AskError> {
+        let mut request = request.clone();
+        request
+            .announce(TICKET, &mut self.in_flight())
+            .map_err(Error::from)?;
+        Ok(request.execute(MvccReader::new(&self.engine))?)
+    }
+
     fn write(&self, changes: &Batch) -> Result<(), AskError> {
         use storage::Error as Cause;
         self.engine.write(changes).map_err(|error| match error {
@@ -126,25 +131,18 @@ impl<E: Engine, C: Clock> Local<E, C> {
 
 impl<E: Engine, C: Clock> Store for Local<E, C> {
     fn ask<R: Request>(&self, request: &R) -> Result<R::Reply, AskError> {
-        let mut request = request.clone();
         // Ignore a poisoned lock: after a panic no change is incomplete, because the engine writes
         // a batch completely or not at all.
         if request.keys_to_latch().is_empty() {
             let _reading = self.changing.read().unwrap_or_else(PoisonError::into_inner);
-            request
-                .announce(TICKET, &mut self.in_flight())
-                .map_err(Error::from)?;
-            return Ok(request.execute(MvccReader::new(&self.engine))?.reply);
+            return Ok(self.execute(request)?.reply);
         }
+
         let _changing = self
             .changing
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        request
-            .announce(TICKET, &mut self.in_flight())
-            .map_err(Error::from)?;
-        let effects = request.execute(MvccReader::new(&self.engine));
-        let reply = effects.map_err(AskError::from).and_then(|effects| {
+        let reply = self.execute(request).and_then(|effects| {
             self.write(&effects.changes)?;
             Ok(effects.reply)
         });
@@ -157,7 +155,7 @@ impl<E: Engine, C: Clock> Store for Local<E, C> {
         let now_ms = self.clock.now_ms();
         loop {
             match oracle.allocate(now_ms, 1) {
-                Ok(given) => return Ok(given.first),
+                Ok(issued) => return Ok(issued.first),
                 Err(OracleError::NeedsWindow { upto_ms }) => {
                     let mut batch = Batch::new();
                     batch.put(WINDOW_KEY, upto_ms.to_be_bytes().to_vec());
@@ -172,4 +170,14 @@ impl<E: Engine, C: Clock> Store for Local<E, C> {
     fn pause(&self, ms: u64) {
         self.clock.pause(ms);
     }
+}
+
+/// Decodes the value of [`WINDOW_KEY`].
+fn decode_window(bytes: &[u8]) -> crate::Result<u64> {
+    let bytes = bytes.try_into().map_err(|_| Error::Corrupt {
+        column: Column::Default,
+        key: Bytes::from_static(WINDOW_KEY),
+        what: "the stored upper limit of the timestamp oracle is not eight bytes long",
+    })?;
+    Ok(u64::from_be_bytes(bytes))
 }

@@ -26,6 +26,7 @@
 //! ```
 
 const GROUP_BYTES: usize = 8;
+/// The marker after a group without padding.
 const FULL: u8 = 0xff;
 
 /// Returns the length of the encoded form of `len` bytes.
@@ -44,8 +45,8 @@ pub fn encoded(key: &[u8]) -> Vec<u8> {
 /// Decodes a memory-comparable key; returns `None` if the bytes are malformed.
 #[must_use]
 pub fn decoded(bytes: &[u8]) -> Option<Vec<u8>> {
-    let (key, behind) = decode(bytes)?;
-    behind.is_empty().then_some(key)
+    let (key, tail) = decode(bytes)?;
+    tail.is_empty().then_some(key)
 }
 
 /// Appends the encoded form of `bytes` to `out`.
@@ -55,13 +56,14 @@ pub(crate) fn encode(bytes: &[u8], out: &mut Vec<u8>) {
         out.extend_from_slice(group);
         out.push(FULL);
     }
+
     // The last group is never full: a string whose length is a multiple of eight gets a group of
     // padding.
     let rest = groups.remainder();
-    let filled = GROUP_BYTES - rest.len();
+    let padding = GROUP_BYTES - rest.len();
     out.extend_from_slice(rest);
-    out.extend_from_slice(&[0; GROUP_BYTES][..filled]);
-    out.push(FULL - filled as u8);
+    out.extend_from_slice(&[0; GROUP_BYTES][..padding]);
+    out.push(FULL - padding as u8);
 }
 
 /// Decodes the string at the start of `bytes`. Returns it with the remaining bytes, or `None` if
@@ -70,15 +72,17 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let mut decoded = Vec::with_capacity(bytes.len());
     let mut rest = bytes;
     loop {
-        let (group, behind) = rest.split_first_chunk::<GROUP_BYTES>()?;
-        let (&marker, behind) = behind.split_first()?;
-        rest = behind;
+        let (group, tail) = rest.split_first_chunk::<GROUP_BYTES>()?;
+        let (&marker, tail) = tail.split_first()?;
+        rest = tail;
         if marker == FULL {
             decoded.extend_from_slice(group);
             continue;
         }
-        let used = GROUP_BYTES.checked_sub(usize::from(FULL - marker))?;
-        let (used, zeros) = group.split_at(used);
+
+        // The marker of the last group gives the length of its padding.
+        let used_bytes = GROUP_BYTES.checked_sub(usize::from(FULL - marker))?;
+        let (used, zeros) = group.split_at(used_bytes);
         if zeros.iter().any(|&byte| byte != 0) {
             return None;
         }
@@ -140,8 +144,8 @@ mod tests {
             a in strings(), b in strings(), x in any::<[u8; 8]>(), y in any::<[u8; 8]>()
         ) {
             prop_assume!(a != b);
-            let behind = |string: &[u8], tail: [u8; 8]| [encoded(string), tail.to_vec()].concat();
-            prop_assert_eq!(behind(&a, x).cmp(&behind(&b, y)), a.cmp(&b));
+            let with_tail = |string: &[u8], tail: [u8; 8]| [encoded(string), tail.to_vec()].concat();
+            prop_assert_eq!(with_tail(&a, x).cmp(&with_tail(&b, y)), a.cmp(&b));
         }
 
         #[test]

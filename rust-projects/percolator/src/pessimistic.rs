@@ -36,10 +36,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::effects::Draft;
+use crate::read::ValueOrLock;
 use crate::request::Announced;
 use crate::{
-    ConcurrencyManager, ConflictReason, Effects, Fate, Lock, LockInfo, LockKind, MvccReader,
-    Refusal, Request, Result, Ticket, Timestamp,
+    ConcurrencyManager, ConflictReason, Effects, Fate, Lock, LockKind, MvccReader, Refusal,
+    Request, Result, Ticket, Timestamp,
 };
 
 /// A request for pessimistic locks. The reply has the values of the keys, in the order of `keys`.
@@ -86,6 +87,7 @@ impl Request for Acquire {
                 Err(lock) => locks.push(lock),
             }
         }
+
         if locks.is_empty() {
             Ok(draft.finish(values))
         } else {
@@ -116,11 +118,7 @@ impl Request for Acquire {
 }
 
 /// Locks one key. Returns its value, or the lock of another transaction that is in the way.
-fn acquire_key(
-    draft: &mut Draft<'_>,
-    request: &Acquire,
-    key: &Bytes,
-) -> Result<std::result::Result<Option<Bytes>, LockInfo>> {
+fn acquire_key(draft: &mut Draft<'_>, request: &Acquire, key: &Bytes) -> Result<ValueOrLock> {
     let columns = draft.columns;
     let held = columns.lock(key)?;
     match &held {
@@ -133,31 +131,38 @@ fn acquire_key(
             .into());
         }
         Some(_) => {}
-        None => must_be_unchanged(columns, request, key)?,
+        None => check_unchanged(columns, request, key)?,
     }
+
     // The key has no commit that conflicts with the lock: this was checked above, or when the
     // transaction got its lock.
     let visible = columns.visible(key, Timestamp::MAX)?;
-    let existing = visible.as_ref().map(|(_, write)| write.start_ts);
-    if let Some(existing_start_ts) = existing.filter(|_| request.must_be_new && held.is_none()) {
+    if request.must_be_new
+        && held.is_none()
+        && let Some((_, existing)) = &visible
+    {
         return Err(Refusal::AlreadyExists {
             key: key.clone(),
-            existing_start_ts,
+            existing_start_ts: existing.start_ts,
         }
         .into());
     }
-    if existing.is_some() || !request.only_if_exists {
-        hold(draft, request, key, held);
+
+    if visible.is_some() || !request.only_if_exists {
+        write_lock(draft, request, key, held);
     }
     let value = visible.map(|(_, write)| columns.value_of(key, &write));
     value.transpose().map(Ok)
 }
 
-fn must_be_unchanged(columns: MvccReader<'_>, request: &Acquire, key: &Bytes) -> Result<()> {
+/// Refuses the request if its transaction has already ended on `key`, or if the key has a record
+/// that the transaction has not seen.
+fn check_unchanged(columns: MvccReader<'_>, request: &Acquire, key: &Bytes) -> Result<()> {
     let since = request.start_ts.min(request.for_update_ts.next());
     let Some((commit_ts, newest)) = columns.newest_since(key, since)? else {
         return Ok(());
     };
+
     let reason = match columns.fate(key, request.start_ts)? {
         Some(Fate::Committed(commit_ts)) => {
             return Err(Refusal::Committed {
@@ -173,6 +178,7 @@ fn must_be_unchanged(columns: MvccReader<'_>, request: &Acquire, key: &Bytes) ->
         }
         None => return Ok(()),
     };
+
     Err(Refusal::WriteConflict {
         reason,
         key: key.clone(),
@@ -185,11 +191,12 @@ fn must_be_unchanged(columns: MvccReader<'_>, request: &Acquire, key: &Bytes) ->
 }
 
 /// Locks `key`. If the transaction already has a lock on it (`held`), updates that lock.
-fn hold(draft: &mut Draft<'_>, request: &Acquire, key: &Bytes, held: Option<Lock>) {
+fn write_lock(draft: &mut Draft<'_>, request: &Acquire, key: &Bytes, held: Option<Lock>) {
     let kind = LockKind::Pessimistic;
     let before = held.clone();
     let mut lock =
         held.unwrap_or_else(|| Lock::new(kind, request.start_ts, request.primary.clone(), 0));
+
     if request.for_update_ts > lock.for_update_ts {
         // The client may have missed the reply to its first request and then chosen another
         // primary.
@@ -198,6 +205,8 @@ fn hold(draft: &mut Draft<'_>, request: &Acquire, key: &Bytes, held: Option<Lock
     lock.ttl_ms = lock.ttl_ms.max(request.ttl_ms);
     lock.for_update_ts = lock.for_update_ts.max(request.for_update_ts);
     lock.min_commit_ts = lock.min_commit_ts.max(request.min_commit_ts);
+
+    // A repeated request writes nothing.
     if before.as_ref() != Some(&lock) {
         draft.put_lock(key, &lock);
     }
@@ -223,12 +232,10 @@ impl Request for Release {
     fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         for key in &self.keys {
-            let is_meant = |lock: &Lock| {
-                lock.start_ts == self.start_ts
-                    && lock.kind == LockKind::Pessimistic
-                    && lock.for_update_ts <= self.for_update_ts
-            };
-            if columns.lock(key)?.as_ref().is_some_and(is_meant) {
+            if let Some(lock) = columns.own_lock(key, self.start_ts)?
+                && lock.kind == LockKind::Pessimistic
+                && lock.for_update_ts <= self.for_update_ts
+            {
                 draft.delete_lock(key);
             }
         }

@@ -79,32 +79,6 @@ pub struct Pair {
     pub value: std::result::Result<Bytes, Box<LockInfo>>,
 }
 
-/// The effect of a lock on a read.
-enum Met {
-    Pass,
-    ReadThrough,
-    Blocked,
-}
-
-fn meet(key: &[u8], lock: &Lock, at: &ReadAt) -> Met {
-    let announces_nothing = matches!(lock.kind, LockKind::Lock | LockKind::Pessimistic);
-    // A read of the latest version ignores a lock on the primary of a two-phase commit: while this
-    // lock exists, the transaction is not committed.
-    let is_undecided = at.ts == Timestamp::MAX && lock.primary == key && lock.secondaries.is_none();
-    if announces_nothing
-        || lock.start_ts > at.ts
-        || lock.min_commit_ts > at.ts
-        || is_undecided
-        || at.bypass.contains(&lock.start_ts)
-    {
-        Met::Pass
-    } else if at.access.contains(&lock.start_ts) {
-        Met::ReadThrough
-    } else {
-        Met::Blocked
-    }
-}
-
 /// A request for the value of a key. Refused with [`Refusal::Locked`] if the client must resolve a
 /// lock first.
 #[derive(Clone, Debug)]
@@ -150,7 +124,7 @@ impl Request for BatchGet {
         let mut pairs = Vec::new();
         for key in &self.keys {
             let found = read(columns, key, columns.lock(key)?.as_ref(), &self.at)?;
-            pairs.extend(pair(key.clone(), found));
+            pairs.extend(to_pair(key.clone(), found));
         }
         Ok(Draft::new(columns).finish(pairs))
     }
@@ -187,22 +161,27 @@ impl Request for Scan {
         let mut pairs = Vec::new();
         let mut rest = self.range.clone();
         let mut key_bytes = 0;
+
         while pairs.len() < self.limit && key_bytes <= self.max_key_bytes {
+            // Merge the write and lock columns, because a new key has a lock but no record yet.
             let recorded = columns.first_key(&rest, direction)?;
             let locked = next_lock.as_ref().map(|(key, _)| key.clone());
             let Some(key) = first_of(recorded, locked, direction) else {
                 break;
             };
-            let lock = match next_lock.take_if(|(locked, _)| *locked == key) {
-                Some((_, lock)) => {
-                    next_lock = locks.next().transpose()?;
-                    Some(lock)
-                }
-                None => None,
-            };
+            let lock = next_lock
+                .take_if(|(locked, _)| *locked == key)
+                .map(|(_, lock)| lock);
+            if lock.is_some() {
+                next_lock = locks.next().transpose()?;
+            }
+
             let found = read(columns, &key, lock.as_ref(), &self.at)?;
             rest = rest_of(&rest, key.clone(), direction);
-            pairs.extend(pair(key, found).inspect(|pair| key_bytes += pair.key.len()));
+            if let Some(pair) = to_pair(key, found) {
+                key_bytes += pair.key.len();
+                pairs.push(pair);
+            }
         }
         Ok(Draft::new(columns).finish(pairs))
     }
@@ -212,24 +191,58 @@ impl Request for Scan {
     }
 }
 
+/// The value of a key, or the lock of another transaction that must be resolved first.
+pub(crate) type ValueOrLock = std::result::Result<Option<Bytes>, LockInfo>;
+
 /// Returns the value of `key`, or the lock that must be resolved first.
 fn read(
     columns: MvccReader<'_>,
     key: &[u8],
     lock: Option<&Lock>,
     at: &ReadAt,
-) -> Result<std::result::Result<Option<Bytes>, LockInfo>> {
+) -> Result<ValueOrLock> {
     if at.must_be_latest {
         check_latest(columns, key, lock, at)?;
     }
+
     if let Some(lock) = lock {
-        match meet(key, lock, at) {
-            Met::Pass => {}
-            Met::Blocked => return Ok(Err(lock.info(key))),
-            Met::ReadThrough => return announced(columns, key, lock).map(Ok),
+        match lock_effect(key, lock, at) {
+            LockEffect::Ignored => {}
+            LockEffect::Blocked => return Ok(Err(lock.info(key))),
+            LockEffect::ReadThrough => return value_after_commit(columns, key, lock).map(Ok),
         }
     }
     columns.value(key, at.ts).map(Ok)
+}
+
+/// The effect of a lock on a read.
+enum LockEffect {
+    /// The reader cannot see the lock's change, and reads the committed value.
+    Ignored,
+    /// The lock's transaction is known to be committed, so the reader takes the lock's value.
+    ReadThrough,
+    /// The lock's transaction may commit at or below the reader's timestamp.
+    Blocked,
+}
+
+fn lock_effect(key: &[u8], lock: &Lock, at: &ReadAt) -> LockEffect {
+    let changes_nothing = matches!(lock.kind, LockKind::Lock | LockKind::Pessimistic);
+    // A read of the latest version ignores a lock on the primary of a two-phase commit: while this
+    // lock exists, the transaction is not committed.
+    let is_undecided = at.ts == Timestamp::MAX && lock.primary == key && lock.secondaries.is_none();
+
+    if changes_nothing
+        || lock.start_ts > at.ts
+        || lock.min_commit_ts > at.ts
+        || is_undecided
+        || at.bypass.contains(&lock.start_ts)
+    {
+        LockEffect::Ignored
+    } else if at.access.contains(&lock.start_ts) {
+        LockEffect::ReadThrough
+    } else {
+        LockEffect::Blocked
+    }
 }
 
 /// Refuses a read if `key` has a version above the read's timestamp, or a lock that announces a new
@@ -251,12 +264,14 @@ fn check_latest(
         }
         .into())
     };
+
     if let Some(lock) = lock
         && matches!(lock.kind, LockKind::Put | LockKind::Delete)
         && !at.bypass.contains(&lock.start_ts)
     {
         return conflict(lock.start_ts, Timestamp::ZERO);
     }
+
     for record in columns.records(key, Timestamp::MAX) {
         let (commit_ts, write) = record?;
         if commit_ts <= at.ts {
@@ -270,7 +285,7 @@ fn check_latest(
 }
 
 /// Returns the value that `key` will have after `lock` is committed.
-fn announced(columns: MvccReader<'_>, key: &[u8], lock: &Lock) -> Result<Option<Bytes>> {
+fn value_after_commit(columns: MvccReader<'_>, key: &[u8], lock: &Lock) -> Result<Option<Bytes>> {
     match (&lock.short_value, lock.kind) {
         (Some(value), _) => Ok(Some(value.clone())),
         (None, LockKind::Put) => columns.long_value(key, lock.start_ts).map(Some),
@@ -278,11 +293,13 @@ fn announced(columns: MvccReader<'_>, key: &[u8], lock: &Lock) -> Result<Option<
     }
 }
 
-fn pair(key: Bytes, found: std::result::Result<Option<Bytes>, LockInfo>) -> Option<Pair> {
+/// Returns the pair for a reply, or `None` if the key has neither a value nor a blocking lock.
+fn to_pair(key: Bytes, found: ValueOrLock) -> Option<Pair> {
     let value = found.transpose()?.map_err(Box::new);
     Some(Pair { key, value })
 }
 
+/// Returns the key that comes first in the given direction.
 fn first_of(a: Option<Bytes>, b: Option<Bytes>, direction: Direction) -> Option<Bytes> {
     match (a, b) {
         (Some(a), Some(b)) => Some(match direction {

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use storage::{Direction, KeyRange};
 
-use crate::commit::{commit_key, commit_lock};
+use crate::commit::{commit_lock, earlier_commit_ts};
 use crate::effects::Draft;
 use crate::request::Announced;
 use crate::rollback::{check_primaries, rollback_key, rollback_lock};
@@ -49,13 +49,11 @@ impl Request for Resolve {
         if self.commit_ts.is_none() {
             check_primaries(columns, &self.keys, self.start_ts)?;
         }
+
         let mut draft = Draft::new(columns);
         for key in &self.keys {
             match self.commit_ts {
-                Some(commit_ts) => {
-                    let commit_ts = allowed_ts(columns, key, self.start_ts, commit_ts)?;
-                    commit_key(&mut draft, key, self.start_ts, commit_ts)?;
-                }
+                Some(commit_ts) => commit_key(&mut draft, key, self.start_ts, commit_ts)?,
                 None => rollback_key(&mut draft, key, self.start_ts)?,
             }
         }
@@ -71,22 +69,27 @@ impl Request for Resolve {
     }
 }
 
-/// Returns the timestamp at which `key` is committed. A faulty client may have committed the
-/// primary at a `commit_ts` that the lock on `key` does not allow. The key then gets the lowest
-/// timestamp that is allowed, because its lock would otherwise stay for ever.
-fn allowed_ts(
-    columns: MvccReader<'_>,
+/// Commits `key`, unless an earlier request has committed it.
+fn commit_key(
+    draft: &mut Draft<'_>,
     key: &Bytes,
     start_ts: Timestamp,
-    commit_ts: Timestamp,
-) -> Result<Timestamp> {
-    let forbids = |lock: &Lock| lock.start_ts == start_ts && lock.min_commit_ts > commit_ts;
-    if let Some(lock) = columns.lock(key)?.filter(forbids)
+    mut commit_ts: Timestamp,
+) -> Result<()> {
+    let columns = draft.columns;
+    let Some(lock) = columns.own_lock(key, start_ts)? else {
+        earlier_commit_ts(columns, key, start_ts)?;
+        return Ok(());
+    };
+
+    // A faulty client may have committed the primary at a timestamp that this lock does not allow.
+    // The key then gets the lowest allowed one, because its lock would otherwise stay for ever.
+    if lock.min_commit_ts > commit_ts
         && columns.fate(&lock.primary, start_ts)? == Some(Fate::Committed(commit_ts))
     {
-        return Ok(lock.min_commit_ts);
+        commit_ts = lock.min_commit_ts;
     }
-    Ok(commit_ts)
+    commit_lock(draft, key, &lock, commit_ts)
 }
 
 /// A request to resolve the locks on `keys` of a transaction that the client believes is rolled
@@ -117,15 +120,16 @@ impl Request for ResolveRolledBack {
         // repeated for each key.
         let mut fates = BTreeMap::new();
         for key in &self.keys {
-            let lock = columns
-                .lock(key)?
-                .filter(|lock| lock.start_ts == self.start_ts);
-            let Some(lock) = lock else { continue };
-            let fate = match fates.entry((lock.primary.clone(), lock.kind == LockKind::Pessimistic))
-            {
-                Entry::Occupied(known) => *known.get(),
-                Entry::Vacant(new) => *new.insert(fate_of(columns, &lock, &self.held)?),
+            let Some(lock) = columns.own_lock(key, self.start_ts)? else {
+                continue;
             };
+
+            let is_pessimistic = lock.kind == LockKind::Pessimistic;
+            let fate = match fates.entry((lock.primary.clone(), is_pessimistic)) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => *new.insert(primary_fate(columns, &lock, &self.held)?),
+            };
+
             match fate {
                 Some(Fate::Committed(commit_ts)) => {
                     commit_lock(&mut draft, key, &lock, commit_ts.max(lock.min_commit_ts))?;
@@ -144,23 +148,25 @@ impl Request for ResolveRolledBack {
 
 /// Returns the outcome of the transaction according to the primary of `lock`; `None` if it is
 /// undecided. If the primary is outside `held`, assumes a rollback.
-fn fate_of(columns: MvccReader<'_>, lock: &Lock, held: &KeyRange) -> Result<Option<Fate>> {
-    let (primary, start_ts) = (&lock.primary, lock.start_ts);
+fn primary_fate(columns: MvccReader<'_>, lock: &Lock, held: &KeyRange) -> Result<Option<Fate>> {
+    let primary = &lock.primary;
+    let start_ts = lock.start_ts;
     if !held.contains(primary) {
         return Ok(Some(Fate::RolledBack));
     }
     if let Some(fate) = columns.fate(primary, start_ts)? {
         return Ok(Some(fate));
     }
-    let of_primary = columns.lock(primary)?;
-    let Some(of_primary) = of_primary.filter(|lock| lock.start_ts == start_ts) else {
+
+    let Some(primary_lock) = columns.own_lock(primary, start_ts)? else {
         // The primary has neither a lock nor a record. A pessimistic lock then can't be committed
         // any more. A prewritten lock stays until the primary is decided.
         let is_pessimistic = lock.kind == LockKind::Pessimistic;
         return Ok(is_pessimistic.then_some(Fate::RolledBack));
     };
+
     // An asynchronous commit fails if one of its keys was rolled back.
-    for secondary in of_primary.secondaries.iter().flatten() {
+    for secondary in primary_lock.secondaries.iter().flatten() {
         if columns.fate(secondary, start_ts)? == Some(Fate::RolledBack) {
             return Ok(Some(Fate::RolledBack));
         }
@@ -178,16 +184,17 @@ pub fn scan_locks(
     max_ts: Timestamp,
     limit: usize,
 ) -> Result<Vec<LockInfo>> {
-    let locks = columns.locks(range, Direction::Forward);
-    locks
-        .filter(|entry| {
-            entry
-                .as_ref()
-                .map_or(true, |(_, lock)| lock.start_ts <= max_ts)
-        })
-        .take(limit)
-        .map(|entry| entry.map(|(key, lock)| lock.info(&key)))
-        .collect()
+    let mut locks = columns.locks(range, Direction::Forward);
+    let mut found = Vec::new();
+    while found.len() < limit
+        && let Some(entry) = locks.next()
+    {
+        let (key, lock) = entry?;
+        if lock.start_ts <= max_ts {
+            found.push(lock.info(&key));
+        }
+    }
+    Ok(found)
 }
 
 /// A request for the locks that [`scan_locks`] returns.

@@ -13,6 +13,7 @@
 //! exactly this timestamp, its record stays and gets a flag for the rollback (bug class P2).
 //!
 //! # Limits
+//!
 //! Not every rollback record is kept. The record is *unprotected* if the rollback removed an
 //! optimistic lock from a secondary key. In this case, any later record of the key is enough to
 //! refuse a delayed copy of the prewrite. The next rollback of the key replaces an unprotected
@@ -81,11 +82,15 @@ pub(crate) fn check_primaries(
 ) -> Result<()> {
     let mut checked = BTreeSet::new();
     for key in keys {
-        if let Some(lock) = columns.lock(key)?
-            && lock.start_ts == start_ts
-            && lock.kind != LockKind::Pessimistic
-            && lock.primary != *key
-            && checked.insert(lock.primary.clone())
+        let Some(lock) = columns.own_lock(key, start_ts)? else {
+            continue;
+        };
+        if lock.kind == LockKind::Pessimistic || lock.primary == *key {
+            continue;
+        }
+
+        let is_unchecked = checked.insert(lock.primary.clone());
+        if is_unchecked
             && let Some(Fate::Committed(commit_ts)) = columns.fate(&lock.primary, start_ts)?
         {
             let key = lock.primary;
@@ -102,18 +107,19 @@ pub(crate) fn check_primaries(
 
 /// Rolls back the transaction that started at `start_ts` on one key.
 pub(crate) fn rollback_key(draft: &mut Draft<'_>, key: &Bytes, start_ts: Timestamp) -> Result<()> {
-    match draft.columns.lock(key)? {
-        Some(lock) if lock.start_ts == start_ts => rollback_lock(draft, key, &lock),
-        _ => match draft.columns.fate(key, start_ts)? {
-            Some(Fate::RolledBack) => Ok(()),
-            Some(Fate::Committed(commit_ts)) => Err(Refusal::Committed {
-                start_ts,
-                commit_ts,
-                key: key.clone(),
-            }
-            .into()),
-            None => record_rollback(draft, key, start_ts, true),
-        },
+    if let Some(lock) = draft.columns.own_lock(key, start_ts)? {
+        return rollback_lock(draft, key, &lock);
+    }
+
+    match draft.columns.fate(key, start_ts)? {
+        Some(Fate::RolledBack) => Ok(()),
+        Some(Fate::Committed(commit_ts)) => Err(Refusal::Committed {
+            start_ts,
+            commit_ts,
+            key: key.clone(),
+        }
+        .into()),
+        None => rollback_unlocked(draft, key, start_ts),
     }
 }
 
@@ -123,33 +129,49 @@ pub(crate) fn rollback_lock(draft: &mut Draft<'_>, key: &Bytes, lock: &Lock) -> 
         draft.delete_value(key, lock.start_ts);
     }
     draft.delete_lock(key);
+
     let is_pessimistic = lock.for_update_ts > Timestamp::ZERO;
     let protected = is_pessimistic || lock.primary == *key;
     record_rollback(draft, key, lock.start_ts, protected)
 }
 
+/// Rolls back a key that has neither a lock nor a record of the transaction. The new record is
+/// protected, because the prewrite may still arrive.
+pub(crate) fn rollback_unlocked(
+    draft: &mut Draft<'_>,
+    key: &Bytes,
+    start_ts: Timestamp,
+) -> Result<()> {
+    let protected = true;
+    record_rollback(draft, key, start_ts, protected)
+}
+
 /// Records on `key` that the transaction with this start timestamp was rolled back. If `protected`
 /// is true, the record stays until garbage collection.
-pub(crate) fn record_rollback(
+fn record_rollback(
     draft: &mut Draft<'_>,
     key: &Bytes,
     start_ts: Timestamp,
     protected: bool,
 ) -> Result<()> {
-    let below = draft.columns.records(key, start_ts).next().transpose()?;
-    if let Some((commit_ts, write)) = below {
+    let previous = draft.columns.records(key, start_ts).next().transpose()?;
+    if let Some((commit_ts, write)) = previous {
+        // Another transaction committed at exactly this timestamp, so both share one record.
         if commit_ts == start_ts && write.kind != WriteKind::Rollback {
-            let both = Write {
+            let shared = Write {
                 overlapped_rollback: true,
                 ..write
             };
-            draft.put_write(key, commit_ts, &both);
+            draft.put_write(key, commit_ts, &shared);
             return Ok(());
         }
+
+        // The new record also refuses the delayed prewrites of an older transaction.
         if write.kind == WriteKind::Rollback && !write.protected {
             draft.delete_write(key, commit_ts);
         }
     }
+
     draft.put_write(key, start_ts, &Write::rollback(start_ts, protected));
     Ok(())
 }

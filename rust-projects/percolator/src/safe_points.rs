@@ -33,6 +33,7 @@ use crate::{Refusal, Timestamp};
 const MAX_SERVICES: usize = 128;
 const MAX_NAME_BYTES: usize = 256;
 
+/// The safe point of one service, and the time at which it expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Hold {
     safe_point: Timestamp,
@@ -67,6 +68,17 @@ impl SafePoints {
         self.safe_point
     }
 
+    /// Returns the lowest timestamp that a live service holds, but at least the safe point.
+    #[must_use]
+    pub fn lowest(&self, now_ms: u64) -> Timestamp {
+        let live = self
+            .services
+            .values()
+            .filter(|hold| hold.expires_at_ms > now_ms);
+        let held = live.map(|hold| hold.safe_point).min();
+        held.unwrap_or(self.safe_point).max(self.safe_point)
+    }
+
     /// Moves the safe point up to `wanted`, or as far as the services that are live at the time
     /// `now_ms` allow. Returns the new safe point.
     pub fn advance(&mut self, wanted: Timestamp, now_ms: u64) -> Timestamp {
@@ -76,6 +88,7 @@ impl SafePoints {
             .iter()
             .filter(|(name, _)| *name != Self::COLLECTOR);
         let held = others.map(|(_, hold)| hold.safe_point).min();
+
         let allowed = held.map_or(wanted, |held| held.min(wanted));
         self.safe_point = self.safe_point.max(allowed);
         self.safe_point
@@ -131,6 +144,7 @@ impl SafePoints {
             self.services.remove(service);
             return Ok(());
         }
+
         self.check(wanted)?;
         let hold = Hold {
             safe_point: wanted,
@@ -157,7 +171,7 @@ impl SafePoints {
 }
 
 /// Version of the storage format.
-const FORM: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 
 /// Encodes and decodes the safe points for storage.
 impl SafePoints {
@@ -165,7 +179,7 @@ impl SafePoints {
     /// an expiry time and a name. Numbers are big-endian.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = vec![FORM];
+        let mut out = vec![FORMAT_VERSION];
         out.put_u64(self.safe_point.0);
         for (service, hold) in &self.services {
             out.put_u64(hold.safe_point.0);
@@ -179,9 +193,10 @@ impl SafePoints {
     /// Decodes the output of [`Self::encode`]; `None` if the bytes are malformed.
     #[must_use]
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
-        if bytes.try_get_u8().ok()? != FORM {
+        if bytes.try_get_u8().ok()? != FORMAT_VERSION {
             return None;
         }
+
         let mut points = Self {
             safe_point: Timestamp(bytes.try_get_u64().ok()?),
             services: BTreeMap::new(),
@@ -197,17 +212,6 @@ impl SafePoints {
             points.services.insert(service.to_owned(), hold);
         }
         Some(points)
-    }
-
-    /// Returns the lowest timestamp that a live service holds, but at least the safe point.
-    #[must_use]
-    pub fn lowest(&self, now_ms: u64) -> Timestamp {
-        let living = self
-            .services
-            .values()
-            .filter(|hold| hold.expires_at_ms > now_ms);
-        let held = living.map(|hold| hold.safe_point).min();
-        held.unwrap_or(self.safe_point).max(self.safe_point)
     }
 }
 

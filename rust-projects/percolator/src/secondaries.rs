@@ -31,7 +31,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::effects::Draft;
-use crate::rollback::{record_rollback, rollback_lock};
+use crate::rollback::{rollback_lock, rollback_unlocked};
 use crate::{Effects, Fate, LockInfo, LockKind, MvccReader, Request, Result, Timestamp};
 
 /// State of the secondary keys of an asynchronous commit.
@@ -60,8 +60,8 @@ impl Secondaries {
     pub fn commit_ts(&self, others: Timestamp) -> Option<Timestamp> {
         match self {
             Self::Locked(locks) => {
-                let of_locks = locks.iter().map(|lock| lock.min_commit_ts);
-                Some(of_locks.fold(others, Timestamp::max))
+                let minimums = locks.iter().map(|lock| lock.min_commit_ts);
+                Some(minimums.fold(others, Timestamp::max))
             }
             Self::Committed(commit_ts) => Some(*commit_ts),
             Self::RolledBack => None,
@@ -87,29 +87,26 @@ impl Request for CheckSecondaries {
         let mut draft = Draft::new(columns);
         let mut locks = Vec::with_capacity(self.keys.len());
         for key in &self.keys {
-            let lock = columns
-                .lock(key)?
-                .filter(|lock| lock.start_ts == self.start_ts);
-            match lock {
-                // The key is not prewritten yet. The check does not wait for the prewrite, but
-                // rolls the key back.
-                Some(lock) if lock.kind == LockKind::Pessimistic => {
-                    rollback_lock(&mut draft, key, &lock)?;
-                    return Ok(draft.finish(Secondaries::RolledBack));
-                }
-                Some(lock) => locks.push(lock.info(key)),
-                None => {
-                    let reply = match columns.fate(key, self.start_ts)? {
-                        Some(Fate::Committed(commit_ts)) => Secondaries::Committed(commit_ts),
-                        Some(Fate::RolledBack) => Secondaries::RolledBack,
-                        None => {
-                            record_rollback(&mut draft, key, self.start_ts, true)?;
-                            Secondaries::RolledBack
-                        }
-                    };
-                    return Ok(draft.finish(reply));
-                }
+            // One key without a lock decides the outcome of the whole transaction.
+            let Some(lock) = columns.own_lock(key, self.start_ts)? else {
+                let reply = match columns.fate(key, self.start_ts)? {
+                    Some(Fate::Committed(commit_ts)) => Secondaries::Committed(commit_ts),
+                    Some(Fate::RolledBack) => Secondaries::RolledBack,
+                    None => {
+                        rollback_unlocked(&mut draft, key, self.start_ts)?;
+                        Secondaries::RolledBack
+                    }
+                };
+                return Ok(draft.finish(reply));
+            };
+
+            // The key is not prewritten yet. The check does not wait for the prewrite, but rolls
+            // the key back.
+            if lock.kind == LockKind::Pessimistic {
+                rollback_lock(&mut draft, key, &lock)?;
+                return Ok(draft.finish(Secondaries::RolledBack));
             }
+            locks.push(lock.info(key));
         }
         Ok(draft.finish(Secondaries::Locked(locks)))
     }

@@ -34,8 +34,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::commit::lock_not_found;
 use crate::effects::Draft;
-use crate::rollback::{record_rollback, rollback_lock};
+use crate::rollback::{rollback_lock, rollback_unlocked};
 use crate::{
     Effects, Fate, Lock, LockInfo, LockKind, MvccReader, Refusal, Request, Result, Timestamp,
 };
@@ -106,35 +107,17 @@ impl Request for CheckStatus {
 
     fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
-        let key = &self.primary;
-        let status = match columns.lock(key)? {
-            Some(lock) if lock.start_ts == self.start_ts => locked(&mut draft, self, lock)?,
-            _ => match columns.fate(key, self.start_ts)? {
-                Some(Fate::Committed(commit_ts)) => TxnStatus::Committed(commit_ts),
-                Some(Fate::RolledBack) => TxnStatus::RolledBack(RollbackCause::Before),
-                None if !self.rollback_if_unknown => {
-                    return Err(Refusal::TxnNotFound {
-                        start_ts: self.start_ts,
-                        primary: key.clone(),
-                    }
-                    .into());
-                }
-                // Do not roll back: the transaction may be alive and may not have locked its
-                // primary yet.
-                None if self.about_pessimistic_lock => TxnStatus::Unknown,
-                None => {
-                    record_rollback(&mut draft, key, self.start_ts, true)?;
-                    TxnStatus::RolledBack(RollbackCause::Unknown)
-                }
-            },
+        let status = match columns.own_lock(&self.primary, self.start_ts)? {
+            Some(lock) => check_locked(&mut draft, self, lock)?,
+            None => check_unlocked(&mut draft, self)?,
         };
         Ok(draft.finish(status))
     }
 
     fn highest_ts(&self) -> Timestamp {
         // The maximum stands for a read of the latest version, or for a forced rollback.
-        let of_caller = [self.caller_start_ts, self.now].into_iter();
-        of_caller
+        [self.caller_start_ts, self.now]
+            .into_iter()
             .filter(|&ts| ts != Timestamp::MAX)
             .fold(self.start_ts, Timestamp::max)
     }
@@ -144,11 +127,37 @@ impl Request for CheckStatus {
     }
 }
 
-fn locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) -> Result<TxnStatus> {
+/// Returns the state of a transaction that has no lock on its primary.
+fn check_unlocked(draft: &mut Draft<'_>, request: &CheckStatus) -> Result<TxnStatus> {
+    let key = &request.primary;
+    let status = match draft.columns.fate(key, request.start_ts)? {
+        Some(Fate::Committed(commit_ts)) => TxnStatus::Committed(commit_ts),
+        Some(Fate::RolledBack) => TxnStatus::RolledBack(RollbackCause::Before),
+        None if !request.rollback_if_unknown => {
+            return Err(Refusal::TxnNotFound {
+                start_ts: request.start_ts,
+                primary: key.clone(),
+            }
+            .into());
+        }
+        // Do not roll back: the transaction may be alive and may not have locked its
+        // primary yet.
+        None if request.about_pessimistic_lock => TxnStatus::Unknown,
+        None => {
+            rollback_unlocked(draft, key, request.start_ts)?;
+            TxnStatus::RolledBack(RollbackCause::Unknown)
+        }
+    };
+    Ok(status)
+}
+
+/// Returns the state of a transaction that holds `lock` on its primary. Removes an expired lock.
+fn check_locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) -> Result<TxnStatus> {
     let key = &request.primary;
     if lock.primary != *key {
         return Err(Refusal::PrimaryMismatch(Box::new(lock.info(key))).into());
     }
+
     // The secondaries, not this lock, decide whether an asynchronous commit is complete.
     if lock.secondaries.is_some() && !request.force_two_phases {
         let lock = lock.info_with_secondaries(key);
@@ -157,6 +166,7 @@ fn locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) -> Resul
             pushed: false,
         });
     }
+
     if lock.is_expired(request.now) {
         if lock.kind == LockKind::Pessimistic && request.about_pessimistic_lock {
             draft.delete_lock(key);
@@ -165,26 +175,28 @@ fn locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) -> Resul
         rollback_lock(draft, key, &lock)?;
         return Ok(TxnStatus::RolledBack(RollbackCause::Expired));
     }
-    let pushed = push(draft, request, &mut lock);
+
+    let pushed = push_min_commit_ts(draft, request, &mut lock);
     let lock = lock.info_with_secondaries(key);
     Ok(TxnStatus::Alive { lock, pushed })
 }
 
 /// Raises the minimum commit timestamp above the caller's start timestamp. Returns true if a reader
 /// with this start timestamp may ignore the lock.
-fn push(draft: &mut Draft<'_>, request: &CheckStatus, lock: &mut Lock) -> bool {
-    let caller = request.caller_start_ts;
-    if caller == Timestamp::MAX {
+fn push_min_commit_ts(draft: &mut Draft<'_>, request: &CheckStatus, lock: &mut Lock) -> bool {
+    let caller_ts = request.caller_start_ts;
+    if caller_ts == Timestamp::MAX {
         return true;
     }
     // If the client set no minimum commit timestamp, do not set one here: the client does not
     // expect that its commit is refused for this reason.
-    if caller == Timestamp::ZERO || lock.min_commit_ts == Timestamp::ZERO {
+    if caller_ts == Timestamp::ZERO || lock.min_commit_ts == Timestamp::ZERO {
         return false;
     }
-    if lock.min_commit_ts <= caller {
+
+    if lock.min_commit_ts <= caller_ts {
         // Raise the minimum to the current time, so that the next readers need not raise it again.
-        lock.min_commit_ts = caller.next().max(request.now);
+        lock.min_commit_ts = caller_ts.next().max(request.now);
         draft.put_lock(&request.primary, lock);
     }
     true
@@ -209,14 +221,10 @@ impl Request for Heartbeat {
 
     fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
-        let lock = columns.lock(&self.primary)?;
-        let Some(mut lock) = lock.filter(|lock| lock.start_ts == self.start_ts) else {
-            return Err(Refusal::LockNotFound {
-                start_ts: self.start_ts,
-                key: self.primary.clone(),
-            }
-            .into());
+        let Some(mut lock) = columns.own_lock(&self.primary, self.start_ts)? else {
+            return Err(lock_not_found(&self.primary, self.start_ts));
         };
+
         if lock.ttl_ms < self.ttl_ms {
             lock.ttl_ms = self.ttl_ms;
             draft.put_lock(&self.primary, &lock);

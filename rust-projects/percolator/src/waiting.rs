@@ -47,7 +47,7 @@ pub struct WaitQueues {
     /// have several requests.
     queues: BTreeMap<Bytes, BTreeMap<(Timestamp, Ticket), Waiter>>,
     /// Key and start timestamp of each waiting request.
-    places: BTreeMap<Ticket, (Bytes, Timestamp)>,
+    tickets: BTreeMap<Ticket, (Bytes, Timestamp)>,
 }
 
 impl WaitQueues {
@@ -60,7 +60,7 @@ impl WaitQueues {
     /// Adds `waiter` to the queue of `key`, and removes its ticket from any other queue.
     pub fn wait(&mut self, key: Bytes, waiter: Waiter) {
         self.cancel(waiter.ticket);
-        self.places
+        self.tickets
             .insert(waiter.ticket, (key.clone(), waiter.start_ts));
         let queue = self.queues.entry(key).or_default();
         queue.insert((waiter.start_ts, waiter.ticket), waiter);
@@ -69,17 +69,18 @@ impl WaitQueues {
     /// Makes all requests in the queue of `key` wait for the new lock holder. Returns the changed
     /// requests as they were before the change.
     pub fn held_by(&mut self, key: &[u8], holder: Timestamp) -> Vec<Waiter> {
-        let queue = self.queues.get_mut(key).into_iter();
-        let others = queue
-            .flat_map(BTreeMap::values_mut)
-            .filter(|waiter| waiter.holder != holder);
-        others
-            .map(|waiter| {
-                let before = waiter.clone();
+        let Some(queue) = self.queues.get_mut(key) else {
+            return Vec::new();
+        };
+
+        let mut changed = Vec::new();
+        for waiter in queue.values_mut() {
+            if waiter.holder != holder {
+                changed.push(waiter.clone());
                 waiter.holder = holder;
-                before
-            })
-            .collect()
+            }
+        }
+        changed
     }
 
     /// Removes and returns the request whose turn it is after the lock on `key` was released.
@@ -90,7 +91,7 @@ impl WaitQueues {
 
     /// Removes and returns the request with this ticket; `None` if it does not wait.
     pub fn cancel(&mut self, ticket: Ticket) -> Option<Waiter> {
-        let (key, start_ts) = self.places.remove(&ticket)?;
+        let (key, start_ts) = self.tickets.remove(&ticket)?;
         let queue = self.queues.get_mut(&key)?;
         let waiter = queue.remove(&(start_ts, ticket));
         if queue.is_empty() {
@@ -102,13 +103,13 @@ impl WaitQueues {
     /// Returns the number of waiting requests.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.places.len()
+        self.tickets.len()
     }
 
     /// Returns true if no request waits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.tickets.is_empty()
     }
 }
 

@@ -11,13 +11,12 @@
 
 use bytes::Bytes;
 
-use crate::codec::{Parts, put_bytes, put_timestamp};
+use crate::codec::{Decoder, flag, put_bytes, put_timestamp};
 use crate::{Column, Error, Result, Timestamp};
 
 const HAS_SHORT_VALUE: u8 = 1;
 const OVERLAPPED_ROLLBACK: u8 = 2;
 const PROTECTED: u8 = 4;
-const KNOWN_FLAGS: u8 = HAS_SHORT_VALUE | OVERLAPPED_ROLLBACK | PROTECTED;
 
 /// The kind of a commit or rollback record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,14 +97,13 @@ impl Write {
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let value = self.short_value.as_ref();
+        let flags = flag(value.is_some(), HAS_SHORT_VALUE)
+            | flag(self.overlapped_rollback, OVERLAPPED_ROLLBACK)
+            | flag(self.protected, PROTECTED);
+
         let mut out = Vec::with_capacity(12 + value.map_or(0, Bytes::len));
-        let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         out.push(self.kind.byte());
-        out.push(
-            flag(value.is_some(), HAS_SHORT_VALUE)
-                | flag(self.overlapped_rollback, OVERLAPPED_ROLLBACK)
-                | flag(self.protected, PROTECTED),
-        );
+        out.push(flags);
         if self.kind != WriteKind::Rollback {
             put_timestamp(&mut out, self.start_ts);
         }
@@ -120,35 +118,36 @@ impl Write {
     /// # Errors
     /// [`Error::Corrupt`] if the bytes are malformed.
     pub fn decode(key: &[u8], commit_ts: Timestamp, bytes: &Bytes) -> Result<Self> {
-        Self::from_parts(commit_ts, Parts::of(bytes)).ok_or_else(|| Error::Corrupt {
+        Self::decode_fields(commit_ts, Decoder::new(bytes)).ok_or_else(|| Error::Corrupt {
             column: Column::Write,
             key: Bytes::copy_from_slice(key),
             what: "the record has an unknown format",
         })
     }
 
-    fn from_parts(commit_ts: Timestamp, mut parts: Parts<'_>) -> Option<Self> {
-        let kind = WriteKind::from_byte(parts.byte()?)?;
-        let flags = parts.byte()?;
+    fn decode_fields(commit_ts: Timestamp, mut decoder: Decoder<'_>) -> Option<Self> {
+        let kind = WriteKind::from_byte(decoder.byte()?)?;
+        let flags = decoder.byte()?;
         let allowed = match kind {
             WriteKind::Rollback => PROTECTED,
             WriteKind::Put => HAS_SHORT_VALUE | OVERLAPPED_ROLLBACK,
             WriteKind::Delete | WriteKind::Lock => OVERLAPPED_ROLLBACK,
         };
-        if flags & !(KNOWN_FLAGS & allowed) != 0 {
+        if flags & !allowed != 0 {
             return None;
         }
+
         let write = Self {
             kind,
             start_ts: match kind {
                 WriteKind::Rollback => commit_ts,
-                _ => parts.timestamp()?,
+                _ => decoder.timestamp()?,
             },
-            short_value: parts.optional(flags & HAS_SHORT_VALUE != 0, Parts::bytes)?,
+            short_value: decoder.optional(flags & HAS_SHORT_VALUE != 0, Decoder::bytes)?,
             overlapped_rollback: flags & OVERLAPPED_ROLLBACK != 0,
             protected: flags & PROTECTED != 0,
         };
-        parts.end(write)
+        decoder.finish(write)
     }
 }
 

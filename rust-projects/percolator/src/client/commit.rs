@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use storage::KeyRange;
 
-use super::locks::Conclusion;
+use super::locks::AsyncOutcome;
 use super::{AskError, Client, ClientError, CommitBy, Store, Transaction};
 use crate::{
     Commit, Error, Intent, Mode, Mutation, Prewrite, Prewritten, Refusal, Rollback, Timestamp,
@@ -12,7 +12,7 @@ use crate::{
 /// The result of a transaction's commit, as the client knows it.
 #[derive(Clone, Debug)]
 #[must_use = "check whether the transaction is committed"]
-pub enum Outcome {
+pub enum CommitOutcome {
     /// Committed at this timestamp. A transaction without writes reports its start timestamp.
     Committed(Timestamp),
     /// The transaction is not committed and never will be.
@@ -22,7 +22,7 @@ pub enum Outcome {
     Undetermined,
 }
 
-impl Outcome {
+impl CommitOutcome {
     /// Returns true if the transaction is known to be committed.
     #[must_use]
     pub const fn is_committed(&self) -> bool {
@@ -32,40 +32,35 @@ impl Outcome {
 
 impl<S: Store> Transaction<'_, S> {
     /// Commits all writes atomically, and returns the outcome.
-    pub fn commit(self) -> Outcome {
+    pub fn commit(self) -> CommitOutcome {
         let start_ts = self.start_ts();
         let mutations = self.mutations();
         let keys: Vec<_> = mutations.iter().map(|m| m.key.clone()).collect();
-        if keys.is_empty() {
-            return Outcome::Committed(start_ts);
-        }
-        let primary = &keys[0];
-        let client = self.client;
-        let mode = match client.config.commit {
-            CommitBy::OnePhase if keys.len() <= client.config.keys_per_request => Mode::OnePhase {
-                max_read_ts: Timestamp::ZERO,
-            },
-            CommitBy::Prewrites => Mode::Async {
-                secondaries: keys[1..].to_vec(),
-                max_read_ts: Timestamp::ZERO,
-            },
-            CommitBy::TwoPhases | CommitBy::OnePhase => Mode::TwoPhases,
+        let Some((primary, secondaries)) = keys.split_first() else {
+            return CommitOutcome::Committed(start_ts);
         };
+
+        // The first phase, and the step that decides the outcome.
+        let client = self.client;
+        let mode = client.commit_mode(secondaries);
         let outcome = match (self.prewrite_all(&mutations, &mode), &mode) {
             (Ok(_), Mode::TwoPhases) => client.commit_primary(primary, start_ts),
-            (Ok(commit_ts), _) => Outcome::Committed(commit_ts),
-            (Err(error), Mode::TwoPhases) => Outcome::Aborted(error),
-            (Err(error), _) => client.conclude_own(&keys, start_ts, error),
+            (Ok(commit_ts), _) => CommitOutcome::Committed(commit_ts),
+            (Err(error), Mode::TwoPhases) => CommitOutcome::Aborted(error),
+            (Err(error), _) => client.recover_outcome(&keys, start_ts, error),
         };
+
+        // Remove the locks. After an unknown outcome, other clients must resolve them.
         match (&outcome, &mode) {
-            (Outcome::Committed(_), Mode::OnePhase { .. }) | (Outcome::Undetermined, _) => {}
-            (Outcome::Committed(commit_ts), Mode::TwoPhases) => {
-                client.commit_keys(&keys[1..], start_ts, *commit_ts);
+            (CommitOutcome::Committed(_), Mode::OnePhase { .. })
+            | (CommitOutcome::Undetermined, _) => {}
+            (CommitOutcome::Committed(commit_ts), Mode::TwoPhases) => {
+                client.commit_keys(secondaries, start_ts, *commit_ts);
             }
-            (Outcome::Committed(commit_ts), Mode::Async { .. }) => {
+            (CommitOutcome::Committed(commit_ts), Mode::Async { .. }) => {
                 client.commit_keys(&keys, start_ts, *commit_ts);
             }
-            (Outcome::Aborted(_), _) => client.abort(&keys, start_ts),
+            (CommitOutcome::Aborted(_), _) => client.abort(&keys, start_ts),
         }
         outcome
     }
@@ -91,6 +86,7 @@ impl<S: Store> Transaction<'_, S> {
                 ..Mutation::new(key.clone(), intent)
             })
             .collect();
+
         let is_primary = |mutation: &Mutation| Some(&mutation.key) == self.primary.as_ref();
         if let Some(primary) = mutations.iter().position(is_primary) {
             mutations.swap(0, primary);
@@ -101,15 +97,15 @@ impl<S: Store> Transaction<'_, S> {
     /// Prewrites all keys and returns the minimum commit timestamp. Without a second phase, this is
     /// the final commit timestamp.
     fn prewrite_all(&self, mutations: &[Mutation], mode: &Mode) -> Result<Timestamp, ClientError> {
-        let mut commit_ts = match mode {
+        let min_commit_ts = match mode {
             Mode::TwoPhases => self.start_ts().next(),
             // Take a new timestamp, which is above all earlier commits. Otherwise this transaction
-            // could get a lower commit timestamp than one that clients have already
-            // seen.
+            // could get a lower commit timestamp than one that clients have already seen.
             Mode::Async { .. } | Mode::OnePhase { .. } => self.client.timestamp()?.next(),
         };
-        let min_commit_ts = commit_ts;
-        let held = self.held.values().max();
+        let for_update_ts = self.held.values().max().copied().unwrap_or_default();
+
+        let mut commit_ts = min_commit_ts;
         for chunk in mutations.chunks(self.client.config.keys_per_request.max(1)) {
             let prewritten = self.client.prewrite(&Prewrite {
                 mutations: chunk.to_vec(),
@@ -118,7 +114,7 @@ impl<S: Store> Transaction<'_, S> {
                 ttl_ms: self.client.config.lock_ttl_ms,
                 txn_size: mutations.len() as u64,
                 min_commit_ts,
-                for_update_ts: held.copied().unwrap_or_default(),
+                for_update_ts,
                 mode: mode.clone(),
             })?;
             if let Some(committed) = prewritten.committed {
@@ -131,6 +127,21 @@ impl<S: Store> Transaction<'_, S> {
 }
 
 impl<S: Store> Client<S> {
+    /// Chooses the commit protocol for a transaction with these secondary keys.
+    fn commit_mode(&self, secondaries: &[Bytes]) -> Mode {
+        // The store fills in this timestamp.
+        let max_read_ts = Timestamp::ZERO;
+        let fits_in_one_request = secondaries.len() < self.config.keys_per_request;
+        match self.config.commit {
+            CommitBy::OnePhase if fits_in_one_request => Mode::OnePhase { max_read_ts },
+            CommitBy::Prewrites => Mode::Async {
+                secondaries: secondaries.to_vec(),
+                max_read_ts,
+            },
+            CommitBy::TwoPhases | CommitBy::OnePhase => Mode::TwoPhases,
+        }
+    }
+
     /// Sends a prewrite. Resolves conflicting locks of expired transactions, and waits for
     /// conflicting locks of live transactions.
     fn prewrite(&self, request: &Prewrite) -> Result<Prewritten, ClientError> {
@@ -139,7 +150,7 @@ impl<S: Store> Client<S> {
             match self.store.ask(request) {
                 Ok(prewritten) => return Ok(prewritten),
                 Err(AskError::Decision(Error::Refused(Refusal::Locked(locks)))) => {
-                    self.pass(&locks, Timestamp::ZERO, &mut backoff)?;
+                    self.resolve_locks(&locks, Timestamp::ZERO, &mut backoff)?;
                 }
                 Err(AskError::Lost) if backoff.wait() => {}
                 Err(error) => return Err(error.into()),
@@ -150,7 +161,7 @@ impl<S: Store> Client<S> {
     /// Commits the primary key, which commits the transaction. The outcome is unknown until a reply
     /// arrives, because an unanswered request may still be executed. Retries are safe: the
     /// store recognises a repeated commit.
-    fn commit_primary(&self, primary: &Bytes, start_ts: Timestamp) -> Outcome {
+    fn commit_primary(&self, primary: &Bytes, start_ts: Timestamp) -> CommitOutcome {
         let mut backoff = self.backoff();
         let mut was_lost = false;
         loop {
@@ -158,9 +169,10 @@ impl<S: Store> Client<S> {
             // meets the locks.
             let commit_ts = match self.timestamp() {
                 Ok(commit_ts) => commit_ts,
-                Err(_) if was_lost => return Outcome::Undetermined,
-                Err(error) => return Outcome::Aborted(error),
+                Err(_) if was_lost => return CommitOutcome::Undetermined,
+                Err(error) => return CommitOutcome::Aborted(error),
             };
+
             let request = Commit {
                 keys: vec![primary.clone()],
                 start_ts,
@@ -168,26 +180,27 @@ impl<S: Store> Client<S> {
                 held: KeyRange::all(),
             };
             let error = match self.store.ask(&request) {
-                Ok(commit_ts) => return Outcome::Committed(commit_ts),
+                Ok(commit_ts) => return CommitOutcome::Committed(commit_ts),
                 // The lock's minimum commit timestamp was raised for a reader. So the lock still
                 // exists, and the store will also refuse delayed copies of this
                 // request. Retry with a new commit timestamp.
-                Err(AskError::Decision(Error::Refused(
-                    refusal @ Refusal::CommitTsExpired { .. },
-                ))) => Error::from(refusal).into(),
-                Err(AskError::Decision(Error::Refused(refusal))) => {
-                    return Outcome::Aborted(Error::from(refusal).into());
+                Err(AskError::Decision(
+                    error @ Error::Refused(Refusal::CommitTsExpired { .. }),
+                )) => error.into(),
+                Err(AskError::Decision(error @ Error::Refused(_))) => {
+                    return CommitOutcome::Aborted(error.into());
                 }
                 Err(error) => {
                     was_lost |= matches!(error, AskError::Lost);
                     error.into()
                 }
             };
+
             if !backoff.wait() {
                 return if was_lost {
-                    Outcome::Undetermined
+                    CommitOutcome::Undetermined
                 } else {
-                    Outcome::Aborted(error)
+                    CommitOutcome::Aborted(error)
                 };
             }
         }
@@ -196,11 +209,16 @@ impl<S: Store> Client<S> {
     /// Finds the outcome of an asynchronous or one-phase commit by checking all keys. This is
     /// needed after a prewrite failed or got no reply, because a delayed copy of the prewrite
     /// can still commit the transaction.
-    fn conclude_own(&self, keys: &[Bytes], start_ts: Timestamp, error: ClientError) -> Outcome {
-        match self.conclude(keys, start_ts) {
-            Ok(Conclusion::Committed(commit_ts)) => Outcome::Committed(commit_ts),
-            Ok(Conclusion::RolledBack) => Outcome::Aborted(error),
-            Ok(Conclusion::TwoPhases) | Err(_) => Outcome::Undetermined,
+    fn recover_outcome(
+        &self,
+        keys: &[Bytes],
+        start_ts: Timestamp,
+        error: ClientError,
+    ) -> CommitOutcome {
+        match self.check_secondaries(keys, start_ts) {
+            Ok(AsyncOutcome::Committed(commit_ts)) => CommitOutcome::Committed(commit_ts),
+            Ok(AsyncOutcome::RolledBack) => CommitOutcome::Aborted(error),
+            Ok(AsyncOutcome::TwoPhases) | Err(_) => CommitOutcome::Undetermined,
         }
     }
 

@@ -9,18 +9,18 @@ use crate::{
 };
 
 /// The result of resolving a lock that a request met.
-enum Settled {
+enum LockResolution {
     /// The lock is removed.
-    Gone,
+    Removed,
     /// The lock stays, but its transaction will commit above the caller's start timestamp, so the
     /// caller may ignore it.
-    MayPass,
+    Bypass,
     /// The lock's transaction is alive: wait.
     Wait,
 }
 
 /// The outcome of an asynchronous commit, according to its keys.
-pub(super) enum Conclusion {
+pub(super) enum AsyncOutcome {
     /// All keys are locked or committed.
     Committed(Timestamp),
     RolledBack,
@@ -32,33 +32,41 @@ impl<S: Store> Client<S> {
     /// Resolves `locks`, and backs off if one of them still blocks the caller. Returns the
     /// transactions whose locks the caller may ignore. Readers pass their own `start_ts`.
     /// Writers can't ignore locks, and pass [`Timestamp::ZERO`].
-    pub(super) fn pass(
+    pub(super) fn resolve_locks(
         &self,
         locks: &[LockInfo],
         start_ts: Timestamp,
         backoff: &mut Backoff<'_, S>,
     ) -> Result<Vec<Timestamp>, ClientError> {
-        let mut passed = Vec::new();
-        let mut in_the_way = None;
+        let mut bypassed = Vec::new();
+        let mut blocking = None;
         for lock in locks {
-            match self.settle(lock, start_ts)? {
-                Settled::Gone => {}
-                Settled::MayPass => passed.push(lock.start_ts),
-                Settled::Wait => in_the_way = Some(lock),
+            match self.resolve_lock(lock, start_ts)? {
+                LockResolution::Removed => {}
+                LockResolution::Bypass => bypassed.push(lock.start_ts),
+                LockResolution::Wait => blocking = Some(lock),
             }
         }
-        match in_the_way {
-            Some(lock) if !backoff.wait() => Err(ClientError::StaysLocked(Box::new(lock.clone()))),
-            _ => Ok(passed),
+
+        if let Some(lock) = blocking {
+            let may_retry = backoff.wait();
+            if !may_retry {
+                return Err(ClientError::StaysLocked(Box::new(lock.clone())));
+            }
         }
+        Ok(bypassed)
     }
 
     /// Asks the lock's primary for the state of its transaction and resolves the lock if the
     /// transaction has ended (Percolator paper, section 2.2). `start_ts` is the caller's start
     /// timestamp, or [`Timestamp::ZERO`] if the caller is a writer.
-    fn settle(&self, lock: &LockInfo, start_ts: Timestamp) -> Result<Settled, ClientError> {
+    fn resolve_lock(
+        &self,
+        lock: &LockInfo,
+        start_ts: Timestamp,
+    ) -> Result<LockResolution, ClientError> {
         let now = self.timestamp()?;
-        let question = CheckStatus {
+        let request = CheckStatus {
             primary: lock.primary.clone(),
             start_ts: lock.start_ts,
             caller_start_ts: start_ts,
@@ -67,11 +75,12 @@ impl<S: Store> Client<S> {
             about_pessimistic_lock: lock.kind == LockKind::Pessimistic,
             force_two_phases: false,
         };
-        let commit_ts = match self.status(question) {
+
+        let commit_ts = match self.status(request) {
             Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts),
             Ok(TxnStatus::RolledBack(_)) => None,
             Ok(TxnStatus::Alive { pushed: true, .. }) if start_ts > Timestamp::ZERO => {
-                return Ok(Settled::MayPass);
+                return Ok(LockResolution::Bypass);
             }
             // The primary is not locked and the transaction has not committed, so this pessimistic
             // lock can be removed.
@@ -81,32 +90,36 @@ impl<S: Store> Client<S> {
                     start_ts: lock.start_ts,
                     for_update_ts: lock.for_update_ts,
                 })?;
-                return Ok(Settled::Gone);
+                return Ok(LockResolution::Removed);
             }
             Ok(TxnStatus::Alive { .. })
             | Err(ClientError::Store(Error::Refused(Refusal::TxnNotFound { .. }))) => {
-                return Ok(Settled::Wait);
+                return Ok(LockResolution::Wait);
             }
             Err(error) => return Err(error),
         };
+
+        // The transaction has ended, so the key gets the same outcome as its primary.
         self.send_with_retries(&Resolve {
             keys: vec![lock.key.clone()],
             start_ts: lock.start_ts,
             commit_ts,
         })?;
-        Ok(Settled::Gone)
+        Ok(LockResolution::Removed)
     }
 
     /// Returns the state of a transaction. Decides an expired asynchronous commit first.
-    fn status(&self, mut question: CheckStatus) -> Result<TxnStatus, ClientError> {
-        let primary = match self.send_with_retries(&question)? {
+    fn status(&self, mut request: CheckStatus) -> Result<TxnStatus, ClientError> {
+        let primary = match self.send_with_retries(&request)? {
             TxnStatus::Alive { lock, .. }
-                if lock.secondaries.is_some() && lock.is_expired(question.now) =>
+                if lock.secondaries.is_some() && lock.is_expired(request.now) =>
             {
                 lock
             }
             status => return Ok(status),
         };
+
+        // The secondaries decide the outcome. Record it on the primary.
         let secondaries = primary.secondaries.unwrap_or_default();
         let resolve = |commit_ts| {
             self.send_with_retries(&Resolve {
@@ -115,37 +128,38 @@ impl<S: Store> Client<S> {
                 commit_ts,
             })
         };
-        match self.conclude(&secondaries, primary.start_ts)? {
-            Conclusion::Committed(commit_ts) => {
+        match self.check_secondaries(&secondaries, primary.start_ts)? {
+            AsyncOutcome::Committed(commit_ts) => {
                 resolve(Some(commit_ts.max(primary.min_commit_ts)))?;
             }
-            Conclusion::RolledBack => resolve(None)?,
-            Conclusion::TwoPhases => question.force_two_phases = true,
+            AsyncOutcome::RolledBack => resolve(None)?,
+            AsyncOutcome::TwoPhases => request.force_two_phases = true,
         }
+
         // Ask again, because a client that has changed to two phases may have committed the primary
         // at another timestamp in the meantime.
-        self.send_with_retries(&question)
+        self.send_with_retries(&request)
     }
 
     /// Decides the outcome of an asynchronous commit from the state of `keys`. If one of them is
     /// not prewritten, the check rolls the transaction back.
-    pub(super) fn conclude(
+    pub(super) fn check_secondaries(
         &self,
         keys: &[Bytes],
         start_ts: Timestamp,
-    ) -> Result<Conclusion, ClientError> {
+    ) -> Result<AsyncOutcome, ClientError> {
         let mut highest = start_ts.next();
         for keys in keys.chunks(self.config.keys_per_request.max(1)) {
             let keys = keys.to_vec();
-            let said = self.send_with_retries(&CheckSecondaries { keys, start_ts })?;
-            if said.needs_two_phases() {
-                return Ok(Conclusion::TwoPhases);
+            let reply = self.send_with_retries(&CheckSecondaries { keys, start_ts })?;
+            if reply.needs_two_phases() {
+                return Ok(AsyncOutcome::TwoPhases);
             }
-            let Some(commit_ts) = said.commit_ts(highest) else {
-                return Ok(Conclusion::RolledBack);
+            let Some(commit_ts) = reply.commit_ts(highest) else {
+                return Ok(AsyncOutcome::RolledBack);
             };
             highest = commit_ts;
         }
-        Ok(Conclusion::Committed(highest))
+        Ok(AsyncOutcome::Committed(highest))
     }
 }

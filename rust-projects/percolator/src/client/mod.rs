@@ -9,9 +9,9 @@
 //!
 //! # What it guarantees
 //!
-//! [`Outcome::Committed`] and [`Outcome::Aborted`] are certain. If no reply to the commit of the
-//! primary arrives, the outcome is [`Outcome::Undetermined`]; the client does not guess (bug class
-//! P3 in `docs/security.md`).
+//! [`CommitOutcome::Committed`] and [`CommitOutcome::Aborted`] are certain. If no reply to the
+//! commit of the primary arrives, the outcome is [`CommitOutcome::Undetermined`]; the client does
+//! not guess (bug class P3 in `docs/security.md`).
 //!
 //! # Limits
 //!
@@ -30,39 +30,7 @@
 //!                     `--------- refused: roll back -------'                               `- lost: Undetermined
 //! ```
 //!
-//! ```
-//! use percolator::client::{Config, Outcome};
-//! use percolator::{Client, Clock, Local};
-//! use storage::MemoryEngine;
-//!
-//! struct Wall;
-//!
-//! impl Clock for Wall {
-//!     fn now_ms(&self) -> u64 {
-//!         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-//!         now.map_or(0, |now| now.as_millis() as u64)
-//!     }
-//!
-//!     fn pause(&self, ms: u64) {
-//!         std::thread::sleep(std::time::Duration::from_millis(ms));
-//!     }
-//! }
-//!
-//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let client = Client::new(Local::open(MemoryEngine::new(), Wall)?, Config::default());
-//! let mut transfer = client.begin()?;
-//! assert_eq!(transfer.get(b"bob")?, None);
-//! transfer.set("bob", "3");
-//! transfer.set("joe", "9");
-//! match transfer.commit() {
-//!     Outcome::Committed(commit_ts) => println!("committed at {commit_ts}"),
-//!     Outcome::Aborted(error) => println!("nothing happened: {error}"),
-//!     Outcome::Undetermined => println!("read the accounts to find out"),
-//! }
-//! assert_eq!(client.begin()?.get(b"joe")?.as_deref(), Some(&b"9"[..]));
-//! # Ok(())
-//! # }
-//! ```
+//! The crate's front page has [an example](crate#example).
 
 mod commit;
 mod locks;
@@ -70,7 +38,7 @@ mod transaction;
 
 use crate::{Error, LockInfo, OracleError, Refusal, Request, Timestamp};
 
-pub use commit::Outcome;
+pub use commit::CommitOutcome;
 pub use transaction::{Snapshot, Transaction};
 
 /// The interfaces a client needs: a store, a timestamp oracle and a way to wait.
@@ -230,7 +198,9 @@ impl<S: Store> Client<S> {
     /// Returns a snapshot at `at`, a timestamp from the oracle that is not below the garbage
     /// collection safe point.
     pub fn snapshot(&self, at: Timestamp) -> Snapshot<'_, S> {
-        Snapshot(Transaction::new(self, at))
+        Snapshot {
+            transaction: Transaction::new(self, at),
+        }
     }
 
     /// Returns a timestamp. Retries if no reply comes. A timestamp whose reply was lost stays
@@ -244,6 +214,7 @@ impl<S: Store> Client<S> {
         self.retry(|store| store.ask(request))
     }
 
+    /// Calls `ask` until a reply arrives, or no retries are left.
     fn retry<T>(&self, ask: impl Fn(&S) -> Result<T, AskError>) -> Result<T, ClientError> {
         let mut backoff = self.backoff();
         loop {
@@ -258,7 +229,7 @@ impl<S: Store> Client<S> {
     const fn backoff(&self) -> Backoff<'_, S> {
         Backoff {
             store: &self.store,
-            left: self.config.retries,
+            retries_left: self.config.retries,
             pause_ms: self.config.first_pause_ms,
         }
     }
@@ -267,17 +238,18 @@ impl<S: Store> Client<S> {
 /// The waits between retries, each twice as long as the previous one.
 struct Backoff<'a, S> {
     store: &'a S,
-    left: u32,
+    retries_left: u32,
     pause_ms: u64,
 }
 
 impl<S: Store> Backoff<'_, S> {
     /// Waits before the next attempt; returns false if no attempts are left.
     fn wait(&mut self) -> bool {
-        let Some(left) = self.left.checked_sub(1) else {
+        if self.retries_left == 0 {
             return false;
-        };
-        self.left = left;
+        }
+
+        self.retries_left -= 1;
         self.store.pause(self.pause_ms);
         self.pause_ms = self.pause_ms.saturating_mul(2);
         true

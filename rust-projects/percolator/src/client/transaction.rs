@@ -48,9 +48,10 @@ impl<'a, S: Store> Transaction<'a, S> {
     /// # Errors
     /// [`ClientError`]. The transaction remains usable.
     pub fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>, ClientError> {
-        if let Some(own) = self.writes.get(key) {
-            return Ok(own.clone());
+        if let Some(buffered) = self.writes.get(key) {
+            return Ok(buffered.clone());
         }
+
         let mut backoff = self.client.backoff();
         loop {
             let request = Get {
@@ -60,8 +61,10 @@ impl<'a, S: Store> Transaction<'a, S> {
             match self.client.store.ask(&request) {
                 Ok(value) => return Ok(value),
                 Err(AskError::Decision(Error::Refused(Refusal::Locked(locks)))) => {
-                    let passed = self.client.pass(&locks, self.at.ts, &mut backoff)?;
-                    self.at.bypass.extend(passed);
+                    let bypassed = self
+                        .client
+                        .resolve_locks(&locks, self.at.ts, &mut backoff)?;
+                    self.at.bypass.extend(bypassed);
                 }
                 Err(AskError::Lost) if backoff.wait() => {}
                 Err(error) => return Err(error.into()),
@@ -90,10 +93,11 @@ impl<'a, S: Store> Transaction<'a, S> {
         let key = key.into();
         let client = self.client;
         let primary = self.primary.get_or_insert_with(|| key.clone()).clone();
+
         let mut backoff = client.backoff();
         loop {
             let for_update_ts = client.timestamp()?;
-            let asked = client.store.ask(&Acquire {
+            let request = Acquire {
                 keys: vec![key.clone()],
                 must_be_new: false,
                 only_if_exists: false,
@@ -103,14 +107,15 @@ impl<'a, S: Store> Transaction<'a, S> {
                 accepts_up_to: Timestamp::ZERO,
                 ttl_ms: client.config.lock_ttl_ms,
                 min_commit_ts: self.at.ts.next(),
-            });
-            match asked {
+            };
+
+            match client.store.ask(&request) {
                 Ok(values) => {
                     self.held.insert(key, for_update_ts);
                     return Ok(values.into_iter().flatten().next());
                 }
                 Err(AskError::Decision(Error::Refused(Refusal::Locked(locks)))) => {
-                    client.pass(&locks, Timestamp::ZERO, &mut backoff)?;
+                    client.resolve_locks(&locks, Timestamp::ZERO, &mut backoff)?;
                 }
                 // Another transaction committed the key after the client took `for_update_ts`.
                 // Retry with a newer timestamp, which covers that commit.
@@ -150,20 +155,22 @@ impl<'a, S: Store> Transaction<'a, S> {
         direction: Direction,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, ClientError> {
-        let own = self
+        let buffered = self
             .writes
             .iter()
             .filter(|(key, _)| range.contains(key))
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect::<Vec<_>>();
+
         // Each of the transaction's own writes can hide one stored pair, so read one additional
         // pair for each of them.
-        let stored = self.scan_store(range, direction, limit.saturating_add(own.len()))?;
+        let stored = self.scan_store(range, direction, limit.saturating_add(buffered.len()))?;
         let mut pairs: BTreeMap<_, _> = stored
             .into_iter()
             .map(|(key, value)| (key, Some(value)))
             .collect();
-        pairs.extend(own);
+        pairs.extend(buffered);
+
         let pairs = pairs
             .into_iter()
             .filter_map(|(key, value)| Some((key, value?)));
@@ -173,6 +180,7 @@ impl<'a, S: Store> Transaction<'a, S> {
         })
     }
 
+    /// Scans the committed pairs. Repeats the scan until no lock hides a pair.
     fn scan_store(
         &mut self,
         range: &KeyRange,
@@ -188,6 +196,7 @@ impl<'a, S: Store> Transaction<'a, S> {
                 max_key_bytes: usize::MAX,
                 at: self.at.clone(),
             })?;
+
             let mut pairs = Vec::with_capacity(found.len());
             let mut locks = Vec::new();
             for pair in found {
@@ -196,17 +205,22 @@ impl<'a, S: Store> Transaction<'a, S> {
                     Err(lock) => locks.push(*lock),
                 }
             }
+
             if locks.is_empty() {
                 return Ok(pairs);
             }
-            let passed = self.client.pass(&locks, self.at.ts, &mut backoff)?;
-            self.at.bypass.extend(passed);
+            let bypassed = self
+                .client
+                .resolve_locks(&locks, self.at.ts, &mut backoff)?;
+            self.at.bypass.extend(bypassed);
         }
     }
 }
 
 /// A read-only snapshot of the keys at a timestamp.
-pub struct Snapshot<'a, S>(pub(super) Transaction<'a, S>);
+pub struct Snapshot<'a, S> {
+    pub(super) transaction: Transaction<'a, S>,
+}
 
 impl<S: Store> Snapshot<'_, S> {
     /// Returns the value of `key`.
@@ -214,7 +228,7 @@ impl<S: Store> Snapshot<'_, S> {
     /// # Errors
     /// [`ClientError`]. The snapshot remains usable for other keys.
     pub fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>, ClientError> {
-        self.0.get(key)
+        self.transaction.get(key)
     }
 
     /// Returns the first `limit` pairs of `range` in the given direction.
@@ -227,6 +241,6 @@ impl<S: Store> Snapshot<'_, S> {
         direction: Direction,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, ClientError> {
-        self.0.scan(range, direction, limit)
+        self.transaction.scan(range, direction, limit)
     }
 }

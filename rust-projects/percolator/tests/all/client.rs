@@ -4,7 +4,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use percolator::client::{AskError, ClientError, Outcome, Store};
+use percolator::client::{AskError, ClientError, CommitOutcome, Store};
 use percolator::{Commit, Error, Intent, Mode, Mutation, Prewrite, Refusal, Timestamp};
 use storage::{Direction, KeyRange};
 
@@ -34,7 +34,7 @@ fn timestamps_rise_across_a_network_failure() {
 }
 
 /// Commits a transaction that writes three keys. The first key is the primary.
-fn three_keys(world: &World) -> Outcome {
+fn three_keys(world: &World) -> CommitOutcome {
     let client = world.client();
     let mut transaction = client.begin().unwrap();
     transaction.set("3", "30");
@@ -68,7 +68,10 @@ fn commit_is_undetermined_if_the_primary_never_replies() {
     let world = World::new();
     world.lose(Fate::DropReply, |message| message.commits("3"));
     let outcome = three_keys(&world);
-    assert!(matches!(outcome, Outcome::Undetermined), "{outcome:?}");
+    assert!(
+        matches!(outcome, CommitOutcome::Undetermined),
+        "{outcome:?}"
+    );
 
     world.reliable();
     assert_all_there(&world);
@@ -92,7 +95,10 @@ fn transaction_is_invisible_if_the_primary_commit_is_lost() {
     world.lose(Fate::DropRequest, |message| message.name == "commit");
     // The store never got the requests, but the client cannot know this.
     let outcome = three_keys(&world);
-    assert!(matches!(outcome, Outcome::Undetermined), "{outcome:?}");
+    assert!(
+        matches!(outcome, CommitOutcome::Undetermined),
+        "{outcome:?}"
+    );
 
     world.reliable();
     let client = world.client();
@@ -129,7 +135,7 @@ fn a_lock_blocks_writers_only_until_it_expires() {
     let start_ms = world.now_ms();
     assert!(matches!(
         dead.commit(),
-        Outcome::Aborted(ClientError::Unreachable)
+        CommitOutcome::Aborted(ClientError::Unreachable)
     ));
     assert_eq!(world.locks(), 1);
     assert!(
@@ -213,7 +219,7 @@ fn a_writer_that_gives_up_waiting_leaves_no_locks() {
     writer.set("3", "new");
     let outcome = writer.commit();
     assert!(
-        matches!(outcome, Outcome::Aborted(ClientError::StaysLocked(_))),
+        matches!(outcome, CommitOutcome::Aborted(ClientError::StaysLocked(_))),
         "{outcome:?}"
     );
     assert_eq!(world.locks(), 1, "only the lock of the live transaction");
@@ -303,7 +309,7 @@ fn a_read_only_transaction_commits_without_any_request() {
     read(&mut one, "1");
     let asked = world.asked();
     let start_ts = one.start_ts();
-    assert!(matches!(one.commit(), Outcome::Committed(at) if at == start_ts));
+    assert!(matches!(one.commit(), CommitOutcome::Committed(at) if at == start_ts));
     assert_eq!(world.asked(), asked);
 }
 

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use percolator::client::Outcome;
+use percolator::client::CommitOutcome;
 use percolator::{ConflictReason, Refusal};
 
 use crate::support::world::{World, read, refusal, scan_all};
@@ -53,7 +53,7 @@ fn play(schedule: &[&'static str]) {
 }
 
 /// Checks that a transaction was refused because another transaction committed one of its keys.
-fn assert_conflict(outcome: &Outcome) {
+fn assert_conflict(outcome: &CommitOutcome) {
     let Refusal::WriteConflict { reason, .. } = refusal(outcome) else {
         panic!("{outcome:?}");
     };

@@ -1,6 +1,6 @@
 //! The store within one process: its data after a restart, and its refusals.
 
-use percolator::client::{AskError, ClientError, Config, Outcome, Store};
+use percolator::client::{AskError, ClientError, CommitOutcome, Config, Store};
 use percolator::{
     CheckSecondaries, Client, Commit, Error, Fate, Intent, Local, Mode, Mutation, MvccReader,
     OracleError, Prewrite, Request, Timestamp,
@@ -21,7 +21,7 @@ fn data_and_timestamp_order_survive_reopening_the_store() {
     let client = Client::new(&store, Config::default());
     let mut writer = client.begin().unwrap();
     writer.set("k", "v");
-    let Outcome::Committed(commit_ts) = writer.commit() else {
+    let CommitOutcome::Committed(commit_ts) = writer.commit() else {
         panic!("not committed");
     };
 
@@ -46,7 +46,7 @@ fn a_value_over_the_limit_aborts_the_transaction() {
     assert!(
         matches!(
             outcome,
-            Outcome::Aborted(ClientError::Store(Error::Storage(
+            CommitOutcome::Aborted(ClientError::Store(Error::Storage(
                 storage::Error::ValueTooLarge { .. }
             )))
         ),
@@ -80,7 +80,7 @@ fn a_snapshot_shows_the_commits_up_to_its_timestamp() {
     for value in ["first", "second"] {
         let mut writer = client.begin().unwrap();
         writer.set("k", value);
-        let Outcome::Committed(commit_ts) = writer.commit() else {
+        let CommitOutcome::Committed(commit_ts) = writer.commit() else {
             panic!("not committed");
         };
         commits.push((commit_ts, value));

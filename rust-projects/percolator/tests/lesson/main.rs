@@ -11,7 +11,7 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 
 use lesson::{Program, lessons, run};
-use percolator::client::{AskError, Config, Outcome, Store};
+use percolator::client::{AskError, CommitOutcome, Config, Store};
 use percolator::{Client, Clock, Local, Request, Timestamp};
 use serde_json::{Value, json};
 use storage::MemoryEngine;
@@ -93,9 +93,9 @@ fn run_transactions(node: &Node) {
             }
             "commit" => {
                 result["outcome"] = json!(match transaction.take().unwrap().commit() {
-                    Outcome::Committed(_) => "committed",
-                    Outcome::Aborted(_) => "aborted",
-                    Outcome::Undetermined => "unknown",
+                    CommitOutcome::Committed(_) => "committed",
+                    CommitOutcome::Aborted(_) => "aborted",
+                    CommitOutcome::Undetermined => "unknown",
                 });
             }
             _ => continue,

@@ -2,7 +2,7 @@
 //! of a range, and invented timestamps.
 
 use bytes::Bytes;
-use percolator::client::{AskError, Outcome, Store, Transaction};
+use percolator::client::{AskError, CommitOutcome, Store, Transaction};
 use percolator::{
     Acquire, CheckSecondaries, CheckStatus, Commit, Get, Intent, LOGICAL_BITS, Mode, Mutation,
     MvccReader, Prewrite, ReadAt, Rollback, SHORT_VALUE_BYTES, Timestamp,
@@ -40,7 +40,7 @@ fn commit(key: &Bytes, start_ts: Timestamp, commit_ts: Timestamp) -> Commit {
 /// Commits the writes of an optimistic transaction in one phase or asynchronously. After one of the
 /// prewrites has got no reply, repeats it and continues in two phases. Returns `None` if the
 /// outcome is unknown; other clients then resolve the locks.
-pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Outcome> {
+pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<CommitOutcome> {
     let mutations = seen.writes.iter().map(|(key, value)| {
         Mutation::new(
             key.clone(),
@@ -82,7 +82,7 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
             two_phases
         };
         if let Some(commit_ts) = link.ask(&request).ok()?.committed {
-            return Some(Outcome::Committed(commit_ts));
+            return Some(CommitOutcome::Committed(commit_ts));
         }
     }
     link.pause(link.below(2 * CONFIG.lock_ttl_ms));
@@ -95,7 +95,7 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
         .state()
         .counters
         .count("committed after a change of mode");
-    Some(Outcome::Committed(commit_ts))
+    Some(CommitOutcome::Committed(commit_ts))
 }
 
 /// Reads `key` in a transaction of its own, and adds it to the history. A later commit below this

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use percolator::client::{CommitBy, Config, Outcome, Transaction};
+use percolator::client::{CommitBy, CommitOutcome, Config, Transaction};
 use percolator::{Client, Timestamp};
 use storage::{Direction, KeyRange};
 
@@ -134,9 +134,9 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
                 Told::Unknown,
                 "clients that died with a transaction under way",
             ),
-            None | Some(Outcome::Aborted(_)) => (Told::Aborted, "aborted"),
-            Some(Outcome::Committed(commit_ts)) => (Told::Committed(commit_ts), name),
-            Some(Outcome::Undetermined) => (Told::Unknown, "undetermined"),
+            None | Some(CommitOutcome::Aborted(_)) => (Told::Aborted, "aborted"),
+            Some(CommitOutcome::Committed(commit_ts)) => (Told::Committed(commit_ts), name),
+            Some(CommitOutcome::Undetermined) => (Told::Unknown, "undetermined"),
         };
         one.told = told;
         world.state().counters.count(what);
@@ -151,7 +151,7 @@ fn append(
     link: &Link<'_>,
     mut transaction: Transaction<'_, &Link<'_>>,
     seen: &mut Seen,
-) -> Option<Outcome> {
+) -> Option<CommitOutcome> {
     let (first, others, is_pessimistic) = {
         let random = &mut link.world.state().random;
         let others = random.below(3);
@@ -192,7 +192,7 @@ fn transfer(
     link: &Link<'_>,
     mut transaction: Transaction<'_, &Link<'_>>,
     seen: &mut Seen,
-) -> Option<Outcome> {
+) -> Option<CommitOutcome> {
     let (kind, from, to, amount) = {
         let random = &mut link.world.state().random;
         let from = random.below(ACCOUNTS);
@@ -258,10 +258,10 @@ fn transfer(
     Some(commit(link, transaction, seen))
 }
 
-fn commit(link: &Link<'_>, transaction: Transaction<'_, &Link<'_>>, seen: &Seen) -> Outcome {
+fn commit(link: &Link<'_>, transaction: Transaction<'_, &Link<'_>>, seen: &Seen) -> CommitOutcome {
     let mode_change = link.world.state().faults.mode_change;
     if seen.locked.is_empty() && link.world.state().random.chance(mode_change) {
-        unusual::commit_with_mode_change(link, seen).unwrap_or(Outcome::Undetermined)
+        unusual::commit_with_mode_change(link, seen).unwrap_or(CommitOutcome::Undetermined)
     } else {
         transaction.commit()
     }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use percolator::client::{AskError, CommitBy, Config, Outcome, Store, Transaction};
+use percolator::client::{AskError, CommitBy, CommitOutcome, Config, Store, Transaction};
 use percolator::{Client, Clock, Local, MvccReader, Refusal, Request, Timestamp};
 use storage::{KeyRange, MemoryEngine};
 
@@ -177,9 +177,9 @@ impl Store for World {
 }
 
 /// Returns the reason why the store refused a transaction. Panics for any other outcome.
-pub(crate) fn refusal(outcome: &Outcome) -> &Refusal {
+pub(crate) fn refusal(outcome: &CommitOutcome) -> &Refusal {
     match outcome {
-        Outcome::Aborted(error) => error.refusal().unwrap(),
+        CommitOutcome::Aborted(error) => error.refusal().unwrap(),
         _ => panic!("{outcome:?}"),
     }
 }
