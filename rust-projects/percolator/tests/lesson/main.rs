@@ -85,10 +85,8 @@ fn run_transactions(node: &Node) {
                 result["value"] = value.unwrap().as_ref().map(messages::text).into();
             }
             "set" => {
-                let (key, value) = (
-                    messages::bytes(&event["key"]),
-                    messages::bytes(&event["value"]),
-                );
+                let key = messages::bytes(&event["key"]);
+                let value = messages::bytes(&event["value"]);
                 transaction.as_mut().unwrap().set(key, value);
             }
             "commit" => {

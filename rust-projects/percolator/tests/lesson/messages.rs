@@ -38,7 +38,8 @@ pub(crate) fn encode<R: Request>(request: &R) -> Value {
         else {
             panic!("the lab only sets keys");
         };
-        let (value, primary) = (text(value), text(&it.primary));
+        let value = text(value);
+        let primary = text(&it.primary);
         (
             key,
             it.start_ts,
@@ -86,11 +87,11 @@ pub(crate) fn execute(store: &impl Store, message: &Value) -> Value {
 }
 
 fn ask(store: &impl Store, message: &Value) -> Result<Value, AskError> {
-    let (key, start_ts) = (bytes(&message["key"]), timestamp(&message["ts"]));
-    let (keys, commit_ts) = (
-        vec![key.clone()],
-        message["commit_ts"].as_u64().map(Timestamp),
-    );
+    let key = bytes(&message["key"]);
+    let keys = vec![key.clone()];
+    let start_ts = timestamp(&message["ts"]);
+    let commit_ts = message["commit_ts"].as_u64().map(Timestamp);
+
     Ok(match message["type"].as_str().unwrap() {
         Get::NAME => {
             let mut at = ReadAt::new(start_ts);
@@ -112,7 +113,8 @@ fn ask(store: &impl Store, message: &Value) -> Result<Value, AskError> {
             json!({"min_commit_ts": reply.min_commit_ts.0, "commit_ts": reply.committed.map(|ts| ts.0)})
         }
         Commit::NAME => {
-            let (commit_ts, held) = (commit_ts.unwrap(), KeyRange::all());
+            let commit_ts = commit_ts.unwrap();
+            let held = KeyRange::all();
             json!({"commit_ts": store.ask(&Commit { keys, start_ts, commit_ts, held })?.0})
         }
         Resolve::NAME => store
@@ -177,7 +179,8 @@ pub(crate) fn decode_reply<R: Request>(message: &Value) -> Result<R::Reply, AskE
 /// Returns a refusal of the right kind. The client reads only the locks in a refusal, and treats
 /// all other kinds alike.
 fn decode_refusal(kind: &str, lock: &Value) -> Refusal {
-    let (start_ts, key) = (Timestamp::ZERO, Bytes::new());
+    let start_ts = Timestamp::ZERO;
+    let key = Bytes::new();
     match kind {
         "locked" => Refusal::Locked(vec![decode_lock(lock)]),
         "commit_ts expired" => Refusal::CommitTsExpired {
@@ -204,10 +207,8 @@ fn encode_lock(lock: &LockInfo) -> Value {
 }
 
 fn decode_lock(lock: &Value) -> LockInfo {
-    let (start_ts, primary, ttl_ms) = (
-        timestamp(&lock[1]),
-        bytes(&lock[2]),
-        lock[3].as_u64().unwrap(),
-    );
+    let start_ts = timestamp(&lock[1]);
+    let primary = bytes(&lock[2]);
+    let ttl_ms = lock[3].as_u64().unwrap();
     Lock::new(LockKind::Put, start_ts, primary, ttl_ms).info(&bytes(&lock[0]))
 }

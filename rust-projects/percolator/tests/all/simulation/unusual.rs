@@ -47,8 +47,10 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Co
             value.clone().map_or(Intent::Delete, Intent::Put),
         )
     });
-    let (mutations, start_ts): (Vec<_>, _) = (mutations.collect(), seen.start_ts);
+    let mutations: Vec<_> = mutations.collect();
+    let start_ts = seen.start_ts;
     let keys: Vec<_> = seen.writes.keys().cloned().collect();
+
     let max_read_ts = Timestamp::ZERO;
     let (mode, chunk_keys) = match link.below(2) {
         0 => (Mode::OnePhase { max_read_ts }, keys.len()),
@@ -63,6 +65,7 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Co
             )
         }
     };
+
     let unanswered = link.below(keys.len().div_ceil(chunk_keys) as u64) as usize;
     let min_commit_ts = link.timestamp().ok()?.next();
     for (number, chunk) in mutations.chunks(chunk_keys).enumerate() {
@@ -85,6 +88,8 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Co
             return Some(CommitOutcome::Committed(commit_ts));
         }
     }
+
+    // The locks sometimes expire before the second phase.
     link.pause(link.below(2 * CONFIG.lock_ttl_ms));
     let commit_ts = link.timestamp().ok()?;
     let commit_ts = link.ask(&commit(&keys[0], start_ts, commit_ts)).ok()?;
@@ -103,15 +108,14 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Co
 fn read(link: &Link<'_>, key: &Bytes) -> Option<()> {
     let from = link.world.state().moment;
     let start_ts = link.timestamp().ok()?;
-    let (key, at) = (key.clone(), ReadAt::new(start_ts));
-    let value = link
-        .ask(&Get {
-            key: key.clone(),
-            at,
-        })
-        .ok()?;
+    let request = Get {
+        key: key.clone(),
+        at: ReadAt::new(start_ts),
+    };
+    let value = link.ask(&request).ok()?;
+
     let mut seen = Seen::new(from, start_ts);
-    seen.reads.insert(key, value);
+    seen.reads.insert(key.clone(), value);
     link.world.state().single_reads.push(seen);
     Some(())
 }

@@ -114,6 +114,7 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
         let Ok(transaction) = connection.begin() else {
             continue;
         };
+
         let faults = world.state().faults;
         if world.state().random.chance(faults.range_deletion) {
             unusual::write_deleted_table(&link, transaction);
@@ -122,6 +123,7 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
             let _ = unusual::invent_timestamp(&link, transaction.start_ts());
             continue;
         }
+
         let mut one = Seen::new(from, transaction.start_ts());
         let body = match world.state().random.below(3) {
             0 => append,
@@ -129,6 +131,7 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
         };
         let outcome = body(&link, transaction, &mut one);
         one.to = world.state().moment;
+
         let (told, what) = match outcome {
             _ if link.has_crashed() => (
                 Told::Unknown,
@@ -178,6 +181,7 @@ fn append(
             seen.reads.insert(key.clone(), value.clone());
             value
         };
+
         if !is_read_only {
             let value = appended(value.as_ref(), writer);
             transaction.set(key.clone(), value.clone());
@@ -199,6 +203,7 @@ fn transfer(
         let to = (from + 1 + random.below(ACCOUNTS - 1)) % ACCOUNTS;
         (random.below(4), from, to, 1 + random.below(BALANCE))
     };
+
     if kind == 0 {
         let direction = match amount % 2 {
             0 => Direction::Forward,
@@ -212,6 +217,7 @@ fn transfer(
             .extend(pairs.into_iter().map(|(key, value)| (key, Some(value))));
         return Some(transaction.commit());
     }
+
     let is_pessimistic = kind == 1;
     for number in [from, to] {
         let key = account(number);
@@ -235,12 +241,14 @@ fn transfer(
             .counters
             .count("locked before they commit");
     }
+
     let balances = if is_pessimistic {
         &seen.locked
     } else {
         &seen.reads
     };
-    let (from, to) = (account(from), account(to));
+    let from = account(from);
+    let to = account(to);
     let amount = amount.min(balance(balances[&from].as_ref()));
     let writer = transaction.start_ts();
     for (key, balance) in [

@@ -222,7 +222,8 @@ fn change(engine: &MemoryEngine, name: &str, mut words: Words<'_>) -> String {
 /// Runs the commands whose first argument is a start timestamp or the safe point.
 fn finish(engine: &MemoryEngine, name: &str, words: &Words<'_>) -> String {
     let plain = &words.plain;
-    let (start_ts, rest) = (timestamp(plain[0]), &plain[1..]);
+    let start_ts = timestamp(plain[0]);
+    let rest = &plain[1..];
     match name {
         "commit" => {
             let held = words
@@ -340,7 +341,8 @@ fn apply<R: Request>(
     match request.execute(MvccReader::new(engine)) {
         Ok(effects) => {
             engine.write(&effects.changes).unwrap();
-            let (reply, changes) = (tell(&effects.reply), draw::changes(&effects.changes));
+            let reply = tell(&effects.reply);
+            let changes = draw::changes(&effects.changes);
             format!("  {reply}\n{changes}")
         }
         Err(error) => refused(&error),
