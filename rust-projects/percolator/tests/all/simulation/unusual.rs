@@ -2,7 +2,7 @@
 //! of a range, and invented timestamps.
 
 use bytes::Bytes;
-use percolator::client::{AskError, Outcome, Store, Transaction};
+use percolator::client::{AskError, CommitOutcome, Store, Transaction};
 use percolator::{
     Acquire, CheckSecondaries, CheckStatus, Commit, Get, Intent, LOGICAL_BITS, Mode, Mutation,
     MvccReader, Prewrite, ReadAt, Rollback, SHORT_VALUE_BYTES, Timestamp,
@@ -40,15 +40,17 @@ fn commit(key: &Bytes, start_ts: Timestamp, commit_ts: Timestamp) -> Commit {
 /// Commits the writes of an optimistic transaction in one phase or asynchronously. After one of the
 /// prewrites has got no reply, repeats it and continues in two phases. Returns `None` if the
 /// outcome is unknown; other clients then resolve the locks.
-pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Outcome> {
+pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<CommitOutcome> {
     let mutations = seen.writes.iter().map(|(key, value)| {
         Mutation::new(
             key.clone(),
             value.clone().map_or(Intent::Delete, Intent::Put),
         )
     });
-    let (mutations, start_ts): (Vec<_>, _) = (mutations.collect(), seen.start_ts);
+    let mutations: Vec<_> = mutations.collect();
+    let start_ts = seen.start_ts;
     let keys: Vec<_> = seen.writes.keys().cloned().collect();
+
     let max_read_ts = Timestamp::ZERO;
     let (mode, chunk_keys) = match link.below(2) {
         0 => (Mode::OnePhase { max_read_ts }, keys.len()),
@@ -63,6 +65,7 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
             )
         }
     };
+
     let unanswered = link.below(keys.len().div_ceil(chunk_keys) as u64) as usize;
     let min_commit_ts = link.timestamp().ok()?.next();
     for (number, chunk) in mutations.chunks(chunk_keys).enumerate() {
@@ -82,9 +85,11 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
             two_phases
         };
         if let Some(commit_ts) = link.ask(&request).ok()?.committed {
-            return Some(Outcome::Committed(commit_ts));
+            return Some(CommitOutcome::Committed(commit_ts));
         }
     }
+
+    // The locks sometimes expire before the second phase.
     link.pause(link.below(2 * CONFIG.lock_ttl_ms));
     let commit_ts = link.timestamp().ok()?;
     let commit_ts = link.ask(&commit(&keys[0], start_ts, commit_ts)).ok()?;
@@ -95,7 +100,7 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
         .state()
         .counters
         .count("committed after a change of mode");
-    Some(Outcome::Committed(commit_ts))
+    Some(CommitOutcome::Committed(commit_ts))
 }
 
 /// Reads `key` in a transaction of its own, and adds it to the history. A later commit below this
@@ -103,15 +108,14 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
 fn read(link: &Link<'_>, key: &Bytes) -> Option<()> {
     let from = link.world.state().moment;
     let start_ts = link.timestamp().ok()?;
-    let (key, at) = (key.clone(), ReadAt::new(start_ts));
-    let value = link
-        .ask(&Get {
-            key: key.clone(),
-            at,
-        })
-        .ok()?;
+    let request = Get {
+        key: key.clone(),
+        at: ReadAt::new(start_ts),
+    };
+    let value = link.ask(&request).ok()?;
+
     let mut seen = Seen::new(from, start_ts);
-    seen.reads.insert(key, value);
+    seen.reads.insert(key.clone(), value);
     link.world.state().single_reads.push(seen);
     Some(())
 }
