@@ -3,8 +3,9 @@
 //! # What it is
 //!
 //! A contract, the *registry*, stores a commitment for each user. A login proves knowledge of the
-//! committed numbers, for one challenge: [`statement`] describes what is proved, [`client`] derives
-//! the numbers from password and key file, [`salts`] stores their salts.
+//! committed numbers, for one challenge: [`statement`] describes what is proved, [`circuit`] has
+//! its constraints, [`client`] derives the numbers from password and key file, [`salts`] stores
+//! their salts.
 //!
 //! # What it guarantees
 //!
@@ -17,6 +18,7 @@
 //! registry, or records one login, can guess passwords**, at the price of one Argon2id for each
 //! guess, unless the commitment also hides a key file, which is the default.
 
+pub mod circuit;
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod client;

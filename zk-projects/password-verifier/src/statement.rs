@@ -26,9 +26,7 @@ use ark_bn254::Fr;
 use ark_ff::{PrimeField, UniformRand};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
 use gadgets::context::{self, Word, abi_encode_address, abi_encode_uint, keccak};
-use gadgets::poseidon::{hash, hash_variables};
-use gadgets::prelude::*;
-use proof::circuit::{R1csCircuit, unpack};
+use gadgets::poseidon::hash;
 use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::ZeroizeOnDrop;
@@ -183,25 +181,6 @@ impl Statement for Login {
             context: challenge.context(),
         };
         (public, private)
-    }
-}
-
-impl R1csCircuit for Login {
-    /// Adds 261 constraints for the hash, one that compares it with the commitment, and one for the
-    /// context.
-    fn synthesize(
-        cs: &ConstraintSystemRef<Fr>,
-        public: &[FpVar<Fr>],
-        private: &Private,
-    ) -> Result<(), SynthesisError> {
-        let [commitment, context] = unpack(public);
-        let identity = private_input(cs, "identity", || Ok(private.identity))?;
-        let password = private_input(cs, "password", || Ok(private.password))?;
-        let key = private_input(cs, "key", || Ok(private.key))?;
-
-        let computed = hash_variables(&[identity, password, key])?;
-        computed.enforce_equal(commitment)?;
-        context::constrain_unused_input(context)
     }
 }
 

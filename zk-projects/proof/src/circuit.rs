@@ -1,7 +1,7 @@
 //! Statements as rank-1 constraint systems: the circuits that Groth16 proves.
 
 use ark_bn254::Fr;
-use ark_relations::gr1cs::SynthesisMode;
+use ark_relations::gr1cs::{ConstraintSynthesizer, SynthesisMode};
 use gadgets::prelude::*;
 
 use crate::arkworks::{new_system, read_r1cs, read_witness};
@@ -23,6 +23,26 @@ pub trait R1csCircuit: Statement {
         public: &[FpVar<Fr>],
         private: &Self::Private,
     ) -> Result<(), SynthesisError>;
+}
+
+/// A statement with its inputs as a circuit of arkworks, for libraries such as `ark-groth16`.
+pub struct Synthesizer<'a, S: Statement> {
+    public: &'a S::Public,
+    private: &'a S::Private,
+}
+
+impl<'a, S: Statement> Synthesizer<'a, S> {
+    /// Creates the circuit. A setup ignores the values, so it can use [`Statement::example`].
+    pub fn new(public: &'a S::Public, private: &'a S::Private) -> Self {
+        Self { public, private }
+    }
+}
+
+impl<S: R1csCircuit> ConstraintSynthesizer<Fr> for Synthesizer<'_, S> {
+    fn generate_constraints(self, cs: ConstraintSystemRef<Fr>) -> Result<(), SynthesisError> {
+        let public = Vec::new_input(cs.clone(), || Ok(S::public_inputs(self.public)))?;
+        S::synthesize(&cs, &public, self.private)
+    }
 }
 
 /// Returns the public inputs as an array: `let [root, context] = unpack(public)`.
