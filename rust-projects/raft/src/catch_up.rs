@@ -8,12 +8,12 @@ use std::ops::RangeInclusive;
 
 use crate::core::{Core, RoleState};
 use crate::log::Log;
-use crate::progress::Progress;
+use crate::progress::{IfNoEntries, Progress};
 use crate::{Configuration, Entry, Index, LogId, NodeId};
 
 /// The leader's knowledge of the entries that the caller keeps for one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Kept {
+pub(crate) struct KeptEntries {
     /// The last entry of the follower's snapshot, and then the first entry of each later term.
     terms: Vec<LogId>,
     /// The part of the entries that was loaded last.
@@ -21,10 +21,10 @@ pub(crate) struct Kept {
     is_loading: bool,
 }
 
-impl Kept {
+impl KeptEntries {
     /// Returns true if the entries from index `first` on are kept.
     pub(crate) fn covers(&self, first: Index) -> bool {
-        first > self.terms[0].index
+        first > self.snapshot_last().index
     }
 
     /// Returns the loaded part if it contains the entry at `index`.
@@ -37,15 +37,29 @@ impl Kept {
     /// `log` is the leader's log.
     pub(crate) fn load(&mut self, first: Index, log: &Log) -> Option<RangeInclusive<Index>> {
         self.loaded = None;
-        (!std::mem::replace(&mut self.is_loading, true)).then(|| first..=log.start().index)
+        if self.is_loading {
+            return None;
+        }
+
+        self.is_loading = true;
+        Some(first..=log.start().index)
     }
 
-    fn take(&mut self, first: Index, entries: Vec<Entry>) {
+    /// Returns the last entry of the follower's snapshot.
+    fn snapshot_last(&self) -> LogId {
+        self.terms[0]
+    }
+
+    /// Stores the entries that the caller has loaded. `first` is the index of the first one.
+    fn finish_loading(&mut self, first: Index, entries: Vec<Entry>) {
         self.is_loading = false;
+
         // An answer to a request for an earlier snapshot can begin too early.
         if let Some(before) = self.terms.iter().rfind(|id| id.index < first) {
             let mut log = Log::new(LogId::new(before.term, first - 1), Configuration::default());
-            entries.into_iter().for_each(|entry| log.push(entry));
+            for entry in entries {
+                log.push(entry);
+            }
             self.loaded = Some(log);
         }
     }
@@ -63,8 +77,9 @@ impl Core {
                 terms.push(entry.id);
             }
         }
+
         if let Some(progress) = self.progress_of(peer) {
-            progress.kept = Some(Kept {
+            progress.kept = Some(KeptEntries {
                 terms,
                 loaded: None,
                 is_loading: false,
@@ -83,32 +98,35 @@ impl Core {
     /// Returns each follower for which entries are kept, and the index of the first entry that it
     /// needs. Only a leader keeps entries.
     pub fn kept_entries(&self) -> impl Iterator<Item = (NodeId, Index)> {
-        let followers = match &self.part {
+        let followers = match &self.role {
             RoleState::Leader(leader) => Some(&leader.progress),
             _ => None,
         };
+
         followers
             .into_iter()
             .flatten()
             .filter_map(|(&peer, progress)| {
-                let snapshot = progress.kept.as_ref()?.terms[0];
+                let snapshot = progress.kept.as_ref()?.snapshot_last();
                 Some((peer, progress.matched.max(snapshot.index) + 1))
             })
     }
 
+    /// Handles [`crate::Input::Loaded`]: sends the loaded entries to `peer`.
     pub(crate) fn loaded(&mut self, peer: NodeId, entries: Vec<Entry>) {
         let Some(progress) = self.progress_of(peer) else {
             return;
         };
+
         match (&mut progress.kept, entries.first()) {
-            (Some(kept), Some(first)) => kept.take(first.id.index, entries),
+            (Some(kept), Some(first)) => kept.finish_loading(first.id.index, entries),
             _ => progress.kept = None,
         }
-        self.replicate_to(peer, false);
+        self.replicate_to(peer, IfNoEntries::Wait);
     }
 
     fn progress_of(&mut self, peer: NodeId) -> Option<&mut Progress> {
-        match &mut self.part {
+        match &mut self.role {
             RoleState::Leader(leader) => leader.progress.get_mut(&peer),
             _ => None,
         }

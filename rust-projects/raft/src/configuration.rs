@@ -101,12 +101,13 @@ impl Configuration {
     /// voters. For example, if `value` returns match indexes, the result is the index that may be
     /// committed.
     pub fn quorum<T: Ord + Copy>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
-        let of_half = |half: &BTreeSet<NodeId>| {
+        let majority_value = |half: &BTreeSet<NodeId>| {
             let mut values: Vec<_> = half.iter().map(|&node| value(node)).collect();
             values.sort_unstable_by(|a, b| b.cmp(a));
             values.get(half.len() / 2).copied()
         };
-        match (of_half(&self.voters), of_half(&self.outgoing)) {
+
+        match (majority_value(&self.voters), majority_value(&self.outgoing)) {
             (Some(new), Some(old)) => Some(new.min(old)),
             (new, _) => new,
         }
@@ -116,26 +117,12 @@ impl Configuration {
     /// without voters never wins.
     #[must_use]
     pub fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
-        let of_half = |half: &BTreeSet<NodeId>| {
-            let count = |wanted| {
-                half.iter()
-                    .filter(|node| answers.get(node) == Some(&wanted))
-                    .count()
-            };
-            let majority = half.len() / 2 + 1;
-            if count(true) >= majority {
-                VoteResult::Won
-            } else if count(false) + majority > half.len() {
-                VoteResult::Lost
-            } else {
-                VoteResult::Pending
-            }
-        };
-        let new = of_half(&self.voters);
+        let new = tally_majority(&self.voters, answers);
         if !self.is_joint() {
             return new;
         }
-        match (new, of_half(&self.outgoing)) {
+
+        match (new, tally_majority(&self.outgoing, answers)) {
             (VoteResult::Won, VoteResult::Won) => VoteResult::Won,
             (VoteResult::Lost, _) | (_, VoteResult::Lost) => VoteResult::Lost,
             _ => VoteResult::Pending,
@@ -165,6 +152,8 @@ impl Configuration {
         if voters == self.voters && learners == self.learners {
             return Err(ChangeError::Nothing);
         }
+
+        // Learners do not count in a majority, so they can change in one step.
         if voters == self.voters {
             return Ok(Self {
                 voters,
@@ -172,6 +161,8 @@ impl Configuration {
                 ..Self::default()
             });
         }
+
+        // A voter that becomes a learner must keep its vote until the change ends.
         let (incoming_learners, learners) = learners
             .into_iter()
             .partition(|learner| self.voters.contains(learner));
@@ -197,6 +188,28 @@ impl Configuration {
                 .collect(),
             incoming_learners: BTreeSet::new(),
         }
+    }
+}
+
+/// Returns the result of an election that needs a simple majority of `voters`.
+fn tally_majority(voters: &BTreeSet<NodeId>, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
+    let mut granted = 0;
+    let mut refused = 0;
+    for voter in voters {
+        match answers.get(voter) {
+            Some(true) => granted += 1,
+            Some(false) => refused += 1,
+            None => {}
+        }
+    }
+
+    let majority = voters.len() / 2 + 1;
+    if granted >= majority {
+        VoteResult::Won
+    } else if voters.len() - refused < majority {
+        VoteResult::Lost
+    } else {
+        VoteResult::Pending
     }
 }
 

@@ -97,6 +97,7 @@ impl Start {
     #[must_use]
     pub fn reconcile(&mut self, state: LogId, configuration: &Configuration) -> bool {
         self.applied = state.index;
+
         let is_held = state.index <= self.compacted.index
             || self.entries.iter().any(|entry| entry.id == state);
         if !is_held {
@@ -104,6 +105,7 @@ impl Start {
             self.configuration = configuration.clone();
             self.entries.clear();
         }
+
         // A snapshot can come from a term that this server has not stored. The new term need not be
         // written: each start computes it again.
         if state.term > self.hard_state.term {
@@ -112,6 +114,7 @@ impl Start {
                 voted_for: None,
             };
         }
+
         !is_held
     }
 
@@ -125,6 +128,7 @@ impl Start {
             self.configuration = snapshot.configuration;
             self.entries.clear();
         }
+
         let Some(first) = write.entries.first().map(|entry| entry.id.index) else {
             return true;
         };
@@ -159,6 +163,8 @@ pub enum Role {
     Leader,
 }
 
+/// The role of a server, with the state that only this role has. A candidate has the answers so
+/// far: true for each voter that has granted its vote.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum RoleState {
     Follower,
@@ -180,7 +186,7 @@ pub struct Core {
     pub(crate) committed: Index,
     /// Index of the last entry that was returned to the caller to be applied.
     pub(crate) applied: Index,
-    pub(crate) part: RoleState,
+    pub(crate) role: RoleState,
     /// The leader of the current term; `None` if this server does not know it.
     pub(crate) leader: Option<NodeId>,
     pub(crate) heard_from_leader: Time,
@@ -191,7 +197,8 @@ pub struct Core {
     pub(crate) snapshot: Option<SnapshotMeta>,
     /// Ids of the reads for which this follower has asked the leader for the commit index, and has
     /// no answer yet.
-    pub(crate) asked: BTreeSet<u64>,
+    pub(crate) forwarded_reads: BTreeSet<u64>,
+    /// The outputs that the current step has collected so far.
     pub(crate) out: Outputs,
 }
 
@@ -204,6 +211,8 @@ impl Core {
         for entry in start.entries {
             log.push(entry);
         }
+
+        // The commit index is not stored, but all applied entries are known to be committed.
         let applied = start.applied.clamp(log.start().index, log.last().index);
         let mut core = Self {
             random: Random::new(seed),
@@ -213,16 +222,17 @@ impl Core {
             log,
             committed: applied,
             applied,
-            part: RoleState::Follower,
+            role: RoleState::Follower,
             leader: None,
             heard_from_leader: now,
             delayed_until: Time::ZERO,
             election_deadline: now,
             snapshot: None,
-            asked: BTreeSet::new(),
+            forwarded_reads: BTreeSet::new(),
             out: Outputs::default(),
             config,
         };
+
         core.postpone_election();
         core
     }
@@ -232,6 +242,7 @@ impl Core {
     #[must_use]
     pub fn step(&mut self, now: Time, input: Input) -> Outputs {
         self.now = self.now.max(now);
+
         match input {
             Input::Tick => {}
             Input::Message(envelope) => self.receive(envelope),
@@ -248,7 +259,8 @@ impl Core {
             Input::Campaign => self.campaign(),
             Input::Heartbeat => self.heartbeat(),
         }
-        self.keep_deadlines();
+
+        self.handle_timeouts();
         self.finish()
     }
 
@@ -256,7 +268,7 @@ impl Core {
     /// before. `None` means that no tick is needed.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
-        match &self.part {
+        match &self.role {
             RoleState::Leader(leader) => {
                 let transfer = leader.transfer.as_ref().map(|transfer| transfer.deadline);
                 [
@@ -272,18 +284,21 @@ impl Core {
         }
     }
 
-    fn keep_deadlines(&mut self) {
-        let RoleState::Leader(leader) = &mut self.part else {
+    /// Starts an election, cancels a transfer, steps down or sends heartbeats, if it is time to.
+    fn handle_timeouts(&mut self) {
+        let RoleState::Leader(leader) = &mut self.role else {
             if self.now >= self.election_deadline && self.may_campaign() {
                 self.campaign();
             }
             return;
         };
+
         leader
             .transfer
             .take_if(|transfer| transfer.deadline <= self.now);
+
         let heartbeat_is_due = leader.heartbeat_deadline <= self.now;
-        if let RoleState::Leader(leader) = &self.part
+        if let RoleState::Leader(leader) = &self.role
             && self
                 .quorum_deadline(leader)
                 .is_some_and(|deadline| deadline <= self.now)
@@ -303,6 +318,7 @@ impl Core {
         if let Some(write) = &mut out.write {
             write.number = self.writes.begin(self.log.last().index);
         }
+
         for outgoing in &mut out.messages {
             outgoing
                 .after
@@ -361,10 +377,12 @@ impl Core {
         }
     }
 
+    /// Changes the term and vote, and adds them to the disk write of this step.
     pub(crate) fn set_hard_state(&mut self, hard_state: HardState) {
         if hard_state == self.hard_state {
             return;
         }
+
         self.hard_state = hard_state;
         self.writes.change_hard_state();
         self.write().hard_state = Some(hard_state);
@@ -374,19 +392,20 @@ impl Core {
     /// towards a majority.
     fn persisted(&mut self, number: WriteNumber) {
         self.writes.complete(number);
-        if let RoleState::Leader(leader) = &mut self.part {
+
+        if let RoleState::Leader(leader) = &mut self.role {
             let own = leader.progress_mut(self.config.id);
-            own.matched(self.writes.stable(), &self.log);
+            own.record_match(self.writes.stable(), &self.log);
             self.advance_commit();
         }
         self.count_own_vote();
-        self.hand_out_committed();
+        self.output_committed();
     }
 
     /// Adds the entries that are committed and durable on this server to the outputs, to be
     /// applied. An entry can be committed before it is durable on this server. If such an entry
     /// were applied, the state machine could be ahead of the log after a crash.
-    pub(crate) fn hand_out_committed(&mut self) {
+    pub(crate) fn output_committed(&mut self) {
         let last = self.committed.min(self.writes.stable());
         if last > self.applied {
             let entries = self.log.range(self.applied + 1, last).cloned();
@@ -413,7 +432,7 @@ impl Core {
     /// Returns the role of this server.
     #[must_use]
     pub fn role(&self) -> Role {
-        match self.part {
+        match self.role {
             RoleState::Follower => Role::Follower,
             RoleState::PreCandidate(_) => Role::PreCandidate,
             RoleState::Candidate(_) => Role::Candidate,
@@ -507,7 +526,7 @@ impl Core {
     /// Returns the replication progress of each member, including this leader. Returns nothing if
     /// this server is not the leader.
     pub fn progress(&self) -> impl Iterator<Item = PeerProgress> {
-        let leader = match &self.part {
+        let leader = match &self.role {
             RoleState::Leader(leader) => Some(leader),
             _ => None,
         };
@@ -529,7 +548,7 @@ impl Core {
     /// is not the leader.
     #[must_use]
     pub fn heartbeat_round(&self) -> u64 {
-        match &self.part {
+        match &self.role {
             RoleState::Leader(leader) => leader.reads.round,
             _ => 0,
         }

@@ -6,8 +6,17 @@ use crate::configuration::VoteResult;
 use crate::core::{Core, RoleState};
 use crate::leader::Leader;
 use crate::progress::Progress;
-use crate::reads::{Question, Reads};
+use crate::reads::{ReadRequest, Reads};
 use crate::{HardState, LogId, Message, NodeId, Payload, ReadState, Term, Time};
+
+/// The reason why a server starts an election.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ElectionCause {
+    /// A majority would vote for this server.
+    PreVoteWon,
+    /// The leader transfers its leadership to this server.
+    Transfer,
+}
 
 impl Core {
     /// Returns whether this server may start an election. It must be a voter in the committed
@@ -37,48 +46,56 @@ impl Core {
 
     /// Starts a pre-vote: asks the other voters whether they would vote for this server.
     pub(crate) fn campaign(&mut self) {
-        if matches!(self.part, RoleState::Leader(_)) || !self.may_campaign() {
+        if matches!(self.role, RoleState::Leader(_)) || !self.may_campaign() {
             return;
         }
+
         self.leader = None;
-        self.fail_asked();
+        self.fail_forwarded_reads();
         self.postpone_election();
-        self.part = RoleState::PreCandidate(BTreeMap::from([(self.config.id, true)]));
+        self.role = RoleState::PreCandidate(BTreeMap::from([(self.config.id, true)]));
+
         let last = self.log.last();
         self.ask_electorate(self.hard_state.term + 1, &Message::PreVote { last });
         self.count_votes();
     }
 
     /// Starts an election in a new term (section 5.2). This server's vote for itself counts once
-    /// the vote is durable. `forced` is true if the previous leader asked for this election, to
-    /// transfer its leadership.
-    pub(crate) fn start_election(&mut self, forced: bool) {
+    /// the vote is durable.
+    pub(crate) fn start_election(&mut self, cause: ElectionCause) {
         self.set_hard_state(HardState {
             term: self.hard_state.term + 1,
             voted_for: Some(self.config.id),
         });
+
         self.leader = None;
-        self.fail_asked();
+        self.fail_forwarded_reads();
         self.postpone_election();
-        self.part = RoleState::Candidate(BTreeMap::new());
-        let last = self.log.last();
-        let question = Message::Vote { last, forced };
-        self.ask_electorate(self.hard_state.term, &question);
+        self.role = RoleState::Candidate(BTreeMap::new());
+
+        let request = Message::Vote {
+            last: self.log.last(),
+            forced: cause == ElectionCause::Transfer,
+        };
+        self.ask_electorate(self.hard_state.term, &request);
     }
 
-    fn ask_electorate(&mut self, term: Term, question: &Message) {
+    /// Sends `request` to all other voters.
+    fn ask_electorate(&mut self, term: Term, request: &Message) {
         let (_, configuration) = self.log.configuration();
         let others: Vec<_> = configuration
             .electorate()
             .filter(|&node| node != self.config.id)
             .collect();
+
         for node in others {
-            self.send_in_term(node, term, question.clone());
+            self.send_in_term(node, term, request.clone());
         }
     }
 
+    /// Counts a candidate's vote for itself, if the vote is durable.
     pub(crate) fn count_own_vote(&mut self) {
-        if let RoleState::Candidate(votes) = &mut self.part
+        if let RoleState::Candidate(votes) = &mut self.role
             && self.writes.is_durable(self.writes.hard_state())
         {
             votes.insert(self.config.id, true);
@@ -89,15 +106,17 @@ impl Core {
     /// Counts the answers to a pre-vote or an election. Starts the election after a won pre-vote,
     /// and becomes the leader after a won election.
     fn count_votes(&mut self) {
-        let (RoleState::PreCandidate(votes) | RoleState::Candidate(votes)) = &self.part else {
+        let (RoleState::PreCandidate(votes) | RoleState::Candidate(votes)) = &self.role else {
             return;
         };
-        match self.log.configuration().1.tally(votes) {
-            VoteResult::Won if matches!(self.part, RoleState::PreCandidate(_)) => {
-                self.start_election(false);
+
+        let (_, configuration) = self.log.configuration();
+        match configuration.tally(votes) {
+            VoteResult::Won if matches!(self.role, RoleState::PreCandidate(_)) => {
+                self.start_election(ElectionCause::PreVoteWon);
             }
             VoteResult::Won => self.become_leader(),
-            VoteResult::Lost => self.part = RoleState::Follower,
+            VoteResult::Lost => self.role = RoleState::Follower,
             VoteResult::Pending => {}
         }
     }
@@ -105,8 +124,8 @@ impl Core {
     /// Answers a candidate's request for this server's vote. `last` is the last entry of the
     /// candidate's log.
     pub(crate) fn handle_vote(&mut self, from: NodeId, term: Term, last: LogId) {
-        let free = self.hard_state.voted_for.is_none_or(|voted| voted == from);
-        let granted = term == self.hard_state.term && free && self.would_elect(last);
+        let may_vote = self.hard_state.voted_for.is_none_or(|voted| voted == from);
+        let granted = term == self.hard_state.term && may_vote && self.is_up_to_date(last);
         if granted {
             self.set_hard_state(HardState {
                 voted_for: Some(from),
@@ -114,11 +133,14 @@ impl Core {
             });
             self.postpone_election();
         }
+
         self.send(from, Message::VoteReply { granted });
     }
 
-    pub(crate) fn pre_vote_asked(&mut self, from: NodeId, term: Term, last: LogId) {
-        let granted = term > self.hard_state.term && self.would_elect(last);
+    /// Tells a server whether it would get this server's vote in `term`. Changes no state.
+    pub(crate) fn handle_pre_vote(&mut self, from: NodeId, term: Term, last: LogId) {
+        let granted = term > self.hard_state.term && self.is_up_to_date(last);
+
         // A refusal contains this server's own term, so that a candidate with an older term learns
         // the current one. Otherwise its requests would fail forever.
         let term = if granted { term } else { self.hard_state.term };
@@ -127,20 +149,21 @@ impl Core {
 
     /// Returns whether a log that ends with entry `last` is at least as up-to-date as this server's
     /// log (section 5.4.1).
-    fn would_elect(&self, last: LogId) -> bool {
+    fn is_up_to_date(&self, last: LogId) -> bool {
         last >= self.log.last()
     }
 
     /// Returns whether this server heard from a leader recently. In this case it ignores requests
     /// for its vote, because a removed server may have sent them (section 6).
     pub(crate) fn hears_leader(&self) -> bool {
-        matches!(self.part, RoleState::Leader(_))
-            || self.leader.is_some()
-                && self.now < self.heard_from_leader + self.config.leader_stickiness
+        if matches!(self.role, RoleState::Leader(_)) {
+            return true;
+        }
+        self.leader.is_some() && self.now < self.heard_from_leader + self.config.leader_stickiness
     }
 
-    pub(crate) fn pre_vote_answered(&mut self, from: NodeId, term: Term, granted: bool) {
-        if let RoleState::PreCandidate(votes) = &mut self.part
+    pub(crate) fn handle_pre_vote_reply(&mut self, from: NodeId, term: Term, granted: bool) {
+        if let RoleState::PreCandidate(votes) = &mut self.role
             && (!granted || term == self.hard_state.term + 1)
         {
             votes.insert(from, granted);
@@ -149,7 +172,7 @@ impl Core {
     }
 
     pub(crate) fn handle_vote_reply(&mut self, from: NodeId, granted: bool) {
-        if let RoleState::Candidate(votes) = &mut self.part {
+        if let RoleState::Candidate(votes) = &mut self.role {
             votes.insert(from, granted);
             self.count_votes();
         }
@@ -164,12 +187,15 @@ impl Core {
                 voted_for: None,
             });
         }
-        if let RoleState::Leader(led) = std::mem::replace(&mut self.part, RoleState::Follower) {
-            self.fail_reads(led.reads);
+
+        let old_role = std::mem::replace(&mut self.role, RoleState::Follower);
+        if let RoleState::Leader(old_state) = old_role {
+            self.fail_reads(old_state.reads);
             self.postpone_election();
         }
+
         if self.leader != leader {
-            self.fail_asked();
+            self.fail_forwarded_reads();
         }
         self.leader = leader;
     }
@@ -182,20 +208,22 @@ impl Core {
     /// forgotten entries stay on the disk until others replace them; after a restart they are
     /// ordinary uncommitted entries again.
     pub(crate) fn resign(&mut self) {
-        let RoleState::Leader(leader) = &self.part else {
+        let RoleState::Leader(leader) = &self.role else {
             return;
         };
+
         let first = leader.first_of_term.max(self.committed + 1);
         self.become_follower(self.hard_state.term, None);
         self.log.truncate(first);
         self.writes.overwrite(first);
+
         // Let the other servers campaign first: a leader without the entries of earlier terms
         // replaces them.
         self.election_deadline += self.config.election_timeout + self.config.election_spread;
     }
 
     fn fail_reads(&mut self, reads: Reads) {
-        for Question { from, id } in reads.into_questions() {
+        for ReadRequest { from, id } in reads.into_requests() {
             // Only reads of this server's own clients fail here. The other servers fail their reads
             // when they learn of the new term.
             if from == self.config.id {
@@ -219,13 +247,17 @@ impl Core {
             reads: Reads::default(),
             transfer: None,
         });
+
         let (from, configuration) = self.log.configuration();
-        leader.follow_configuration(configuration, from, self.config.id, last + 1, self.now);
+        leader.update_members(configuration, from, self.config.id, last + 1, self.now);
         let mut own = Progress::new(0, last + 1, self.now);
-        own.matched(self.writes.stable(), &self.log);
+        own.record_match(self.writes.stable(), &self.log);
         leader.progress.insert(self.config.id, own);
-        self.part = RoleState::Leader(leader);
+
+        self.role = RoleState::Leader(leader);
         self.leader = Some(self.config.id);
+
+        // This entry also announces the new leader to the other servers.
         self.append(Payload::Noop);
         self.replicate();
     }

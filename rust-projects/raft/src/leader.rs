@@ -32,7 +32,7 @@ pub(crate) struct Transfer {
     /// Time at which the leader cancels the transfer.
     pub(crate) deadline: Time,
     /// True once the leader has sent `TimeoutNow` to the new leader.
-    pub(crate) told: bool,
+    pub(crate) timeout_now_sent: bool,
 }
 
 impl Leader {
@@ -53,7 +53,7 @@ impl Leader {
     /// Updates the list of members to a new configuration: adds the replication progress of new
     /// members, and removes the progress of former members. `from` is the index of the log
     /// entry that contains the configuration.
-    pub(crate) fn follow_configuration(
+    pub(crate) fn update_members(
         &mut self,
         configuration: &Configuration,
         from: Index,
@@ -62,15 +62,11 @@ impl Leader {
         now: Time,
     ) {
         let mut old = std::mem::take(&mut self.progress);
-        let members = configuration.members().chain([own]);
-        self.progress = members
-            .map(|node| {
-                let progress = old.remove(&node);
-                (
-                    node,
-                    progress.unwrap_or_else(|| Progress::new(from, next, now)),
-                )
-            })
-            .collect();
+        for node in configuration.members().chain([own]) {
+            let progress = old
+                .remove(&node)
+                .unwrap_or_else(|| Progress::new(from, next, now));
+            self.progress.insert(node, progress);
+        }
     }
 }

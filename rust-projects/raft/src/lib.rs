@@ -44,10 +44,64 @@
 //!
 //! A leader sends entries before its own write is durable, so that the disks of the leader and the
 //! followers work at the same time. Votes and acknowledgements are sent only after the sender's own
-//! write is durable. The modules follow the parts of the paper: `election`, `replication`,
-//! `membership`, `snapshot` and `reads`. `receive` has the rules on terms that hold for every
-//! message; `log`, `writes` and `progress` hold the data. `catch_up` sends compacted entries from
-//! the disk.
+//! write is durable.
+//!
+//! # Example
+//!
+//! Three servers elect a leader and commit a command. A queue stands for the network and the disks.
+//!
+//! ```
+//! use std::collections::{BTreeMap, VecDeque};
+//!
+//! use raft::{Config, Configuration, Core, Input, Payload, Role, Start, Time};
+//!
+//! let mut servers = BTreeMap::new();
+//! for id in 1..=3 {
+//!     let start = Start {
+//!         configuration: Configuration::of_voters(1..=3),
+//!         ..Start::default()
+//!     };
+//!     let seed = id;
+//!     servers.insert(id, Core::new(Config::new(id), start, Time::ZERO, seed));
+//! }
+//!
+//! let mut applied = Vec::new();
+//! for request in [Input::Campaign, Input::Propose(vec!["x = 1".into()])] {
+//!     // Give the request to server 1, and run until no server has work left.
+//!     let mut queue = VecDeque::from([(1, request)]);
+//!     while let Some((id, input)) = queue.pop_front() {
+//!         let outputs = servers.get_mut(&id).unwrap().step(Time::ZERO, input);
+//!
+//!         // A real server syncs the write to its disk before it reports this.
+//!         if let Some(write) = outputs.write {
+//!             queue.push_back((id, Input::Persisted(write.number)));
+//!         }
+//!         // Writes are durable at once here, so no message waits for `outgoing.after`.
+//!         for outgoing in outputs.messages {
+//!             queue.push_back((outgoing.envelope.to, Input::Message(outgoing.envelope)));
+//!         }
+//!         for entry in outputs.apply {
+//!             if let Payload::Command(command) = entry.payload {
+//!                 applied.push(command);
+//!             }
+//!         }
+//!     }
+//! }
+//!
+//! assert_eq!(servers[&1].role(), Role::Leader);
+//! assert_eq!(applied, ["x = 1"; 3]); // once on each server
+//! ```
+//!
+//! # Files to read, in order
+//!
+//! 1. `types.rs`, `message.rs` and `input.rs`: entries, messages, inputs and outputs.
+//! 2. `core.rs`: the state of a server, and [`Core::step`].
+//! 3. `receive.rs`: the rules on terms that hold for every message.
+//! 4. `election.rs`: how a server becomes the leader.
+//! 5. `replication.rs`: how entries are committed. `log.rs`, `writes.rs` and `progress.rs` hold the
+//!    data.
+//! 6. `reads.rs`, `membership.rs` and `snapshot.rs`: the other parts of the paper, in any order.
+//! 7. `catch_up.rs` and `liveness.rs`: help for slow followers and busy leaders.
 
 mod catch_up;
 mod configuration;

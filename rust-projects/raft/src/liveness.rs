@@ -78,7 +78,7 @@ impl Core {
         let delayed_until = self.delayed_until;
         let busy_until = |heard: Time| heard.max(delayed_until) + timeout * MAX_BUSY_TIMEOUTS;
 
-        if let RoleState::Leader(leader) = &mut self.part {
+        if let RoleState::Leader(leader) = &mut self.role {
             if let Some(progress) = leader.progress.get_mut(&peer) {
                 progress.kept_alive = at.min(busy_until(progress.heard));
             }

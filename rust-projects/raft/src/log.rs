@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 
 use crate::{Configuration, Entry, Index, LogId, Payload, SnapshotMeta, Term};
 
+/// The entries that are not compacted, whether they are durable or not.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Log {
     /// Id of the last compacted entry; 0 if no entry was compacted.
@@ -19,7 +20,14 @@ pub(crate) struct Log {
     entries: VecDeque<Entry>,
     /// All configurations in the log, each with the index of its entry. The first one is in effect
     /// at `start`, and the last one is in effect now.
-    configurations: Vec<(Index, Configuration)>,
+    configurations: Vec<LoggedConfiguration>,
+}
+
+/// A configuration, and the index from which it is in effect.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct LoggedConfiguration {
+    from: Index,
+    configuration: Configuration,
 }
 
 impl Log {
@@ -27,7 +35,10 @@ impl Log {
         Self {
             start,
             entries: VecDeque::new(),
-            configurations: vec![(start.index, configuration)],
+            configurations: vec![LoggedConfiguration {
+                from: start.index,
+                configuration,
+            }],
         }
     }
 
@@ -85,15 +96,17 @@ impl Log {
         let Some(position) = self.position(first) else {
             return Vec::new();
         };
+
+        let mut entries = Vec::new();
         let mut bytes = 0;
-        let rest = self.entries.iter().skip(position);
-        rest.take_while(|entry| {
-            let is_first = bytes == 0;
+        for entry in self.entries.iter().skip(position) {
             bytes += entry.size();
-            is_first || bytes <= max_bytes
-        })
-        .cloned()
-        .collect()
+            if bytes > max_bytes && !entries.is_empty() {
+                break;
+            }
+            entries.push(entry.clone());
+        }
+        entries
     }
 
     /// Returns the entries in `first..=last`.
@@ -110,9 +123,12 @@ impl Log {
     /// immediately (section 6).
     pub(crate) fn push(&mut self, entry: Entry) {
         debug_assert_eq!(entry.id.index, self.last().index + 1);
+
         if let Payload::Configuration(configuration) = &entry.payload {
-            self.configurations
-                .push((entry.id.index, configuration.clone()));
+            self.configurations.push(LoggedConfiguration {
+                from: entry.id.index,
+                configuration: configuration.clone(),
+            });
         }
         self.entries.push_back(entry);
     }
@@ -123,20 +139,21 @@ impl Log {
             .position(first)
             .expect("only uncommitted entries are deleted, and these are never compacted");
         self.entries.truncate(position);
+
         self.configurations
-            .retain(|&(from, _)| from < first || from == self.start.index);
+            .retain(|logged| logged.from < first || logged.from == self.start.index);
     }
 
     /// Deletes the entries up to `last`, which must be in the log.
     pub(crate) fn compact(&mut self, last: LogId) {
-        let gone = self.position(last.index).map_or(0, |position| position + 1);
-        self.entries.drain(..gone);
-        let current = self
-            .configurations
-            .partition_point(|&(from, _)| from <= last.index);
-        self.configurations.drain(..current.saturating_sub(1));
-        self.configurations[0].0 = last.index;
+        let count = self.position(last.index).map_or(0, |position| position + 1);
+        self.entries.drain(..count);
         self.start = last;
+
+        // The configuration in effect at `last` outlives its entry.
+        self.configurations
+            .drain(..self.configuration_position(last.index));
+        self.configurations[0].from = last.index;
     }
 
     /// Replaces the log by an empty log that begins after the snapshot's last entry.
@@ -146,11 +163,11 @@ impl Log {
 
     /// Returns the current configuration, and the index of its entry.
     pub(crate) fn configuration(&self) -> (Index, &Configuration) {
-        let (from, configuration) = self
+        let latest = self
             .configurations
             .last()
             .expect("the first configuration is never deleted");
-        (*from, configuration)
+        (latest.from, &latest.configuration)
     }
 
     /// Returns the configuration that was in effect at `index`, and all later ones. The entry at
@@ -159,11 +176,16 @@ impl Log {
         &self,
         index: Index,
     ) -> impl Iterator<Item = &Configuration> {
+        let since = &self.configurations[self.configuration_position(index)..];
+        since.iter().map(|logged| &logged.configuration)
+    }
+
+    /// Returns the position in `configurations` of the one that was in effect at `index`.
+    fn configuration_position(&self, index: Index) -> usize {
         let after = self
             .configurations
-            .partition_point(|&(from, _)| from <= index);
-        let since = &self.configurations[after.saturating_sub(1)..];
-        since.iter().map(|(_, configuration)| configuration)
+            .partition_point(|logged| logged.from <= index);
+        after.saturating_sub(1)
     }
 }
 

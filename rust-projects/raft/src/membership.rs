@@ -20,18 +20,20 @@ impl Core {
         voters: BTreeSet<NodeId>,
         learners: BTreeSet<NodeId>,
     ) -> Result<(), Refused> {
-        let RoleState::Leader(leader) = &self.part else {
+        let RoleState::Leader(leader) = &self.role else {
             return Err(Refused::NotLeader(self.leader));
         };
         if let Some(transfer) = &leader.transfer {
             return Err(Refused::Transferring(transfer.to));
         }
+
         let (from, configuration) = self.log.configuration();
         // Until an entry of its own term is committed, a leader may not know that an earlier
         // membership change is still in progress.
         if from > self.committed || self.committed < leader.first_of_term {
             return Err(ChangeError::UnderWay.into());
         }
+
         let next = configuration.change_to(voters, learners)?;
         self.append(Payload::Configuration(next));
         self.replicate();
@@ -43,9 +45,10 @@ impl Core {
     /// not a member, the leader steps down (section 6).
     pub(crate) fn configuration_committed(&mut self) {
         let (from, configuration) = self.log.configuration();
-        if from > self.committed || !matches!(self.part, RoleState::Leader(_)) {
+        if from > self.committed || !matches!(self.role, RoleState::Leader(_)) {
             return;
         }
+
         if configuration.is_joint() {
             let next = configuration.leave_joint();
             self.append(Payload::Configuration(next));
@@ -65,31 +68,35 @@ impl Core {
 
     fn try_transfer(&mut self, to: NodeId) -> Result<(), Refused> {
         let (_, configuration) = self.log.configuration();
-        let RoleState::Leader(leader) = &mut self.part else {
+        let RoleState::Leader(leader) = &mut self.role else {
             return Err(Refused::NotLeader(self.leader));
         };
         if to == self.config.id || !configuration.voters.contains(&to) {
             return Err(Refused::NotAVoter(to));
         }
+
         leader.transfer = Some(Transfer {
             to,
             deadline: self.now + self.config.election_timeout,
-            told: false,
+            timeout_now_sent: false,
         });
-        self.hand_over_when_ready();
+        self.continue_transfer();
         Ok(())
     }
 
-    pub(crate) fn hand_over_when_ready(&mut self) {
+    /// Sends `TimeoutNow` to the target of a transfer, once its log is complete.
+    pub(crate) fn continue_transfer(&mut self) {
         let last = self.log.last().index;
-        let RoleState::Leader(leader) = &mut self.part else {
+        let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
+
         if let Some(transfer) = &mut leader.transfer
             && let Some(progress) = leader.progress.get(&transfer.to)
             && progress.matched == last
-            && !std::mem::replace(&mut transfer.told, true)
+            && !transfer.timeout_now_sent
         {
+            transfer.timeout_now_sent = true;
             let to = transfer.to;
             self.send(to, Message::TimeoutNow);
         }

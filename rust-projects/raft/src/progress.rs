@@ -14,7 +14,7 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use crate::catch_up::Kept;
+use crate::catch_up::KeptEntries;
 use crate::log::Log;
 use crate::{Index, LogId, Message, SnapshotMeta, Time};
 
@@ -29,6 +29,23 @@ pub struct FlowControl {
     pub max_inflight_messages: usize,
 }
 
+/// The message for a follower to which all entries were already sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfNoEntries {
+    /// No message.
+    Wait,
+    /// A message without entries. The follower refuses it if earlier messages were lost.
+    Probe,
+}
+
+/// A message with entries that the follower has not acknowledged yet.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct InflightMessage {
+    last: Index,
+    bytes: usize,
+}
+
+/// The way in which the leader sends to a follower; see the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum State {
     /// The leader searches for the last entry that both logs contain. It sends one message at a
@@ -53,9 +70,7 @@ pub(crate) struct Progress {
     /// Index of the next entry to send to the follower.
     pub(crate) next: Index,
     pub(crate) state: State,
-    /// For each unacknowledged message with entries, the index of its last entry and the size of
-    /// its entries in bytes.
-    inflight: VecDeque<(Index, usize)>,
+    inflight: VecDeque<InflightMessage>,
     /// Number of the latest round of heartbeats that the follower answered.
     pub(crate) round: u64,
     /// The time at which the leader last heard from the follower.
@@ -65,7 +80,7 @@ pub(crate) struct Progress {
     /// The time of the last call of [`Progress::resume`].
     pub(crate) resumed: Time,
     /// Set while the caller keeps compacted entries for the follower.
-    pub(crate) kept: Option<Kept>,
+    pub(crate) kept: Option<KeptEntries>,
 }
 
 impl Progress {
@@ -84,25 +99,30 @@ impl Progress {
         }
     }
 
-    /// Returns the next message for the follower, if flow control allows one now. If there are no
-    /// entries to send and `probe` is true, returns a message without entries: the follower
-    /// refuses it if earlier messages were lost.
+    /// Returns the next message for the follower, if flow control allows one now.
     pub(crate) fn next_message(
         &mut self,
         log: &Log,
         committed: Index,
         flow: &FlowControl,
         snapshot: Option<&SnapshotMeta>,
-        probe: bool,
-    ) -> Next {
+        if_no_entries: IfNoEntries,
+    ) -> NextAction {
         if self.is_full(flow) {
-            return Next::Nothing;
+            return NextAction::Nothing;
         }
+
+        // Compacted entries come from the caller's disk if it has kept them. Otherwise the follower
+        // needs a snapshot.
         let source = match &mut self.kept {
             Some(kept) if self.next <= log.start().index && kept.covers(self.next) => {
                 match kept.part_with(self.next) {
                     Some(part) => part,
-                    None => return kept.load(self.next, log).map_or(Next::Nothing, Next::Load),
+                    None => {
+                        return kept
+                            .load(self.next, log)
+                            .map_or(NextAction::Nothing, NextAction::Load);
+                    }
                 }
             }
             _ => log,
@@ -110,14 +130,19 @@ impl Progress {
         let Some(term) = source.term_at(self.next - 1) else {
             return self.next_snapshot(log, snapshot);
         };
+
         let entries = source.slice(self.next, flow.max_message_bytes);
-        if entries.is_empty() && !probe && self.state == State::Replicate {
-            return Next::Nothing;
+        if entries.is_empty()
+            && if_no_entries == IfNoEntries::Wait
+            && self.state == State::Replicate
+        {
+            return NextAction::Nothing;
         }
+
         let previous = LogId::new(term, self.next - 1);
         let last = entries.last().map_or(previous, |entry| entry.id);
         self.sent(last.index, entries.iter().map(crate::Entry::size).sum());
-        Next::Message(Message::Append {
+        NextAction::Message(Message::Append {
             session: self.session,
             previous,
             entries,
@@ -125,17 +150,17 @@ impl Progress {
         })
     }
 
-    fn next_snapshot(&mut self, log: &Log, snapshot: Option<&SnapshotMeta>) -> Next {
+    fn next_snapshot(&mut self, log: &Log, snapshot: Option<&SnapshotMeta>) -> NextAction {
         match snapshot {
             Some(snapshot) if snapshot.last.index >= log.start().index => {
                 self.state = State::Snapshot(snapshot.last.index);
                 self.inflight.clear();
-                Next::Message(Message::InstallSnapshot {
+                NextAction::Message(Message::InstallSnapshot {
                     session: self.session,
                     snapshot: snapshot.clone(),
                 })
             }
-            _ => Next::SnapshotWanted,
+            _ => NextAction::SnapshotWanted,
         }
     }
 
@@ -151,7 +176,7 @@ impl Progress {
     }
 
     fn inflight_bytes(&self) -> usize {
-        self.inflight.iter().map(|&(_, bytes)| bytes).sum()
+        self.inflight.iter().map(|message| message.bytes).sum()
     }
 
     fn sent(&mut self, last: Index, bytes: usize) {
@@ -160,7 +185,7 @@ impl Progress {
             State::Replicate => {
                 self.next = last + 1;
                 if bytes > 0 {
-                    self.inflight.push_back((last, bytes));
+                    self.inflight.push_back(InflightMessage { last, bytes });
                 }
             }
             State::Snapshot(_) => {}
@@ -169,23 +194,23 @@ impl Progress {
 
     /// Records that the follower's log is equal to the leader's log up to `index`. Returns true if
     /// `index` is higher than before.
-    pub(crate) fn matched(&mut self, index: Index, log: &Log) -> bool {
-        while self
-            .inflight
-            .front()
-            .is_some_and(|&(last, _)| last <= index)
+    pub(crate) fn record_match(&mut self, index: Index, log: &Log) -> bool {
+        while let Some(oldest) = self.inflight.front()
+            && oldest.last <= index
         {
             self.inflight.pop_front();
         }
-        let news = index > self.matched;
+
+        let has_advanced = index > self.matched;
         self.matched = self.matched.max(index);
         self.next = self.next.max(self.matched + 1);
+
         match self.state {
             State::Probe { .. } => self.replicate(),
             State::Snapshot(_) if self.matched >= log.start().index => self.replicate(),
             State::Snapshot(_) | State::Replicate => {}
         }
-        news
+        has_advanced
     }
 
     fn replicate(&mut self) {
@@ -196,15 +221,16 @@ impl Progress {
 
     /// Handles the follower's answer that it does not have the entry at `previous`. Ignores the
     /// answer if it is outdated.
-    pub(crate) fn conflict(&mut self, previous: Index, hint: LogId, log: &Log) {
+    pub(crate) fn record_conflict(&mut self, previous: Index, hint: LogId, log: &Log) {
         let next = match self.state {
             State::Replicate if previous > self.matched => self.matched + 1,
             State::Probe { .. } if previous == self.next - 1 => {
-                let meeting = log.last_possible_match(hint.index.min(previous), hint.term);
-                (meeting.index.min(hint.index) + 1).max(self.matched + 1)
+                let possible_match = log.last_possible_match(hint.index.min(previous), hint.term);
+                (possible_match.index.min(hint.index) + 1).max(self.matched + 1)
             }
             _ => return,
         };
+
         // A follower that refuses an entry that it had acknowledged has lost this entry. It would
         // refuse the same message again, so the leader waits for the next heartbeat.
         let waiting = next > previous;
@@ -239,7 +265,7 @@ impl Progress {
 }
 
 /// The next action of the leader for one follower.
-pub(crate) enum Next {
+pub(crate) enum NextAction {
     Nothing,
     Message(Message),
     /// The follower needs compacted entries, and there is no suitable snapshot to send.
@@ -269,7 +295,7 @@ mod tests {
         Snapshot,
         /// The leader sends messages to the follower, if flow control allows it.
         Send {
-            probe: bool,
+            if_no_entries: IfNoEntries,
         },
         /// A message arrives. The test chooses any message that was sent, so messages can arrive in
         /// any order, several times or never.
@@ -285,7 +311,8 @@ mod tests {
             4 => Just(Step::Append),
             1 => (0..4u64).prop_map(Step::Compact),
             1 => Just(Step::Snapshot),
-            6 => prop::bool::ANY.prop_map(|probe| Step::Send { probe }),
+            3 => Just(Step::Send { if_no_entries: IfNoEntries::Wait }),
+            3 => Just(Step::Send { if_no_entries: IfNoEntries::Probe }),
             6 => any().prop_map(Step::Deliver),
             6 => any().prop_map(Step::Answer),
             3 => Just(Step::Heartbeat),
@@ -329,11 +356,11 @@ mod tests {
             });
         }
 
-        fn send(&mut self, probe: bool) -> Result<(), TestCaseError> {
+        fn send(&mut self, if_no_entries: IfNoEntries) -> Result<(), TestCaseError> {
             let snapshot = self.snapshot.as_ref();
-            if let Next::Message(message) = self
-                .progress
-                .next_message(&self.log, 0, &FLOW, snapshot, probe)
+            if let NextAction::Message(message) =
+                self.progress
+                    .next_message(&self.log, 0, &FLOW, snapshot, if_no_entries)
             {
                 if let Message::Append {
                     previous, entries, ..
@@ -374,10 +401,10 @@ mod tests {
         fn answer(&mut self, at: usize) {
             match self.replies[at] {
                 Reply::Matched(index) => {
-                    self.progress.matched(index, &self.log);
+                    self.progress.record_match(index, &self.log);
                 }
                 Reply::Conflict(previous, hint) => {
-                    self.progress.conflict(previous, hint, &self.log);
+                    self.progress.record_conflict(previous, hint, &self.log);
                 }
             }
         }
@@ -394,7 +421,7 @@ mod tests {
                     }
                 }
                 Step::Snapshot => self.take_snapshot(),
-                Step::Send { probe } => self.send(*probe)?,
+                Step::Send { if_no_entries } => self.send(*if_no_entries)?,
                 Step::Deliver(at) if !self.wire.is_empty() => {
                     let message = self.wire[at.index(self.wire.len())].clone();
                     self.deliver(&message);
@@ -450,7 +477,7 @@ mod tests {
             world.take_snapshot();
             for _ in 0..200 {
                 world.progress.resume(&FLOW);
-                world.send(true)?;
+                world.send(IfNoEntries::Probe)?;
                 for message in std::mem::take(&mut world.wire) {
                     let transported = matches!(message, Message::InstallSnapshot { .. });
                     world.deliver(&message);

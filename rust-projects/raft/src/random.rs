@@ -6,16 +6,18 @@ use std::time::Duration;
 /// The random number generator `SplitMix64` (Steele, Lea, Flood 2014). It is suitable for timeouts,
 /// but not for secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Random(u64);
+pub(crate) struct Random {
+    state: u64,
+}
 
 impl Random {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(seed)
+        Self { state: seed }
     }
 
     fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
+        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         z ^ (z >> 31)

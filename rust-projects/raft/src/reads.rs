@@ -11,7 +11,7 @@ use crate::{Index, Message, NodeId, ReadState};
 
 /// A read that waits until the leader has confirmed its leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Question {
+pub(crate) struct ReadRequest {
     pub(crate) from: NodeId,
     pub(crate) id: u64,
 }
@@ -22,20 +22,27 @@ pub(crate) struct Reads {
     /// Number of the latest round of heartbeats.
     pub(crate) round: u64,
     /// Reads that wait for the next round of heartbeats.
-    waiting: Vec<Question>,
-    /// The round of heartbeats that is in progress: its number, the commit index when it started,
-    /// and the reads that it will confirm.
-    under_way: Option<(u64, Index, Vec<Question>)>,
+    waiting: Vec<ReadRequest>,
+    in_progress: Option<ReadRound>,
+}
+
+/// A round of heartbeats that is in progress, and the reads that it will confirm.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ReadRound {
+    number: u64,
+    /// The commit index when the round started.
+    index: Index,
+    requests: Vec<ReadRequest>,
 }
 
 impl Reads {
     /// Returns all waiting reads, in the order in which they arrived.
-    pub(crate) fn into_questions(self) -> impl Iterator<Item = Question> {
-        let under_way = self
-            .under_way
+    pub(crate) fn into_requests(self) -> impl Iterator<Item = ReadRequest> {
+        let in_progress = self
+            .in_progress
             .into_iter()
-            .flat_map(|(_, _, questions)| questions);
-        under_way.chain(self.waiting)
+            .flat_map(|round| round.requests);
+        in_progress.chain(self.waiting)
     }
 }
 
@@ -43,13 +50,13 @@ impl Core {
     /// Starts a read with this id. A leader confirms its leadership; a follower asks the leader.
     pub(crate) fn read(&mut self, id: u64) {
         let from = self.config.id;
-        match (&mut self.part, self.leader) {
+        match (&mut self.role, self.leader) {
             (RoleState::Leader(leader), _) => {
-                leader.reads.waiting.push(Question { from, id });
-                self.begin_round();
+                leader.reads.waiting.push(ReadRequest { from, id });
+                self.start_read_round();
             }
             (_, Some(leader)) => {
-                self.asked.insert(id);
+                self.forwarded_reads.insert(id);
                 self.send(leader, Message::ReadIndex { id });
             }
             (_, None) => self.out.reads.push(ReadState { id, index: None }),
@@ -58,15 +65,15 @@ impl Core {
 
     /// Handles a follower's request for a read index. Does nothing if this server is not the
     /// leader: the follower will learn of the new leader and fail the read itself.
-    pub(crate) fn read_index_asked(&mut self, from: NodeId, id: u64) {
-        if let RoleState::Leader(leader) = &mut self.part {
-            leader.reads.waiting.push(Question { from, id });
-            self.begin_round();
+    pub(crate) fn handle_read_index(&mut self, from: NodeId, id: u64) {
+        if let RoleState::Leader(leader) = &mut self.role {
+            leader.reads.waiting.push(ReadRequest { from, id });
+            self.start_read_round();
         }
     }
 
-    pub(crate) fn read_index_answered(&mut self, id: u64, index: Index) {
-        if self.asked.remove(&id) {
+    pub(crate) fn handle_read_index_reply(&mut self, id: u64, index: Index) {
+        if self.forwarded_reads.remove(&id) {
             let index = Some(index);
             self.out.reads.push(ReadState { id, index });
         }
@@ -75,20 +82,26 @@ impl Core {
     /// Starts a round of heartbeats for the waiting reads. Does nothing while another round is in
     /// progress, or while no entry of the leader's term is committed: until then, the commit
     /// index may be lower than the index that an earlier leader acknowledged (section 8).
-    pub(crate) fn begin_round(&mut self) {
+    pub(crate) fn start_read_round(&mut self) {
         let committed = self.committed;
-        let RoleState::Leader(leader) = &mut self.part else {
+        let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        if leader.reads.under_way.is_some()
+        if leader.reads.in_progress.is_some()
             || leader.reads.waiting.is_empty()
             || committed < leader.first_of_term
         {
             return;
         }
-        let questions = std::mem::take(&mut leader.reads.waiting);
-        leader.reads.under_way = Some((leader.reads.round + 1, committed, questions));
+
+        leader.reads.in_progress = Some(ReadRound {
+            number: leader.reads.round + 1,
+            index: committed,
+            requests: std::mem::take(&mut leader.reads.waiting),
+        });
         self.send_round();
+
+        // A leader that is the only voter gets no replies.
         self.confirm_reads();
     }
 
@@ -96,23 +109,28 @@ impl Core {
     pub(crate) fn confirm_reads(&mut self) {
         let own = self.config.id;
         let (_, configuration) = self.log.configuration();
-        let RoleState::Leader(leader) = &mut self.part else {
+        let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
+
         let round = leader.reads.round;
         let confirmed = configuration.quorum(|node| match leader.progress.get(&node) {
             _ if node == own => round,
             Some(progress) => progress.round,
             None => 0,
         });
-        let under_way = leader
+        let in_progress = leader
             .reads
-            .under_way
-            .take_if(|(round, ..)| confirmed.is_some_and(|confirmed| confirmed >= *round));
-        let Some((_, index, questions)) = under_way else {
+            .in_progress
+            .take_if(|round| confirmed.is_some_and(|confirmed| confirmed >= round.number));
+        let Some(ReadRound {
+            index, requests, ..
+        }) = in_progress
+        else {
             return;
         };
-        for Question { from, id } in questions {
+
+        for ReadRequest { from, id } in requests {
             if from == own {
                 let index = Some(index);
                 self.out.reads.push(ReadState { id, index });
@@ -120,13 +138,17 @@ impl Core {
                 self.send(from, Message::ReadIndexReply { id, index });
             }
         }
-        self.begin_round();
+
+        // More reads may have arrived during this round.
+        self.start_read_round();
     }
 
     /// Reports a failure for each read that waits for an answer from the former leader.
-    pub(crate) fn fail_asked(&mut self) {
-        let asked = std::mem::take(&mut self.asked);
-        let failed = asked.into_iter().map(|id| ReadState { id, index: None });
+    pub(crate) fn fail_forwarded_reads(&mut self) {
+        let forwarded_reads = std::mem::take(&mut self.forwarded_reads);
+        let failed = forwarded_reads
+            .into_iter()
+            .map(|id| ReadState { id, index: None });
         self.out.reads.extend(failed);
     }
 }

@@ -2,6 +2,7 @@
 //! for Servers, All Servers").
 
 use crate::core::Core;
+use crate::election::ElectionCause;
 use crate::{Entry, Envelope, Index, LogId, Message, NodeId, Term};
 
 /// Maximum number of terms by which one message can advance the receiver's term. Without this
@@ -30,10 +31,13 @@ impl Envelope {
 /// have no gaps, and the terms never decrease.
 fn follow_each_other(previous: LogId, entries: &[Entry], term: Term) -> bool {
     let mut last = previous;
-    entries.iter().all(|entry| {
-        let before = std::mem::replace(&mut last, entry.id);
-        before.index.checked_add(1) == Some(entry.id.index) && before.term <= entry.id.term
-    }) && last.term <= term
+    for entry in entries {
+        if last.index.checked_add(1) != Some(entry.id.index) || entry.id.term < last.term {
+            return false;
+        }
+        last = entry.id;
+    }
+    last.term <= term
 }
 
 impl Message {
@@ -58,10 +62,12 @@ impl Message {
 }
 
 impl Core {
+    /// Handles a message from another server. Ignores invalid and misdirected messages.
     pub(crate) fn receive(&mut self, envelope: Envelope) {
         if !envelope.is_plausible() {
             return;
         }
+
         let Envelope {
             from,
             to,
@@ -71,12 +77,15 @@ impl Core {
         if to != self.config.id || from == to {
             return;
         }
+
         match message {
             Message::PreVote { .. } | Message::Vote { forced: false, .. }
                 if self.hears_leader() => {}
             // The term in a pre-vote has not begun yet, so the rules on terms do not apply to it.
-            Message::PreVote { last } => self.pre_vote_asked(from, term, last),
-            Message::PreVoteReply { granted: true } => self.pre_vote_answered(from, term, true),
+            Message::PreVote { last } => self.handle_pre_vote(from, term, last),
+            Message::PreVoteReply { granted } if granted => {
+                self.handle_pre_vote_reply(from, term, granted);
+            }
             _ if term < self.hard_state.term => self.refuse_stale(from, &message),
             _ => self.receive_in_term(from, term, message),
         }
@@ -92,19 +101,23 @@ impl Core {
         }
     }
 
+    /// Handles a message of the current term, or of a later one.
     fn receive_in_term(&mut self, from: NodeId, term: Term, message: Message) {
         if term > self.hard_state.term {
             let next = self.hard_state.term.saturating_add(MAX_TERM_STEP);
             self.become_follower(term.min(next), None);
         }
         if term > self.hard_state.term {
+            // The sender was more than `MAX_TERM_STEP` terms ahead.
             return;
         }
+
         if message.is_from_leader() && !self.follow(from) {
             return;
         }
+
         match message {
-            Message::PreVoteReply { granted } => self.pre_vote_answered(from, term, granted),
+            Message::PreVoteReply { granted } => self.handle_pre_vote_reply(from, term, granted),
             Message::Vote { last, .. } => self.handle_vote(from, term, last),
             Message::VoteReply { granted } => self.handle_vote_reply(from, granted),
             Message::Append {
@@ -125,11 +138,13 @@ impl Core {
                 self.handle_heartbeat_reply(from, session, round);
             }
             Message::InstallSnapshot { session, snapshot } => {
-                self.install_asked(from, session, snapshot);
+                self.handle_install_snapshot(from, session, snapshot);
             }
-            Message::TimeoutNow if self.may_campaign() => self.start_election(true),
-            Message::ReadIndex { id } => self.read_index_asked(from, id),
-            Message::ReadIndexReply { id, index } => self.read_index_answered(id, index),
+            Message::TimeoutNow if self.may_campaign() => {
+                self.start_election(ElectionCause::Transfer);
+            }
+            Message::ReadIndex { id } => self.handle_read_index(from, id),
+            Message::ReadIndexReply { id, index } => self.handle_read_index_reply(id, index),
             Message::PreVote { .. } | Message::StaleTerm | Message::TimeoutNow => {}
         }
     }

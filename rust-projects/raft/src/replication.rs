@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::core::{Core, RoleState};
 use crate::leader::Leader;
-use crate::progress::{Next, Progress};
+use crate::progress::{IfNoEntries, NextAction, Progress};
 use crate::{Appended, Entry, Index, LogId, Message, NodeId, Payload, Refused, Time};
 
 /// The round in a heartbeat that only announces a new commit index. Followers do not answer such a
@@ -22,11 +22,12 @@ impl Core {
             }
             self.replicate();
         }
+
         self.out.proposed = Some(checked.map(|()| self.log.last()));
     }
 
     fn may_propose(&self) -> Result<(), Refused> {
-        let RoleState::Leader(leader) = &self.part else {
+        let RoleState::Leader(leader) = &self.role else {
             return Err(Refused::NotLeader(self.leader));
         };
         if let Some(transfer) = &leader.transfer {
@@ -44,88 +45,101 @@ impl Core {
         let entry = Entry { id, payload };
         let size = entry.size();
         let is_configuration = matches!(entry.payload, Payload::Configuration(_));
+
         self.log.push(entry.clone());
         self.write().entries.push(entry);
-        let RoleState::Leader(leader) = &mut self.part else {
+
+        let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
         leader.uncommitted_bytes += size;
         if is_configuration {
             let (from, configuration) = self.log.configuration();
-            leader.follow_configuration(configuration, from, self.config.id, id.index, self.now);
+            leader.update_members(configuration, from, self.config.id, id.index, self.now);
         }
     }
 
     /// Sends to each follower as many messages as flow control allows.
     pub(crate) fn replicate(&mut self) {
         for peer in self.peers() {
-            self.replicate_to(peer, false);
+            self.replicate_to(peer, IfNoEntries::Wait);
         }
     }
 
     pub(crate) fn peers(&self) -> Vec<NodeId> {
-        let RoleState::Leader(leader) = &self.part else {
+        let RoleState::Leader(leader) = &self.role else {
             return Vec::new();
         };
         let all = leader.progress.keys().copied();
         all.filter(|&node| node != self.config.id).collect()
     }
 
-    /// Sends to a follower as many messages as flow control allows. If `probe` is true, sends at
-    /// least a message without entries, which the follower refuses if earlier messages were
-    /// lost.
-    pub(crate) fn replicate_to(&mut self, peer: NodeId, mut probe: bool) {
+    /// Sends to a follower as many messages as flow control allows.
+    pub(crate) fn replicate_to(&mut self, peer: NodeId, mut if_no_entries: IfNoEntries) {
         loop {
-            let RoleState::Leader(leader) = &mut self.part else {
+            let RoleState::Leader(leader) = &mut self.role else {
                 return;
             };
             let Some(progress) = leader.progress.get_mut(&peer) else {
                 return;
             };
+
             let flow = &self.config.flow;
             let snapshot = self.snapshot.as_ref();
-            match progress.next_message(&self.log, self.committed, flow, snapshot, probe) {
-                Next::Message(message) => self.send(peer, message),
-                Next::SnapshotWanted => {
+            match progress.next_message(&self.log, self.committed, flow, snapshot, if_no_entries) {
+                NextAction::Message(message) => self.send(peer, message),
+                NextAction::SnapshotWanted => {
                     self.out.snapshot_wanted = true;
                     return;
                 }
-                Next::Load(indexes) => return self.out.load.push((peer, indexes)),
-                Next::Nothing => return,
+                NextAction::Load(indexes) => {
+                    self.out.load.push((peer, indexes));
+                    return;
+                }
+                NextAction::Nothing => return,
             }
-            probe = false;
+
+            // The message that was just sent serves as the probe.
+            if_no_entries = IfNoEntries::Wait;
         }
     }
 
+    /// Handles a follower's answer to AppendEntries: commits entries, or goes back in the log.
     pub(crate) fn handle_append_reply(&mut self, from: NodeId, session: u64, outcome: Appended) {
         let last = self.log.last().index;
-        let RoleState::Leader(leader) = &mut self.part else {
+        let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
         let Some(progress) = leader.peer(from, session) else {
             return;
         };
         progress.heard = self.now;
+
         match outcome {
             Appended::Matched(index) => {
-                let (held, committed) = (progress.matched, self.committed);
-                if progress.matched(index.min(last), &self.log) {
+                let old_matched = progress.matched;
+                let old_committed = self.committed;
+                let has_advanced = progress.record_match(index.min(last), &self.log);
+                if has_advanced {
                     self.advance_commit();
-                    if self.committed == committed {
-                        self.tell_late(from, held);
+                    if self.committed == old_committed {
+                        self.send_missed_commit(from, old_matched);
                     }
                 }
-                self.hand_over_when_ready();
+                self.continue_transfer();
             }
-            Appended::Conflict { previous, hint } => progress.conflict(previous, hint, &self.log),
+            Appended::Conflict { previous, hint } => {
+                progress.record_conflict(previous, hint, &self.log);
+            }
         }
-        self.replicate_to(from, false);
+
+        self.replicate_to(from, IfNoEntries::Wait);
     }
 
     /// Sends heartbeats because the heartbeat interval has passed.
     pub(crate) fn heartbeat(&mut self) {
         let next = self.now + self.config.heartbeat_interval;
-        if let RoleState::Leader(leader) = &mut self.part {
+        if let RoleState::Leader(leader) = &mut self.role {
             leader.timed_round = leader.reads.round + 1;
             leader.heartbeat_deadline = next;
         }
@@ -134,32 +148,33 @@ impl Core {
 
     /// Starts a new round of heartbeats, and sends one to each follower.
     pub(crate) fn send_round(&mut self) {
-        if let RoleState::Leader(leader) = &mut self.part {
+        if let RoleState::Leader(leader) = &mut self.role {
             leader.reads.round += 1;
             let round = leader.reads.round;
-            self.tell_commit(round, |_, _| true);
+            self.send_heartbeats(round, |_, _| true);
         }
     }
 
     /// Sends the commit index to a follower that acknowledged entries after they were committed, so
-    /// that its clients need not wait for the next heartbeat. `held` is the follower's previous
-    /// match index. Does nothing while the log has uncommitted entries.
-    fn tell_late(&mut self, peer: NodeId, held: Index) {
-        if held < self.committed && self.committed == self.log.last().index {
-            self.tell_commit(NO_ROUND, |node, _| node == peer);
+    /// that its clients need not wait for the next heartbeat. `old_matched` is the follower's
+    /// previous match index. Does nothing while the log has uncommitted entries.
+    fn send_missed_commit(&mut self, peer: NodeId, old_matched: Index) {
+        if old_matched < self.committed && self.committed == self.log.last().index {
+            self.send_heartbeats(NO_ROUND, |node, _| node == peer);
         }
     }
 
-    /// Sends a heartbeat to the followers for which `is_told` returns true. The commit index in it
-    /// is limited to the entries that the follower is known to hold.
-    fn tell_commit(&mut self, round: u64, is_told: impl Fn(NodeId, &Progress) -> bool) {
-        let RoleState::Leader(leader) = &self.part else {
+    /// Sends a heartbeat to the followers for which `is_receiver` returns true. The commit index in
+    /// it is limited to the entries that the follower is known to hold.
+    fn send_heartbeats(&mut self, round: u64, is_receiver: impl Fn(NodeId, &Progress) -> bool) {
+        let RoleState::Leader(leader) = &self.role else {
             return;
         };
-        let told: Vec<_> = leader
+
+        let heartbeats: Vec<_> = leader
             .progress
             .iter()
-            .filter(|&(&peer, progress)| peer != self.config.id && is_told(peer, progress))
+            .filter(|&(&peer, progress)| peer != self.config.id && is_receiver(peer, progress))
             .map(|(&peer, progress)| {
                 let message = Message::Heartbeat {
                     session: progress.session,
@@ -169,21 +184,26 @@ impl Core {
                 (peer, message)
             })
             .collect();
-        for (peer, message) in told {
+
+        for (peer, message) in heartbeats {
             self.send(peer, message);
         }
     }
 
     pub(crate) fn handle_heartbeat_reply(&mut self, from: NodeId, session: u64, round: u64) {
         let last = self.log.last().index;
-        let RoleState::Leader(leader) = &mut self.part else {
+        let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        let (timed_round, last_round) = (leader.timed_round, leader.reads.round);
-        let Some(progress) = leader.peer(from, session).filter(|_| round <= last_round) else {
+        if round > leader.reads.round {
+            return;
+        }
+        let timed_round = leader.timed_round;
+        let Some(progress) = leader.peer(from, session) else {
             return;
         };
         progress.heard = self.now;
+
         // Call `resume` at most once per heartbeat interval, because each call allows one more
         // message with entries. Heartbeats for reads and commits are often more frequent:
         // with a call for each of them, a follower with a slow disk would get too many messages.
@@ -192,13 +212,15 @@ impl Core {
         // latest heartbeat in time.
         let is_overdue = self.now > progress.resumed + self.config.election_timeout;
         progress.round = progress.round.max(round);
+
         if answers_latest || is_overdue {
             progress.resumed = self.now;
             progress.resume(&self.config.flow);
             if progress.matched < last {
-                self.replicate_to(from, true);
+                self.replicate_to(from, IfNoEntries::Probe);
             }
         }
+
         self.confirm_reads();
     }
 
@@ -207,26 +229,33 @@ impl Core {
     /// majority holds it (section 5.4.2, Figure 8).
     pub(crate) fn advance_commit(&mut self) {
         let (_, configuration) = self.log.configuration();
-        let RoleState::Leader(leader) = &mut self.part else {
+        let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        let held = configuration.quorum(|node| leader.progress.get(&node).map_or(0, |p| p.matched));
-        let Some(index) = held.filter(|&index| index > self.committed) else {
+
+        let matched = |node| leader.progress.get(&node).map_or(0, |peer| peer.matched);
+        let Some(index) = configuration
+            .quorum(matched)
+            .filter(|&index| index > self.committed)
+        else {
             return;
         };
         if self.log.term_at(index) != Some(self.hard_state.term) {
             return;
         }
-        let newly = self.log.range(self.committed + 1, index);
-        let bytes: usize = newly.map(Entry::size).sum();
+
+        let newly_committed = self.log.range(self.committed + 1, index);
+        let bytes: usize = newly_committed.map(Entry::size).sum();
         leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(bytes);
-        let before = std::mem::replace(&mut self.committed, index);
-        self.hand_out_committed();
+        let old_committed = std::mem::replace(&mut self.committed, index);
+        self.output_committed();
+
         // Send the new commit index only to the followers that hold some of the newly committed
-        // entries. `tell_late` sends it to the others later.
-        self.tell_commit(NO_ROUND, |_, progress| progress.matched > before);
+        // entries. `send_missed_commit` sends it to the others later.
+        self.send_heartbeats(NO_ROUND, |_, progress| progress.matched > old_committed);
+
         self.configuration_committed();
-        self.begin_round();
+        self.start_read_round();
     }
 
     /// Returns the time at which the leader must step down if a majority does not answer before.
@@ -265,35 +294,40 @@ impl Core {
             self.send(from, Message::AppendReply { session, outcome });
             return;
         }
+
         let sent = entries
             .last()
             .map_or(previous.index, |entry| entry.id.index);
-        self.take_over(entries);
+        self.append_new_entries(entries);
+
         let matched = if previous.index <= self.committed {
             sent.max(self.committed)
         } else {
             sent
         };
         self.commit_to(committed.min(matched));
+
         let outcome = Appended::Matched(matched);
         self.send(from, Message::AppendReply { session, outcome });
     }
 
     /// Appends the entries that this log does not contain yet, and first deletes existing entries
     /// that conflict with them.
-    fn take_over(&mut self, entries: Vec<Entry>) {
+    fn append_new_entries(&mut self, entries: Vec<Entry>) {
         let committed = self.committed;
-        let new = entries
+        let new: Vec<_> = entries
             .into_iter()
-            .skip_while(|entry| entry.id.index <= committed || self.log.holds(entry.id));
-        let new: Vec<_> = new.collect();
+            .skip_while(|entry| entry.id.index <= committed || self.log.holds(entry.id))
+            .collect();
         let Some(first) = new.first().map(|entry| entry.id.index) else {
             return;
         };
+
         if first <= self.log.last().index {
             self.log.truncate(first);
             self.writes.overwrite(first);
         }
+
         for entry in &new {
             self.log.push(entry.clone());
         }
@@ -317,6 +351,6 @@ impl Core {
     /// and present in this server's log.
     pub(crate) fn commit_to(&mut self, index: Index) {
         self.committed = self.committed.max(index);
-        self.hand_out_committed();
+        self.output_committed();
     }
 }

@@ -15,7 +15,7 @@ impl Core {
     }
 
     pub(crate) fn snapshot_sent(&mut self, peer: NodeId, delivered: bool) {
-        if let RoleState::Leader(leader) = &mut self.part
+        if let RoleState::Leader(leader) = &mut self.role
             && let Some(progress) = leader.progress.get_mut(&peer)
         {
             progress.snapshot_sent(delivered);
@@ -28,18 +28,26 @@ impl Core {
         if index <= self.log.start().index {
             return;
         }
+
         let term = self
             .log
             .term_at(index)
             .expect("the log contains all applied entries that are not compacted");
         self.log.compact(LogId::new(term, index));
+
+        // The log can no longer continue an older snapshot.
         self.snapshot
             .take_if(|snapshot| snapshot.last.index < index);
     }
 
     /// Handles InstallSnapshot from the leader (section 7). The snapshot's data has already been
     /// received.
-    pub(crate) fn install_asked(&mut self, from: NodeId, session: u64, snapshot: SnapshotMeta) {
+    pub(crate) fn handle_install_snapshot(
+        &mut self,
+        from: NodeId,
+        session: u64,
+        snapshot: SnapshotMeta,
+    ) {
         let last = snapshot.last;
         if last.index > self.committed {
             if self.log.holds(last) {
@@ -56,6 +64,7 @@ impl Core {
                 self.out.install = Some(snapshot);
             }
         }
+
         let outcome = Appended::Matched(self.committed);
         self.send(from, Message::AppendReply { session, outcome });
     }

@@ -33,6 +33,7 @@ impl Hash for Writes {
             stable,
             hard_state,
         } = self;
+
         (last - durable, stable).hash(state);
         hard_state.saturating_sub(*durable).hash(state);
         for (number, last_index) in outstanding {
@@ -105,6 +106,7 @@ impl Writes {
     pub(crate) fn complete(&mut self, number: WriteNumber) {
         let number = number.min(self.last);
         self.durable = self.durable.max(number);
+
         while let Some(&(oldest, last_index)) = self.outstanding.front() {
             if oldest > number {
                 break;
