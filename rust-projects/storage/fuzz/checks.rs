@@ -3,7 +3,7 @@
 
 use storage::kvs::decode_hint_for_fuzzing;
 use storage::kvs::format::{FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, SegmentKind};
-use storage::kvs::segment::scan;
+use storage::kvs::segment::{AtDamage, scan};
 
 /// Scans `data` as a segment; if `data` has no valid header, adds one first. Also decodes `data` as
 /// the records of one frame.
@@ -50,9 +50,13 @@ fn records(payload: &[u8], kind: FrameKind) {
 
 fn frames(bytes: &[u8], header: &Header) {
     let mut run = Vec::new();
-    let strict = scan(bytes, header, false, |frame| run.push(extent(&frame)));
+    let strict = scan(bytes, header, AtDamage::Stop, |frame| {
+        run.push(extent(&frame));
+    });
     let mut all = Vec::new();
-    let salvaged = scan(bytes, header, true, |frame| all.push(extent(&frame)));
+    let salvaged = scan(bytes, header, AtDamage::Continue, |frame| {
+        all.push(extent(&frame));
+    });
     assert_eq!(
         strict, salvaged,
         "the first damage is at the same place with and without salvage"

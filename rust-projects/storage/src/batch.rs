@@ -104,12 +104,15 @@ impl Batch {
             .sum();
 
         let mut removed = 0;
-        changes.keys().any(|key| {
+        for key in changes.keys() {
             if let Ok(Some(len)) = data.value_len(key) {
                 removed += key.len() + len;
             }
-            removed > added
-        })
+            if removed > added {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns the changes in order.

@@ -104,6 +104,7 @@ impl StoreTime {
         let Some(bytes) = reader.get(CLOCK_KEY)? else {
             return Ok(Self::default());
         };
+
         match bytes.as_chunks() {
             (&[steady, offset], []) => Ok(Self {
                 steady_ms: u64::from_be_bytes(steady),
@@ -160,6 +161,8 @@ impl JumpDetector {
             self.jump = None;
             return false;
         }
+
+        // A jump of another size starts the wait again.
         self.jump
             .take_if(|(_, size_ms)| size_ms.abs_diff(skew_ms) > MAX_SKEW_MS);
         let (since, _) = *self.jump.get_or_insert((monotonic, skew_ms));

@@ -178,6 +178,7 @@ impl Limits {
             self.check_pair(key, value)?;
             total = total.saturating_add(key + value);
         }
+
         self.check_total(total)
     }
 

@@ -262,9 +262,11 @@ impl Error {
     pub fn is_damage(&self) -> bool {
         /// Linux file systems report damage of their own structures with this code.
         const EUCLEAN: i32 = 117;
+
         let Self::Io { op, source, .. } = self else {
             return matches!(self, Self::Corrupt { .. });
         };
+
         let codes = [
             Errno::IO.raw_os_error(),
             Errno::BADMSG.raw_os_error(),

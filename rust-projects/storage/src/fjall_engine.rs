@@ -105,6 +105,7 @@ impl Store {
                 None => changes.remove(&self.keyspace, tagged(&key)),
             }
         }
+
         changes.commit().map_err(|error| self.fail("write", error))
     }
 
@@ -137,11 +138,13 @@ fn create_files(dir: &Path) -> Result<()> {
         std::fs::remove_dir_all(&new).map_err(|source| Error::io("remove", &new, source))?;
     }
     RealFs.create_dir_all(&new)?;
+
     let created = Database::builder(&new).open().and_then(|database| {
         database.keyspace(KEYSPACE, KeyspaceCreateOptions::default)?;
         database.persist(PersistMode::SyncAll)
     });
     created.map_err(|error| translate("create", dir, error))?;
+
     RealFs.rename(&new, &dir.join(FILES))?;
     RealFs.sync_dir(dir)
 }
@@ -216,6 +219,7 @@ impl View {
         if range.is_empty() {
             return Box::new(std::iter::empty());
         }
+
         let guards = self.snapshot.range(&self.store.keyspace, range);
         match direction {
             Direction::Forward => Box::new(guards),
@@ -270,24 +274,26 @@ impl Reader for View {
 }
 
 /// A reader that sees all applied batches, durable or not.
-struct Latest(Arc<Store>);
+struct Latest {
+    store: Arc<Store>,
+}
 
 impl Reader for Latest {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        View::latest(&self.0).get(key)
+        View::latest(&self.store).get(key)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        View::latest(&self.0).multi_get(keys)
+        View::latest(&self.store).multi_get(keys)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        View::latest(&self.0).entries(range, direction)
+        View::latest(&self.store).entries(range, direction)
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let mut occupied = self.0.occupied();
-        let view = View::latest(&self.0);
+        let mut occupied = self.store.occupied();
+        let view = View::latest(&self.store);
         let first = |span: &Span| {
             let key = view.keys_in(span, direction).next().transpose()?;
             Ok(key.map(|key| tagged(&key)))
@@ -342,11 +348,13 @@ impl FjallEngine {
     pub fn open(dir: &Path, policy: SyncPolicy) -> Result<Self> {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;
+
         if Identity::read(&RealFs, dir)?.is_none() && RealFs.exists(&dir.join(FILES))? {
             let what = "the file is missing, but the directory has files of fjall: it may be an incomplete copy";
             return Err(Error::corrupt(&Identity::path(dir), 0, what));
         }
         IDENTITY.claim(&RealFs, dir)?;
+
         if !RealFs.exists(&dir.join(FILES))? {
             create_files(dir)?;
         }
@@ -367,9 +375,11 @@ impl FjallEngine {
             occupied: Mutex::new(Occupied::new(tagged_span(&KeyRange::all()))),
             _lock: lock,
         });
+
         // A killed process may have left data in the page cache only: sync it before readers see
         // it.
         store.persist(PersistMode::SyncAll)?;
+
         let count = store.keyspace.get(FLUSH_COUNT_KEY).map_err(fail)?;
         let journal = Journal {
             store: Arc::clone(&store),
@@ -378,15 +388,15 @@ impl FjallEngine {
         };
         Ok(Self {
             flusher: Flusher::new(EngineKind::Fjall, policy, journal)?,
-            latest: Latest(store),
+            latest: Latest { store },
         })
     }
 
-    /// Returns the snapshot that the engine's readers see; `None` if they see the latest state.
+    /// Returns the snapshot that the engine's readers see.
     fn view(&self) -> View {
-        match &self.flusher.flushed().1 {
+        match &self.flusher.flushed().view {
             Some(view) => view.clone(),
-            None => View::latest(&self.latest.0),
+            None => View::latest(&self.latest.store),
         }
     }
 }
@@ -443,7 +453,8 @@ impl Durability for FjallEngine {
         if batch.is_empty() {
             return Ok(self.applied());
         }
-        let store = &self.latest.0;
+
+        let store = &self.latest.store;
         check_space(&RealFs, &store.dir, batch)?;
         self.flusher
             .apply(|| store.apply(batch, &View::latest(store)))
@@ -481,8 +492,10 @@ impl Checkpoint for FjallEngine {
         if !RealFs.is_empty(dir)? {
             return Err(fail(std::io::ErrorKind::DirectoryNotEmpty.into()));
         }
-        let view = View::latest(&self.latest.0);
+
+        let view = View::latest(&self.latest.store);
         let copy = Self::open_files(dir, SyncPolicy::Never, RealFs.lock_dir(dir)?)?;
+
         let mut batch = Batch::new();
         let mut bytes = 0;
         for pair in view.entries(&KeyRange::all(), Direction::Forward) {
@@ -497,6 +510,7 @@ impl Checkpoint for FjallEngine {
         }
         copy.write(&batch)?;
         copy.sync()?;
+
         // Write the identity file last: an interrupted copy has none, so the engine refuses to open
         // the copy.
         IDENTITY.record(&RealFs, dir)

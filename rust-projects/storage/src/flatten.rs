@@ -20,6 +20,7 @@ pub fn flatten<'a>(
     let mut effect = BTreeMap::new();
     let ranges = last_range_deletions(batch.ops());
     let is_last = |at| ranges.binary_search_by_key(&at, |&(at, _)| at).is_ok();
+
     for (at, op) in batch.ops().iter().enumerate() {
         match op {
             Op::Put { key, value } => {

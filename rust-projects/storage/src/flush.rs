@@ -27,6 +27,7 @@ pub(crate) fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> 
     if Purpose::of(batch) != Purpose::Growth {
         return Ok(());
     }
+
     let bytes = batch.ops().iter().map(|op| match op {
         Op::Put { key, value } => (key.len() + value.len()) as u64,
         Op::Delete { .. } | Op::DeleteRange { .. } => 0,
@@ -54,6 +55,20 @@ pub(crate) trait Backend: Send + Sync + 'static {
     fn flush(&self) -> Result<()>;
 }
 
+/// The position of the last flushed batch, and a view of the engine's content up to this batch.
+pub(crate) struct Flushed<V> {
+    seq: Seq,
+    #[cfg_attr(not(feature = "fjall"), allow(dead_code, reason = "sled has no views"))]
+    pub(crate) view: V,
+}
+
+/// The condition under which a flush reaches the library.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FlushMode {
+    IfUnflushed,
+    Always,
+}
+
 struct Shared<B: Backend> {
     policy: SyncPolicy,
     backend: B,
@@ -63,9 +78,8 @@ struct Shared<B: Backend> {
     applied: AtomicU64,
     /// Held during a flush.
     flushing: Mutex<()>,
-    /// Position of the last flushed batch, and a view of the engine's content up to this batch.
-    /// Both are replaced by one atomic store, so they always match.
-    flushed: ArcSwap<(Seq, B::View)>,
+    /// Replaced by one atomic store, so that position and view always match.
+    flushed: ArcSwap<Flushed<B::View>>,
     poison: OnceLock<String>,
     stop: Mutex<bool>,
     stopped: Condvar,
@@ -92,23 +106,26 @@ impl<B: Backend> Shared<B> {
         }
     }
 
-    /// Flushes if there are unflushed batches, or in any case if `force` is true. Returns the last
-    /// flushed position.
-    fn flush(&self, force: bool) -> Result<Seq> {
+    /// Makes all applied batches durable. Returns the last flushed position.
+    fn flush(&self, mode: FlushMode) -> Result<Seq> {
         let target = self.applied.load(Ordering::Acquire);
         let _flushing = lock(&self.flushing);
         self.check()?;
+
         // Another thread may have flushed all batches up to `target` in the meantime.
-        if force || self.flushed.load().0 < target {
+        if mode == FlushMode::Always || self.flushed.load().seq < target {
             let reached = {
                 let _writer = lock(&self.writer);
-                (self.applied.load(Ordering::Acquire), self.backend.view())
+                Flushed {
+                    seq: self.applied.load(Ordering::Acquire),
+                    view: self.backend.view(),
+                }
             };
             let flushed = self.backend.flush();
             flushed.map_err(|failure| self.poison(&failure))?;
             self.flushed.store(Arc::new(reached));
         }
-        Ok(self.flushed.load().0)
+        Ok(self.flushed.load().seq)
     }
 
     /// Flushes every `interval`. Flushes once more and returns when the engine is dropped.
@@ -117,9 +134,12 @@ impl<B: Backend> Shared<B> {
             let wait = self
                 .stopped
                 .wait_timeout_while(lock(&self.stop), interval, |stop| !*stop);
-            let stop = *wait.unwrap_or_else(PoisonError::into_inner).0;
+            let (guard, _) = wait.unwrap_or_else(PoisonError::into_inner);
+            let stop = *guard;
+            drop(guard);
+
             // After a failure the engine is poisoned, and the next write reports the error.
-            if self.flush(false).is_err() || stop {
+            if self.flush(FlushMode::IfUnflushed).is_err() || stop {
                 return;
             }
         }
@@ -138,7 +158,10 @@ impl<B: Backend> Flusher<B> {
     pub(crate) fn new(kind: EngineKind, policy: SyncPolicy, backend: B) -> Result<Self> {
         let shared = Arc::new(Shared {
             policy,
-            flushed: ArcSwap::from_pointee((0, backend.view())),
+            flushed: ArcSwap::from_pointee(Flushed {
+                seq: 0,
+                view: backend.view(),
+            }),
             backend,
             writer: Mutex::new(()),
             applied: AtomicU64::new(0),
@@ -147,6 +170,7 @@ impl<B: Backend> Flusher<B> {
             stop: Mutex::new(false),
             stopped: Condvar::new(),
         });
+
         let thread = match policy {
             SyncPolicy::Interval(interval) => {
                 // An interval of zero would keep a core busy.
@@ -169,9 +193,7 @@ impl<B: Backend> Flusher<B> {
         &self.shared.backend
     }
 
-    /// Returns the position of the last flushed batch, and a view of the engine's content up to
-    /// this batch.
-    pub(crate) fn flushed(&self) -> arc_swap::Guard<Arc<(Seq, B::View)>> {
+    pub(crate) fn flushed(&self) -> arc_swap::Guard<Arc<Flushed<B::View>>> {
         self.shared.flushed.load()
     }
 
@@ -195,14 +217,14 @@ impl<B: Backend> Flusher<B> {
 
     pub(crate) fn acknowledged(&self) -> Seq {
         match self.shared.policy {
-            SyncPolicy::Always => self.flushed().0,
+            SyncPolicy::Always => self.flushed().seq,
             SyncPolicy::Interval(_) | SyncPolicy::Never => self.applied(),
         }
     }
 
     pub(crate) fn commit(&self) -> Result<Seq> {
         match self.shared.policy {
-            SyncPolicy::Always => self.shared.flush(false),
+            SyncPolicy::Always => self.shared.flush(FlushMode::IfUnflushed),
             SyncPolicy::Interval(_) | SyncPolicy::Never => {
                 self.shared.check()?;
                 Ok(self.applied())
@@ -213,7 +235,7 @@ impl<B: Backend> Flusher<B> {
     pub(crate) fn sync(&self) -> Result<Seq> {
         // Flush even if no batch was applied: the data of an earlier, killed process may be in the
         // page cache only.
-        self.shared.flush(true)
+        self.shared.flush(FlushMode::Always)
     }
 
     pub(crate) fn poisoned(&self) -> Option<String> {

@@ -34,6 +34,7 @@ impl FlushCount {
         } else {
             files.create(&path)?
         };
+
         let count = stored.and_then(decode).unwrap_or(0);
         if decode(&files.read(&path)?).is_some_and(|flushed| flushed > count) {
             return Err(Error::LostWrites {
@@ -41,6 +42,7 @@ impl FlushCount {
                 file: path,
             });
         }
+
         let count = AtomicU64::new(count);
         Ok(Self { file, count })
     }
@@ -51,6 +53,7 @@ impl FlushCount {
         let number = (self.count.fetch_add(1, Ordering::Relaxed) + 1).to_le_bytes();
         let bytes = [&number[..], &crc32fast::hash(&number).to_le_bytes()].concat();
         flush(&bytes)?;
+
         // The file needs no sync, and an error does no harm: an older number only detects fewer
         // losses.
         let _ = self.file.write_all_at(&bytes, 0);

@@ -48,26 +48,21 @@ impl Identity {
         if !files.exists(&path)? {
             return Ok(None);
         }
+
         let bytes = files.read(&path)?;
         // A crash between creation and sync can leave the file empty. No engine has written data at
         // that point.
         if bytes.is_empty() {
             return Ok(None);
         }
-        let text = String::from_utf8_lossy(&bytes);
-        let corrupt = || Error::corrupt(&path, 0, "expected `keyproof <owner> <format>`");
-        let mut words = text.strip_suffix('\n').ok_or_else(corrupt)?.split(' ');
-        match (words.next(), words.next(), words.next(), words.next()) {
-            (Some("keyproof"), Some(owner), Some(format), None) => Ok(Some(Self {
-                owner: Owner::named(owner).ok_or_else(corrupt)?,
-                // Formats are numbered from 1.
-                format: format
-                    .parse()
-                    .ok()
-                    .filter(|format| *format > 0)
-                    .ok_or_else(corrupt)?,
-            })),
-            _ => Err(corrupt()),
+
+        match Self::parse(&String::from_utf8_lossy(&bytes)) {
+            Some(identity) => Ok(Some(identity)),
+            None => Err(Error::corrupt(
+                &path,
+                0,
+                "expected `keyproof <owner> <format>`",
+            )),
         }
     }
 
@@ -122,6 +117,7 @@ impl Identity {
             Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),
             Owner::RaftLog => self.format,
         };
+
         match Self::read(files, dir)? {
             Some(found) if found.owner != self.owner => Err(self.refuse(dir, found.owner)),
             Some(found) if found.format > supported => Err(Error::NewerFormat {
@@ -147,6 +143,7 @@ impl Identity {
         let Some(mut identity) = Self::read(files, dir)? else {
             return Ok(());
         };
+
         let file = files.open(&Self::path(dir))?;
         if identity.format < UPGRADED_FORMAT {
             identity.format = UPGRADED_FORMAT;
@@ -154,6 +151,17 @@ impl Identity {
             file.write_all_at(identity.line().as_bytes(), 0)?;
         }
         file.sync_data()
+    }
+
+    /// Parses the result of [`Identity::line`].
+    fn parse(line: &str) -> Option<Self> {
+        let words = line.strip_prefix("keyproof ")?.strip_suffix('\n')?;
+        let (owner, format) = words.split_once(' ')?;
+        Some(Self {
+            owner: Owner::named(owner)?,
+            // Formats are numbered from 1.
+            format: format.parse().ok().filter(|&format| format > 0)?,
+        })
     }
 
     fn line(self) -> String {

@@ -19,6 +19,47 @@
 //!
 //! The crate has no notion of time: expiry belongs to the layer above. The engines use neither the
 //! network nor an async runtime.
+//!
+//! # Example
+//!
+//! ```
+//! use storage::kvs::{LogEngine, Options};
+//! use storage::{Batch, Direction, Engine, KeyRange, Reader, Snapshots};
+//!
+//! let dir = tempfile::tempdir()?;
+//! let engine = LogEngine::open(dir.path(), Options::small())?;
+//! engine.put(b"fruit:apple", b"3")?;
+//! let snapshot = engine.snapshot()?;
+//!
+//! // These changes are atomic, and on the disk when `write` returns.
+//! let mut batch = Batch::new();
+//! batch.delete("fruit:apple");
+//! batch.put("fruit:pear", "2");
+//! batch.put("fruit:cherry", "1");
+//! engine.write(&batch)?;
+//!
+//! // The snapshot still shows the earlier state.
+//! assert_eq!(engine.get(b"fruit:apple")?, None);
+//! assert_eq!(snapshot.get(b"fruit:apple")?, Some("3".into()));
+//!
+//! // The data survives a restart, and a scan returns the keys in order.
+//! engine.close()?;
+//! let engine = LogEngine::open(dir.path(), Options::small())?;
+//! let scan = engine.scan_keys(&KeyRange::prefix(b"fruit:"), Direction::Forward);
+//! let keys = scan.collect::<Result<Vec<_>, _>>()?;
+//! assert_eq!(keys, ["fruit:cherry", "fruit:pear"]);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Files to read, in order
+//!
+//! 1. `batch.rs` and `engine.rs`: the changes, and the traits that all engines share.
+//! 2. `memory.rs`: the simplest engine.
+//! 3. `log/mod.rs` and `kvs/format.rs`: the bytes on the disk.
+//! 4. `kvs/mod.rs`: the design of the log-structured engine, and a map of its files.
+//! 5. `kvs/write.rs`, `kvs/apply.rs` and `kvs/read.rs`: the paths of a write and of a read.
+//! 6. `kvs/recovery.rs` and `kvs/compaction.rs`: opening after a crash, and freeing disk space.
+//! 7. `kvs/index/mod.rs`: the index that readers use without a lock. It is the hardest part.
 
 mod batch;
 pub mod clock;

@@ -76,7 +76,9 @@ impl MemoryEngine {
         // A batch cannot panic half way, so the map is consistent even if a thread died while it
         // held the lock.
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-        View(Arc::clone(&state.map))
+        View {
+            map: Arc::clone(&state.map),
+        }
     }
 }
 
@@ -98,12 +100,14 @@ fn apply(map: &mut Map, op: &Op) {
 
 /// A snapshot of the map.
 #[derive(Debug)]
-struct View(Arc<Map>);
+struct View {
+    map: Arc<Map>,
+}
 
 impl View {
     fn scan(&self, range: &KeyRange, direction: Direction) -> Cursor {
         Cursor {
-            map: Arc::clone(&self.0),
+            map: Arc::clone(&self.map),
             rest: range.clone(),
             direction,
         }
@@ -112,11 +116,11 @@ impl View {
 
 impl Reader for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        Ok(self.0.get(key).cloned())
+        Ok(self.map.get(key).cloned())
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        Ok(keys.iter().map(|&key| self.0.get(key).cloned()).collect())
+        Ok(keys.iter().map(|&key| self.map.get(key).cloned()).collect())
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
@@ -139,12 +143,14 @@ impl Iterator for Cursor {
         if self.rest.is_empty() {
             return None;
         }
+
         let mut pairs = self.map.range::<[u8], _>(self.rest.as_slices());
         let (key, value) = match self.direction {
             Direction::Forward => pairs.next(),
             Direction::Reverse => pairs.next_back(),
         }?;
         let pair = (key.clone(), value.clone());
+
         let passed = Bound::Excluded(key.clone());
         match self.direction {
             Direction::Forward => self.rest.start = passed,
@@ -195,10 +201,13 @@ impl Durability for MemoryEngine {
 
     fn submit(&self, batch: &Batch) -> Result<Seq> {
         self.limits.check(batch)?;
+
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         if !batch.is_empty() {
             let map = Arc::make_mut(&mut state.map);
-            batch.ops().iter().for_each(|op| apply(map, op));
+            for op in batch.ops() {
+                apply(map, op);
+            }
             state.applied += 1;
         }
         Ok(state.applied)

@@ -57,15 +57,18 @@ impl Occupied {
         if span.is_empty() {
             return Ok(span);
         }
+
         let found = {
             let mut keys = self.overlapping(&span).filter_map(|(start, end)| {
-                first(&(start.max(&span.start).clone()..end.min(&span.end).clone())).transpose()
+                let overlap = start.max(&span.start).clone()..end.min(&span.end).clone();
+                first(&overlap).transpose()
             });
             match direction {
                 Direction::Forward => keys.next().transpose()?,
                 Direction::Reverse => keys.next_back().transpose()?,
             }
         };
+
         let (gap, rest) = match (found, direction) {
             (None, _) => (span, Span::default()),
             (Some(key), Direction::Forward) => (span.start..key.clone(), key..span.end),
@@ -118,6 +121,7 @@ impl Occupied {
         let mut lengths: Vec<_> = gaps.map(|(low, high)| common_bytes(low, high)).collect();
         lengths.sort_unstable();
         let median = lengths[lengths.len() / 2];
+
         let mut merged: Vec<Span> = Vec::new();
         for (start, end) in std::mem::take(&mut self.spans) {
             match merged.last_mut() {
@@ -125,8 +129,11 @@ impl Occupied {
                 _ => merged.push(start..end),
             }
         }
+
         self.bytes = 0;
-        merged.into_iter().for_each(|span| self.insert(span));
+        for span in merged {
+            self.insert(span);
+        }
     }
 }
 

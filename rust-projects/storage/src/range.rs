@@ -86,9 +86,9 @@ impl KeyRange {
         }
     }
 
-    /// Returns whether the range can contain keys that a scan in `direction` reaches from `bound`
-    /// on. A forward scan includes `bound` itself, a reverse scan does not.
-    pub(crate) fn is_left(&self, bound: &[u8], direction: Direction) -> bool {
+    /// Returns whether a scan in `direction` finds no more keys of the range from `bound` on. A
+    /// forward scan includes `bound` itself, a reverse scan does not.
+    pub(crate) fn is_passed(&self, bound: &[u8], direction: Direction) -> bool {
         match (direction, &self.start, &self.end) {
             (Direction::Forward, _, Bound::Included(end)) => bound > &end[..],
             (Direction::Forward, _, Bound::Excluded(end)) => bound >= &end[..],

@@ -65,7 +65,9 @@ struct Store {
 }
 
 /// Engine `sled`; see the [module](self) for its limits.
-pub struct SledEngine(Flusher<Store>);
+pub struct SledEngine {
+    flusher: Flusher<Store>,
+}
 
 impl SledEngine {
     /// Opens or creates the data directory `dir`.
@@ -78,17 +80,19 @@ impl SledEngine {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;
         IDENTITY.claim(&RealFs, dir)?;
+
         let store = Store {
             tree: open_tree(dir)?,
             batches: RwLock::new(()),
             dir: dir.to_owned(),
             _lock: lock,
         };
-        Flusher::new(EngineKind::Sled, policy, store).map(Self)
+        let flusher = Flusher::new(EngineKind::Sled, policy, store)?;
+        Ok(Self { flusher })
     }
 
     fn store(&self) -> &Store {
-        self.0.backend()
+        self.flusher.backend()
     }
 }
 
@@ -104,6 +108,7 @@ fn open_tree(dir: &Path) -> Result<sled::Db> {
             RealFs.remove(&path)?;
         }
     }
+
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         match sled::Config::new().path(dir.join("sled")).open() {
@@ -139,14 +144,16 @@ impl Store {
     fn apply(&self, batch: &Batch) -> Result<()> {
         let _batches = self.batches.write().unwrap_or_else(PoisonError::into_inner);
         let mut changes = sled::Batch::default();
-        let keys =
-            |range: &KeyRange| -> Keys<'_> { Box::new(self.pairs(range).map(|pair| Ok(pair?.0))) };
+        let keys = |range: &KeyRange| -> Keys<'_> {
+            Box::new(self.pairs(range).map(|pair| pair.map(|(key, _)| key)))
+        };
         for (key, value) in flatten(batch, keys)? {
             match value {
                 Some(value) => changes.insert(&key[..], &value[..]),
                 None => changes.remove(&key[..]),
             }
         }
+
         let applied = self.tree.apply_batch(changes);
         applied.map_err(|error| self.fail("write", error))
     }
@@ -166,11 +173,14 @@ impl Store {
             Direction::Forward => Box::new(self.pairs(range)),
             Direction::Reverse => Box::new(self.pairs(range).rev()),
         };
-        let (mut chunk, mut bytes) = (Vec::new(), 0);
+
+        let mut chunk = Vec::new();
+        let mut bytes = 0;
         for pair in pairs {
             chunk.push(pair.clone());
             let Ok((key, value)) = pair else { break };
             bytes += key.len() + value.len();
+
             if chunk.len() == CHUNK_PAIRS || bytes >= CHUNK_BYTES {
                 let mut rest = range.clone();
                 match direction {
@@ -215,8 +225,8 @@ impl Reader for SledEngine {
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let (first, mut rest) = self.store().chunk(range, direction);
         let later = std::iter::from_fn(move || {
-            let chunk;
-            (chunk, rest) = self.store().chunk(&rest.take()?, direction);
+            let (chunk, after_chunk) = self.store().chunk(&rest.take()?, direction);
+            rest = after_chunk;
             Some(chunk)
         });
         Box::new(first.into_iter().chain(later.flatten()))
@@ -240,7 +250,7 @@ impl Engine for SledEngine {
 
 impl Durability for SledEngine {
     fn sync_policy(&self) -> SyncPolicy {
-        self.0.policy()
+        self.flusher.policy()
     }
 
     fn submit(&self, batch: &Batch) -> Result<Seq> {
@@ -249,7 +259,7 @@ impl Durability for SledEngine {
         if batch.is_empty() {
             Ok(self.applied())
         } else {
-            self.0.apply(|| self.store().apply(batch))
+            self.flusher.apply(|| self.store().apply(batch))
         }
     }
 
@@ -259,23 +269,23 @@ impl Durability for SledEngine {
     }
 
     fn applied(&self) -> Seq {
-        self.0.applied()
+        self.flusher.applied()
     }
 
     fn commit(&self) -> Result<Seq> {
-        self.0.commit()
+        self.flusher.commit()
     }
 
     fn sync(&self) -> Result<Seq> {
-        self.0.sync()
+        self.flusher.sync()
     }
 
     fn acknowledged(&self) -> Seq {
-        self.0.acknowledged()
+        self.flusher.acknowledged()
     }
 
     fn poisoned(&self) -> Option<String> {
-        self.0.poisoned()
+        self.flusher.poisoned()
     }
 }
 

@@ -43,7 +43,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 pub use operation::{CrashMode, Fault, Operation, Record, SplitMix64, Tearing};
 
 use disk::Disk;
-use state::{Rule, State};
+use state::{PlannedCrash, Rule, State};
 
 #[cfg(doc)]
 use super::{File, FileSystem};
@@ -57,7 +57,9 @@ struct Shared {
 /// A file system in memory that fails on request and, at a power loss, forgets what was not synced.
 /// Clones are handles of the same disk; [`FaultFs::fork`] copies the disk.
 #[derive(Clone)]
-pub struct FaultFs(Arc<Shared>);
+pub struct FaultFs {
+    shared: Arc<Shared>,
+}
 
 impl fmt::Debug for FaultFs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -80,15 +82,16 @@ impl FaultFs {
     }
 
     fn with_disk(disk: Disk) -> Self {
-        Self(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             state: Mutex::new(State::new(disk)),
             released: Condvar::new(),
-        }))
+        });
+        Self { shared }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         // Ignores a poisoned lock: the message of the first panic explains the failure.
-        let state = self.0.state.lock();
+        let state = self.shared.state.lock();
         state.unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -141,7 +144,10 @@ impl FaultFs {
     /// Cuts the power at operation `number`, like [`FaultFs::crash_at`]. If this operation is a
     /// write, its first `bytes` bytes reach the page cache.
     pub fn crash_at_torn(&self, number: u64, bytes: usize) {
-        self.state().crash_at = Some((number, bytes));
+        self.state().crash_at = Some(PlannedCrash {
+            operation: number,
+            written: bytes,
+        });
     }
 
     /// Returns whether power has failed.
@@ -200,13 +206,13 @@ impl FaultFs {
     /// Lets the syncs continue that wait because of [`FaultFs::hold_syncs`].
     pub fn release_syncs(&self) {
         self.state().syncs_held = false;
-        self.0.released.notify_all();
+        self.shared.released.notify_all();
     }
 
     /// While `is_held` is true, reads wait as if nothing were cached and the disk were stuck.
     pub fn hold_reads(&self, is_held: bool) {
         self.state().reads_held = is_held;
-        self.0.released.notify_all();
+        self.shared.released.notify_all();
     }
 
     /// Returns the number of reads that wait because of [`FaultFs::hold_reads`].
@@ -226,7 +232,7 @@ impl FaultFs {
     pub fn crash_torn(&self, mode: CrashMode, tearing: Tearing) -> Self {
         let mut state = self.state();
         state.crashed = true;
-        self.0.released.notify_all();
+        self.shared.released.notify_all();
         Self::with_disk(state.disk.after_crash(mode, tearing))
     }
 

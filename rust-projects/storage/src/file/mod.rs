@@ -95,6 +95,7 @@ pub trait File: Send + Sync + fmt::Debug {
 /// I/O errors; [`crate::Error::DiskFull`].
 pub(crate) fn copy(source: &dyn File, target: &dyn File, len: u64) -> Result<()> {
     const CHUNK: u64 = 1 << 20;
+
     let mut buffer = Vec::new();
     let mut at = 0;
     while at < len {

@@ -21,6 +21,7 @@ pub fn without_waiting<T>(work: impl FnOnce() -> T) -> T {
             MAY_WAIT.set(self.0);
         }
     }
+
     let _restore = Restore(MAY_WAIT.replace(false));
     work()
 }

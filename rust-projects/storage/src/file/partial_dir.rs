@@ -60,21 +60,26 @@ impl PartialDir {
         } else {
             partial_path(&target)
         };
+
         if RealFs.exists(&path)? {
             let why = "it is left from an interrupted copy, or belongs to a copy in progress; delete it if no other kvs-admin is running";
             return Err(Error::io("create", &path, io::Error::other(why)));
         }
+
+        let mut lock = None;
         if exists {
             // Its owner could replace the temporary directory by a link.
             RealFs.create_own_dir(&target)?;
             require_empty(&target)?;
             restrict_to_owner(&target)?;
+            lock = Some(RealFs.lock_dir(&target)?);
         }
-        let lock = exists.then(|| RealFs.lock_dir(&target)).transpose()?;
+
         RealFs.create_dir_all(parent(&path))?;
         let created = fs::DirBuilder::new().mode(0o700).create(&path);
         created.map_err(|source| Error::io("create", &path, source))?;
         let partial = Self { path, target, lock };
+
         // This also turns off copy-on-write for the new files.
         RealFs.create_own_dir(&partial.path)?;
         Ok(partial)
@@ -95,6 +100,7 @@ impl PartialDir {
             RealFs.rename(&self.path, &self.target)?;
             return RealFs.sync_dir(parent(&self.target));
         }
+
         let move_up = |name: &Path| RealFs.rename(&self.path.join(name), &self.target.join(name));
         for name in names(&self.path)? {
             if name != Path::new(identity) {
@@ -102,6 +108,7 @@ impl PartialDir {
             }
         }
         RealFs.sync_dir(&self.target)?;
+
         move_up(Path::new(identity))?;
         RealFs.sync_dir(&self.target)
     }

@@ -18,6 +18,7 @@ const PREDECESSOR_WAIT: Duration = Duration::from_secs(5);
 /// Maximum time to wait for any other lock. The locks of a killed process are released one after
 /// another.
 const LOCK_WAIT: Duration = Duration::from_millis(250);
+const ROOT_UID: u32 = 0;
 
 /// The file system of the operating system.
 #[derive(Debug, Clone, Copy, Default)]
@@ -34,6 +35,7 @@ impl RealFs {
                 RealLock::take(file, dir, fs::File::try_lock_shared, patience).is_err()
             })
         };
+
         if stays_locked(2 * LOCK_WAIT) {
             report();
             // The caller gets the error when it locks the directory.
@@ -50,11 +52,13 @@ impl RealFs {
     /// can write to; I/O errors.
     pub fn create_own_dir(self, dir: &Path) -> Result<()> {
         self.create_dir_all(dir)?;
+
         let fail = |source| Error::io("inspect", dir, source);
         let owner_of_new_files = LazyCell::new(|| owner_of_new_file(dir).ok());
         let require_own = |path: &Path, metadata: &fs::Metadata| {
-            let (uid, own) = (metadata.uid(), rustix::process::geteuid().as_raw());
-            if [0, own].contains(&uid) || *owner_of_new_files == Some(uid) {
+            let uid = metadata.uid();
+            let own = rustix::process::geteuid().as_raw();
+            if uid == ROOT_UID || uid == own || *owner_of_new_files == Some(uid) {
                 return Ok(());
             }
             let why = format!(
@@ -62,12 +66,15 @@ impl RealFs {
             );
             Err(Error::io("use", path, io::Error::other(why)))
         };
+
         // The components have no slash at the end, which would resolve a link.
         let link = dir.components().as_path().symlink_metadata();
         require_own(dir, &link.map_err(fail)?)?;
         let metadata = dir.metadata().map_err(fail)?;
         require_own(dir, &metadata)?;
-        if metadata.mode() & 0o022 != 0 {
+
+        let others_can_write = metadata.mode() & 0o022 != 0;
+        if others_can_write {
             for entry in fs::read_dir(dir).map_err(fail)? {
                 let entry = entry.map_err(fail)?;
                 match entry.metadata() {
@@ -76,6 +83,7 @@ impl RealFs {
                 }
             }
         }
+
         // This fails on file systems that never copy on write.
         #[cfg(target_os = "linux")]
         let _ = disable_copy_on_write(dir);
@@ -107,6 +115,14 @@ struct RealFile {
 }
 
 impl RealFile {
+    /// Wraps the result of the operation `op`, which has opened or created `path`.
+    fn wrap(op: &'static str, path: &Path, opened: io::Result<fs::File>) -> Result<Arc<dyn File>> {
+        Ok(Arc::new(Self {
+            file: opened.map_err(|source| Error::io(op, path, source))?,
+            path: path.to_owned(),
+        }))
+    }
+
     #[cfg(target_os = "linux")]
     fn read_without_waiting(&self, buffer: &mut [u8], offset: u64) -> rustix::io::Result<usize> {
         let flags = rustix::io::ReadWriteFlags::NOWAIT;
@@ -132,6 +148,7 @@ impl File for RealFile {
                 Err(_) => {}
             }
         }
+
         self.file
             .read_exact_at(buffer, offset)
             .map_err(self.fail("read"))
@@ -173,6 +190,7 @@ impl File for RealFile {
             // The system call `fallocate` rejects a length of zero.
             return Ok(());
         }
+
         match rustix::fs::fallocate(
             &self.file,
             rustix::fs::FallocateFlags::KEEP_SIZE,
@@ -239,38 +257,29 @@ fn owner_of_new_file(dir: &Path) -> io::Result<u32> {
     Ok(metadata?.uid())
 }
 
-/// Opens a file for reading and writing. With `create`, creates the file or empties an existing
-/// one, but replaces a link or a file of another user.
-fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
-    let op = if create { "create" } else { "open" };
+/// Creates a file for reading and writing. Empties an existing file, but replaces a link or a file
+/// of another user.
+fn create_file(path: &Path) -> io::Result<fs::File> {
     let mut options = fs::OpenOptions::new();
-    options
-        .read(true)
-        .write(true)
-        .mode(0o600)
-        .create_new(create);
-    let file = options.open(path).or_else(|error| {
-        if error.kind() != io::ErrorKind::AlreadyExists {
-            return Err(error);
-        }
-        let found = path.symlink_metadata()?;
-        let dir = path.parent().unwrap_or(path);
-        if found.is_file()
-            && (found.uid() == rustix::process::geteuid().as_raw()
-                || found.uid() == owner_of_new_file(dir)?)
-        {
-            // Do not remove the file: its name must exist at all times, also after a crash and on a
-            // full disk.
-            options.create_new(false).truncate(true);
-        } else {
-            fs::remove_file(path)?;
-        }
-        options.open(path)
-    });
-    Ok(Arc::new(RealFile {
-        file: file.map_err(|source| Error::io(op, path, source))?,
-        path: path.to_owned(),
-    }))
+    options.read(true).write(true).mode(0o600).create_new(true);
+    match options.open(path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        result => return result,
+    }
+
+    let found = path.symlink_metadata()?;
+    let dir = path.parent().unwrap_or(path);
+    let is_own_file = found.is_file()
+        && (found.uid() == rustix::process::geteuid().as_raw()
+            || found.uid() == owner_of_new_file(dir)?);
+    if is_own_file {
+        // Do not remove the file: its name must exist at all times, also after a crash and on a
+        // full disk.
+        options.create_new(false).truncate(true);
+    } else {
+        fs::remove_file(path)?;
+    }
+    options.open(path)
 }
 
 #[derive(Debug)]
@@ -326,18 +335,16 @@ impl Drop for RealLock {
 
 impl FileSystem for RealFs {
     fn create(&self, path: &Path) -> Result<Arc<dyn File>> {
-        open(path, true)
+        RealFile::wrap("create", path, create_file(path))
     }
 
     fn open(&self, path: &Path) -> Result<Arc<dyn File>> {
-        open(path, false)
+        let opened = fs::OpenOptions::new().read(true).write(true).open(path);
+        RealFile::wrap("open", path, opened)
     }
 
     fn open_to_read(&self, path: &Path) -> Result<Arc<dyn File>> {
-        Ok(Arc::new(RealFile {
-            file: fs::File::open(path).map_err(|source| Error::io("open", path, source))?,
-            path: path.to_owned(),
-        }))
+        RealFile::wrap("open", path, fs::File::open(path))
     }
 
     fn exists(&self, path: &Path) -> Result<bool> {
@@ -355,6 +362,7 @@ impl FileSystem for RealFs {
                 paths.push(entry.path());
             }
         }
+
         paths.sort();
         Ok(paths)
     }
@@ -384,12 +392,14 @@ impl FileSystem for RealFs {
         if dir.is_dir() {
             return Ok(());
         }
+
         let parent = match dir.parent() {
             Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
             Some(parent) => parent,
             None => return Ok(()),
         };
         self.create_dir_all(parent)?;
+
         match fs::DirBuilder::new().mode(0o700).create(dir) {
             Err(source) if source.kind() != io::ErrorKind::AlreadyExists => {
                 Err(Error::io("create directory", dir, source))
@@ -509,7 +519,8 @@ mod tests {
     #[test]
     fn only_the_owner_can_open_new_files_and_directories() {
         let parent = tempfile::tempdir().unwrap();
-        let (dir, file) = (parent.path().join("data"), parent.path().join("file"));
+        let dir = parent.path().join("data");
+        let file = parent.path().join("file");
         RealFs.create_dir_all(&dir).unwrap();
         RealFs.create(&file).unwrap();
         assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);

@@ -10,8 +10,8 @@ use super::format::{
     CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
 };
 use super::index::Version;
-use super::pending::{Pending, PendingFrame};
-use super::read::{Scan, Step};
+use super::pending::{LogTask, PendingFrame};
+use super::read::{Scan, ScanItem};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
 use crate::overlay::RangeSet;
@@ -53,13 +53,13 @@ impl WriteInput<'_> {
                 0
             }
         };
-        let of_op = |op: &Op| match op {
+        let op_bytes = |op: &Op| match op {
             Op::Put { key, .. } => long(key),
             Op::Delete { .. } | Op::DeleteRange { .. } => 0,
         };
         match self {
             Self::Put { key, .. } => long(key),
-            Self::Batch(batch) => batch.ops().iter().map(of_op).sum(),
+            Self::Batch(batch) => batch.ops().iter().map(op_bytes).sum(),
         }
     }
 
@@ -93,6 +93,7 @@ impl EngineInner {
         buffer.clear();
         buffer.reserve(work.frame_bound() as usize);
         let frame = FrameWriter::new(buffer, FrameKind::Batch);
+
         let mut step = ApplyStep {
             shared: self,
             writer,
@@ -108,12 +109,15 @@ impl EngineInner {
             // Deletions of absent keys change nothing and need no record.
             return seq - 1;
         }
+
         let segment = Arc::clone(&writer.active);
         let offset = writer.position;
         let durable = segment.synced.load(Ordering::Acquire);
         let bytes = frame.finish(segment.header.salt, offset, seq, durable);
         writer.position += bytes.len() as u64;
         writer.pending_bytes += bytes.len();
+
+        // The frame must be in the ring before `applied` shows the batch to readers.
         let bytes = Bytes::from(bytes);
         let frame = Arc::new(PendingFrame {
             seq,
@@ -122,7 +126,7 @@ impl EngineInner {
             bytes,
         });
         self.ring.put(Arc::clone(&frame));
-        writer.pending.push(Pending::Frame(frame));
+        writer.pending.push(LogTask::Frame(frame));
         self.applied.store(seq, Ordering::Release);
         seq
     }
@@ -137,6 +141,7 @@ struct ApplyStep<'a> {
 }
 
 impl ApplyStep<'_> {
+    /// Adds a record to the frame. Returns the offset that its value will have in the segment.
     fn push(&mut self, change: Change<'_>) -> u32 {
         let in_frame = self.frame.push(&Record {
             seq: self.seq,
@@ -163,6 +168,7 @@ impl ApplyStep<'_> {
             if skipped.pop_if(|next| *next == at).is_some() {
                 continue;
             }
+
             self.shared.index.warm(ops, at, op_key);
             match op {
                 Op::Put { key, value } => self.put(key, value),
@@ -185,12 +191,12 @@ impl ApplyStep<'_> {
     }
 
     fn delete(&mut self, key: &[u8]) {
-        let there = self
+        let exists = self
             .shared
             .index
             .get(key, || Seq::MAX)
             .is_some_and(|version| version.is_put());
-        if there {
+        if exists {
             let offset = self.push(Change::Delete { key });
             let version = Version::tombstone(self.seq, self.writer.active.id(), offset);
             self.add_live(tombstone_len(key.len()));
@@ -204,6 +210,7 @@ impl ApplyStep<'_> {
         if next.is_none() {
             return;
         }
+
         let offset = self.push(Change::DeleteRange {
             range: range.clone(),
         });
@@ -219,8 +226,10 @@ impl ApplyStep<'_> {
         };
         self.writer.ranges.insert(id, deletion);
         self.add_live(record_len);
+
+        // The log needs only one record, but the index needs a tombstone for each key.
         let mut keys = 0;
-        while let Some(Step { key, .. }) = next {
+        while let Some(ScanItem { key, .. }) = next {
             self.set(&key, Version::range_tombstone(self.seq, id));
             keys += 1;
             next = scan.next_put(&self.shared.index, Seq::MAX);
@@ -232,25 +241,31 @@ impl ApplyStep<'_> {
             .keys = keys;
     }
 
+    /// Makes `version` the newest one of `key` in the index, and updates the statistics.
     fn set(&mut self, key: &[u8], version: Version) {
         let shared = self.shared;
-        let died = shared.index.set(key, version, || shared.positions());
-        let was_put = died.is_some_and(|old| old.is_put());
-        let old_len = died.and_then(|old| old.value_len());
+        let superseded = shared.index.set(key, version, || shared.positions());
+
+        let was_put = superseded.is_some_and(|old| old.is_put());
+        let old_len = superseded.and_then(|old| old.value_len());
         self.writer
             .columns
             .change(key, old_len, version.value_len());
-        self.writer.key_memory.change(key, died, Some(version));
+        self.writer
+            .key_memory
+            .change(key, superseded, Some(version));
         self.writer.key_memory.add_stale(key, was_put.into());
-        if let Some(old) = died {
+
+        if let Some(old) = superseded {
             self.shared.release_record(self.writer, &old, key.len());
         }
+
         let keys = &self.shared.counters.keys;
-        match (was_put, version.is_put()) {
-            (false, true) => keys.fetch_add(1, Ordering::Relaxed),
-            (true, false) => keys.fetch_sub(1, Ordering::Relaxed),
-            _ => 0,
-        };
+        if version.is_put() && !was_put {
+            keys.fetch_add(1, Ordering::Relaxed);
+        } else if was_put && !version.is_put() {
+            keys.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 }
 
@@ -270,7 +285,9 @@ fn removed_later(ops: &[Op]) -> Vec<usize> {
     for (at, op) in ops.iter().enumerate().rev() {
         match op {
             Op::Put { key, .. } | Op::Delete { key } => {
-                removed.extend(later_ranges.contains(key).then_some(at));
+                if later_ranges.contains(key) {
+                    removed.push(at);
+                }
             }
             Op::DeleteRange { range } if later_ranges.covers(range) => removed.push(at),
             Op::DeleteRange { range } => later_ranges.insert(range),

@@ -24,7 +24,7 @@
 //!   through the cache, 0.2 %.
 //! - Values longer than 16 KiB are not cached, and neither are reads of whole segments: compaction,
 //!   recovery, verification.
-//! - Places on the clock that belonged to a removed segment are reused only when the hand reaches
+//! - Entries of the clock that belonged to a removed segment are reused only when the hand reaches
 //!   them. Until then the cache holds fewer blocks than it could.
 //!
 //! # How it works
@@ -50,13 +50,13 @@ use crate::Result;
 use crate::mutex::lock;
 
 /// Longest value that is cached, in bytes, including its checksum.
-const LONGEST: usize = 4 * BLOCK;
+const MAX_VALUE_BYTES: usize = 4 * BLOCK;
 /// Memory that a cached block takes, in bytes: the block, the counters of its `Arc`, and its entry
 /// in the list of the CLOCK algorithm.
-const COST: usize = size_of::<Block>() + 2 * size_of::<usize>() + size_of::<Place>();
+const BLOCK_COST: usize = size_of::<Block>() + 2 * size_of::<usize>() + size_of::<ClockEntry>();
 /// Maximum number of recently used blocks that the CLOCK algorithm skips before it evicts a block
 /// anyway. Limits the time for which other threads wait for the lock.
-const SPARED: usize = 64;
+const MAX_SPARED: usize = 64;
 
 fn read_block(segment: &Segment, number: usize) -> Result<Block> {
     let start = (number * BLOCK) as u64;
@@ -70,27 +70,23 @@ fn read_block(segment: &Segment, number: usize) -> Result<Block> {
     })
 }
 
-/// Loads the beginning, middle and end of the values at `spots` into the processor's cache, if
+/// Loads the beginning, middle and end of the values at `locations` into the processor's cache, if
 /// their blocks are cached.
-pub(super) fn warm<const N: usize>(segments: &SegmentSet, spots: [Option<ValueLocation>; N]) {
-    let blocks = spots.map(|spot| {
-        let spot = spot?;
+pub(super) fn warm<const N: usize>(segments: &SegmentSet, locations: [Option<ValueLocation>; N]) {
+    let blocks = locations.map(|location| {
+        let location = location?;
         let slot = |segment: &Segment| {
-            Some(
-                segment
-                    .blocks
-                    .get()?
-                    .slots
-                    .get(spot.offset as usize / BLOCK)?
-                    .load(),
-            )
+            let slots = &segment.blocks.get()?.slots;
+            Some(slots.get(location.offset as usize / BLOCK)?.load())
         };
-        Some((segments.with(spot.segment, slot)??, spot))
+        Some((segments.with(location.segment, slot)??, location))
     });
+
     // Borrow all blocks before this loop, because borrowing waits for the earlier loads.
-    for (block, spot) in blocks.iter().flatten() {
+    for (block, location) in blocks.iter().flatten() {
         if let Some(block) = &**block {
-            let (start, len) = (spot.offset as usize % BLOCK, spot.len as usize);
+            let start = location.offset as usize % BLOCK;
+            let len = location.len as usize;
             let byte = |at: usize| block.bytes[at.min(BLOCK - 1)];
             std::hint::black_box((
                 block.len,
@@ -115,7 +111,7 @@ impl Cache {
     /// little for one block.
     pub(super) fn new(bytes: usize) -> Self {
         Self {
-            limit: bytes / COST,
+            limit: bytes / BLOCK_COST,
             clock: Mutex::default(),
         }
     }
@@ -131,11 +127,12 @@ impl Cache {
         version: &Version,
     ) -> Result<Bytes> {
         let len = version.value_len().unwrap_or(0) + CHECK_LEN;
-        if self.limit > 0 && len <= LONGEST {
+        if self.limit > 0 && len <= MAX_VALUE_BYTES {
             let start = version.offset as usize;
-            let value = match start % BLOCK + len {
-                ..=BLOCK => self.in_one(segment, key, start, len)?,
-                _ => self.in_many(segment, key, start, len)?,
+            let value = if start % BLOCK + len <= BLOCK {
+                self.read_in_block(segment, key, start, len)?
+            } else {
+                self.read_across_blocks(segment, key, start, len)?
             };
             if let Some(value) = value {
                 return Ok(value);
@@ -143,29 +140,31 @@ impl Cache {
             // The checksum does not match: reading the file shows whether the file or the memory is
             // damaged.
         }
+
         segment.read_value(key, version)
     }
 
-    /// Returns the value at `spot`, if it belongs to `key`, matches its checksum, and lies in one
-    /// block together with its key.
+    /// Returns the value at `location`, if it belongs to `key`, matches its checksum, and lies in
+    /// one block together with its key.
     ///
     /// # Errors
     /// If the block cannot be read; nothing is cached then.
     #[inline]
-    pub(super) fn read_spot(
+    pub(super) fn read_location(
         &self,
         segment: &Segment,
         key: &[u8],
-        spot: ValueLocation,
+        location: ValueLocation,
     ) -> Result<Option<Bytes>> {
-        let len = key.len() + spot.len as usize + CHECK_LEN;
-        let Some(start) = (spot.offset as usize).checked_sub(key.len()) else {
+        let len = key.len() + location.len as usize + CHECK_LEN;
+        let Some(start) = (location.offset as usize).checked_sub(key.len()) else {
             return Ok(None);
         };
         let within = start % BLOCK..start % BLOCK + len;
         if self.limit == 0 || within.end > BLOCK {
             return Ok(None);
         }
+
         let block = self.block(segment, start / BLOCK, within.end)?;
         let bytes = block.as_ref().and_then(|block| block.get(within));
         let value = bytes.and_then(|bytes| record_value(key, bytes));
@@ -174,7 +173,7 @@ impl Cache {
 
     /// Reads a value that lies within one block. Returns `None` if the value is incomplete or does
     /// not match its checksum.
-    fn in_one(
+    fn read_in_block(
         &self,
         segment: &Segment,
         key: &[u8],
@@ -190,7 +189,7 @@ impl Cache {
 
     /// Reads a value that extends over several blocks. Returns `None` if the value is incomplete or
     /// does not match its checksum.
-    fn in_many(
+    fn read_across_blocks(
         &self,
         segment: &Segment,
         key: &[u8],
@@ -207,7 +206,11 @@ impl Cache {
                 None => return Ok(None),
             }
         }
-        Ok(value_matches(key, &bytes).then(|| Bytes::from(bytes).slice(..len - CHECK_LEN)))
+
+        if !value_matches(key, &bytes) {
+            return Ok(None);
+        }
+        Ok(Some(Bytes::from(bytes).slice(..len - CHECK_LEN)))
     }
 
     /// Returns block `number` of `segment`, with at least its first `wanted` bytes if the segment
@@ -222,11 +225,13 @@ impl Cache {
         let Some(slot) = blocks.slots.get(number) else {
             return Ok(Guard::from_inner(None));
         };
+
         let found = slot.load();
         if let Some(block) = found.as_ref().filter(|block| block.len as usize >= wanted) {
             block.set_used();
             return Ok(found);
         }
+
         let block = Arc::new(read_block(segment, number)?);
         self.keep(blocks, number, &block);
         Ok(Guard::from_inner(Some(block)))
@@ -246,7 +251,7 @@ impl Cache {
             Some(_) => {}
             None => {
                 let blocks = Arc::downgrade(blocks);
-                clock.admit(Place { blocks, number }, self.limit);
+                clock.admit(ClockEntry { blocks, number }, self.limit);
             }
         }
         slot.store(Some(Arc::clone(block)));
@@ -256,25 +261,27 @@ impl Cache {
 /// The cached blocks, in the order in which the CLOCK algorithm considers them for eviction.
 #[derive(Debug, Default)]
 struct Clock {
-    places: Vec<Place>,
+    entries: Vec<ClockEntry>,
     hand: usize,
 }
 
 impl Clock {
-    /// Adds the block at `place` to the list. If the list already has `limit` blocks, first evicts
+    /// Adds the block at `entry` to the list. If the list already has `limit` blocks, first evicts
     /// one of them.
-    fn admit(&mut self, place: Place, limit: usize) {
-        if self.places.len() < limit {
-            self.places.push(place);
+    fn admit(&mut self, entry: ClockEntry, limit: usize) {
+        if self.entries.len() < limit {
+            self.entries.push(entry);
             return;
         }
+
         let mut spared = 0;
-        while spared < SPARED && self.places[self.hand].was_used() {
+        while spared < MAX_SPARED && self.entries[self.hand].was_used() {
             spared += 1;
             self.hand = (self.hand + 1) % limit;
         }
-        self.places[self.hand].empty();
-        self.places[self.hand] = place;
+
+        self.entries[self.hand].evict();
+        self.entries[self.hand] = entry;
         self.hand = (self.hand + 1) % limit;
     }
 }
@@ -282,12 +289,12 @@ impl Clock {
 /// The location of a cached block: its segment's table, and its number in this table. The segment
 /// may have been removed.
 #[derive(Debug)]
-struct Place {
+struct ClockEntry {
     blocks: Weak<Blocks>,
     number: usize,
 }
 
-impl Place {
+impl ClockEntry {
     /// Returns whether the block was used since the last call.
     fn was_used(&self) -> bool {
         self.blocks.upgrade().is_some_and(|blocks| {
@@ -297,7 +304,7 @@ impl Place {
         })
     }
 
-    fn empty(&self) {
+    fn evict(&self) {
         if let Some(blocks) = self.blocks.upgrade() {
             blocks.slots[self.number].store(None);
         }
@@ -366,8 +373,8 @@ mod tests {
         slots.filter(|slot| slot.load().is_some()).count()
     }
 
-    fn places(cache: &Cache) -> usize {
-        lock(&cache.clock).places.len()
+    fn entries(cache: &Cache) -> usize {
+        lock(&cache.clock).entries.len()
     }
 
     #[test]
@@ -379,14 +386,22 @@ mod tests {
             check(&cache, &segment, value);
         }
         assert_eq!(reads.load(Ordering::Relaxed), 1);
-        assert_eq!((places(&cache), full_slots(&segment)), (1, 1));
+        assert_eq!((entries(&cache), full_slots(&segment)), (1, 1));
     }
 
     #[test]
     fn values_are_cached_up_to_a_maximum_length() {
         let (fs, reads) = disk();
         let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
-        let lens = [4000, 100, BLOCK, LONGEST - CHECK_LEN, BLOCK - 3, 0, 5];
+        let lens = [
+            4000,
+            100,
+            BLOCK,
+            MAX_VALUE_BYTES - CHECK_LEN,
+            BLOCK - 3,
+            0,
+            5,
+        ];
         let marks = (0..).zip(lens);
         let values: Vec<_> = marks
             .map(|(mark, len)| append(&segment, mark, len))
@@ -396,11 +411,11 @@ mod tests {
             check(&cache, &segment, value);
         }
         assert_eq!(reads.load(Ordering::Relaxed), blocks);
-        let long = append(&segment, 9, LONGEST - CHECK_LEN + 1);
+        let long = append(&segment, 9, MAX_VALUE_BYTES - CHECK_LEN + 1);
         check(&cache, &segment, &long);
         check(&cache, &segment, &long);
         assert_eq!(reads.load(Ordering::Relaxed), blocks + 2);
-        assert_eq!(places(&cache), blocks);
+        assert_eq!(entries(&cache), blocks);
     }
 
     #[test]
@@ -414,20 +429,20 @@ mod tests {
                 .iter()
                 .for_each(|value| check(&cache, &segment, value));
             assert_eq!(reads.load(Ordering::Relaxed), values.len());
-            assert_eq!((places(&cache), full_slots(&segment)), (1, 1));
+            assert_eq!((entries(&cache), full_slots(&segment)), (1, 1));
         }
     }
 
     #[test]
     fn cache_stays_within_its_budget_and_keeps_used_blocks() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(3 * COST + COST / 2));
+        let (segment, cache) = (segment(&fs, 1), Cache::new(3 * BLOCK_COST + BLOCK_COST / 2));
         let values = spread(&segment, 20);
         for value in &values {
             check(&cache, &segment, value);
             check(&cache, &segment, &values[0]);
-            assert!(places(&cache) <= 3);
-            assert_eq!(full_slots(&segment), places(&cache));
+            assert!(entries(&cache) <= 3);
+            assert_eq!(full_slots(&segment), entries(&cache));
         }
         assert_eq!(reads.load(Ordering::Relaxed), values.len());
     }
@@ -435,8 +450,8 @@ mod tests {
     #[test]
     fn cache_eviction_skips_a_limited_number_of_used_blocks() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(2 * SPARED * COST));
-        let values = spread(&segment, 2 * SPARED as u8 + 1);
+        let (segment, cache) = (segment(&fs, 1), Cache::new(2 * MAX_SPARED * BLOCK_COST));
+        let values = spread(&segment, 2 * MAX_SPARED as u8 + 1);
         let (last, used) = values.split_last().unwrap();
         for value in used.iter().chain(used) {
             check(&cache, &segment, value);
@@ -444,14 +459,14 @@ mod tests {
         check(&cache, &segment, last);
         assert_eq!(reads.load(Ordering::Relaxed), values.len());
         let is_full = |number: usize| segment.blocks().slots[number].load().is_some();
-        assert!(is_full(0) && !is_full(SPARED) && is_full(SPARED + 1));
+        assert!(is_full(0) && !is_full(MAX_SPARED) && is_full(MAX_SPARED + 1));
     }
 
     #[test]
     fn cache_frees_the_blocks_of_a_removed_segment() {
         let (fs, _) = disk();
         let (old, new) = (segment(&fs, 1), segment(&fs, 2));
-        let cache = Cache::new(4 * COST);
+        let cache = Cache::new(4 * BLOCK_COST);
         spread(&old, 4)
             .iter()
             .for_each(|value| check(&cache, &old, value));
@@ -461,18 +476,18 @@ mod tests {
         spread(&new, 4)
             .iter()
             .for_each(|value| check(&cache, &new, value));
-        assert_eq!((places(&cache), full_slots(&new)), (4, 4));
+        assert_eq!((entries(&cache), full_slots(&new)), (4, 4));
     }
 
     #[test]
     fn cache_without_a_budget_reads_from_the_file() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(COST - 1));
+        let (segment, cache) = (segment(&fs, 1), Cache::new(BLOCK_COST - 1));
         let value = append(&segment, 1, 100);
         check(&cache, &segment, &value);
         check(&cache, &segment, &value);
         assert_eq!(reads.load(Ordering::Relaxed), 2);
-        assert_eq!(places(&cache), 0);
+        assert_eq!(entries(&cache), 0);
     }
 
     #[test]
@@ -483,7 +498,7 @@ mod tests {
         fs.fail_nth(1, Fault::Io, is_read);
         let failed = cache.read_value(&segment, b"key", &values[0].0);
         assert!(matches!(failed, Err(Error::Io { .. })), "{failed:?}");
-        assert_eq!((places(&cache), full_slots(&segment)), (0, 0));
+        assert_eq!((entries(&cache), full_slots(&segment)), (0, 0));
         check(&cache, &segment, &values[0]);
         check(&cache, &segment, &values[0]);
         assert_eq!(reads.load(Ordering::Relaxed), 2);
@@ -510,12 +525,14 @@ mod tests {
     fn reading_at_a_location_verifies_the_key_and_the_checksum() {
         let (fs, _) = disk();
         let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
-        let place = |(version, value): &(Version, Vec<u8>)| ValueLocation {
+        let locate = |(version, value): &(Version, Vec<u8>)| ValueLocation {
             segment: 1,
             offset: version.offset,
             len: value.len() as u32,
         };
-        let read = |cache: &Cache, key: &[u8], spot| cache.read_spot(&segment, key, spot).unwrap();
+        let read = |cache: &Cache, key: &[u8], location| {
+            cache.read_location(&segment, key, location).unwrap()
+        };
         let pair = |mark: u8, len: usize| {
             segment.write(b"key", segment.size()).unwrap();
             append(&segment, mark, len)
@@ -524,17 +541,17 @@ mod tests {
         let across = pair(3, BLOCK);
         fs.flip_bit(&segment.path, u64::from(damaged.0.offset) + 50, 3);
         fs.fail_nth(1, Fault::Io, is_read);
-        let failed = cache.read_spot(&segment, b"key", place(&whole));
+        let failed = cache.read_location(&segment, b"key", locate(&whole));
         assert!(matches!(failed, Err(Error::Io { .. })), "{failed:?}");
-        assert_eq!(read(&cache, b"key", place(&whole)).unwrap(), whole.1);
-        assert_eq!(read(&cache, b"key", place(&damaged)), None);
-        assert_eq!(read(&Cache::new(0), b"key", place(&whole)), None);
-        assert_eq!(read(&cache, b"other key", place(&whole)), None);
-        assert_eq!(read(&cache, &[0; BLOCK], place(&whole)), None);
-        assert_eq!(read(&cache, b"key", place(&across)), None);
+        assert_eq!(read(&cache, b"key", locate(&whole)).unwrap(), whole.1);
+        assert_eq!(read(&cache, b"key", locate(&damaged)), None);
+        assert_eq!(read(&Cache::new(0), b"key", locate(&whole)), None);
+        assert_eq!(read(&cache, b"other key", locate(&whole)), None);
+        assert_eq!(read(&cache, &[0; BLOCK], locate(&whole)), None);
+        assert_eq!(read(&cache, b"key", locate(&across)), None);
         let beyond = ValueLocation {
             offset: segment.size() as u32,
-            ..place(&whole)
+            ..locate(&whole)
         };
         assert_eq!(read(&cache, b"key", beyond), None);
     }
@@ -542,7 +559,7 @@ mod tests {
     #[test]
     fn block_is_cached_once_if_several_threads_load_it() {
         let (fs, _) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(5 * COST));
+        let (segment, cache) = (segment(&fs, 1), Cache::new(5 * BLOCK_COST));
         let values = spread(&segment, 12);
         thread::scope(|scope| {
             for seed in 0..4 {
@@ -556,7 +573,7 @@ mod tests {
                 });
             }
         });
-        assert_eq!((places(&cache), full_slots(&segment)), (5, 5));
+        assert_eq!((entries(&cache), full_slots(&segment)), (5, 5));
     }
 
     #[test]

@@ -14,6 +14,7 @@ use super::report::{FindingKind, Report};
 use super::segment::{Segment, is_log};
 use super::segment_list;
 use super::shared::EngineInner;
+use super::write::CommitMode;
 use super::{IDENTITY, Options};
 use crate::file::{File, FileSystem};
 use crate::mutex::lock;
@@ -33,19 +34,22 @@ pub fn seal_copy(report: &Report, files: &dyn FileSystem) -> Result<()> {
         }
         is_ended = segment.footer && segment.records == 0;
         if !segment.footer {
-            let mut findings = report.findings.iter();
-            let torn = findings
-                .find(|found| found.kind == FindingKind::TornTail && found.path == segment.path);
             let file = files.open(&segment.path)?;
             let mut header = [0; HEADER_LEN];
             file.read_exact_at(&mut header, 0)?;
             let header =
                 Header::decode(&header).map_err(|what| Error::corrupt(&segment.path, 0, what))?;
+
+            let torn = report
+                .findings
+                .iter()
+                .find(|found| found.kind == FindingKind::TornTail && found.path == segment.path);
             let end = torn.map_or(segment.bytes, |torn| torn.offset);
             file.set_len(end)?;
             write_footer(&*file, &header, end)?;
         }
     }
+
     let mut ids: Vec<_> = report.segments.iter().map(|segment| segment.id).collect();
     if !is_ended {
         add_last_segment(files, &report.dir, Options::default().entropy, &mut ids)?;
@@ -60,8 +64,10 @@ fn add_last_segment(
     entropy: u64,
     ids: &mut Vec<u32>,
 ) -> Result<()> {
-    let (id, len) = (ids.last().map_or(1, |id| id + 1), HEADER_LEN as u64);
+    let id = ids.last().map_or(1, |id| id + 1);
     ids.push(id);
+
+    let len = HEADER_LEN as u64;
     Segment::create_log(files, dir, id, entropy, len, len)?.seal(0)
 }
 
@@ -78,14 +84,17 @@ impl EngineInner {
             let source = std::io::Error::from(std::io::ErrorKind::DirectoryNotEmpty);
             return Err(Error::io("write a checkpoint to", dir, source));
         }
+
         let _checkpointing = lock(&self.checkpointing);
         // Compaction must not replace segments while their files are being linked.
         let _housekeeping = lock(&self.housekeeping);
         let active = Arc::clone(&lock(&self.writer).active);
-        self.commit(true)?;
+        self.commit(CommitMode::ForceSync)?;
+
         let mut ids = Vec::new();
         for segment in self.segments.all().iter() {
             if is_log(segment) && segment.id() > active.id() {
+                // This segment was created after the checkpoint began.
                 continue;
             }
             ids.push(segment.id());
@@ -96,9 +105,11 @@ impl EngineInner {
                 write_footer(&*self.copy(segment, dir, end)?, &segment.header, end)?;
             }
         }
+
         add_last_segment(files, dir, self.options.entropy, &mut ids)?;
         // This also syncs the names of the segments.
         segment_list::write(files, dir, &ids)?;
+
         // Write the identity file last: an interrupted copy has none, so the engine refuses to open
         // the copy.
         Identity::read(files, &self.dir)?
@@ -116,6 +127,7 @@ impl EngineInner {
         if link(&segment.path).is_err() {
             return self.copy(segment, dir, segment.size())?.sync_data();
         }
+
         // The copy does not need the hint file, which may not exist yet.
         let _ = link(&hint_path(&segment.path));
         Ok(())

@@ -19,14 +19,15 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::format::{Change, Frame, HEADER_LEN, PlacedRecord, put_len, tombstone_len};
+use super::format::{Change, Frame, HEADER_LEN, PlacedRecord, version_len};
 use super::hint::hint_path;
 use super::index::{Positions, Version};
 use super::output::Output;
 use super::plan::{KeyList, Move, Plan, RangeMove, Replaced};
 use super::reserve::Purpose;
-use super::segment::{self, Segment};
+use super::segment::{self, AtDamage, PinnedRecords, Segment};
 use super::shared::EngineInner;
+use super::write::CommitMode;
 use crate::mutex::lock;
 use crate::{Error, Result};
 
@@ -35,7 +36,9 @@ use crate::{Error, Result};
 const SLICE: usize = 256;
 /// Maximum total size of the segments that one compaction reads and keeps in memory, in bytes. A
 /// single segment may be larger, and small segments may be added.
-const MOST_READ: u64 = 128 << 20;
+const MAX_READ_BYTES: u64 = 128 << 20;
+/// Maximum number of segments that one compaction reads.
+const MAX_VICTIMS: usize = 64;
 /// Minimum share of garbage in a segment, in percent. Segments with less are compacted only to free
 /// scarce disk space or memory.
 const LEAST_GARBAGE: u64 = 10;
@@ -57,6 +60,13 @@ const SMALL_DIVISOR: u64 = 64;
 /// written, and returns `false` to cancel.
 pub(super) type Pace<'a> = &'a dyn Fn(u64) -> bool;
 
+/// The recent use of the engine by its clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Activity {
+    Idle,
+    Busy,
+}
+
 impl EngineInner {
     /// Compacts some segments if there is enough garbage, and returns whether it did. `pace` limits
     /// the speed and can cancel the work.
@@ -66,22 +76,22 @@ impl EngineInner {
         let mut replaced = lock(&self.housekeeping);
         // Removing the files may have failed after an earlier compaction: try again.
         self.remove_replaced(&mut replaced)?;
+
         let victims = self.victims();
         if victims.is_empty() {
             return Ok(false);
         }
         // Commit first: otherwise compaction would copy records that an unacknowledged batch has
         // superseded.
-        self.commit(true)?;
-        let is_full =
-            |result: &Result<Option<Replaced>>| matches!(result, Err(Error::DiskFull { .. }));
+        self.commit(CommitMode::ForceSync)?;
+
         let mut compacted = self.replace(&victims, pace);
         // The first segment has the largest share of garbage, so compacting it alone needs the
         // least space.
-        let first = &victims[..1];
-        if is_full(&compacted) && victims.len() > 1 {
-            compacted = self.replace(first, pace);
+        if matches!(compacted, Err(Error::DiskFull { .. })) && victims.len() > 1 {
+            compacted = self.replace(&victims[..1], pace);
         }
+
         // The files must be closed, so that removing them frees their space.
         drop(victims);
         let outcome = compacted.and_then(|segments| {
@@ -89,6 +99,7 @@ impl EngineInner {
             let is_done = replaced.is_some();
             self.remove_replaced(&mut replaced).map(|()| is_done)
         });
+
         self.reserve.end_compaction();
         let _ = self.resize_reserve();
         outcome
@@ -99,16 +110,18 @@ impl EngineInner {
     fn replace(&self, victims: &[Arc<Segment>], pace: Pace<'_>) -> Result<Option<Replaced>> {
         let mut plan = Plan::default();
         let mut output = None;
-        let copied = victims
-            .iter()
-            .try_fold(true, |going, victim| -> Result<bool> {
-                let mut copy = || self.copy_live(victims, victim, &mut output, &mut plan, pace);
-                Ok(going && copy().map_err(|error| self.skip_if_damaged(victim, error))?)
-            });
-        if !matches!(copied, Ok(true)) {
-            output.into_iter().for_each(Output::abandon);
-            return copied.map(|_| None);
+        for victim in victims {
+            let copied = self
+                .copy_live(victims, victim, &mut output, &mut plan, pace)
+                .map_err(|error| self.skip_if_damaged(victim, error));
+            if !matches!(copied, Ok(true)) {
+                if let Some(output) = output {
+                    output.abandon();
+                }
+                return copied.map(|_| None);
+            }
         }
+
         if let Some(mut output) = output {
             // An error does no harm here, even of a sync: the file still has its temporary name,
             // and is not used.
@@ -116,14 +129,17 @@ impl EngineInner {
             // If the renaming fails, refuse all further writes, even if the disk is only full. The
             // file may have its new name already: after a restart, its old values would
             // bring back keys that were deleted in the meantime.
-            output.give_name().map_err(|error| self.poison(&error))?;
+            output
+                .rename_into_place()
+                .map_err(|error| self.poison(&error))?;
             segment.reopen_file(&*self.options.files);
             self.publish(segment, &plan);
             plan.moves = Vec::new();
         }
+
         // Commit first: a record may be dropped only when the record that superseded it is durable,
         // whatever the sync policy is.
-        self.commit(true)?;
+        self.commit(CommitMode::ForceSync)?;
         for victim in victims {
             self.segments.remove(victim.id());
         }
@@ -135,10 +151,7 @@ impl EngineInner {
 
     /// Creates the segment to which compaction copies the live records of the segments `victims`.
     fn begin_output(&self, victims: &[Arc<Segment>]) -> Result<Output> {
-        let live = victims
-            .iter()
-            .map(|victim| victim.live.load(Ordering::Relaxed).max(0) as u64);
-        let capacity = live.sum();
+        let capacity = victims.iter().map(|victim| victim.live_bytes()).sum();
 
         // Keep the log from taking the space that the reserve releases.
         let _rotation = lock(&self.rotation);
@@ -184,9 +197,9 @@ impl EngineInner {
     }
 
     /// Ends the active segment before it is full, so that compaction can free its garbage. Does so
-    /// only if disk space is scarce, or if the engine `is_idle` and this garbage is larger than
+    /// only if disk space is scarce, or if the engine is idle and this garbage is larger than
     /// all live data.
-    pub(super) fn end_wasteful_segment(&self, is_idle: bool) -> Result<()> {
+    pub(super) fn end_wasteful_segment(&self, activity: Activity) -> Result<()> {
         let (active, _) = self.active_end();
         let garbage = active.garbage();
         let is_wasteful = if garbage >= FULL_DISK_ACTIVE_GARBAGE && self.is_disk_full() {
@@ -195,12 +208,14 @@ impl EngineInner {
             active.garbage_percent() >= SCARCE_SPACE_GARBAGE
                 && garbage > self.options.segment_bytes / SMALL_DIVISOR
         } else {
-            is_idle && garbage > LEAST_ACTIVE_GARBAGE.max(self.segments.sum(Segment::live_bytes))
+            activity == Activity::Idle
+                && garbage > LEAST_ACTIVE_GARBAGE.max(self.segments.sum(Segment::live_bytes))
         };
+
         if is_wasteful {
             self.check_poison()?;
             self.rotate(&lock(&self.rotation), Purpose::Essential, 0)?;
-            self.commit(false)?;
+            self.commit(CommitMode::ByPolicy)?;
         }
         Ok(())
     }
@@ -217,48 +232,42 @@ impl EngineInner {
             .iter()
             .filter(|segment| segment.is_sealed() && segment.id() != active)
             .collect();
-        let size: u64 = sealed.iter().map(|segment| segment.size()).sum();
-        let garbage: u64 = sealed.iter().map(|segment| segment.garbage()).sum();
-        let overall = garbage * 100 > size * self.options.garbage_percent;
-        let share = Segment::garbage_percent;
-        let scarce = self.is_space_scarce().then_some(SCARCE_SPACE_GARBAGE);
-        let least = scarce
-            .into_iter()
-            .chain(overall.then_some(LEAST_GARBAGE))
-            .chain(self.least_garbage_for_memory().filter(|_| scarce.is_none()))
-            .min();
+
+        let is_scarce = self.is_space_scarce();
+        let least = if is_scarce {
+            Some(SCARCE_SPACE_GARBAGE)
+        } else {
+            self.least_garbage(&sealed)
+        };
         let is_full = self.is_disk_full();
         let is_wasteful = |segment: &Segment| {
             segment.live_bytes() == 0
-                || least.is_some_and(|least| share(segment) >= least)
+                || least.is_some_and(|least| segment.garbage_percent() >= least)
                 || (is_full && segment.garbage() >= FULL_DISK_GARBAGE)
         };
-        // Small segments are compacted together with the others, so that their number does not grow
-        // without limit.
-        let is_small =
-            |segment: &Segment| segment.size() < self.options.segment_bytes / SMALL_DIVISOR;
-        let mut candidates: Vec<_> = sealed
-            .into_iter()
-            .filter(|segment| is_wasteful(segment) || (scarce.is_none() && is_small(segment)))
-            .filter(|segment| !segment.is_damaged())
-            // Skip a segment if the oldest open snapshot still needs most of its garbage.
-            .filter(|segment| {
-                segment.pinned.get().is_none_or(|&(position, bytes)| {
-                    Some(position) != oldest || segment.garbage() > 2 * bytes
-                })
-            })
+
+        let mut candidates = Vec::new();
+        for segment in sealed {
+            // Small segments are compacted together with the others, so that their number does not
+            // grow without limit.
+            let is_wanted = is_wasteful(segment) || (!is_scarce && self.is_small(segment));
+            if !is_wanted || segment.is_damaged() || segment.is_mostly_pinned(oldest) {
+                continue;
+            }
             // If a backup shares the file, removing the segment frees no space. Its copy would use
             // up the reserve.
-            .filter(|segment| {
-                scarce.is_none()
-                    || segment.live_bytes() == 0
-                    || !self.options.files.has_other_names(&segment.path)
-            })
-            .cloned()
-            .collect();
+            if is_scarce
+                && segment.live_bytes() > 0
+                && self.options.files.has_other_names(&segment.path)
+            {
+                continue;
+            }
+            candidates.push(Arc::clone(segment));
+        }
         if !candidates.iter().any(|segment| is_wasteful(segment)) {
             return Vec::new();
         }
+
         // A segment whose copy does not fit on the disk must not keep the others from being
         // compacted.
         let available = self.options.files.space(&self.dir).available;
@@ -268,24 +277,59 @@ impl EngineInner {
             let millionths = segment.garbage() * 1_000_000 / segment.size().max(1);
             std::cmp::Reverse((is_wasteful(segment), fits, millionths))
         });
+
         // If disk space is scarce, copy the records of only one segment.
-        let mut room = scarce.map_or(self.options.segment_bytes as i64, |_| 1);
-        let mut read = 0;
-        candidates
-            .into_iter()
-            .filter(|segment| {
-                let fits = read == 0 || read + segment.size() <= MOST_READ || is_small(segment);
-                let is_taken = fits && room > 0;
-                if is_taken {
-                    read += segment.size();
-                    room -= segment.live_bytes() as i64;
-                }
-                is_taken
-            })
-            .take(64)
-            .collect()
+        let enough_live = if is_scarce {
+            1
+        } else {
+            self.options.segment_bytes
+        };
+        self.limit_victims(candidates, enough_live)
     }
 
+    /// Returns the share of garbage in percent from which a segment is compacted while the disk has
+    /// enough space. Returns `None` if the garbage in the `sealed` segments does no harm yet.
+    fn least_garbage(&self, sealed: &[&Arc<Segment>]) -> Option<u64> {
+        // This share is never above the usual one.
+        if let Some(least) = self.least_garbage_for_memory() {
+            return Some(least);
+        }
+
+        let size: u64 = sealed.iter().map(|segment| segment.size()).sum();
+        let garbage: u64 = sealed.iter().map(|segment| segment.garbage()).sum();
+        (garbage * 100 > size * self.options.garbage_percent).then_some(LEAST_GARBAGE)
+    }
+
+    /// Takes the first `candidates` that fit into memory, until they have `enough_live` bytes of
+    /// live records.
+    fn limit_victims(
+        &self,
+        mut candidates: Vec<Arc<Segment>>,
+        enough_live: u64,
+    ) -> Vec<Arc<Segment>> {
+        let mut read = 0;
+        let mut live = 0;
+        candidates.retain(|segment| {
+            let fits =
+                read == 0 || read + segment.size() <= MAX_READ_BYTES || self.is_small(segment);
+            if !fits || live >= enough_live {
+                return false;
+            }
+            read += segment.size();
+            live += segment.live_bytes();
+            true
+        });
+
+        candidates.truncate(MAX_VICTIMS);
+        candidates
+    }
+
+    fn is_small(&self, segment: &Segment) -> bool {
+        segment.size() < self.options.segment_bytes / SMALL_DIVISOR
+    }
+
+    /// Appends the records of `victim` that are still needed to `output`, and notes their new
+    /// locations in `plan`. Returns false if `pace` cancelled the work.
     fn copy_live(
         &self,
         victims: &[Arc<Segment>],
@@ -297,7 +341,6 @@ impl EngineInner {
         let bytes = Bytes::from(victim.read_all()?);
         let positions = self.positions();
         let ranges = self.ranges_in(victim.id());
-        let mut done = HEADER_LEN as u64;
         let mut step = CopyStep {
             shared: self,
             victims,
@@ -308,21 +351,24 @@ impl EngineInner {
             output,
             plan,
         };
-        let mut going = true;
+
+        let mut done = HEADER_LEN as u64;
+        let mut may_continue = true;
         let mut failure = Ok(());
-        let scan = segment::scan(&bytes, &victim.header, false, |frame| {
-            if going && failure.is_ok() {
+        let scan = segment::scan(&bytes, &victim.header, AtDamage::Stop, |frame| {
+            if may_continue && failure.is_ok() {
                 failure = step.frame(&frame);
                 let end = frame.offset + frame.frame_len() as u64;
-                going = pace(end - done);
+                may_continue = pace(end - done);
                 done = end;
             }
         });
+
         failure?;
         match scan.damage {
             // Unreadable records are never dropped: the operator must repair the directory.
             Some(damage) => Err(Error::corrupt(&victim.path, damage.offset, damage.what)),
-            None => Ok(going),
+            None => Ok(may_continue),
         }
     }
 
@@ -337,26 +383,34 @@ impl EngineInner {
         here.map(|(&id, range)| (range.offset, id)).collect()
     }
 
+    /// Adds the output of a compaction to the segments, and makes the index refer to the copies.
     fn publish(&self, segment: Segment, plan: &Plan) {
         let segment = Arc::new(segment);
-        if let Some(oldest) = self.snapshots.oldest().filter(|_| plan.pinned > 0) {
-            segment.pinned.get_or_init(|| (oldest, plan.pinned));
+        if let Some(snapshot) = self.snapshots.oldest()
+            && plan.pinned > 0
+        {
+            segment.pinned.get_or_init(|| PinnedRecords {
+                snapshot,
+                bytes: plan.pinned,
+            });
         }
         self.segments.insert(&segment);
         self.segments
             .limit_open_files(&segment, &self.options.files);
+
+        // Writers can take the lock between two slices.
         for slice in plan.moves.chunks(SLICE) {
             let _writer = lock(&self.writer);
             for (at, Move { key, from, to }) in slice.iter().enumerate() {
                 self.index.warm(slice, at, |moved| &moved.key);
-                if self.index.relocate(key, *from, *to) == Some(true) {
-                    let len = from
-                        .value_len()
-                        .map_or(tombstone_len(key.len()), |len| put_len(key.len(), len));
+                let is_newest = self.index.relocate(key, *from, *to) == Some(true);
+                if is_newest {
+                    let len = version_len(key.len(), from.value_len());
                     segment.live.fetch_add(len as i64, Ordering::Relaxed);
                 }
             }
         }
+
         let mut writer = lock(&self.writer);
         for RangeMove { id, to } in &plan.range_moves {
             if let Some(range) = writer.ranges.get_mut(id) {
@@ -367,6 +421,7 @@ impl EngineInner {
                     .fetch_add(range.record_len as i64, Ordering::Relaxed);
             }
         }
+
         self.counters
             .compacted_bytes
             .fetch_add(segment.size(), Ordering::Relaxed);
@@ -384,9 +439,11 @@ impl EngineInner {
         };
         self.check_poison()?;
         self.list_segments()?;
+
         // Some file systems need free space to remove a file.
         self.reserve
             .retry(Purpose::Essential, || self.remove_files(segments))?;
+
         self.counters
             .compacted_segments
             .fetch_add(segments.len() as u64, Ordering::Relaxed);
@@ -407,6 +464,7 @@ impl EngineInner {
                 }
             }
         }
+
         files.sync_dir(&self.dir).map_err(|error| match error {
             // Nothing was synced, for example because too many files are open.
             Error::Io { op: "open", .. } => error,
@@ -425,6 +483,7 @@ impl EngineInner {
                 .iter()
                 .map(|range| &stale.bytes[range.clone()])
                 .collect();
+
             let mut writer = lock(&self.writer);
             for (at, key) in keys.iter().enumerate() {
                 self.index.warm(&keys, at, |key| key);
@@ -442,12 +501,12 @@ impl EngineInner {
 }
 
 /// The readers that need a version of a key.
-enum Need {
+enum NeededBy {
     /// The version is the newest one.
     NewReaders,
     /// The version is superseded, but a reader at an earlier position may see it.
     OlderReaders,
-    Nobody,
+    NoReader,
 }
 
 fn record_key<'a>(placed: &'a PlacedRecord<'_>) -> &'a [u8] {
@@ -457,6 +516,7 @@ fn record_key<'a>(placed: &'a PlacedRecord<'_>) -> &'a [u8] {
     }
 }
 
+/// The state while the records of one victim are copied.
 struct CopyStep<'a, 'o> {
     shared: &'a EngineInner,
     victims: &'a [Arc<Segment>],
@@ -483,29 +543,32 @@ impl CopyStep<'_, '_> {
         }
     }
 
+    /// Copies one record if it is still needed.
     fn record(&mut self, placed: &PlacedRecord<'_>) -> Result<()> {
         let seq = placed.record.seq;
-        let (segment, offset) = (self.victim.id(), placed.value_offset as u32);
+        let segment = self.victim.id();
+        let offset = placed.value_offset as u32;
+
         match &placed.record.change {
             Change::Put { key, value } => {
                 let version = Version::put(seq, segment, offset, value.len() as u32);
                 match self.need(key, version) {
-                    Need::Nobody => {
+                    NeededBy::NoReader => {
                         self.plan.stale.push(key);
                         return Ok(());
                     }
-                    Need::OlderReaders if self.positions.open.last() >= Some(&seq) => {
+                    NeededBy::OlderReaders if self.positions.open.last() >= Some(&seq) => {
                         self.plan.pinned += placed.len;
                     }
-                    Need::OlderReaders | Need::NewReaders => {}
+                    NeededBy::OlderReaders | NeededBy::NewReaders => {}
                 }
                 self.copy(placed, key, version)
             }
             Change::Delete { key } => {
                 let version = Version::tombstone(seq, segment, offset);
                 match self.need(key, version) {
-                    Need::NewReaders => self.copy(placed, key, version),
-                    Need::OlderReaders | Need::Nobody => Ok(()),
+                    NeededBy::NewReaders => self.copy(placed, key, version),
+                    NeededBy::OlderReaders | NeededBy::NoReader => Ok(()),
                 }
             }
             Change::DeleteRange { .. } => match self.ranges.get(&offset) {
@@ -519,10 +582,10 @@ impl CopyStep<'_, '_> {
         }
     }
 
-    /// Returns who needs this `version` of `key`.
-    fn need(&self, key: &[u8], version: Version) -> Need {
+    /// Returns the readers that need this `version` of `key`.
+    fn need(&self, key: &[u8], version: Version) -> NeededBy {
         self.shared.index.with_versions(key, |versions| {
-            let mut need = Need::NewReaders;
+            let mut need = NeededBy::NewReaders;
             for kept in versions {
                 if kept == version {
                     return need;
@@ -530,9 +593,9 @@ impl CopyStep<'_, '_> {
                 if !self.positions.any_in(version.seq, kept.seq) {
                     break;
                 }
-                need = Need::OlderReaders;
+                need = NeededBy::OlderReaders;
             }
-            Need::Nobody
+            NeededBy::NoReader
         })
     }
 
@@ -550,10 +613,10 @@ impl CopyStep<'_, '_> {
     /// Appends a record to the output segment. Returns the segment's id, and the offset of the
     /// value in the segment.
     fn push(&mut self, placed: &PlacedRecord<'_>) -> Result<(u32, u32)> {
-        if self.output.is_none() {
-            *self.output = Some(self.shared.begin_output(self.victims)?);
-        }
-        let output = self.output.as_mut().expect("set above");
+        let output = match self.output {
+            Some(output) => output,
+            None => self.output.insert(self.shared.begin_output(self.victims)?),
+        };
         Ok((output.header.id, output.push(&placed.record)?))
     }
 }
@@ -617,7 +680,10 @@ mod tests {
         let disk = FaultFs::new();
         let engine = open(&disk, 100);
         (0..10).for_each(|number| engine.put(&[number], &[7; 100]).unwrap());
-        engine.shared.maintain(false, &|_| false).unwrap();
+        engine
+            .shared
+            .maintain(super::Activity::Busy, &|_| false)
+            .unwrap();
         let segments = engine.shared.segments.all();
         assert!(!disk.exists(&hint_path(&segments[5].path)).unwrap());
     }
@@ -664,7 +730,7 @@ mod tests {
             let rotation = lock(&shared.rotation);
             shared.rotate(&rotation, Purpose::Growth, 0).unwrap();
         }
-        shared.commit(false).unwrap();
+        shared.commit(super::CommitMode::ByPolicy).unwrap();
         // Pretend that the segments without live records are full.
         for segment in &shared.segments.all()[..19] {
             segment.len.store(segment_bytes, Ordering::Relaxed);

@@ -281,6 +281,7 @@ impl<'a> Iterator for Records<'a> {
             self.position = self.payload.len();
             return (rest > 0).then(|| Err(format!("{rest} bytes follow the frame's last record")));
         }
+
         self.left -= 1;
         let start = self.position;
         let mut cursor = Cursor {
@@ -292,6 +293,7 @@ impl<'a> Iterator for Records<'a> {
             self.position = self.payload.len();
             return Some(Err("a record cannot be decoded".into()));
         };
+
         self.position = cursor.position;
         self.seq = record.seq;
         Some(Ok(PlacedRecord {
@@ -318,6 +320,11 @@ const DELETE_RANGE: u8 = 3;
 /// omits it. So the copy of a batch is never longer than its frame in the log.
 const SAME_SEQ: u8 = 0x80;
 
+// The tags of the bounds of a range.
+const UNBOUNDED: u8 = 0;
+const INCLUDED: u8 = 1;
+const EXCLUDED: u8 = 2;
+
 /// Appends the record and returns the position in `out` at which its value starts, or at which a
 /// record without a value ends.
 fn encode_record(
@@ -339,6 +346,7 @@ fn encode_record(
         }
         FrameKind::Batch | FrameKind::Footer => out.push(tag),
     }
+
     match &record.change {
         Change::Put { key, value } => {
             put_varint(out, key.len() as u64);
@@ -362,6 +370,7 @@ fn encode_record(
     }
 }
 
+/// Decodes a record, and returns it with the position that [`encode_record`] has returned.
 fn decode_record<'a>(
     cursor: &mut Cursor<'a>,
     kind: FrameKind,
@@ -373,6 +382,7 @@ fn decode_record<'a>(
         FrameKind::Moved => (tag, cursor.varint()?),
         FrameKind::Batch | FrameKind::Footer => (tag, previous_seq),
     };
+
     let (change, value_offset) = match tag {
         PUT => {
             let key_len = cursor.varint()?;
@@ -401,9 +411,9 @@ fn decode_record<'a>(
 
 pub(super) fn put_bound(out: &mut Vec<u8>, bound: &Bound<Bytes>) {
     let (tag, key) = match bound {
-        Bound::Unbounded => return out.push(0),
-        Bound::Included(key) => (1, key),
-        Bound::Excluded(key) => (2, key),
+        Bound::Unbounded => return out.push(UNBOUNDED),
+        Bound::Included(key) => (INCLUDED, key),
+        Bound::Excluded(key) => (EXCLUDED, key),
     };
     out.push(tag);
     put_varint(out, key.len() as u64);
@@ -413,14 +423,14 @@ pub(super) fn put_bound(out: &mut Vec<u8>, bound: &Bound<Bytes>) {
 /// Decodes a bound that [`put_bound`] appended; `None` if the bytes are not a bound.
 pub(super) fn take_bound(cursor: &mut Cursor<'_>) -> Option<Bound<Bytes>> {
     let tag = cursor.byte()?;
-    if tag == 0 {
+    if tag == UNBOUNDED {
         return Some(Bound::Unbounded);
     }
     let len = cursor.varint()?;
     let key = Bytes::copy_from_slice(cursor.take(len)?);
     match tag {
-        1 => Some(Bound::Included(key)),
-        2 => Some(Bound::Excluded(key)),
+        INCLUDED => Some(Bound::Included(key)),
+        EXCLUDED => Some(Bound::Excluded(key)),
         _ => None,
     }
 }
@@ -434,6 +444,14 @@ pub(super) fn put_len(key_len: usize, value_len: usize) -> u64 {
 /// Returns the length of a tombstone's record in bytes.
 pub(super) fn tombstone_len(key_len: usize) -> u64 {
     1 + varint_len(key_len as u64) + key_len as u64
+}
+
+/// Returns the length in bytes of a put's record, or of a tombstone's if there is no value.
+pub(super) fn version_len(key_len: usize, value_len: Option<usize>) -> u64 {
+    match value_len {
+        Some(value_len) => put_len(key_len, value_len),
+        None => tombstone_len(key_len),
+    }
 }
 
 /// Returns the length of a record in bytes, without the sequence number that compaction adds.

@@ -7,12 +7,12 @@
 
 use std::path::{Path, PathBuf};
 
-use bytes::BufMut;
+use bytes::{Buf, BufMut};
 
 use super::format::{Change, Frame, Header, put_bound, take_bound};
 use super::index::{Version, head};
 use super::reserve::Reserve;
-use super::segment::{self, Segment};
+use super::segment::{self, AtDamage, Segment};
 use crate::file::FileSystem;
 use crate::log::{Cursor, put_varint};
 use crate::{Error, KeyRange, Result, Seq};
@@ -72,6 +72,7 @@ impl<'a> HintBuilder<'a> {
     /// Adds the records of a frame, which must be intact.
     pub(super) fn add_frame(&mut self, frame: &Frame<'a>) {
         self.seq = self.seq.max(frame.seq);
+
         let segment = self.header.id;
         for placed in frame.records().map_while(std::result::Result::ok) {
             let seq = placed.record.seq;
@@ -117,6 +118,7 @@ impl<'a> HintBuilder<'a> {
         out.put_u32_le(self.records.len() as u32);
         out.put_u32_le(self.ranges.len() as u32);
         out.put_u64_le(self.seq);
+
         for range in &self.ranges {
             put_varint(&mut out, range.seq);
             put_varint(&mut out, u64::from(range.offset));
@@ -124,6 +126,7 @@ impl<'a> HintBuilder<'a> {
             put_bound(&mut out, &range.range.start);
             put_bound(&mut out, &range.range.end);
         }
+
         for HintRecord { key, version } in sorted(&self.records) {
             out.push(if version.is_put() { PUT } else { TOMBSTONE });
             put_varint(&mut out, version.seq);
@@ -134,6 +137,7 @@ impl<'a> HintBuilder<'a> {
             put_varint(&mut out, key.len() as u64);
             out.put_slice(key);
         }
+
         let check = crc32fast::hash(&out);
         out.put_u32_le(check);
         out
@@ -151,22 +155,57 @@ fn sorted<'a>(records: &[HintRecord<'a>]) -> impl Iterator<Item = HintRecord<'a>
         let alike = first[..len].iter().zip(record.key);
         alike.take_while(|(a, b)| a == b).count()
     });
+
     let mut headed: Vec<_> = records
         .iter()
         .map(|record| (head(&record.key[common..]), *record))
         .collect();
+
     let is_whole = |key: &[u8]| key.len() - common <= size_of::<u64>();
     headed.sort_by(|(a_head, a), (b_head, b)| {
-        let by_key = || match is_whole(a.key) && is_whole(b.key) {
-            // The keys are equal except for zero bytes at the end of one key.
-            true => a.key.len().cmp(&b.key.len()),
-            false => a.key.cmp(b.key),
+        let by_key = || {
+            if is_whole(a.key) && is_whole(b.key) {
+                // The keys are equal except for zero bytes at the end of one key.
+                a.key.len().cmp(&b.key.len())
+            } else {
+                a.key.cmp(b.key)
+            }
         };
         let by_version =
             || (a.version.seq, a.version.offset).cmp(&(b.version.seq, b.version.offset));
         a_head.cmp(b_head).then_with(by_key).then_with(by_version)
     });
     headed.into_iter().map(|(_, record)| record)
+}
+
+/// The fields at the start of a hint file.
+struct HintHead {
+    segment: u32,
+    salt: u64,
+    /// Length of the segment when the hint file was written, in bytes.
+    covered: u64,
+    records: u32,
+    ranges: u32,
+    seq: Seq,
+}
+
+impl HintHead {
+    /// Decodes the start of a result of [`intact_body`].
+    fn decode(body: &[u8]) -> Self {
+        let mut fields = &body[MAGIC.len()..HEAD_LEN];
+        Self {
+            segment: fields.get_u32_le(),
+            salt: fields.get_u64_le(),
+            covered: fields.get_u64_le(),
+            records: fields.get_u32_le(),
+            ranges: fields.get_u32_le(),
+            seq: fields.get_u64_le(),
+        }
+    }
+
+    fn describes(&self, header: &Header) -> bool {
+        self.segment == header.id && self.salt == header.salt
+    }
 }
 
 /// The decoded content of a hint file that matches its segment.
@@ -187,18 +226,17 @@ impl Hint {
     /// the segment with `header` and a length of `covered` bytes.
     pub(super) fn decode(bytes: Vec<u8>, header: &Header, covered: u64) -> Option<Self> {
         let body = intact_body(&bytes)?;
-        let u32_at = |at: usize| u32::from_le_bytes(body[at..at + 4].try_into().expect("four"));
-        let u64_at = |at: usize| u64::from_le_bytes(body[at..at + 8].try_into().expect("eight"));
-        if (u32_at(8), u64_at(12), u64_at(20)) != (header.id, header.salt, covered) {
+        let head = HintHead::decode(body);
+        if !head.describes(header) || head.covered != covered {
             return None;
         }
-        let (records, range_count, seq) = (u32_at(28), u32_at(32), u64_at(36));
+
         let mut cursor = Cursor {
             bytes: body,
             position: HEAD_LEN,
         };
         let mut ranges = Vec::new();
-        for _ in 0..range_count {
+        for _ in 0..head.ranges {
             ranges.push(HintRange {
                 seq: cursor.varint()?,
                 segment: header.id,
@@ -210,14 +248,15 @@ impl Hint {
                 },
             });
         }
+
         let start = cursor.position;
         Some(Self {
             bytes,
             segment: header.id,
-            records,
+            records: head.records,
             start,
             ranges,
-            seq,
+            seq: head.seq,
         })
     }
 
@@ -251,11 +290,14 @@ impl<'a> HintRecords<'a> {
             PUT => {
                 let len = u32::try_from(self.cursor.varint()?).ok()?;
                 // The two largest lengths mark deletions in the index, so no value can have them.
-                let len = Some(len).filter(|&len| len < u32::MAX - 1)?;
+                if len >= u32::MAX - 1 {
+                    return None;
+                }
                 Version::put(seq, self.segment, offset, len)
             }
             _ => Version::tombstone(seq, self.segment, offset),
         };
+
         let key_len = self.cursor.varint()?;
         Some(HintRecord {
             key: self.cursor.take(key_len)?,
@@ -283,32 +325,32 @@ fn intact_body(bytes: &[u8]) -> Option<&[u8]> {
 /// Returns the salt of segment `id` from the bytes of its hint file; `None` if the file is damaged
 /// or describes another segment.
 pub(super) fn salt_of(bytes: &[u8], id: u32) -> Option<u64> {
-    let body = intact_body(bytes)?;
-    let describes = body[8..12] == id.to_le_bytes();
-    describes.then(|| u64::from_le_bytes(body[12..20].try_into().expect("eight bytes")))
+    let head = HintHead::decode(intact_body(bytes)?);
+    (head.segment == id).then_some(head.salt)
 }
 
 /// Returns the length that the segment with `header` had when the hint file `bytes` was written, or
 /// 0 if the file is damaged or belongs to another segment. These bytes were durable, so a crash
 /// cannot explain their loss.
 pub(super) fn durable_len(bytes: &[u8], header: &Header) -> u64 {
-    let covered = bytes.get(20..).and_then(<[u8]>::first_chunk);
-    let covered = covered.filter(|_| salt_of(bytes, header.id) == Some(header.salt));
-    covered.map_or(0, |covered| u64::from_le_bytes(*covered))
+    match intact_body(bytes).map(HintHead::decode) {
+        Some(head) if head.describes(header) => head.covered,
+        _ => 0,
+    }
 }
 
 /// For fuzzing: adds a valid checksum to `bytes` and decodes them as a hint file. Returns the
 /// number of records and of range deletions.
 pub fn decode_any(mut bytes: Vec<u8>) -> Option<(usize, usize)> {
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
-    let id = u32::from_le_bytes(bytes.get(8..12)?.try_into().expect("four bytes"));
-    let covered = u64::from_le_bytes(bytes.get(20..28)?.try_into().expect("eight bytes"));
+    let head = HintHead::decode(intact_body(&bytes)?);
     let header = Header {
         kind: super::format::SegmentKind::Log,
-        id,
-        salt: salt_of(&bytes, id)?,
+        id: head.segment,
+        salt: head.salt,
     };
-    let hint = Hint::decode(bytes, &header, covered)?;
+
+    let hint = Hint::decode(bytes, &header, head.covered)?;
     Some((hint.records().count(), hint.ranges.len()))
 }
 
@@ -333,7 +375,7 @@ pub(super) fn write_hint(
 fn encode_hint(segment: &Segment) -> Result<Option<Vec<u8>>> {
     let bytes = segment.read_all()?;
     let mut builder = HintBuilder::new(segment.header);
-    let scan = segment::scan(&bytes, &segment.header, false, |frame| {
+    let scan = segment::scan(&bytes, &segment.header, AtDamage::Stop, |frame| {
         builder.add_frame(&frame);
     });
     if let Some(damage) = scan.damage {
@@ -346,11 +388,12 @@ fn store_hint(files: &dyn FileSystem, segment: &Segment, hint: &[u8]) -> Result<
     let path = hint_path(&segment.path);
     let temporary = path.with_extension("tmp");
     let file = files.create(&temporary)?;
-    let written = file.write_all_at(hint, 0);
-    written.inspect_err(|_| {
+    if let Err(error) = file.write_all_at(hint, 0) {
         // On a full disk, remove the incomplete file: other files need the space more.
         let _ = files.remove(&temporary);
-    })?;
+        return Err(error);
+    }
+
     // The hint file is not synced: if its content does not reach the disk, the checksum is wrong
     // and the file is not used.
     files.rename(&temporary, &path)

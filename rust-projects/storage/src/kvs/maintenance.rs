@@ -7,11 +7,13 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::compaction::{Activity, Pace};
 use super::hint::write_hint;
 use super::scrub::{self, Scrubber};
 use super::segment::Segment;
 use super::shared::EngineInner;
 use super::signal::BUSY_READS;
+use super::write::CommitMode;
 use crate::mutex::lock;
 use crate::{Error, Result, SyncPolicy};
 
@@ -19,7 +21,7 @@ use crate::{Error, Result, SyncPolicy};
 const TICK: Duration = Duration::from_millis(100);
 /// Factor by which compaction may exceed its configured rate while more than half of all bytes are
 /// garbage. Without a limit, copying one segment delayed writers by a third of a second.
-const HURRY: u64 = 4;
+const CATCH_UP_FACTOR: u64 = 4;
 /// Amount of garbage, in segments, up to which compaction always has a speed limit.
 const BACKLOG_SEGMENTS: u64 = 8;
 /// Pause after background work has failed. Without this pause, a damaged segment would be read
@@ -82,35 +84,50 @@ fn run_syncs(shared: &EngineInner) {
         SyncPolicy::Interval(interval) => interval.max(Duration::from_millis(1)),
         SyncPolicy::Always | SyncPolicy::Never => Duration::MAX,
     };
-    let (signal, mut synced) = (&shared.signal, Instant::now());
+
+    let signal = &shared.signal;
+    let mut synced = Instant::now();
     while signal.wait_for(&signal.behind, interval.saturating_sub(synced.elapsed())) {
         if synced.elapsed() >= interval {
             synced = Instant::now();
             // A failure poisons the engine; callers see the error on their next write.
-            let _ = shared.commit(true);
+            let _ = shared.commit(CommitMode::ForceSync);
         } else if signal.behind.swap(false, Ordering::AcqRel) {
             shared.sync_behind();
         }
     }
 }
 
+/// Runs the maintenance thread until the engine is closed.
 fn run(shared: &EngineInner) {
     let mut rest_until = Instant::now();
-    let (mut scrubber, mut next_scrub) = (Scrubber::new(), Instant::now() + scrub::STEP_PAUSE);
-    let (mut busy_at, mut busy_end) = (Instant::now(), 0);
+    let mut scrubber = Scrubber::new();
+    let mut next_scrub = Instant::now() + scrub::STEP_PAUSE;
+    // The time at which the engine was last busy, and the end of the log at that time.
+    let mut busy_at = Instant::now();
+    let mut busy_end = 0;
+
     while shared.signal.pause(TICK) {
         if Instant::now() < rest_until {
             continue;
         }
+
         let end = lock(&shared.writer).position;
         let reads = shared.signal.reads.swap(0, Ordering::Relaxed);
         if end.abs_diff(busy_end) >= IDLE_BYTES || reads >= BUSY_READS {
-            (busy_at, busy_end) = (Instant::now(), end);
+            busy_at = Instant::now();
+            busy_end = end;
         }
+        let activity = if busy_at.elapsed() >= IDLE_TIME {
+            Activity::Idle
+        } else {
+            Activity::Busy
+        };
+
         let pace = Pacer::new(shared);
         // On a full disk or a damaged file the work is tried again later. Until it succeeds,
         // `Stats::maintenance_error` has the reason.
-        let outcome = shared.maintain(busy_at.elapsed() >= IDLE_TIME, &|bytes| pace.spend(bytes));
+        let outcome = shared.maintain(activity, &|bytes| pace.spend(bytes));
         if let Err(error) = &outcome {
             shared.record_damage(error);
             rest_until = Instant::now() + RETRY;
@@ -127,8 +144,10 @@ struct Pacer<'a> {
     began: Instant,
     /// Time from `began` until compaction may continue without exceeding the configured rate.
     due: Cell<Duration>,
-    /// The last result of [`Pacer::current_rate`], and the value of `due` until which it is used.
-    rate: Cell<(u64, Duration)>,
+    /// The last result of [`Pacer::current_rate`].
+    rate: Cell<u64>,
+    /// The value of `due` until which `rate` is used.
+    rate_valid_until: Cell<Duration>,
 }
 
 impl<'a> Pacer<'a> {
@@ -138,20 +157,25 @@ impl<'a> Pacer<'a> {
             began: Instant::now(),
             due: Cell::new(Duration::ZERO),
             rate: Cell::default(),
+            rate_valid_until: Cell::default(),
         }
     }
 
+    /// Waits as long as the rate demands for `bytes`. Returns false if the engine is closing.
     fn spend(&self, bytes: u64) -> bool {
         // A look at all segments of a large store takes much longer than copying a small frame.
-        if self.due.get() >= self.rate.get().1 {
-            self.rate.set((self.current_rate(), self.due.get() + TICK));
+        if self.due.get() >= self.rate_valid_until.get() {
+            self.rate.set(self.current_rate());
+            self.rate_valid_until.set(self.due.get() + TICK);
         }
-        let (rate, _) = self.rate.get();
+        let rate = self.rate.get();
+
         let now = self.began.elapsed();
         // If compaction was slower than the rate, for example because the disk was busy, it must
         // not run faster afterwards to make up for the lost time.
         let due = self.due.get().max(now) + Duration::from_secs_f64(bytes as f64 / rate as f64);
         self.due.set(due);
+
         let ahead = due.saturating_sub(now);
         // Without its disk-space reserve, the engine refuses new values until compaction has freed
         // space: do not slow compaction down.
@@ -164,16 +188,18 @@ impl<'a> Pacer<'a> {
     /// Returns the allowed speed in bytes per second. There is no limit if compaction is so far
     /// behind the writers that the garbage could fill the disk.
     fn current_rate(&self) -> u64 {
-        let (options, segments) = (&self.shared.options, &self.shared.segments);
-        let (size, garbage) = (segments.sum(Segment::size), segments.sum(Segment::garbage));
+        let options = &self.shared.options;
+        let size = self.shared.segments.sum(Segment::size);
+        let garbage = self.shared.segments.sum(Segment::garbage);
         let available = || options.files.space(&self.shared.dir).available;
         let rate = options.compaction_bytes_per_second.max(1);
+
         if garbage > BACKLOG_SEGMENTS * options.segment_bytes
             && (garbage * 4 > size * 3 || garbage / 4 > available())
         {
             u64::MAX
         } else if garbage * 2 > size {
-            rate * HURRY
+            rate * CATCH_UP_FACTOR
         } else {
             rate
         }
@@ -184,44 +210,48 @@ impl EngineInner {
     /// Does all background work that is due: allocates the disk-space reserve, writes the hint
     /// files of sealed segments, and compacts until there is little garbage. `pace` limits the
     /// speed of compaction.
-    pub(super) fn maintain(&self, is_idle: bool, pace: super::compaction::Pace<'_>) -> Result<()> {
+    pub(super) fn maintain(&self, activity: Activity, pace: Pace<'_>) -> Result<()> {
         let _ = self.resize_reserve();
         self.write_hints(pace)?;
+
         // If the disk is too full for a new segment, compaction of the other segments must still
         // run.
-        let mut ended = self.end_wasteful_segment(is_idle);
+        let mut ended = self.end_wasteful_segment(activity);
         while self.compact(pace)? {
             // The active segment may have more garbage by now than the remaining ones.
             if self.is_disk_full() {
-                ended = self.end_wasteful_segment(is_idle);
+                ended = self.end_wasteful_segment(activity);
             }
         }
+
         self.list_segments()?;
         ended
     }
 
-    fn write_hints(&self, pace: super::compaction::Pace<'_>) -> Result<()> {
+    fn write_hints(&self, pace: Pace<'_>) -> Result<()> {
         let active = lock(&self.writer).active.id();
         let victims = LazyCell::new(|| self.victims());
         for segment in self.segments.all().iter() {
             let hinted = segment.hinted.load(Ordering::Relaxed);
-            if !hinted && segment.is_sealed() && segment.id() != active {
-                // A segment that is compacted next needs no hint file.
-                if segment.is_damaged() || victims.iter().any(|next| next.id() == segment.id()) {
-                    continue;
-                }
-                // Hint files are optional, so they wait until the disk has free space again.
-                if self.is_disk_full() || !pace(0) {
-                    break;
-                }
-                let _housekeeping = lock(&self.housekeeping);
-                let files = &*self.options.files;
-                // Compaction may have removed the segment in the meantime.
-                let is_removed = !files.exists(&segment.path)?;
-                let skip = |error| self.skip_if_damaged(segment, error);
-                let done = is_removed || write_hint(files, segment, &self.reserve).map_err(skip)?;
-                segment.hinted.store(done, Ordering::Relaxed);
+            if hinted || !segment.is_sealed() || segment.id() == active {
+                continue;
             }
+            // A segment that is compacted next needs no hint file.
+            if segment.is_damaged() || victims.iter().any(|next| next.id() == segment.id()) {
+                continue;
+            }
+            // Hint files are optional, so they wait until the disk has free space again.
+            if self.is_disk_full() || !pace(0) {
+                break;
+            }
+
+            let _housekeeping = lock(&self.housekeeping);
+            let files = &*self.options.files;
+            // Compaction may have removed the segment in the meantime.
+            let is_removed = !files.exists(&segment.path)?;
+            let skip = |error| self.skip_if_damaged(segment, error);
+            let done = is_removed || write_hint(files, segment, &self.reserve).map_err(skip)?;
+            segment.hinted.store(done, Ordering::Relaxed);
         }
         Ok(())
     }

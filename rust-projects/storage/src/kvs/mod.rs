@@ -93,6 +93,7 @@ pub use verify::verify;
 
 use self::apply::WriteInput;
 use self::cache::Cache;
+use self::compaction::Activity;
 use self::format::IDENTITY;
 use self::hint::{hint_path, write_hint};
 use self::maintenance::Background;
@@ -103,6 +104,7 @@ use self::segment::{Segment, SegmentSet, segment_id};
 use self::shared::{Counters, EngineInner, Group, Writer};
 use self::signal::Signal;
 use self::snapshot::Registry;
+use self::write::CommitMode;
 use crate::file::{DirLock, FileSystem};
 use crate::mutex::lock;
 use crate::{
@@ -128,13 +130,14 @@ impl LogEngine {
     /// the files have damage that no crash explains; I/O errors.
     pub fn open(dir: &Path, mut options: Options) -> Result<Self> {
         let began = Instant::now();
-        // Limit the size of segments, because offsets in a segment have 32 bits. A segment for a
-        // larger batch can exceed the limit.
-        options.segment_bytes = options.segment_bytes.min(1 << 30);
         let files = Arc::clone(&options.files);
         files.create_dir_all(dir)?;
         let dir_lock = files.lock_dir(dir)?;
         claim(&*files, dir)?;
+
+        // Limit the size of segments, because offsets in a segment have 32 bits. A segment for a
+        // larger batch can exceed the limit.
+        options.segment_bytes = options.segment_bytes.min(1 << 30);
         options.segment_bytes = crate::log::fit_segment_bytes(&*files, dir, options.segment_bytes);
         let reserve = match &options.shared_reserve {
             Some(shared) => {
@@ -144,6 +147,8 @@ impl LogEngine {
             }
             None => Reserve::open(&files, dir, options.reserve_bytes),
         };
+
+        // Recovery also writes, so on a full disk it needs the reserve.
         let mut recovered = reserve.retry(Purpose::Essential, || recover(&files, dir))?;
         recovered.recovery.took = began.elapsed();
         let active = reserve.retry(Purpose::Essential, || {
@@ -153,11 +158,18 @@ impl LogEngine {
             .segments
             .retain(|segment| segment.id() != active.id());
         recovered.segments.push(Arc::clone(&active));
-        let background = options.background;
-        let shared = Arc::new(share(dir, options, dir_lock, reserve, recovered, active));
+
+        let shared = Arc::new(shared_state(
+            dir, options, dir_lock, reserve, recovered, active,
+        ));
         // Ignore an error: the engine must also open if the disk has no space for the reserve.
         let _ = shared.resize_reserve();
-        let background = background.then(|| Background::start(&shared)).transpose()?;
+        let background = if shared.options.background {
+            Some(Background::start(&shared)?)
+        } else {
+            None
+        };
+
         let view = |position| {
             Arc::new(View {
                 shared: Arc::clone(&shared),
@@ -186,19 +198,17 @@ impl LogEngine {
         let shared = &self.shared;
         let counters = &shared.counters;
         let segments = shared.segments.all();
-        let live = segments
-            .iter()
-            .map(|segment| segment.live.load(Ordering::Relaxed).max(0) as u64);
         let oldest_snapshot = shared.snapshots.oldest();
         let pinned = counters.pinned_bytes.load(Ordering::Relaxed);
         let failure = lock(&shared.maintenance_error).clone();
         let deleted_key_bytes = lock(&shared.writer).key_memory.deleted;
+
         Stats {
             keys: counters.keys.load(Ordering::Relaxed),
             deleted_key_bytes,
             segments: segments.len(),
             disk_bytes: segments.iter().map(|segment| segment.size()).sum(),
-            live_bytes: live.sum(),
+            live_bytes: segments.iter().map(|segment| segment.live_bytes()).sum(),
             applied: shared.applied(),
             acknowledged: shared.visible(),
             snapshots: shared.snapshots.count(),
@@ -253,7 +263,7 @@ impl LogEngine {
     /// # Errors
     /// I/O errors; [`Error::Corrupt`] when compaction meets a damaged segment.
     pub fn maintain(&self) -> Result<()> {
-        self.shared.maintain(true, &|_| true)
+        self.shared.maintain(Activity::Idle, &|_| true)
     }
 
     /// Closes the engine cleanly: makes everything durable, ends the log with a footer, and writes
@@ -290,6 +300,7 @@ fn claim(files: &dyn FileSystem, dir: &Path) -> Result<()> {
             "the file is missing, but the directory has segments: it may be an incomplete copy";
         return Err(Error::corrupt(&Identity::path(dir), 0, what));
     }
+
     if is_new {
         crate::file::refuse_partial_copy(files, dir)?;
     }
@@ -297,7 +308,7 @@ fn claim(files: &dyn FileSystem, dir: &Path) -> Result<()> {
 }
 
 /// Creates the state that all handles share.
-fn share(
+fn shared_state(
     dir: &Path,
     options: Options,
     dir_lock: Box<dyn DirLock>,
@@ -310,6 +321,7 @@ fn share(
         ..Counters::default()
     };
     let next_range = recovered.ranges.keys().next_back().map_or(0, |id| id + 1);
+
     EngineInner {
         dir: dir.to_owned(),
         recovery: recovered.recovery,
@@ -362,16 +374,16 @@ fn active_segment(
         }
         tail.seal(recovered.seq)?;
     }
+
     let id = recovered.next_segment;
     recovered.next_segment += 1;
-    let (files, capacity) = (&*options.files, options.segment_bytes);
     let created = Segment::create_log(
-        files,
+        &*options.files,
         dir,
         id,
         options.entropy,
         format::HEADER_LEN as u64,
-        capacity,
+        options.segment_bytes,
     );
     match (created, &recovered.tail) {
         // The engine also opens on a full disk: the next write tries again to create a segment.
@@ -406,6 +418,7 @@ impl Closer {
         if shared.poison.get().is_some() {
             return shared.check_poison();
         }
+
         // Ignore an error: the old list is still valid, it only lacks the newest segments.
         let _ = shared.list_segments();
         if let Some(last) = shared.finish()? {
@@ -414,6 +427,7 @@ impl Closer {
             // Ignore an error: without the hint file, only the next open is slower.
             let _ = write_hint(files, &last, &shared.reserve);
         }
+
         drop(lock(&shared.dir_lock).take());
         Ok(())
     }
@@ -514,11 +528,11 @@ impl Durability for LogEngine {
     }
 
     fn commit(&self) -> Result<Seq> {
-        self.shared.commit(false)
+        self.shared.commit(CommitMode::ByPolicy)
     }
 
     fn sync(&self) -> Result<Seq> {
-        self.shared.commit(true)
+        self.shared.commit(CommitMode::ForceSync)
     }
 
     fn acknowledged(&self) -> Seq {

@@ -56,6 +56,7 @@ impl Output {
             id,
             salt: salt(entropy, id),
         };
+
         let path = segment_path(dir, id);
         let temporary = temporary_path(&path);
         let file = files.create(&temporary)?;
@@ -66,6 +67,7 @@ impl Output {
             let _ = files.remove(&temporary);
             return Err(error);
         }
+
         Ok(Self {
             header,
             files: Arc::clone(files),
@@ -87,6 +89,7 @@ impl Output {
         if self.frame.frame_len() >= FRAME_BYTES {
             self.end_frame()?;
         }
+
         let offset = self.start + self.frame.push(record) as u64;
         self.seq = self.seq.max(record.seq);
         self.record_bytes += record_len(&record.change);
@@ -98,28 +101,32 @@ impl Output {
             &mut self.frame,
             FrameWriter::new(Vec::new(), FrameKind::Moved),
         );
-        if frame.count() > 0 {
-            let bytes = frame.finish(self.header.salt, self.start, self.seq, HEADER_LEN as u64);
-            // Frame headers, batch numbers and the footer need more space than was allocated for
-            // the records.
-            let end = self.start + (bytes.len() + FRAME_LEN) as u64;
-            if end > self.capacity {
-                self.reserve
-                    .retry(Purpose::Compaction, || self.file.allocate(end))?;
-            }
-            self.file.write_all_at(&bytes, self.start)?;
-            self.start += bytes.len() as u64;
-            if self.start - self.synced >= SYNC_BYTES {
-                self.file.sync_data()?;
-                self.synced = self.start;
-            }
-            self.frame = FrameWriter::new(bytes, FrameKind::Moved);
+        if frame.count() == 0 {
+            return Ok(());
         }
+
+        let bytes = frame.finish(self.header.salt, self.start, self.seq, HEADER_LEN as u64);
+        // Frame headers, batch numbers and the footer need more space than was allocated for
+        // the records.
+        let end = self.start + (bytes.len() + FRAME_LEN) as u64;
+        if end > self.capacity {
+            self.reserve
+                .retry(Purpose::Compaction, || self.file.allocate(end))?;
+        }
+
+        self.file.write_all_at(&bytes, self.start)?;
+        self.start += bytes.len() as u64;
+        if self.start - self.synced >= SYNC_BYTES {
+            self.file.sync_data()?;
+            self.synced = self.start;
+        }
+
+        self.frame = FrameWriter::new(bytes, FrameKind::Moved);
         Ok(())
     }
 
     /// Completes the segment and makes it durable, with a hint file if the disk-space reserve is
-    /// still allocated. The caller must then call [`Output::give_name`].
+    /// still allocated. The caller must then call [`Output::rename_into_place`].
     pub(super) fn finish(&mut self) -> Result<Segment> {
         let finished = self.seal().and_then(|segment| self.add_hint(segment));
         finished.inspect_err(|_| self.remove_file())
@@ -129,7 +136,7 @@ impl Output {
     /// hint file until then, because a repair that is interrupted needs it again.
     pub(super) fn replace_old(mut self) -> Result<()> {
         let segment = self.seal().inspect_err(|_| self.remove_file())?;
-        self.give_name()?;
+        self.rename_into_place()?;
         self.add_hint(segment).map(drop)
     }
 
@@ -144,6 +151,7 @@ impl Output {
             self.start,
         );
         segment.seal(self.seq)?;
+
         // Keys may have been overwritten or deleted since the space for their records was
         // allocated.
         segment.allocated.store(self.capacity, Ordering::Relaxed);
@@ -162,7 +170,7 @@ impl Output {
 
     /// Gives the finished segment its final name, durably. After an error, the segment may or may
     /// not exist at the next open.
-    pub(super) fn give_name(&self) -> Result<()> {
+    pub(super) fn rename_into_place(&self) -> Result<()> {
         self.files.rename(&temporary_path(&self.path), &self.path)?;
         self.files.sync_dir(&self.dir)
     }

@@ -26,7 +26,7 @@ pub(super) struct PendingFrame {
 
 /// A task for the committer, the thread that writes frames to the log.
 #[derive(Debug)]
-pub(super) enum Pending {
+pub(super) enum LogTask {
     /// Write a frame.
     Frame(Arc<PendingFrame>),
     /// End a segment. All frames of the segment come earlier in the queue.
@@ -65,9 +65,10 @@ impl Ring {
     pub(super) fn read_value(&self, version: &Version) -> Option<Bytes> {
         let slot = self.slot(version.seq);
         let frame = slot.as_ref()?;
-        if (frame.seq, frame.segment.id()) != (version.seq, version.segment) {
+        if frame.seq != version.seq || frame.segment.id() != version.segment {
             return None;
         }
+
         let start = (u64::from(version.offset) - frame.offset) as usize;
         Some(frame.bytes.slice(start..start + version.value_len()?))
     }

@@ -26,23 +26,27 @@ impl EngineInner {
     /// Returns the newest value of `key` at the position that `at` returns.
     pub(super) fn get(&self, key: &[u8], at: impl Fn() -> Seq) -> Result<Option<Bytes>> {
         self.signal.count_read();
+
         let mut found = self.index.find(key, &at, || self.visible());
         let mut missed = None;
         loop {
             let value = match found {
-                Some(Found::ValueLocation(spot)) => self.fetch_spot(key, spot)?,
+                Some(Found::ValueLocation(location)) => self.fetch_location(key, location)?,
                 Some(Found::Version(version)) if version.is_put() => self.fetch(key, &version)?,
                 _ => return Ok(None),
             };
             if value.is_some() {
                 return Ok(value);
             }
-            // Compaction may have moved the value after the look-up, or `fetch_spot` could not find
-            // the value by its short location: look up the full version. If the index
-            // returns the same version twice, its segment is missing, because a segment
-            // is removed only after the index no longer refers to it.
+
+            // Compaction may have moved the value after the look-up, or `fetch_location` could not
+            // find the value by its short location: look up the full version. If the
+            // index returns the same version twice, its segment is missing, because a
+            // segment is removed only after the index no longer refers to it.
             let version = self.index.get(key, &at);
-            if let Some(version) = version.filter(|_| version == missed) {
+            if version == missed
+                && let Some(version) = version
+            {
                 return Err(self.no_segment(&version));
             }
             missed = version;
@@ -59,16 +63,17 @@ impl EngineInner {
         )
     }
 
-    /// Returns the value at `spot`; `None` if the caller must look up the full version of `key` to
-    /// find its value.
+    /// Returns the value at `location`; `None` if the caller must look up the full version of `key`
+    /// to find its value.
     #[inline]
-    fn fetch_spot(&self, key: &[u8], spot: ValueLocation) -> Result<Option<Bytes>> {
-        let read = self.segments.read(spot.segment, |segment| {
-            self.cache.read_spot(segment, key, spot)
+    fn fetch_location(&self, key: &[u8], location: ValueLocation) -> Result<Option<Bytes>> {
+        let read = self.segments.read(location.segment, |segment| {
+            self.cache.read_location(segment, key, location)
         });
-        Ok(read
-            .inspect_err(|error| _ = self.record_damage(error))?
-            .flatten())
+        if let Err(error) = &read {
+            self.record_damage(error);
+        }
+        Ok(read?.flatten())
     }
 
     /// Returns the value of `version`; `None` if compaction has moved the record and removed the
@@ -80,6 +85,7 @@ impl EngineInner {
         {
             return Ok(Some(value));
         }
+
         let read = self.segments.read(version.segment, |segment| {
             self.cache.read_value(segment, key, version)
         });
@@ -154,8 +160,8 @@ impl Reader for View {
             return;
         }
         for keys in keys.chunks(PREFETCH_GROUP).filter(|keys| keys.len() > 1) {
-            let spots = self.shared.index.probable_spots::<PREFETCH_GROUP>(keys);
-            cache::warm(&self.shared.segments, spots);
+            let locations = self.shared.index.probable_locations::<PREFETCH_GROUP>(keys);
+            cache::warm(&self.shared.segments, locations);
         }
     }
 
@@ -169,13 +175,13 @@ impl Reader for View {
         let mut scan = Scan::new(range, direction);
         Box::new(std::iter::from_fn(move || {
             let shared = &pin.shared;
-            let step = scan.next_put(&shared.index, pin.seq)?;
-            let value = match shared.fetch(&step.key, &step.version) {
-                Ok(None) => shared.get(&step.key, || pin.seq),
+            let item = scan.next_put(&shared.index, pin.seq)?;
+            let value = match shared.fetch(&item.key, &item.version) {
+                Ok(None) => shared.get(&item.key, || pin.seq),
                 found => found,
             };
             // The pin keeps this version, so its value exists, even if compaction has moved it.
-            let value = value.map(|value| (step.key, value.unwrap_or_default()));
+            let value = value.map(|value| (item.key, value.unwrap_or_default()));
             Some(value)
         }))
     }
@@ -184,8 +190,8 @@ impl Reader for View {
         let pin = self.pin();
         let mut scan = Scan::new(range, direction);
         Box::new(std::iter::from_fn(move || {
-            let step = scan.next_put(&pin.shared.index, pin.seq)?;
-            Some(Ok(step.key))
+            let item = scan.next_put(&pin.shared.index, pin.seq)?;
+            Some(Ok(item.key))
         }))
     }
 
@@ -193,8 +199,8 @@ impl Reader for View {
         let seq = self.at();
         let mut scan = Scan::new(range, Direction::Forward);
         let mut total = 0;
-        while let Some(step) = scan.next_put(&self.shared.index, seq) {
-            total += put_len(step.key.len(), step.version.value_len().unwrap_or(0));
+        while let Some(item) = scan.next_put(&self.shared.index, seq) {
+            total += put_len(item.key.len(), item.version.value_len().unwrap_or(0));
         }
         Ok(total)
     }
@@ -205,11 +211,12 @@ impl Reader for View {
             return Ok(writer.columns.get(column));
         }
         drop(writer);
+
         let pin = self.pin();
         let mut scan = Scan::new(&KeyRange::prefix(&[column]), Direction::Forward);
         let mut usage = Usage::default();
-        while let Some(step) = scan.next_put(&self.shared.index, pin.seq) {
-            usage.change(&step.key, None, step.version.value_len());
+        while let Some(item) = scan.next_put(&self.shared.index, pin.seq) {
+            usage.change(&item.key, None, item.version.value_len());
         }
         Ok(usage)
     }
@@ -217,7 +224,7 @@ impl Reader for View {
 
 /// A key that a scan has reached, and its version.
 #[derive(Debug)]
-pub(super) struct Step {
+pub(super) struct ScanItem {
     pub(super) key: Bytes,
     pub(super) version: Version,
 }
@@ -257,7 +264,7 @@ impl Scan {
     }
 
     /// Returns the next key that has a value at `seq`.
-    pub(super) fn next_put(&mut self, index: &Index, seq: Seq) -> Option<Step> {
+    pub(super) fn next_put(&mut self, index: &Index, seq: Seq) -> Option<ScanItem> {
         loop {
             let leaf = self.leaf.take().or_else(|| self.load_next(index, seq))?;
             while let Some(at) = self.advance(&leaf) {
@@ -265,7 +272,7 @@ impl Scan {
                 if let Some(version) = version {
                     let key = leaf.key(at);
                     self.leaf = Some(leaf);
-                    return Some(Step { key, version });
+                    return Some(ScanItem { key, version });
                 }
             }
         }
@@ -285,6 +292,7 @@ impl Scan {
         }
     }
 
+    /// Returns the next leaf of the walk, and moves to its first key in the walk's direction.
     fn load_next(&mut self, index: &Index, seq: Seq) -> Option<LeafView> {
         let from = if self.started {
             Some(self.next.take()?)
@@ -292,6 +300,7 @@ impl Scan {
             self.first_bound()
         };
         self.started = true;
+
         let (leaf, next) = match self.direction {
             Direction::Forward => {
                 let from = from.unwrap_or_default();
@@ -305,9 +314,10 @@ impl Scan {
                 (leaf, next)
             }
         };
+
         // Continue with the next leaf only if its bound shows that it can contain keys of the
         // range.
-        self.next = next.filter(|next| !self.range.is_left(next, self.direction));
+        self.next = next.filter(|next| !self.range.is_passed(next, self.direction));
         Some(leaf)
     }
 

@@ -16,11 +16,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::format::{HEADER_LEN, Header, SegmentKind, put_len, tombstone_len};
+use super::format::{HEADER_LEN, Header, SegmentKind, tombstone_len, version_len};
 use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, durable_len, hint_path};
 use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
-use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, read_readable, segment_id};
+use super::segment::{self, AtDamage, Damage, MAX_OPEN_FILES, Segment, read_readable, segment_id};
 use super::segment_list;
 use super::shared::{Columns, KeyMemory, RangeDeletion};
 use super::sweep::RangeSweep;
@@ -55,29 +55,36 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
         .iter()
         .map(|(id, path)| read_header(files, path, *id))
         .collect::<Result<Vec<_>>>()?;
-    let lens = paths
-        .iter()
-        .map(|(_, path)| files.open(path)?.len())
-        .collect::<Result<Vec<_>>>()?;
-    let segments = paths.iter().zip(&headers).zip(&lens);
-    let tails = tail_candidates(segments.map(|(((id, _), header), &len)| (*id, header.kind, len)));
+
+    let mut log_segments = Vec::new();
+    for ((id, path), header) in paths.iter().zip(&headers) {
+        let len = files.open(path)?.len()?;
+        if header.kind == SegmentKind::Log {
+            log_segments.push((*id, len));
+        }
+    }
+    let tails = log::tail_candidates(log_segments.into_iter());
+
     let mut recovery = Recovery::default();
     let mut segments = Vec::new();
     let mut hints = Vec::new();
     for ((id, path), header) in paths.iter().zip(&headers) {
         let is_tail = tails.contains(id);
-        let opened = open_segment(files, path, *header, is_tail, &mut recovery)?;
+        let (segment, hint) = open_segment(files, path, *header, is_tail, &mut recovery)?;
+        // Only the files of the newest segments stay open.
         if !is_tail && paths.len() - segments.len() > MAX_OPEN_FILES {
-            opened.0.close_file(file_system);
+            segment.close_file(file_system);
         }
-        segments.push(Arc::new(opened.0));
-        hints.push(opened.1);
+        segments.push(Arc::new(segment));
+        hints.push(hint);
     }
+
     let tail = tails
         .last()
         .and_then(|id| segments.iter().find(|segment| segment.id() == *id));
     let tail = tail.cloned();
     seal_all_but(&segments, tail.as_deref())?;
+
     let seq = hints.iter().map(|hint| hint.seq).max().unwrap_or(0);
     let merged = Merge::new(&hints).run();
     for (segment, total) in segments.iter().zip(&merged.totals) {
@@ -87,6 +94,7 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
         let live = merged.live.get(&segment.id()).copied().unwrap_or(0);
         segment.live.store(live, Ordering::Relaxed);
     }
+
     Ok(Recovered {
         next_segment: paths.last().map_or(1, |(id, _)| id + 1),
         segments,
@@ -112,20 +120,22 @@ fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
             segment_list::describe_missing(path),
         ));
     }
+
     let mut segments = Vec::new();
     let mut hints = Vec::new();
     for path in files.list(dir)? {
         let extension = path.extension().and_then(|extension| extension.to_str());
-        match extension {
-            _ if log::is_temporary(&path) => {
-                files.remove(&path)?;
-            }
-            Some("hint") if segment_id(&path.with_extension("segment")).is_some() => {
-                hints.push(path);
-            }
-            _ => segments.extend(segment_id(&path).map(|id| (id, path))),
+        if log::is_temporary(&path) {
+            files.remove(&path)?;
+        } else if extension == Some("hint") && segment_id(&path.with_extension("segment")).is_some()
+        {
+            hints.push(path);
+        } else if let Some(id) = segment_id(&path) {
+            segments.push((id, path));
         }
     }
+
+    // A crash during compaction can leave a hint file without its segment.
     for hint in hints {
         let segment = hint.with_extension("segment");
         let found = segments.binary_search_by_key(&&segment, |(_, path)| path);
@@ -133,6 +143,7 @@ fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
             files.remove(&hint)?;
         }
     }
+
     // An earlier process may have ended before it synced the names found here.
     files.sync_dir(dir)?;
     segments.sort();
@@ -144,26 +155,20 @@ fn read_header(files: &dyn FileSystem, path: &Path, id: u32) -> Result<Header> {
     let mut bytes = [0; HEADER_LEN];
     let len = file.len()?.min(HEADER_LEN as u64) as usize;
     file.read_exact_at(&mut bytes[..len], 0)?;
+
     let header = Header::decode(&bytes[..len]).map_err(|what| Error::corrupt(path, 0, what))?;
     if header.id != id {
         let what = format!(
             "the header has segment number {}, but the file name has {id}",
             header.id
         );
-        return Err(Error::corrupt(path, 12, what));
+        return Err(Error::corrupt(path, log::SegmentHeader::ID_AT as u64, what));
     }
     Ok(header)
 }
 
-/// Returns the ids of the log segments that may lack a footer: the last one with frames, and empty
-/// ones after it. Takes id, kind and length of each segment, in ascending order of ids.
-pub(super) fn tail_candidates(
-    segments: impl DoubleEndedIterator<Item = (u32, SegmentKind, u64)>,
-) -> Vec<u32> {
-    let log = segments.filter(|(_, kind, _)| *kind == SegmentKind::Log);
-    log::tail_candidates(log.map(|(id, _, len)| (id, len)))
-}
-
+/// Opens a segment, and lists its records: from its hint file, or else by reading all frames. If it
+/// is the tail of the log, cuts off an unfinished write.
 fn open_segment(
     files: &dyn FileSystem,
     path: &Path,
@@ -179,6 +184,7 @@ fn open_segment(
     if is_tail && hint.is_none() && len > HEADER_LEN as u64 {
         file = log::save_segment(files, path)?;
     }
+
     let segment = Segment::new(header, path.to_owned(), file, len, len);
     if let Some(hint) = hint {
         recovery.hinted += 1;
@@ -186,10 +192,13 @@ fn open_segment(
         segment.hinted.store(true, Ordering::Relaxed);
         return Ok((segment, hint));
     }
+
     recovery.scanned += 1;
     let bytes = segment.read_all()?;
     let mut builder = HintBuilder::new(header);
-    let mut scan = segment::scan(&bytes, &header, false, |frame| builder.add_frame(&frame));
+    let mut scan = segment::scan(&bytes, &header, AtDamage::Stop, |frame| {
+        builder.add_frame(&frame);
+    });
     if let Some(damage) = &mut scan.damage {
         damage.durable = damage.durable.max(durable);
         check_torn(path, damage, is_tail)?;
@@ -201,6 +210,7 @@ fn open_segment(
         });
         segment.cut(scan.end)?;
     }
+
     if !scan.footer && !is_tail {
         return Err(Error::corrupt(
             path,
@@ -208,11 +218,13 @@ fn open_segment(
             "the segment ends without its footer",
         ));
     }
+
     segment.sealed.store(scan.footer, Ordering::Relaxed);
     let hint = Hint::decode(builder.finish(scan.end), &header, scan.end);
     Ok((segment, hint.expect("an encoded hint can be decoded")))
 }
 
+/// Returns [`Error::Corrupt`] unless a crash explains `damage`.
 fn check_torn(path: &Path, damage: &Damage, is_tail: bool) -> Result<()> {
     if is_tail && damage.is_torn_tail() {
         return Ok(());
@@ -240,6 +252,7 @@ fn read_hint(
     if !files.exists(&hint)? {
         return Ok((None, 0));
     }
+
     // If the disk cannot read a block, the checksum is wrong, and the hint file is not used.
     let (bytes, _) = read_readable(files, &hint)?;
     let durable = durable_len(&bytes, header);
@@ -266,6 +279,7 @@ struct Merge<'a> {
     sources: Vec<Peekable<HintRecords<'a>>>,
     /// Total length of all records of each segment in bytes, in the order of `sources`.
     totals: Vec<u64>,
+    /// The next key of each source, with the source's index. The smallest key is on top.
     heap: BinaryHeap<Reverse<(&'a [u8], usize)>>,
     ranges: RangeSweep<'a>,
 }
@@ -289,6 +303,7 @@ impl<'a> Merge<'a> {
         let heap = heads
             .filter_map(|(at, source)| source.peek().map(|record| Reverse((record.key, at))))
             .collect();
+
         let range_bytes = |hint: &Hint| hint.ranges.iter().map(|range| range.record_len).sum();
         let totals = hints.iter().map(range_bytes).collect();
         let ranges = RangeSweep::new(hints);
@@ -308,8 +323,10 @@ impl<'a> Merge<'a> {
             key_memory.add_stale(key, stale);
             builder.push(key, version, stale);
         };
+
         let mut live: HashMap<u32, i64> = HashMap::new();
-        let (mut keys, mut columns) = (0, Columns::new());
+        let mut keys = 0;
+        let mut columns = Columns::new();
         while let Some(Reverse((key, _))) = self.heap.peek().copied() {
             let (newest, puts) = self.take_key(key);
             let range = self.ranges.newest_over(key);
@@ -318,11 +335,12 @@ impl<'a> Merge<'a> {
                     let seq = self.ranges.take_key(id);
                     push(key, Version::range_tombstone(seq, id as u32), puts);
                 }
+                // The range deletion hides no value of this key.
                 Some(_) => {}
                 None if newest.is_put() => {
                     keys += 1;
                     columns.change(key, None, newest.value_len());
-                    let len = put_len(key.len(), newest.value_len().unwrap_or(0));
+                    let len = version_len(key.len(), newest.value_len());
                     *live.entry(newest.segment).or_default() += len as i64;
                     push(key, newest, puts - 1);
                 }
@@ -334,6 +352,7 @@ impl<'a> Merge<'a> {
                 None => {}
             }
         }
+
         let ranges = self.ranges.finish(&mut live);
         Merged {
             index: builder.finish(),
@@ -359,10 +378,8 @@ impl<'a> Merge<'a> {
                 self.sources[at].next_if(|record| record.key == key)
             {
                 puts += u32::from(version.is_put());
-                let value_len = version.value_len();
-                self.totals[at] += value_len.map_or(tombstone_len(key.len()), |value_len| {
-                    put_len(key.len(), value_len)
-                });
+                self.totals[at] += version_len(key.len(), version.value_len());
+
                 // If two records in one segment have the same sequence number, the second is a
                 // later change of the same batch. If they are in different
                 // segments, one is a copy of the other, and it does not matter which
@@ -371,6 +388,7 @@ impl<'a> Merge<'a> {
                     newest = Some(version);
                 }
             }
+
             if let Some(record) = self.sources[at].peek() {
                 self.heap.push(Reverse((record.key, at)));
             }

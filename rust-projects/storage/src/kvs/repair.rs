@@ -36,12 +36,11 @@ use bytes::Bytes;
 
 use super::format::{Change, FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, Record, SegmentKind};
 use super::hint::{Hint, hint_path};
-use super::index::Version;
-use super::inspect::{Fate, Inspection, inspect, read_hint};
+use super::inspect::{Access, Inspection, Remedy, inspect, read_hint};
 use super::output::Output;
 use super::report::{Finding, FindingKind, Progress, Report};
 use super::reserve::Reserve;
-use super::segment::{self, Segment, read_readable};
+use super::segment::{self, AtDamage, Segment, read_readable};
 use super::segment_list;
 use super::walk::value_is_sound;
 use super::{IDENTITY, Options};
@@ -144,10 +143,10 @@ pub fn repair(
 ) -> Result<RepairReport> {
     let Inspection {
         report,
-        fates,
+        remedies,
         identity_is_sound,
         lock,
-    } = inspect(dir, &**files, true, progress)?;
+    } = inspect(dir, &**files, Access::Write, progress)?;
     let mut repairer = Repairer {
         dir,
         files,
@@ -155,26 +154,31 @@ pub fn repair(
         actions: Vec::new(),
         lost_changes: Vec::new(),
     };
+
     if !identity_is_sound {
         repairer.write_identity()?;
     }
-    if let Some(id) = next_log_segment(&report, &fates) {
+    if let Some(id) = next_log_segment(&report, &remedies) {
         repairer.add_segment(id)?;
     }
+
+    // A segment must be off the list before it is set aside.
     let is_list_damaged = segment_list::read(&**files, dir)?.is_none();
-    if is_list_damaged || lacks_segments(&report) || fates.contains(&Fate::SetAside) {
+    if is_list_damaged || lacks_segments(&report) || remedies.contains(&Remedy::SetAside) {
         repairer.clear_list()?;
     }
-    for (segment, fate) in report.segments.iter().zip(&fates) {
+
+    for (segment, remedy) in report.segments.iter().zip(&remedies) {
         let path = &segment.path;
-        match *fate {
-            Fate::Keep => {}
-            Fate::DropHint => repairer.remove_hint(path)?,
-            Fate::Cut(len) => repairer.cut(path, len)?,
-            Fate::Rebuild { header, until } => repairer.rebuild(path, header, until)?,
-            Fate::SetAside => repairer.set_aside(path)?,
+        match *remedy {
+            Remedy::Keep => {}
+            Remedy::DropHint => repairer.remove_hint(path)?,
+            Remedy::Cut(len) => repairer.cut(path, len)?,
+            Remedy::Rebuild { header, until } => repairer.rebuild(path, header, until)?,
+            Remedy::SetAside => repairer.set_aside(path)?,
         }
     }
+
     drop(lock);
     Ok(RepairReport {
         actions: repairer.actions,
@@ -193,12 +197,13 @@ fn lacks_segments(report: &Report) -> bool {
 /// Returns the id of an empty segment that must be added because the log's last segment is about to
 /// be removed. Without it the next open would append to an older segment, whose file a checkpoint
 /// may share by hard link.
-fn next_log_segment(report: &Report, fates: &[Fate]) -> Option<u32> {
-    let mut segments = report.segments.iter().zip(fates).rev();
-    let (_, fate) = segments.find(|(segment, _)| segment.kind != Some(SegmentKind::Compacted))?;
-    let goes = lacks_segments(report) || matches!(fate, Fate::Rebuild { .. } | Fate::SetAside);
+fn next_log_segment(report: &Report, remedies: &[Remedy]) -> Option<u32> {
+    let mut segments = report.segments.iter().zip(remedies).rev();
+    let (_, remedy) = segments.find(|(segment, _)| segment.kind != Some(SegmentKind::Compacted))?;
+    let is_removed =
+        lacks_segments(report) || matches!(remedy, Remedy::Rebuild { .. } | Remedy::SetAside);
     let last = report.segments.last()?.id;
-    goes.then_some(last.saturating_add(1))
+    is_removed.then_some(last.saturating_add(1))
 }
 
 struct Repairer<'a> {
@@ -238,6 +243,7 @@ impl Repairer<'_> {
         if !self.files.exists(&path)? {
             return Ok(());
         }
+
         self.files.remove(&path)?;
         self.files.sync_dir(self.dir)?;
         self.actions.push(Action::HintRemoved { path });
@@ -246,6 +252,7 @@ impl Repairer<'_> {
 
     fn cut(&mut self, path: &Path, len: u64) -> Result<()> {
         self.remove_hint(path)?;
+
         let file = self.files.open(path)?;
         file.set_len(len)?;
         file.sync_data()?;
@@ -381,7 +388,7 @@ fn guess_changes(bytes: &[u8], header: &Header, until: u64) -> Vec<LostChange> {
     };
 
     let mut end = HEADER_LEN;
-    segment::scan(bytes, header, true, |frame| {
+    segment::scan(bytes, header, AtDamage::Continue, |frame| {
         if frame.offset < until {
             // A footer has the position of the last batch itself.
             let seq = frame
@@ -402,27 +409,37 @@ fn salvage_listed(
     hint: &Hint,
     mut push: impl FnMut(&Record<'_>) -> Result<()>,
 ) -> Result<u64> {
-    let of_keys = hint.records().filter_map(|listed| {
-        let (key, Version { seq, offset, .. }) = (listed.key, listed.version);
+    let key_records = hint.records().filter_map(|listed| {
+        let key = listed.key;
+        let seq = listed.version.seq;
+        let offset = listed.version.offset;
         let change = match listed.version.value_len() {
             None => Change::Delete { key },
             Some(len) => {
                 let value = bytes.get(offset as usize..)?.get(..len)?;
-                let is_sound = value_is_sound(bytes, offset.into(), key, value);
-                is_sound.then_some(Change::Put { key, value })?
+                if !value_is_sound(bytes, offset.into(), key, value) {
+                    return None;
+                }
+                Change::Put { key, value }
             }
         };
         Some((offset, Record { seq, change }))
     });
-    let of_ranges = hint.ranges.iter().map(|listed| {
-        let (seq, range) = (listed.seq, listed.range.clone());
-        let change = Change::DeleteRange { range };
+
+    let range_records = hint.ranges.iter().map(|listed| {
+        let seq = listed.seq;
+        let change = Change::DeleteRange {
+            range: listed.range.clone(),
+        };
         (listed.offset, Record { seq, change })
     });
-    let mut records: Vec<_> = of_keys.chain(of_ranges).collect();
+
+    let mut records: Vec<_> = key_records.chain(range_records).collect();
     // Keep the order of the file: it decides between the changes of one batch.
     records.sort_by_key(|&(offset, _)| offset);
-    records.iter().try_for_each(|(_, record)| push(record))?;
+    for (_, record) in &records {
+        push(record)?;
+    }
     Ok(records.len() as u64)
 }
 
@@ -436,10 +453,11 @@ fn salvage_frames(
 ) -> Result<u64> {
     let mut records = 0;
     let mut outcome = Ok(());
-    segment::scan(bytes, header, true, |frame| {
+    segment::scan(bytes, header, AtDamage::Continue, |frame| {
         if frame.offset >= until {
             return;
         }
+
         for placed in frame.records().map_while(std::result::Result::ok) {
             let sound = match placed.record.change {
                 Change::Put { key, value } => {

@@ -117,7 +117,12 @@ impl Reserve {
             // A copy of the file may have the same length, but no blocks.
             file.allocate(len).ok().map(|()| len)
         };
-        let bytes = (max_bytes > 0).then(existing).flatten().unwrap_or(0);
+        let bytes = if max_bytes > 0 {
+            existing().unwrap_or(0)
+        } else {
+            0
+        };
+
         Arc::new(Self {
             files: Arc::clone(files),
             path,
@@ -154,8 +159,8 @@ impl Reserve {
     /// I/O errors; [`Error::DiskFull`], after which the reserve is as large as the disk allows.
     pub(super) fn resize(&self, demand: Demand) -> Result<()> {
         // Round down, so that the size does not change with each write.
-        let largest = demand.largest_segment >> 20 << 20;
-        let tombstones = demand.tombstones.min(MAX_TOMBSTONE_BYTES) >> 18 << 18;
+        let largest = round_down(demand.largest_segment, 1 << 20);
+        let tombstones = round_down(demand.tombstones.min(MAX_TOMBSTONE_BYTES), 256 << 10);
         let copied = largest.min(demand.new_segment);
 
         // Segments from an earlier run may be larger than new ones. Reserve space for them until
@@ -197,6 +202,7 @@ impl Reserve {
         filled
     }
 
+    /// Grows the file as far as the disk allows: at once, or else step by step.
     fn allocate(&self, state: &mut State) -> Result<()> {
         if state.bytes == 0 || !self.files.exists(&self.path)? {
             state.bytes = 0;
@@ -214,6 +220,7 @@ impl Reserve {
         while bytes + state.step() < wanted && file.allocate(bytes + state.step()).is_ok() {
             bytes += state.step();
         }
+
         // This also frees the blocks that a failed allocation has left.
         file.set_len(bytes)?;
         let returned = bytes.saturating_sub(state.bytes);
@@ -273,6 +280,7 @@ impl Reserve {
         if rest == state.bytes || shrink().is_err() {
             return false;
         }
+
         if purpose == Purpose::Compaction {
             state.lent_bytes += state.bytes - rest;
         }
@@ -308,6 +316,10 @@ impl State {
             .saturating_sub(self.kept_from(purpose))
             .min(self.bytes)
     }
+}
+
+fn round_down(bytes: u64, unit: u64) -> u64 {
+    bytes - bytes % unit
 }
 
 #[cfg(test)]

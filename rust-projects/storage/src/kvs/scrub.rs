@@ -36,7 +36,8 @@ impl Scrubber {
     /// Checks the next values, and records damage in `engine`. Returns the time to wait before the
     /// next step.
     pub(super) fn step(&mut self, engine: &EngineInner) -> Duration {
-        let (mut scan, mut bytes) = (Scan::new(&self.unchecked, Direction::Forward), 0);
+        let mut scan = Scan::new(&self.unchecked, Direction::Forward);
+        let mut bytes = 0;
         let visible = engine.visible();
         while let Some(next) = scan.next_put(&engine.index, visible) {
             let value = engine.segments.read(next.version.segment, |segment| {
@@ -50,12 +51,14 @@ impl Scrubber {
                     0
                 }
             };
+
             bytes += len.max(BLOCK_BYTES);
             if bytes >= STEP_BYTES {
                 self.unchecked.start = Bound::Excluded(next.key);
                 return STEP_PAUSE;
             }
         }
+
         let segments = engine.segments.all();
         if !self.found_damage && !segments.iter().any(|segment| segment.is_damaged()) {
             // Clients have overwritten or deleted the values that an earlier pass found damaged.

@@ -36,6 +36,14 @@ enum Handle {
     Closed(Arc<dyn FileSystem>),
 }
 
+/// The superseded records that compaction had to keep in a segment for snapshots.
+#[derive(Debug)]
+pub(super) struct PinnedRecords {
+    /// Position of the oldest snapshot at the time of the compaction.
+    pub(super) snapshot: Seq,
+    pub(super) bytes: u64,
+}
+
 /// A segment of an open engine.
 #[derive(Debug)]
 pub(super) struct Segment {
@@ -59,9 +67,7 @@ pub(super) struct Segment {
     pub(super) sealed: AtomicBool,
     /// True if the segment's hint file was written, or is not needed.
     pub(super) hinted: AtomicBool,
-    /// If compaction had to keep superseded records in this segment for snapshots: the position of
-    /// the oldest snapshot, and the total length of these records in bytes.
-    pub(super) pinned: OnceLock<(Seq, u64)>,
+    pub(super) pinned: OnceLock<PinnedRecords>,
     /// Time at which background work last found this segment damaged.
     pub(super) damaged_at: Mutex<Option<Instant>>,
     /// Blocks of this segment in the cache; set by the first read through the cache.
@@ -85,6 +91,7 @@ impl Segment {
             salt: salt(entropy, id),
         };
         let file = log::create_segment(files, dir, &LAYOUT, header.plain(), needed)?;
+
         let path = segment_path(dir, id);
         let segment = Self::new(header, path, file, capacity.max(needed), HEADER_LEN as u64);
         segment.allocated.store(needed, Ordering::Relaxed);
@@ -194,6 +201,13 @@ impl Segment {
         self.size().saturating_sub(live + overhead)
     }
 
+    /// Returns whether the `oldest` open snapshot still needs at least half of the garbage.
+    pub(super) fn is_mostly_pinned(&self, oldest: Option<Seq>) -> bool {
+        self.pinned.get().is_some_and(|pinned| {
+            Some(pinned.snapshot) == oldest && self.garbage() <= 2 * pinned.bytes
+        })
+    }
+
     /// Sets the total length of the records in this compacted segment. The other bytes are
     /// overhead, which another compaction would not free.
     pub(super) fn set_record_bytes(&self, bytes: u64) {
@@ -236,6 +250,7 @@ impl Segment {
         if self.is_sealed() {
             return Ok(());
         }
+
         let offset = self.size();
         // The footer states that everything before it is durable, so sync that first.
         self.sync()?;
@@ -251,12 +266,15 @@ impl Segment {
         let value_len = version.value_len().unwrap_or(0);
         let len = value_len + CHECK_LEN;
         let offset = u64::from(version.offset);
+
+        // A buffer on the stack saves an allocation.
         if len <= SMALL {
             let mut buffer = [0; SMALL];
             self.read_at(&mut buffer[..len], offset)?;
             self.check_value(key, &buffer[..len], offset)?;
             return Ok(Bytes::copy_from_slice(&buffer[..value_len]));
         }
+
         let mut buffer = vec![0; len];
         self.read_at(&mut buffer, offset)?;
         self.check_value(key, &buffer, offset)?;
@@ -268,6 +286,7 @@ impl Segment {
         if value_matches(key, bytes) {
             return Ok(());
         }
+
         let what = format!(
             "the checksum of the value of key {:?} does not match",
             key.escape_ascii().to_string()
@@ -402,12 +421,21 @@ pub struct ScanEnd {
     pub damage: Option<Damage>,
 }
 
-/// Scans the frames of a segment whose header is already decoded. Calls `visit` for each intact
-/// frame before the first damage; if `salvage` is true, also for each intact frame after it.
+/// The treatment of the intact frames that follow damage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AtDamage {
+    /// The scan does not visit them.
+    Stop,
+    /// The scan visits them too.
+    Continue,
+}
+
+/// Scans the frames of a segment whose header is already decoded, and calls `visit` for the intact
+/// ones.
 pub fn scan<'a>(
     bytes: &'a [u8],
     header: &Header,
-    salvage: bool,
+    at_damage: AtDamage,
     mut visit: impl FnMut(Frame<'a>),
 ) -> ScanEnd {
     let mut result = ScanEnd {
@@ -416,6 +444,7 @@ pub fn scan<'a>(
         seq: 0,
         damage: None,
     };
+
     let mut durable = HEADER_LEN as u64;
     for piece in Pieces::new(bytes, &LAYOUT, header.salt, intact_frame) {
         match piece {
@@ -429,7 +458,7 @@ pub fn scan<'a>(
                     result.footer = frame.kind == FrameKind::Footer;
                     result.seq = result.seq.max(frame.seq);
                 }
-                if result.damage.is_none() || salvage {
+                if result.damage.is_none() || at_damage == AtDamage::Continue {
                     visit(frame);
                 }
             }
@@ -442,6 +471,8 @@ pub fn scan<'a>(
             }
         }
     }
+
+    // A frame after the damage can show that the damaged bytes were durable.
     if let Some(damage) = &mut result.damage {
         damage.durable = durable;
     }
@@ -462,7 +493,10 @@ pub(super) fn is_log(segment: &Segment) -> bool {
 }
 
 /// Offset and length of a part of a file, in bytes.
-pub(super) type Extent = (u64, u64);
+pub(super) struct Extent {
+    pub(super) offset: u64,
+    pub(super) len: u64,
+}
 
 /// Reads a file, with zeros for the blocks that the disk fails to read. Also returns the location
 /// of those blocks.
@@ -474,11 +508,12 @@ pub(super) fn read_readable(files: &dyn FileSystem, path: &Path) -> Result<(Vec<
     if read_block(&*file, &mut bytes, 0)? {
         return Ok((bytes, unreadable));
     }
+
     let mut offset = 0;
     for block in bytes.chunks_mut(BLOCK) {
         let len = block.len() as u64;
         if !read_block(&*file, block, offset)? {
-            unreadable.push((offset, len));
+            unreadable.push(Extent { offset, len });
         }
         offset += len;
     }

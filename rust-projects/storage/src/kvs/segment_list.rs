@@ -36,11 +36,14 @@ pub(super) fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Vec<u32>
     if bytes.is_empty() {
         return Ok(Some(Vec::new()));
     }
-    let intact = bytes
-        .split_last_chunk()
-        .filter(|(ids, check)| crc32fast::hash(ids).to_le_bytes() == **check);
-    let ids = intact.map(|(ids, _)| ids.as_chunks().0.iter().copied());
-    Ok(ids.map(|ids| ids.map(u32::from_le_bytes).collect()))
+
+    match bytes.split_last_chunk() {
+        Some((ids, check)) if crc32fast::hash(ids).to_le_bytes() == *check => {
+            let (ids, _) = ids.as_chunks();
+            Ok(Some(ids.iter().copied().map(u32::from_le_bytes).collect()))
+        }
+        _ => Ok(None),
+    }
 }
 
 /// Returns true if the list of segments in `dir` exists, but is empty or damaged. A missing segment
@@ -74,6 +77,7 @@ pub(super) fn missing(files: &dyn FileSystem, dir: &Path) -> Result<Vec<PathBuf>
     if matches!(Identity::read(files, dir), Ok(Some(found)) if found.format >= UPGRADED_FORMAT) {
         paths.push(path(dir));
     }
+
     paths.retain(|path| existing.binary_search(path).is_err());
     Ok(paths)
 }
@@ -92,15 +96,18 @@ impl EngineInner {
         if *listed == ids {
             return Ok(());
         }
+
         self.check_poison()?;
         listed.clear();
-        let (files, dir) = (&*self.options.files, &self.dir);
-        match self
+        let files = &*self.options.files;
+        let written = self
             .reserve
-            .retry(Purpose::Essential, || write(files, dir, &ids))
-        {
-            Err(Error::DiskFull { .. }) => clear(files, dir),
-            written => written.map(|()| *listed = ids),
+            .retry(Purpose::Essential, || write(files, &self.dir, &ids));
+        match written {
+            Ok(()) => *listed = ids,
+            Err(Error::DiskFull { .. }) => clear(files, &self.dir)?,
+            Err(error) => return Err(error),
         }
+        Ok(())
     }
 }

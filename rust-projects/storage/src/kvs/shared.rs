@@ -10,7 +10,7 @@ use super::cache::Cache;
 use super::format::{FRAME_LEN, put_len, tombstone_len};
 use super::index::{Index, Positions, Version};
 use super::options::{Options, Recovery};
-use super::pending::{Pending, Ring};
+use super::pending::{LogTask, Ring};
 use super::plan::Replaced;
 use super::reserve::{Demand, Reserve};
 use super::segment::{Segment, SegmentSet, unreadable_as_damage};
@@ -89,7 +89,7 @@ pub(super) struct Writer {
     pub(super) active: Arc<Segment>,
     /// Offset of the next frame in the active segment.
     pub(super) position: u64,
-    pub(super) pending: Vec<Pending>,
+    pub(super) pending: Vec<LogTask>,
     pub(super) pending_bytes: usize,
     pub(super) ranges: BTreeMap<u32, RangeDeletion>,
     pub(super) next_range: u32,
@@ -191,7 +191,7 @@ pub(super) struct RangeDeletion {
 #[derive(Debug, Default)]
 pub(super) struct Group {
     /// True while one of the waiting writers is committing.
-    pub(super) led: Mutex<bool>,
+    pub(super) is_committing: Mutex<bool>,
     pub(super) done: Condvar,
 }
 
@@ -287,6 +287,7 @@ impl EngineInner {
             (Some(value_len), _) => (version.segment, put_len(key_len, value_len)),
             (None, None) => (version.segment, tombstone_len(key_len)),
             (None, Some(id)) => {
+                // The record of a range deletion is live until all its keys are superseded.
                 let Some(range) = writer.ranges.get_mut(&id) else {
                     return;
                 };

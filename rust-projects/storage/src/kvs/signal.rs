@@ -13,6 +13,7 @@ pub(super) const BUSY_READS: u32 = 1000;
 #[derive(Debug, Default)]
 pub(super) struct Signal {
     pub(super) stop: AtomicBool,
+    /// Set when a writer asks the sync thread to sync.
     pub(super) behind: AtomicBool,
     /// Number of point reads in the current round of maintenance, up to about [`BUSY_READS`].
     pub(super) reads: AtomicU32,

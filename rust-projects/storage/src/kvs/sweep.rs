@@ -50,6 +50,7 @@ impl<'a> RangeSweep<'a> {
             self.begun.push((range.seq, self.next));
             self.next += 1;
         }
+
         while let Some(&(_, at)) = self.begun.peek() {
             #[cfg(test)]
             {
@@ -76,19 +77,22 @@ impl<'a> RangeSweep<'a> {
     /// Returns the range deletions that are the latest change of at least one key, by id. Adds the
     /// length of their records to `live`, the number of live bytes by segment id.
     pub(super) fn finish(self, live: &mut HashMap<u32, i64>) -> BTreeMap<u32, RangeDeletion> {
-        let used = self.sorted.iter().zip(self.keys).enumerate();
-        used.filter(|(_, (_, keys))| *keys > 0)
-            .map(|(id, (range, keys))| {
-                *live.entry(range.segment).or_default() += range.record_len as i64;
-                let deletion = RangeDeletion {
-                    segment: range.segment,
-                    offset: range.offset,
-                    record_len: range.record_len,
-                    keys,
-                };
-                (id as u32, deletion)
-            })
-            .collect()
+        let mut deletions = BTreeMap::new();
+        for (id, (range, keys)) in self.sorted.iter().zip(self.keys).enumerate() {
+            if keys == 0 {
+                continue;
+            }
+
+            *live.entry(range.segment).or_default() += range.record_len as i64;
+            let deletion = RangeDeletion {
+                segment: range.segment,
+                offset: range.offset,
+                record_len: range.record_len,
+                keys,
+            };
+            deletions.insert(id as u32, deletion);
+        }
+        deletions
     }
 }
 

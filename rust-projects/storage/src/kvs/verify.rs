@@ -24,7 +24,7 @@
 
 use std::path::Path;
 
-use super::inspect::inspect;
+use super::inspect::{Access, inspect};
 use super::report::{Progress, Report};
 #[cfg(doc)]
 use crate::Error;
@@ -42,5 +42,5 @@ pub fn verify(
     files: &dyn FileSystem,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Report> {
-    Ok(inspect(dir, files, false, progress)?.report)
+    Ok(inspect(dir, files, Access::Read, progress)?.report)
 }

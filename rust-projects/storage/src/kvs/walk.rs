@@ -49,11 +49,13 @@ impl<'a> Walk<'a> {
             let batches = between.and_then(|(last, next)| next.checked_sub(last + 1));
             self.add_gap(frame.offset, batches);
         }
+
         self.end = frame.offset + frame.frame_len() as u64;
         self.last_batch = batch.or(self.last_batch);
         self.footer = frame.kind == FrameKind::Footer;
         self.frames += 1;
         self.builder.add_frame(frame);
+
         for placed in frame.records().map_while(std::result::Result::ok) {
             self.records += 1;
             if let Change::Put { key, value } = placed.record.change
@@ -61,8 +63,13 @@ impl<'a> Walk<'a> {
             {
                 let key = key.escape_ascii();
                 let what = format!("the checksum of the value of key \"{key}\" does not match");
-                let (offset, len) = (placed.offset, placed.len);
-                let finding = Finding::new(FindingKind::Value, self.path, offset, len, what);
+                let finding = Finding::new(
+                    FindingKind::Value,
+                    self.path,
+                    placed.offset,
+                    placed.len,
+                    what,
+                );
                 self.bad_values.push(finding);
             }
         }
@@ -79,7 +86,8 @@ impl<'a> Walk<'a> {
     /// Records the bytes from the end of the last intact frame up to `until` as a gap. `batches` is
     /// the number of lost batches, if known.
     fn add_gap(&mut self, until: u64, batches: Option<u64>) {
-        let (bytes, what) = (until - self.end, "no frame starts here");
+        let bytes = until - self.end;
+        let what = "no frame starts here";
         self.gaps.push(Finding {
             batches,
             ..Finding::new(FindingKind::Frames, self.path, self.end, bytes, what)

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::apply::WriteInput;
 use super::format::{FRAME_LEN, HEADER_LEN};
-use super::pending::{Pending, PendingFrame, Ring};
+use super::pending::{LogTask, PendingFrame, Ring};
 use super::read::{Position, View};
 use super::reserve::Purpose;
 use super::segment::Segment;
@@ -16,9 +16,9 @@ use crate::{Error, Result, Seq, SyncPolicy};
 
 /// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are
 /// slow.
-const SPARE_FROM: usize = 16 << 10;
+const MIN_SPARE_BYTES: usize = 16 << 10;
 /// Length in bytes up to which the memory of a written frame is reused.
-const SPARE_MOST: usize = 1 << 20;
+const MAX_SPARE_BYTES: usize = 1 << 20;
 /// Under the policies `Interval` and `Never`, the number of unsynced bytes at which the sync thread
 /// begins to sync, so that a later sync is short.
 const WRITE_BEHIND: u64 = 8 << 20;
@@ -31,6 +31,15 @@ const DELETED_SEGMENTS: u64 = 4;
 const MAX_STALL: Duration = Duration::from_secs(3);
 /// Interval at which a waiting write checks the progress of compaction.
 const STALL_STEP: Duration = Duration::from_millis(10);
+
+/// The durability that a commit gives to the applied batches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CommitMode {
+    /// They become as durable as the [`SyncPolicy`] promises.
+    ByPolicy,
+    /// They are synced to the disk under every policy.
+    ForceSync,
+}
 
 impl EngineInner {
     /// Applies `work` and returns its position, without waiting for the disk.
@@ -65,43 +74,50 @@ impl EngineInner {
             self.refill_reserve(purpose)?;
         }
 
-        let most = work.frame_bound();
+        let max_len = work.frame_bound();
         loop {
             self.check_poison()?;
             let mut writer = lock(&self.writer);
-            if writer.position + most + FRAME_LEN as u64
-                > writer.active.allocated.load(Ordering::Relaxed)
-            {
+
+            // Allocate space for the frame and a footer first: an applied batch cannot be undone.
+            let end = writer.position + max_len + FRAME_LEN as u64;
+            if end > writer.active.allocated.load(Ordering::Relaxed) {
                 drop(writer);
-                self.make_room(purpose, most)?;
+                self.make_room(purpose, max_len)?;
                 continue;
             }
+
             let waiting = self.applied() - self.visible();
             if waiting + 1 >= Ring::FRAMES || writer.pending_bytes > PENDING_BYTES {
                 drop(writer);
-                self.commit(false)?;
+                self.commit(CommitMode::ByPolicy)?;
                 continue;
             }
+
             return Ok(self.apply(&mut writer, work));
         }
     }
 
-    /// Makes all applied batches as durable as the [`SyncPolicy`] promises. With `force`, syncs
-    /// them to the disk under every policy. Returns the position of the last of these batches.
-    pub(super) fn commit(&self, force: bool) -> Result<Seq> {
-        let always = self.options.sync == SyncPolicy::Always;
+    /// Writes all applied batches to the log, and makes them visible. Returns the position of the
+    /// last of these batches.
+    pub(super) fn commit(&self, mode: CommitMode) -> Result<Seq> {
+        let syncs_always = self.options.sync == SyncPolicy::Always;
         let mut committer = lock(&self.committer);
         self.check_poison()?;
+
+        // Hold the writer's lock only briefly, so that the next group can form during the I/O.
         let (pending, target) = {
             let mut writer = lock(&self.writer);
             writer.pending_bytes = 0;
             (std::mem::take(&mut writer.pending), self.applied())
         };
+
         self.write_out(&mut committer, &pending)
             .map_err(|error| self.poison(&error))?;
-        if let Some(segment) = committer.last.as_ref().filter(|_| always) {
+        if syncs_always && let Some(segment) = &committer.last {
             self.sync_segment(segment)?;
         }
+
         // Clear the ring before updating `visible`, because the writer may reuse the slots as soon
         // as `visible` has its new value.
         let batches = pending.len() as u64;
@@ -110,20 +126,20 @@ impl EngineInner {
         self.counters.batches.fetch_add(batches, Ordering::Relaxed);
         let last = committer.last.clone();
         drop(committer);
+
         if let Some(spare) = spare {
             lock(&self.writer).spare = spare;
         }
-        if !always
-            && last
-                .as_ref()
-                .is_some_and(|last| last.unsynced() >= WRITE_BEHIND)
-        {
-            self.signal.write_behind();
-        }
-        // This sync is not needed for acknowledging writes, so do it after releasing the
-        // committer's lock: other writers need not wait for it.
-        if let Some(segment) = last.filter(|_| force && !always) {
-            self.sync_segment(&segment)?;
+
+        if !syncs_always && let Some(segment) = last {
+            if segment.unsynced() >= WRITE_BEHIND {
+                self.signal.write_behind();
+            }
+            // This sync is not needed for acknowledging writes, so do it after releasing the
+            // committer's lock: other writers need not wait for it.
+            if mode == CommitMode::ForceSync {
+                self.sync_segment(&segment)?;
+            }
         }
         Ok(target)
     }
@@ -136,12 +152,14 @@ impl EngineInner {
         let mut committer = lock(&self.committer);
         let mut writer = lock(&self.writer);
         self.check_poison()?;
+
         let pending = std::mem::take(&mut writer.pending);
         let target = self.applied();
         self.write_out(&mut committer, &pending)
             .map_err(|error| self.poison(&error))?;
         let was_sealed = writer.active.is_sealed();
         self.seal_segment(&writer.active, target)?;
+
         self.clear_ring(pending);
         self.visible.store(target, Ordering::Release);
         let _ = self.poison.set("the engine was closed".into());
@@ -150,14 +168,14 @@ impl EngineInner {
 
     /// Removes the frames in `written` from the ring of pending frames. Returns the memory of one
     /// of them, if it is large enough to be worth reusing and no reader uses it.
-    fn clear_ring(&self, written: Vec<Pending>) -> Option<Vec<u8>> {
+    fn clear_ring(&self, written: Vec<LogTask>) -> Option<Vec<u8>> {
         let mut spare = None;
         for item in written {
-            let Pending::Frame(frame) = item else {
+            let LogTask::Frame(frame) = item else {
                 continue;
             };
             self.ring.clear(frame.seq);
-            if (SPARE_FROM..=SPARE_MOST).contains(&frame.bytes.len())
+            if (MIN_SPARE_BYTES..=MAX_SPARE_BYTES).contains(&frame.bytes.len())
                 && let Some(frame) = Arc::into_inner(frame)
                 && let Ok(mut bytes) = frame.bytes.try_into_mut()
             {
@@ -200,11 +218,12 @@ impl EngineInner {
         Ok(())
     }
 
-    fn write_out(&self, committer: &mut Committer, pending: &[Pending]) -> Result<()> {
+    /// Writes the `pending` frames to their segments, and seals the segments that are full.
+    fn write_out(&self, committer: &mut Committer, pending: &[LogTask]) -> Result<()> {
         let mut rest = pending;
         while let Some(first) = rest.first() {
             match first {
-                Pending::Seal(segment) => {
+                LogTask::Seal(segment) => {
                     self.seal_segment(segment, self.visible())?;
                     segment.free_unused_space();
                     // An open file would keep its disk space after compaction has removed it.
@@ -212,7 +231,7 @@ impl EngineInner {
                     self.segments.limit_open_files(segment, &self.options.files);
                     rest = &rest[1..];
                 }
-                Pending::Frame(frame) => {
+                LogTask::Frame(frame) => {
                     let run = self.write_run(committer, frame, rest)?;
                     committer.last = Some(Arc::clone(&frame.segment));
                     rest = &rest[run..];
@@ -228,12 +247,12 @@ impl EngineInner {
         &self,
         committer: &mut Committer,
         first: &PendingFrame,
-        rest: &[Pending],
+        rest: &[LogTask],
     ) -> Result<usize> {
         let frames = || {
             rest.iter().map_while(|item| match item {
-                Pending::Frame(frame) => Some(frame),
-                Pending::Seal(_) => None,
+                LogTask::Frame(frame) => Some(frame),
+                LogTask::Seal(_) => None,
             })
         };
         let run = frames().count();
@@ -241,11 +260,13 @@ impl EngineInner {
             first.segment.write(&first.bytes, first.offset)?;
             return Ok(1);
         }
+
         committer.buffer.clear();
         for frame in frames() {
             committer.buffer.extend_from_slice(&frame.bytes);
         }
         first.segment.write(&committer.buffer, first.offset)?;
+
         if committer.buffer.capacity() > PENDING_BYTES {
             committer.buffer = Vec::new();
         }
@@ -264,22 +285,24 @@ impl EngineInner {
     fn wait_for(&self, seq: Seq) -> Result<()> {
         loop {
             {
-                let mut led = lock(&self.group.led);
-                while *led && self.visible() < seq {
-                    led = self
+                let mut is_committing = lock(&self.group.is_committing);
+                while *is_committing && self.visible() < seq {
+                    is_committing = self
                         .group
                         .done
-                        .wait(led)
+                        .wait(is_committing)
                         .unwrap_or_else(PoisonError::into_inner);
                 }
                 if self.visible() >= seq {
                     return Ok(());
                 }
-                *led = true;
+                *is_committing = true;
             }
-            let committed = self.commit(false);
-            *lock(&self.group.led) = false;
+
+            let committed = self.commit(CommitMode::ByPolicy);
+            *lock(&self.group.is_committing) = false;
             self.group.done.notify_all();
+
             // If a concurrent close has already made the batch durable, ignore the error: it only
             // says that the engine is closed.
             if self.visible() < seq {
@@ -319,7 +342,9 @@ impl EngineInner {
         len: u64,
     ) -> Result<()> {
         let needed = len + (HEADER_LEN + 2 * FRAME_LEN) as u64;
-        let (files, entropy) = (&*self.options.files, self.options.entropy);
+        let files = &*self.options.files;
+        let entropy = self.options.entropy;
+
         let (active, end) = self.active_end();
         let segment = self.reserve.retry(purpose, || {
             // After a restart, the old segment may have no space for its footer yet.
@@ -335,11 +360,14 @@ impl EngineInner {
             }
             created
         })?;
+
         let segment = Arc::new(segment);
         self.segments.insert(&segment);
+
+        // The committer seals the old segment after it has written that segment's frames.
         let mut writer = lock(&self.writer);
         let full = std::mem::replace(&mut writer.active, segment);
-        writer.pending.push(Pending::Seal(full));
+        writer.pending.push(LogTask::Seal(full));
         writer.position = HEADER_LEN as u64;
         Ok(())
     }
@@ -351,20 +379,17 @@ impl EngineInner {
         if key_bytes == 0 || !self.options.background {
             return;
         }
+
+        let allowed = DELETED_SEGMENTS * self.options.segment_bytes;
         let is_behind = || {
             let memory = lock(&self.writer).key_memory;
-            memory.deleted
-                > memory
-                    .live
-                    .max(DELETED_SEGMENTS * self.options.segment_bytes)
+            memory.deleted > memory.live.max(allowed)
         };
+
         let deadline = Instant::now() + Duration::from_micros(key_bytes).min(MAX_STALL);
         while is_behind() && Instant::now() < deadline {
-            std::thread::sleep(
-                deadline
-                    .saturating_duration_since(Instant::now())
-                    .min(STALL_STEP),
-            );
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            std::thread::sleep(remaining.min(STALL_STEP));
         }
     }
 }

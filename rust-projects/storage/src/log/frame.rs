@@ -8,6 +8,15 @@ pub const FRAME_LEN: usize = 32;
 /// durable.
 pub const FOOTER: u8 = b'F';
 
+// The offsets of the fields in a frame's header.
+const CHECK_AT: usize = 0;
+const KIND_AT: usize = 4;
+const HEADER_CHECK_AT: usize = 5;
+const LEN_AT: usize = 8;
+const COUNT_AT: usize = 12;
+const SEQ_AT: usize = 16;
+const DURABLE_AT: usize = 24;
+
 /// The header of a frame, except the frame's length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameHead {
@@ -58,24 +67,27 @@ impl<'a> RawFrame<'a> {
         offset: u64,
     ) -> Result<Self, &'static str> {
         let header = bytes.first_chunk::<FRAME_LEN>().ok_or(CUT_SHORT)?;
-        if !layout.frame_kinds.contains(&header[4]) {
+        if !layout.frame_kinds.contains(&header[KIND_AT]) {
             return Err("no frame starts here");
         }
+
         // Check the header first: while searching for a frame, a wrong length would make the
         // decoder read megabytes for every byte.
-        if header[5..8] != header_check(salt, offset, header) {
+        if header[HEADER_CHECK_AT..LEN_AT] != header_check(salt, offset, header) {
             return Err("the frame header's checksum does not match");
         }
-        let payload_len = u32_at(header, 8) as usize;
+
+        let payload_len = u32_at(header, LEN_AT) as usize;
         let payload = bytes[FRAME_LEN..].get(..payload_len).ok_or(CUT_SHORT)?;
-        if u32_at(header, 0) != frame_check(salt, offset, &header[4..], payload) {
+        if u32_at(header, CHECK_AT) != frame_check(salt, offset, &header[KIND_AT..], payload) {
             return Err("the frame's checksum does not match");
         }
+
         let head = FrameHead {
-            kind: header[4],
-            count: u32_at(header, 12),
-            seq: u64_at(header, 16),
-            durable: u64_at(header, 24),
+            kind: header[KIND_AT],
+            count: u32_at(header, COUNT_AT),
+            seq: u64_at(header, SEQ_AT),
+            durable: u64_at(header, DURABLE_AT),
         };
         Ok(Self {
             head,
@@ -99,16 +111,18 @@ pub fn begin_frame(mut buffer: Vec<u8>) -> Vec<u8> {
 /// If the payload has 4 GiB or more: formats limit the size of a frame.
 pub fn finish_frame(mut frame: Vec<u8>, head: FrameHead, salt: u64, offset: u64) -> Vec<u8> {
     let (header, payload) = frame.split_at_mut(FRAME_LEN);
-    header[4] = head.kind;
     let payload_len = u32::try_from(payload.len()).expect("formats limit a frame to 1 GiB");
-    header[8..12].copy_from_slice(&payload_len.to_le_bytes());
-    header[12..16].copy_from_slice(&head.count.to_le_bytes());
-    header[16..24].copy_from_slice(&head.seq.to_le_bytes());
-    header[24..32].copy_from_slice(&head.durable.to_le_bytes());
+    header[KIND_AT] = head.kind;
+    put_at(header, LEN_AT, payload_len.to_le_bytes());
+    put_at(header, COUNT_AT, head.count.to_le_bytes());
+    put_at(header, SEQ_AT, head.seq.to_le_bytes());
+    put_at(header, DURABLE_AT, head.durable.to_le_bytes());
+
+    // The checksum of the frame comes last, because it covers that of the header.
     let check = header_check(salt, offset, header);
-    header[5..8].copy_from_slice(&check);
-    let check = frame_check(salt, offset, &header[4..], payload);
-    header[..4].copy_from_slice(&check.to_le_bytes());
+    put_at(header, HEADER_CHECK_AT, check);
+    let check = frame_check(salt, offset, &header[KIND_AT..], payload);
+    put_at(header, CHECK_AT, check.to_le_bytes());
     frame
 }
 
@@ -134,8 +148,8 @@ fn header_check(salt: u64, offset: u64, header: &[u8]) -> [u8; 3] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&salt.to_le_bytes());
     hasher.update(&offset.to_le_bytes());
-    hasher.update(&header[4..5]);
-    hasher.update(&header[8..]);
+    hasher.update(&[header[KIND_AT]]);
+    hasher.update(&header[LEN_AT..]);
     let [a, b, c, _] = hasher.finalize().to_le_bytes();
     [a, b, c]
 }
@@ -147,6 +161,10 @@ fn frame_check(salt: u64, offset: u64, header: &[u8], payload: &[u8]) -> u32 {
     hasher.update(header);
     hasher.update(payload);
     hasher.finalize()
+}
+
+pub(super) fn put_at<const N: usize>(bytes: &mut [u8], at: usize, field: [u8; N]) {
+    bytes[at..at + N].copy_from_slice(&field);
 }
 
 pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::Layout;
-use super::frame::{u32_at, u64_at};
+use super::frame::{put_at, u32_at, u64_at};
 use crate::file::{self, File, FileSystem};
 use crate::{Error, Result};
 
@@ -25,16 +25,24 @@ pub struct SegmentHeader {
 }
 
 impl SegmentHeader {
+    // The offsets of the fields that follow the magic bytes.
+    const KIND_AT: usize = 7;
+    const FORMAT_AT: usize = 8;
+    pub(crate) const ID_AT: usize = 12;
+    const SALT_AT: usize = 16;
+    const CHECK_AT: usize = 28;
+
     /// Encodes the header.
     pub fn encode(&self, layout: &Layout) -> [u8; HEADER_LEN] {
         let mut bytes = [0; HEADER_LEN];
-        bytes[..7].copy_from_slice(&layout.magic);
-        bytes[7] = self.kind;
-        bytes[8..12].copy_from_slice(&layout.format.to_le_bytes());
-        bytes[12..16].copy_from_slice(&self.id.to_le_bytes());
-        bytes[16..24].copy_from_slice(&self.salt.to_le_bytes());
-        let check = crc32fast::hash(&bytes[..28]);
-        bytes[28..].copy_from_slice(&check.to_le_bytes());
+        put_at(&mut bytes, 0, layout.magic);
+        bytes[Self::KIND_AT] = self.kind;
+        put_at(&mut bytes, Self::FORMAT_AT, layout.format.to_le_bytes());
+        put_at(&mut bytes, Self::ID_AT, self.id.to_le_bytes());
+        put_at(&mut bytes, Self::SALT_AT, self.salt.to_le_bytes());
+
+        let check = crc32fast::hash(&bytes[..Self::CHECK_AT]);
+        put_at(&mut bytes, Self::CHECK_AT, check.to_le_bytes());
         bytes
     }
 
@@ -46,26 +54,29 @@ impl SegmentHeader {
         let bytes = bytes
             .first_chunk::<HEADER_LEN>()
             .ok_or("the segment is shorter than its header")?;
-        if bytes[..7] != layout.magic {
+        if !bytes.starts_with(&layout.magic) {
             return Err(format!("this is not a segment of {}", layout.owner));
         }
-        if u32_at(bytes, 28) != crc32fast::hash(&bytes[..28]) {
+        if u32_at(bytes, Self::CHECK_AT) != crc32fast::hash(&bytes[..Self::CHECK_AT]) {
             return Err("the header's checksum does not match".into());
         }
-        let format = u32_at(bytes, 8);
+
+        let format = u32_at(bytes, Self::FORMAT_AT);
         if format > layout.format {
             return Err(format!(
                 "the segment has format {format}, but this program supports only formats up to {}: use a newer version",
                 layout.format
             ));
         }
-        if !layout.segment_kinds.contains(&bytes[7]) {
-            return Err(format!("unknown segment kind {}", bytes[7]));
+
+        let kind = bytes[Self::KIND_AT];
+        if !layout.segment_kinds.contains(&kind) {
+            return Err(format!("unknown segment kind {kind}"));
         }
         Ok(Self {
-            kind: bytes[7],
-            id: u32_at(bytes, 12),
-            salt: u64_at(bytes, 16),
+            kind,
+            id: u32_at(bytes, Self::ID_AT),
+            salt: u64_at(bytes, Self::SALT_AT),
         })
     }
 }
@@ -95,6 +106,7 @@ pub fn create_segment(
         // Open the file again, so that error messages contain its final name.
         files.open(&path)
     };
+
     attempt().inspect_err(|_| {
         // Free the space immediately. If this fails, the next open removes the temporary file.
         let _ = files.remove(&temporary);
@@ -122,14 +134,19 @@ pub fn allocate_ahead(file: &dyn File, needed: u64, segment_bytes: u64) -> Resul
     // sync writes another block. So take only two steps, unless space is scarce.
     let free = file.free_space();
     let small_step = (needed / 2).max(1 << 20);
-    let ahead = match free / 16 >= segment_bytes {
-        true if needed <= FIRST_STEP_BYTES => FIRST_STEP_BYTES,
-        true => segment_bytes,
+    let is_plentiful = free / 16 >= segment_bytes;
+    let ahead = if is_plentiful && needed <= FIRST_STEP_BYTES {
+        FIRST_STEP_BYTES
+    } else if is_plentiful {
+        segment_bytes
+    } else if free == 0 {
         // The free space is unknown, or there is none to take.
-        false if free == 0 => needed + small_step,
+        needed + small_step
+    } else {
         // Other files need the last free space too.
-        false => needed + small_step.min(free / 8),
+        needed + small_step.min(free / 8)
     };
+
     let ahead = ahead.min(segment_bytes).max(needed);
     match file.allocate(ahead) {
         Err(Error::DiskFull { .. }) if needed < ahead => file.allocate(needed).map(|()| needed),
@@ -159,6 +176,7 @@ pub fn save_segment(files: &dyn FileSystem, path: &Path) -> Result<Arc<dyn File>
         file::copy(&*file, &*target, len)?;
         target.sync_data()
     };
+
     match copy() {
         Ok(()) => {
             files.rename(&temporary, path)?;

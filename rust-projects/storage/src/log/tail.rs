@@ -100,11 +100,14 @@ where
         if self.position >= self.bytes.len() {
             return None;
         }
+
         let start = self.position;
         let what = match self.intact_at(start) {
             Ok(found) => return Some(self.frame(found)),
             Err(what) => what,
         };
+
+        // The length in a damaged frame may be wrong, so search for the next frame byte by byte.
         self.position += 1;
         while self.position < self.bytes.len() {
             if let Ok(found) = self.intact_at(self.position) {

@@ -120,7 +120,7 @@ fn header(bytes: &[u8]) -> Header {
 /// Returns the offsets at which each frame of a segment begins and ends.
 fn frames(bytes: &[u8]) -> Vec<(u64, u64)> {
     let mut frames = Vec::new();
-    segment::scan(bytes, &header(bytes), false, |frame| {
+    segment::scan(bytes, &header(bytes), segment::AtDamage::Stop, |frame| {
         frames.push((frame.offset, frame.offset + frame.frame_len() as u64));
     });
     frames
@@ -143,7 +143,7 @@ fn keys_touched(bytes: &[u8], hit: impl Fn(u64, u64) -> bool) -> BTreeSet<Bytes>
     let new = (0..10).map(|number| format!("new{number:02}"));
     let keys: Vec<Bytes> = old.chain(new).map(Bytes::from).collect();
     let mut touched = BTreeSet::new();
-    segment::scan(bytes, &header(bytes), false, |frame| {
+    segment::scan(bytes, &header(bytes), segment::AtDamage::Stop, |frame| {
         if hit(frame.offset, frame.offset + frame.frame_len() as u64) {
             touched.extend(keys.iter().filter(|key| touches(&frame, key)).cloned());
         }
@@ -156,7 +156,7 @@ fn keys_touched(bytes: &[u8], hit: impl Fn(u64, u64) -> bool) -> BTreeSet<Bytes>
 fn may_be_torn(bytes: &[u8], offset: u64) -> bool {
     let mut hit = None;
     let mut durable = 0;
-    segment::scan(bytes, &header(bytes), false, |frame| {
+    segment::scan(bytes, &header(bytes), segment::AtDamage::Stop, |frame| {
         let end = frame.offset + frame.frame_len() as u64;
         if (frame.offset..end).contains(&offset) {
             hit = Some(frame.offset);

@@ -32,7 +32,7 @@ impl Pages {
     /// Reads the bytes from `offset` on into `buffer`. Holes, and bytes beyond the end, read as
     /// zeros.
     pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) {
-        for (page, within, span) in spans(offset, buffer.len()) {
+        for PageSpan { page, within, span } in spans(offset, buffer.len()) {
             match self.pages.get(&page) {
                 Some(bytes) => {
                     let end = within + span.len();
@@ -51,7 +51,7 @@ impl Pages {
 
     /// Writes `data` at `offset` and extends the file as needed.
     pub(super) fn write(&mut self, offset: u64, data: &[u8]) {
-        for (page, within, span) in spans(offset, data.len()) {
+        for PageSpan { page, within, span } in spans(offset, data.len()) {
             let bytes = self
                 .pages
                 .entry(page)
@@ -59,6 +59,7 @@ impl Pages {
             let end = within + span.len();
             Arc::make_mut(bytes)[within..end].copy_from_slice(&data[span]);
         }
+
         if !data.is_empty() {
             self.len = self.len.max(offset + data.len() as u64);
         }
@@ -67,7 +68,8 @@ impl Pages {
     /// Cuts the file to `len` bytes, or extends it to `len` bytes with a hole.
     pub(super) fn set_len(&mut self, len: u64) {
         if len < self.len {
-            let (last, within) = (len / PAGE_BYTES as u64, (len % PAGE_BYTES as u64) as usize);
+            let last = len / PAGE_BYTES as u64;
+            let within = (len % PAGE_BYTES as u64) as usize;
             self.pages.retain(|&page, _| page <= last);
             if let Some(bytes) = self.pages.get_mut(&last) {
                 Arc::make_mut(bytes)[within..].fill(0);
@@ -77,19 +79,29 @@ impl Pages {
     }
 }
 
-/// Splits `len` bytes at `offset` into pages. Yields for each page its number, the offset within
-/// the page, and the range of the buffer that belongs to the page.
-fn spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
+/// The part of a read or write that falls into one page.
+struct PageSpan {
+    page: u64,
+    /// Offset within the page.
+    within: usize,
+    /// The range of the buffer that belongs to the page.
+    span: std::ops::Range<usize>,
+}
+
+/// Splits `len` bytes at `offset` into pages.
+fn spans(offset: u64, len: usize) -> impl Iterator<Item = PageSpan> {
     let mut done = 0;
     std::iter::from_fn(move || {
         if done == len {
             return None;
         }
+
         let at = offset + done as u64;
         let within = (at % PAGE_BYTES as u64) as usize;
         let span = done..len.min(done + PAGE_BYTES - within);
         done = span.end;
-        Some((at / PAGE_BYTES as u64, within, span))
+        let page = at / PAGE_BYTES as u64;
+        Some(PageSpan { page, within, span })
     })
 }
 
@@ -179,7 +191,7 @@ impl Inode {
         for change in self.pending.drain(..) {
             match change {
                 Change::Write { offset, data } => {
-                    for (page, within, span) in spans(offset, data.len()) {
+                    for PageSpan { page, within, span } in spans(offset, data.len()) {
                         if !self.lost.contains(&page) {
                             let at = page * PAGE_BYTES as u64 + within as u64;
                             self.durable.write(at, &data[span]);
@@ -199,7 +211,7 @@ impl Inode {
         for change in self.pending.drain(..) {
             if let Change::Write { offset, data } = change {
                 self.lost
-                    .extend(spans(offset, data.len()).map(|(page, ..)| page));
+                    .extend(spans(offset, data.len()).map(|span| span.page));
             }
         }
     }
@@ -229,20 +241,21 @@ impl Inode {
     }
 
     fn after_crash(&self, mode: CrashMode, tearing: Tearing, random: &mut SplitMix64) -> Self {
-        let left = match mode {
+        let survived = match mode {
             CrashMode::LoseAll => self.durable.clone(),
             CrashMode::KeepAll => {
                 let mut pages = self.durable.clone();
-                self.pending
-                    .iter()
-                    .for_each(|change| change.apply(&mut pages));
+                for change in &self.pending {
+                    change.apply(&mut pages);
+                }
                 pages
             }
             CrashMode::Random(_) => self.any_writeback(tearing, random),
         };
+
         Self {
-            cached: left.clone(),
-            durable: left,
+            cached: survived.clone(),
+            durable: survived,
             ..Self::default()
         }
     }
@@ -269,8 +282,10 @@ impl Inode {
                 touching.entry(number).or_default().push(at);
             }
         }
+
+        // Each piece keeps a random prefix of the changes that touch it.
         let keep_percent = [10, 50, 90][random.below(3) as usize];
-        let mut left = self.durable.clone();
+        let mut survived = self.durable.clone();
         for (number, changes) in touching {
             let least = changes
                 .iter()
@@ -283,16 +298,18 @@ impl Inode {
                     least + random.below((changes.len() - least + 1) as u64) as usize
                 }
             };
+
             let mut bytes = self.granule(number, granule, &changes[..pick()]);
             if tearing == Tearing::Byte {
                 let other = self.granule(number, granule, &changes[..pick()]);
                 let cut = random.below(granule + 1) as usize;
                 bytes[cut..].copy_from_slice(&other[cut..]);
             }
-            left.write(number * granule, &bytes);
+            survived.write(number * granule, &bytes);
         }
-        left.set_len(self.any_len(from, to, random));
-        left
+
+        survived.set_len(self.any_len(from, to, random));
+        survived
     }
 
     /// Returns block `number` of the file, with a block size of `granule` bytes. Applies only the
@@ -301,9 +318,11 @@ impl Inode {
         let start = number * granule;
         let mut bytes = vec![0; granule as usize];
         self.durable.read(start, &mut bytes);
+
         for &at in changes {
             let extent = self.pending[at].extent();
-            let (low, high) = (extent.start.max(start), extent.end.min(start + granule));
+            let low = extent.start.max(start);
+            let high = extent.end.min(start + granule);
             let target = &mut bytes[(low - start) as usize..(high - start) as usize];
             match &self.pending[at] {
                 Change::Write { offset, data } => {
@@ -331,6 +350,7 @@ impl Inode {
                 least = len;
             }
         }
+
         match random.below(4) {
             0 => least,
             1 => len,
@@ -381,8 +401,12 @@ impl Disk {
 
     /// Returns the number of names of the file at `path`.
     pub(super) fn count_names(&self, path: &Path) -> usize {
-        let (id, ids) = (self.lookup(path), self.names.cached.values());
-        ids.filter(|&&other| Some(other) == id).count()
+        let id = self.lookup(path);
+        self.names
+            .cached
+            .values()
+            .filter(|&&other| Some(other) == id)
+            .count()
     }
 
     pub(super) fn inode(&self, id: InodeId) -> &Inode {
@@ -418,7 +442,7 @@ impl Disk {
             }
         }
         self.names.pending.retain(|change| !change.is_empty());
-        self.collect();
+        self.free_unreachable();
     }
 
     pub(super) fn is_name_durable(&self, path: &Path) -> bool {
@@ -454,11 +478,11 @@ impl Disk {
 
     pub(super) fn release(&mut self, id: InodeId) {
         self.inode_mut(id).handles -= 1;
-        self.collect();
+        self.free_unreachable();
     }
 
     /// Frees the inodes that have neither a name nor an open handle.
-    fn collect(&mut self) {
+    fn free_unreachable(&mut self) {
         let names = &self.names;
         let reachable: BTreeSet<InodeId> = names
             .cached
@@ -467,6 +491,7 @@ impl Disk {
             .copied()
             .chain(names.pending.iter().flatten().filter_map(|(_, id)| *id))
             .collect();
+
         self.inodes
             .retain(|id, inode| inode.handles > 0 || reachable.contains(id));
     }
@@ -476,7 +501,7 @@ impl Disk {
     pub(super) fn fork(&self) -> Self {
         let mut disk = self.clone();
         disk.inodes.values_mut().for_each(|inode| inode.handles = 0);
-        disk.collect();
+        disk.free_unreachable();
         disk
     }
 
@@ -486,6 +511,8 @@ impl Disk {
             CrashMode::Random(seed) => seed,
             CrashMode::LoseAll | CrashMode::KeepAll => 0,
         });
+
+        // Each unsynced change of names survives or is lost as a whole.
         let keep_percent = [10, 50, 90][random.below(3) as usize];
         let mut names = self.names.durable.clone();
         for change in &self.names.pending {
@@ -494,10 +521,14 @@ impl Disk {
                 CrashMode::KeepAll => true,
                 CrashMode::Random(_) => random.below(100) < keep_percent,
             };
-            for (path, target) in change.iter().filter(|_| keep) {
-                apply(&mut names, path, *target);
+            if keep {
+                for (path, target) in change {
+                    apply(&mut names, path, *target);
+                }
             }
         }
+
+        // The content of a file survives independently of its name.
         let mut disk = Self {
             inodes: self
                 .inodes
@@ -512,7 +543,7 @@ impl Disk {
             dirs: self.dirs.clone(),
             next: self.next,
         };
-        disk.collect();
+        disk.free_unreachable();
         disk
     }
 }

@@ -178,6 +178,7 @@ impl FileSystem for FaultFs {
             }
             Ok(state.locks.insert(dir.to_owned()))
         })?;
+
         if free {
             Ok(Box::new(FaultLock {
                 fs: self.clone(),
@@ -208,10 +209,11 @@ impl FaultFile {
                 io::ErrorKind::WouldBlock.into(),
             ));
         }
+
         state.waiting_reads += 1;
         let state = self
             .fs
-            .0
+            .shared
             .released
             .wait_while(state, |state| state.reads_held);
         state.unwrap_or_else(PoisonError::into_inner).waiting_reads -= 1;
@@ -222,8 +224,12 @@ impl FaultFile {
 impl File for FaultFile {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
         self.wait_while_reads_are_held()?;
-        let (path, len) = (self.path.clone(), buffer.len());
-        let operation = Operation::Read { path, offset, len };
+
+        let operation = Operation::Read {
+            path: self.path.clone(),
+            offset,
+            len: buffer.len(),
+        };
         let complete = self.fs.observe(&operation, |state| {
             let pages = &state.disk.inode(self.id).cached;
             let end = offset.checked_add(buffer.len() as u64);
@@ -233,6 +239,7 @@ impl File for FaultFile {
             }
             complete
         })?;
+
         if complete {
             Ok(())
         } else {
@@ -241,7 +248,8 @@ impl File for FaultFile {
     }
 
     fn write_all_at(&self, data: &[u8], offset: u64) -> Result<()> {
-        let (path, len) = (self.path.clone(), data.len());
+        let path = self.path.clone();
+        let len = data.len();
         let operation = Operation::Write { path, offset, len };
         perform(self.fs.state(), operation, |state, refusal| match refusal {
             Some(refusal) => {
@@ -270,8 +278,9 @@ impl File for FaultFile {
     fn sync_data(&self) -> Result<()> {
         let path = self.path.clone();
         let held = |state: &mut State| state.syncs_held && !state.crashed;
-        let state = self.fs.0.released.wait_while(self.fs.state(), held);
+        let state = self.fs.shared.released.wait_while(self.fs.state(), held);
         let state = state.unwrap_or_else(PoisonError::into_inner);
+
         perform(state, Operation::SyncData { path }, |state, refusal| {
             let inode = state.disk.inode_mut(self.id);
             match &refusal {

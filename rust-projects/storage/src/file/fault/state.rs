@@ -35,15 +35,22 @@ impl From<Fault> for Refusal {
     }
 }
 
+/// A power loss that a test has requested.
+#[derive(Clone, Copy)]
+pub(super) struct PlannedCrash {
+    /// Number of the operation at which the power fails.
+    pub(super) operation: u64,
+    /// Number of bytes that this operation still writes.
+    pub(super) written: usize,
+}
+
 pub(super) struct State {
     pub(super) disk: Disk,
     pub(super) log: Vec<Record>,
     pub(super) rules: Vec<Rule>,
     pub(super) locks: BTreeSet<PathBuf>,
     pub(super) capacity: Option<u64>,
-    /// The number of the operation at which the power fails, and the number of bytes that this
-    /// operation still writes.
-    pub(super) crash_at: Option<(u64, usize)>,
+    pub(super) crash_at: Option<PlannedCrash>,
     pub(super) crashed: bool,
     pub(super) syncs_held: bool,
     pub(super) reads_held: bool,
@@ -66,15 +73,17 @@ impl State {
         }
     }
 
+    /// Returns how `operation` must fail: by a power loss, or by a requested fault. Returns `None`
+    /// if it may succeed.
     pub(super) fn refusal(&mut self, operation: &Operation) -> Option<Refusal> {
         let mut torn = 0;
-        if let Some((at, prefix)) = self.crash_at
+        if let Some(crash) = self.crash_at
             && !self.crashed
-            && self.log.len() as u64 + 1 >= at
+            && self.log.len() as u64 + 1 >= crash.operation
             && !matches!(operation, Operation::Open { .. } | Operation::Read { .. })
         {
             self.crashed = true;
-            torn = prefix;
+            torn = crash.written;
         }
         if self.crashed {
             return Some(Refusal {
@@ -83,6 +92,7 @@ impl State {
                 loses_data: false,
             });
         }
+
         let rule = self
             .rules
             .iter_mut()
@@ -122,6 +132,7 @@ impl State {
             .saturating_sub(offset);
         let fits = data.len().min(usize::try_from(room).unwrap_or(usize::MAX));
         self.disk.inode_mut(id).write(offset, &data[..fits]);
+
         if fits == data.len() {
             Ok(())
         } else {
@@ -144,6 +155,7 @@ impl State {
         if self.disk.is_dir(path) {
             return Err(io::ErrorKind::IsADirectory.into());
         }
+
         let id = match self.disk.lookup(path) {
             Some(id) => id,
             None => {

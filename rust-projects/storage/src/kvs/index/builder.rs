@@ -49,6 +49,7 @@ impl Builder {
         for (&(start, end), &(version, stale)) in spans.iter().zip(&self.versions) {
             leaf.push(&self.bytes[start..end], version, stale);
         }
+
         let first = spans
             .first()
             .map_or(&[][..], |&(_, end)| &self.bytes[..end]);
@@ -57,9 +58,11 @@ impl Builder {
             self.before.clear();
             self.before.extend_from_slice(&self.bytes[start..end]);
         }
+
         self.bytes.clear();
         self.ends.clear();
         self.versions.clear();
+
         self.leaves.push((bound, Arc::new(leaf.finish())));
         if self.leaves.len() == Self::MID_FILL {
             self.end_mid();
@@ -68,21 +71,23 @@ impl Builder {
 
     fn end_mid(&mut self) {
         let leaves = std::mem::take(&mut self.leaves);
-        let bound = leaves[0].0.clone();
-        self.mids.push((bound, Arc::new(Node::of(leaves))));
+        let (first_bound, _) = &leaves[0];
+        let bound = first_bound.clone();
+        self.mids.push((bound, Arc::new(Node::new(leaves))));
     }
 
     /// Returns the finished index.
     pub(crate) fn finish(mut self) -> Index {
-        let nothing = self.mids.is_empty() && self.leaves.is_empty();
-        if !self.ends.is_empty() || nothing {
+        // Even an empty index has one leaf.
+        let is_empty = self.mids.is_empty() && self.leaves.is_empty();
+        if !self.ends.is_empty() || is_empty {
             self.end_leaf();
         }
         if !self.leaves.is_empty() {
             self.end_mid();
         }
         Index {
-            top: ArcSwap::from_pointee(Node::of(self.mids)),
+            top: ArcSwap::from_pointee(Node::new(self.mids)),
         }
     }
 }

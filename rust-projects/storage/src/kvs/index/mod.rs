@@ -63,6 +63,13 @@ const SPLIT_AT: usize = LEAF_MAX - LEAF_MAX / 8;
 /// eight fast slots for this per thread.
 const WARM: usize = 4;
 
+/// One of the two bounds of a leaf.
+#[derive(Clone, Copy)]
+enum Side {
+    Lower,
+    Upper,
+}
+
 /// The index; see the [module](self).
 pub(super) struct Index {
     top: ArcSwap<Top>,
@@ -90,16 +97,20 @@ fn separator<'a>(before: &[u8], first: &'a [u8]) -> &'a [u8] {
 /// Returns a shorter bound between two neighbouring leaves, if `bound` is long and their keys no
 /// longer need its length.
 fn shorter_bound(left: &Leaf, bound: &[u8], right: &Leaf) -> Option<Box<[u8]>> {
-    let (_, stem) = bound.split_last().filter(|_| bound.len() > MAX_KEPT_KEY)?;
+    if bound.len() <= MAX_KEPT_KEY {
+        return None;
+    }
+
     let [left, right] = [left, right].map(|leaf| {
         let listed = leaf.listed();
         (0..listed.len())
             .map(|at| listed.key(at))
             .collect::<Vec<_>>()
     });
-    if [&left, &right]
-        .iter()
-        .all(|keys| keys.iter().any(|key| key.starts_with(stem)))
+
+    // If keys on both sides begin with the stem, no shorter bound separates them.
+    let stem = &bound[..bound.len() - 1];
+    if left.iter().any(|key| key.starts_with(stem)) && right.iter().any(|key| key.starts_with(stem))
     {
         return None;
     }
@@ -118,12 +129,13 @@ impl Index {
     /// index `at`. It loads the memory for the next few keys into the processor's cache.
     /// Several loads at the same time take hardly longer than one.
     pub(super) fn warm<T>(&self, items: &[T], at: usize, key: impl Fn(&T) -> &[u8]) {
-        let Some(ahead) = items[at..]
-            .first_chunk::<WARM>()
-            .filter(|_| at.is_multiple_of(WARM))
-        else {
+        if !at.is_multiple_of(WARM) {
+            return;
+        }
+        let Some(ahead) = items[at..].first_chunk::<WARM>() else {
             return;
         };
+
         let top = self.top.load();
         let leaves = ahead.each_ref().map(key).map(|key| locate(&top, key));
         for (leaf, print) in &leaves {
@@ -136,7 +148,7 @@ impl Index {
 
     /// Returns the locations of the newest values of the first `N` keys. A location may belong to
     /// another key with the same fingerprint.
-    pub(super) fn probable_spots<const N: usize>(
+    pub(super) fn probable_locations<const N: usize>(
         &self,
         keys: &[&[u8]],
     ) -> [Option<ValueLocation>; N] {
@@ -145,7 +157,7 @@ impl Index {
         for (leaf, print) in leaves.iter().flatten() {
             leaf.warm_cell(*print);
         }
-        leaves.map(|found| found.and_then(|(leaf, print)| leaf.spot(print, Seq::MAX)))
+        leaves.map(|found| found.and_then(|(leaf, print)| leaf.location(print, Seq::MAX)))
     }
 
     fn with_leaf<T>(&self, key: &[u8], f: impl FnOnce(&Leaf) -> T) -> T {
@@ -178,8 +190,8 @@ impl Index {
         let print = fingerprint(key);
         self.with_leaf(key, |leaf| {
             let seq = visible_at();
-            if let Some(spot) = leaf.spot(print, seq.min(settled())) {
-                return Some(Found::ValueLocation(spot));
+            if let Some(location) = leaf.location(print, seq.min(settled())) {
+                return Some(Found::ValueLocation(location));
             }
             let version = leaf.visible_at(leaf.newest_record(key, print)?, seq)?;
             Some(Found::Version(version))
@@ -212,28 +224,28 @@ impl Index {
         let mut mid_at = top.child_for(key);
         while mid_at + 1 < top.children.len()
             && top.children[mid_at].load().shows_nothing(seq)
-            && !range.is_left(top.bound(mid_at + 1), Direction::Forward)
+            && !range.is_passed(top.bound(mid_at + 1), Direction::Forward)
         {
             mid_at += 1;
         }
+
         let mid = top.children[mid_at].load();
         let last = mid.children.len() - 1;
         let mut leaf_at = mid.child_for(key);
         while leaf_at < last
             && mid.children[leaf_at].load().shows_nothing(seq)
-            && !range.is_left(mid.bound(leaf_at + 1), Direction::Forward)
+            && !range.is_passed(mid.bound(leaf_at + 1), Direction::Forward)
         {
             leaf_at += 1;
         }
+
         let next = if leaf_at < last {
             Some(mid.bound(leaf_at + 1).into())
         } else {
             (mid_at + 1 < top.children.len()).then(|| top.bound(mid_at + 1).into())
         };
-        (
-            LeafView::new(mid.children[leaf_at].load_full(), range, seq),
-            next,
-        )
+        let leaf = mid.children[leaf_at].load_full();
+        (LeafView::new(leaf, range, seq), next)
     }
 
     /// One step of a reverse scan: returns the keys of `range` in the last leaf that starts below
@@ -249,29 +261,28 @@ impl Index {
         let mut mid_at = top.child_before(key);
         while mid_at > 0
             && top.children[mid_at].load().shows_nothing(seq)
-            && !range.is_left(top.bound(mid_at), Direction::Reverse)
+            && !range.is_passed(top.bound(mid_at), Direction::Reverse)
         {
             mid_at -= 1;
         }
+
         let mid = top.children[mid_at].load();
         let mut leaf_at = mid.child_before(key);
         while leaf_at > 0
             && mid.children[leaf_at].load().shows_nothing(seq)
-            && !range.is_left(mid.bound(leaf_at), Direction::Reverse)
+            && !range.is_passed(mid.bound(leaf_at), Direction::Reverse)
         {
             leaf_at -= 1;
         }
-        let first = mid_at == 0 && leaf_at == 0;
-        // The first leaf below a middle node has the same lower bound as this node.
-        let bound = match leaf_at {
-            0 => top.bound(mid_at),
-            _ => mid.bound(leaf_at),
+
+        let bound = match (mid_at, leaf_at) {
+            (0, 0) => None,
+            // The first leaf below a middle node has the same lower bound as this node.
+            (_, 0) => Some(top.bound(mid_at).into()),
+            _ => Some(mid.bound(leaf_at).into()),
         };
-        let bound = (!first).then(|| bound.into());
-        (
-            LeafView::new(mid.children[leaf_at].load_full(), range, seq),
-            bound,
-        )
+        let leaf = mid.children[leaf_at].load_full();
+        (LeafView::new(leaf, range, seq), bound)
     }
 }
 
@@ -290,13 +301,15 @@ impl Index {
             let top = self.top.load();
             let mid = top.children[top.child_for(key)].load();
             let leaf = mid.children[mid.child_for(key)].load();
+
             let had_values = leaf.has_values();
             if let Ok(old) = leaf.set(key, print, version) {
                 if leaf.has_values() != had_values {
-                    mid.count(&leaf);
+                    mid.update_filled(&leaf);
                 }
                 return old;
             }
+
             drop((top, mid, leaf));
             self.make_room(key, &positions);
         }
@@ -322,39 +335,50 @@ impl Index {
         let removed = self.with_leaf(key, |leaf| {
             leaf.remove(key, fingerprint(key)).then(|| leaf.len())
         });
-        if removed.is_some() && key.len() > MAX_KEPT_KEY {
+        let Some(remaining_keys) = removed else {
+            return;
+        };
+
+        // The memory of a long key is freed only when its leaf is replaced.
+        if key.len() > MAX_KEPT_KEY {
             self.make_room(key, &positions);
         }
-        if removed.is_some_and(|left| left <= LEAF_MAX / 2) {
+        if remaining_keys <= LEAF_MAX / 2 {
             self.shrink(key, &positions);
         }
-        if removed.is_some() && key.len() >= MAX_KEPT_KEY {
-            self.shorten_bound(key, 0);
-            self.shorten_bound(key, 1);
+        if key.len() >= MAX_KEPT_KEY {
+            self.shorten_bound(key, Side::Lower);
+            self.shorten_bound(key, Side::Upper);
         }
     }
 
-    /// Shortens the lower bound (`side` 0) or the upper bound (`side` 1) of the leaf of `key`, if
-    /// possible. The bound may be a copy of the removed key, whose memory nothing counts any
-    /// more.
-    fn shorten_bound(&self, key: &[u8], side: usize) {
+    /// Shortens a bound of the leaf of `key`, if possible. The bound may be a copy of the removed
+    /// key, whose memory nothing counts any more.
+    fn shorten_bound(&self, key: &[u8], side: Side) {
+        // The upper bound of a child is the lower bound of the next one.
+        let shift = match side {
+            Side::Lower => 0,
+            Side::Upper => 1,
+        };
         let top = self.top.load();
         let mid_at = top.child_for(key);
         let mid = top.children[mid_at].load();
-        let at = mid.child_for(key) + side;
+
+        let at = mid.child_for(key) + shift;
         if (1..mid.children.len()).contains(&at) {
             let [left, right] = [at - 1, at].map(|at| mid.children[at].load_full());
             if let Some(bound) = shorter_bound(&left, mid.bound(at), &right) {
                 top.children[mid_at].store(Arc::new(mid.splice(at, 1, &[(bound, right)])));
             }
-        } else if let at @ 1.. = mid_at + side
-            && at < top.children.len()
-        {
+            return;
+        }
+
+        // The leaf is at the edge of its middle node, so the top node has the bound.
+        let at = mid_at + shift;
+        if (1..top.children.len()).contains(&at) {
             let [left, right] = [at - 1, at].map(|at| top.children[at].load_full());
-            let (last, first) = (
-                left.children[left.children.len() - 1].load(),
-                right.children[0].load(),
-            );
+            let last = left.children[left.children.len() - 1].load();
+            let first = right.children[0].load();
             if let Some(bound) = shorter_bound(&last, top.bound(at), &first) {
                 self.top
                     .store(Arc::new(top.splice(at, 1, &[(bound, right)])));
@@ -369,32 +393,35 @@ impl Index {
         let mid = top.children[mid_at].load();
         let leaf_at = mid.child_for(key);
         let leaf = mid.children[leaf_at].load();
+
         let listed = leaf.listed();
         let positions = if listed.has_chains() {
             positions()
         } else {
             Positions::default()
         };
+
         let len = listed.len();
         if len < SPLIT_AT {
-            let tidy = listed.leaf(0, len, &positions);
-            return mid.children[leaf_at].store(Arc::new(tidy));
+            let compact = listed.leaf(0, len, &positions);
+            mid.children[leaf_at].store(Arc::new(compact));
+            return;
         }
+
         let sorted = leaf.sorted();
         let middle = len / 2;
         let right_bound = separator(&sorted.key(middle - 1), &sorted.key(middle)).into();
-        let [left, right] = [(0, middle), (middle, len)]
-            .map(|(from, to)| Arc::new(sorted.leaf(from, to, &positions)));
+        let left = Arc::new(sorted.leaf(0, middle, &positions));
+        let right = Arc::new(sorted.leaf(middle, len, &positions));
         let cells = [(mid.bound(leaf_at).into(), left), (right_bound, right)];
         let new = mid.splice(leaf_at, 1, &cells);
         if new.children.len() <= MID_MAX {
-            return top.children[mid_at].store(Arc::new(new));
+            top.children[mid_at].store(Arc::new(new));
+            return;
         }
-        let (left, right_bound, right) = new.halves();
-        let cells = [
-            (top.bound(mid_at).into(), Arc::new(left)),
-            (right_bound, Arc::new(right)),
-        ];
+
+        // The additional leaf makes the middle node too large, so it is split as well.
+        let cells = new.halves(top.bound(mid_at));
         self.top.store(Arc::new(top.splice(mid_at, 1, &cells)));
     }
 
@@ -406,6 +433,7 @@ impl Index {
         let leaf_at = mid.child_for(key);
         let leaf = mid.children[leaf_at].load();
         let replace = |new: Mid| top.children[mid_at].store(Arc::new(new));
+
         if leaf.len() == 0 && mid.children.len() > 1 {
             // The left neighbour takes over the key range of the removed leaf. If the first leaf is
             // removed, the right neighbour does.
@@ -414,6 +442,7 @@ impl Index {
         if leaf.len() == 0 && top.children.len() > 1 {
             return self.top.store(Arc::new(top.splice(mid_at, 1, &[])));
         }
+
         for right_at in leaf_at.max(1)..mid.children.len().min(leaf_at + 2) {
             let [left, right] = [right_at - 1, right_at].map(|at| mid.children[at].load());
             if left.len() + right.len() <= LEAF_MAX / 2 {
@@ -681,30 +710,30 @@ mod tests {
     fn old_snapshots_do_not_use_the_location_of_the_newest_value() {
         let index = Index::default();
         let old = Version::put(3, 1, 40, 5);
-        let spot = Some(Found::ValueLocation(ValueLocation {
+        let location = Some(Found::ValueLocation(ValueLocation {
             segment: 1,
             offset: 40,
             len: 5,
         }));
         index.set(b"k", old, nobody_before(0));
-        assert_eq!(found(&index, b"k", 3, 3), spot);
+        assert_eq!(found(&index, b"k", 3, 3), location);
         assert_eq!(found(&index, b"k", 2, 2), None);
         index.set(b"other", Version::put(9, 1, 80, 5), nobody_before(0));
         for (seq, settled) in [(8, 9), (9, 8)] {
             let version = Some(Found::Version(old));
             assert_eq!(found(&index, b"k", seq, settled), version);
         }
-        assert_eq!(found(&index, b"k", 9, 9), spot);
+        assert_eq!(found(&index, b"k", 9, 9), location);
         // The reads must return the same results after the leaf was rebuilt.
         index.make_room(b"k", &nobody_before(9));
         assert_eq!(found(&index, b"k", 8, 8), Some(Found::Version(old)));
-        assert_eq!(found(&index, b"k", 9, 9), spot);
+        assert_eq!(found(&index, b"k", 9, 9), location);
     }
 
     #[test]
     fn value_location_is_updated_by_writes_moves_and_removals() {
         let index = Index::default();
-        let spot = |segment, offset| {
+        let location = |segment, offset| {
             Some(Found::ValueLocation(ValueLocation {
                 segment,
                 offset,
@@ -715,15 +744,15 @@ mod tests {
         for version in [old, new] {
             index.set(b"k", version, nobody_before(0));
         }
-        assert_eq!(found(&index, b"k", 9, 9), spot(1, 80));
+        assert_eq!(found(&index, b"k", 9, 9), location(1, 80));
         index.relocate(b"k", old, old.moved_to(2, 10));
-        assert_eq!(found(&index, b"k", 9, 9), spot(1, 80));
+        assert_eq!(found(&index, b"k", 9, 9), location(1, 80));
         index.relocate(b"k", new, new.moved_to(2, 20));
-        assert_eq!(found(&index, b"k", 9, 9), spot(2, 20));
+        assert_eq!(found(&index, b"k", 9, 9), location(2, 20));
         index.remove(b"k", nobody_before(9));
         assert_eq!(found(&index, b"k", 9, 9), None);
         index.set(b"k", Version::put(5, 1, 120, 5), nobody_before(0));
-        assert_eq!(found(&index, b"k", 9, 9), spot(1, 120));
+        assert_eq!(found(&index, b"k", 9, 9), location(1, 120));
     }
 
     #[test]
@@ -744,12 +773,15 @@ mod tests {
         let index = Index::default();
         let most = Version::put(1, (1 << 20) - 1, u32::MAX, (1 << 12) - 1);
         index.set(b"k", most, nobody_before(0));
-        let spot = ValueLocation {
+        let location = ValueLocation {
             segment: (1 << 20) - 1,
             offset: u32::MAX,
             len: (1 << 12) - 1,
         };
-        assert_eq!(found(&index, b"k", 9, 9), Some(Found::ValueLocation(spot)));
+        assert_eq!(
+            found(&index, b"k", 9, 9),
+            Some(Found::ValueLocation(location))
+        );
         let moved = most.moved_to(1 << 20, 40);
         index.relocate(b"k", most, moved);
         assert_eq!(found(&index, b"k", 9, 9), Some(Found::Version(moved)));

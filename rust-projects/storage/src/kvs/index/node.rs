@@ -36,6 +36,13 @@ pub(super) struct Bounds {
     long: Box<[(usize, Arc<[u8]>)]>,
 }
 
+/// The bounds that a search for a key counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Count {
+    Less,
+    LessOrEqual,
+}
+
 /// A bound for a new node.
 #[derive(Clone, Copy)]
 enum Bound<'a> {
@@ -64,53 +71,57 @@ fn common_prefix(one: &[u8], other: &[u8]) -> usize {
 impl Bounds {
     fn get(&self, at: usize) -> Bound<'_> {
         let (ends, bounds) = self.bytes.split_at(self.heads.len() * 4);
-        let ends = ends.as_chunks::<4>().0;
+        let (ends, _) = ends.as_chunks::<4>();
         let start = match at {
             0 => 0,
             _ => u32::from_le_bytes(ends[at - 1]) as usize,
         };
+
         match self.long.binary_search_by_key(&at, |(index, _)| *index) {
             Ok(found) => Bound::Shared(&self.long[found].1),
             Err(_) => Bound::Borrowed(&bounds[start..u32::from_le_bytes(ends[at]) as usize]),
         }
     }
 
-    /// Returns the number of bounds that are less than `key`; with `or_equal` also counts an equal
-    /// one.
+    /// Returns the number of bounds below `key`.
     #[inline]
-    fn count_below(&self, key: &[u8], or_equal: bool) -> usize {
+    fn count_below(&self, key: &[u8], count: Count) -> usize {
         let len = self.heads.len();
         if len == 0 {
             return 0;
         }
+
         let prefix_len = self.prefix_len as usize;
         match key[..key.len().min(prefix_len)].cmp(&self.prefix[..prefix_len]) {
             Ordering::Less => return 0,
             Ordering::Greater => return len,
             Ordering::Equal => {}
         }
+
         let head = head_at(key, prefix_len);
-        let sure = self.heads.partition_point(|&other| other < head);
-        if self.heads.get(sure) != Some(&head) {
-            return sure;
+        let first = self.heads.partition_point(|&other| other < head);
+        if self.heads.get(first) != Some(&head) {
+            return first;
         }
-        self.count_below_from(sure, key, or_equal)
+        self.count_below_from(first, key, count)
     }
 
-    /// Continues [`Bounds::count_below`] at bound `sure`, which is the first one with the same head
-    /// as `key`.
+    /// Continues [`Bounds::count_below`] at bound `first`, which is the first one with the same
+    /// head as `key`.
     #[inline(never)]
-    fn count_below_from(&self, sure: usize, key: &[u8], or_equal: bool) -> usize {
-        let head = self.heads[sure];
-        let alike = self.heads[sure..].partition_point(|&other| other == head);
+    fn count_below_from(&self, first: usize, key: &[u8], count: Count) -> usize {
+        let head = self.heads[first];
+        let same_head = self.heads[first..].partition_point(|&other| other == head);
+
         // Compare all bytes of those bounds whose first eight bytes after the prefix are equal to
         // the key's.
-        let (mut low, mut high) = (sure, sure + alike);
+        let mut low = first;
+        let mut high = first + same_head;
         while low < high {
             let middle = low.midpoint(high);
             match self.get(middle).bytes().cmp(key) {
                 Ordering::Less => low = middle + 1,
-                Ordering::Equal if or_equal => low = middle + 1,
+                Ordering::Equal if count == Count::LessOrEqual => low = middle + 1,
                 _ => high = middle,
             }
         }
@@ -121,7 +132,10 @@ impl Bounds {
 impl<'a> FromIterator<Bound<'a>> for Bounds {
     fn from_iter<I: IntoIterator<Item = Bound<'a>>>(bounds: I) -> Self {
         let bounds: Vec<_> = bounds.into_iter().collect();
-        let (mut ends, mut packed, mut long) = (Vec::new(), Vec::new(), Vec::new());
+
+        let mut ends = Vec::new();
+        let mut packed = Vec::new();
+        let mut long = Vec::new();
         for (index, bound) in bounds.iter().enumerate() {
             match *bound {
                 Bound::Shared(bytes) => long.push((index, Arc::clone(bytes))),
@@ -132,6 +146,8 @@ impl<'a> FromIterator<Bound<'a>> for Bounds {
             }
             ends.push(packed.len() as u32);
         }
+
+        // The bounds are sorted, so all share the common prefix of the first and the last one.
         let at = |nth: usize| bounds[nth].bytes();
         let prefix_len = match ends.len() {
             0 => 0,
@@ -144,6 +160,7 @@ impl<'a> FromIterator<Bound<'a>> for Bounds {
         let heads = (0..ends.len())
             .map(|nth| head(&at(nth)[prefix_len..]))
             .collect();
+
         let mut bytes = Vec::with_capacity(ends.len() * 4 + packed.len());
         bytes.extend(ends.iter().flat_map(|end| end.to_le_bytes()));
         bytes.extend_from_slice(&packed);
@@ -198,7 +215,7 @@ impl Mid {
     }
 
     /// Records that `leaf` has got its first value, or has lost its last one.
-    pub(super) fn count(&self, leaf: &Leaf) {
+    pub(super) fn update_filled(&self, leaf: &Leaf) {
         if let Some(seq) = leaf.empty_since() {
             self.emptied.fetch_max(seq, Release);
             self.filled.fetch_sub(1, Release);
@@ -212,7 +229,7 @@ impl Mid {
 pub(super) type Child<T> = (Box<[u8]>, Arc<T>);
 
 impl<T: Subtree> Node<T> {
-    pub(super) fn of(children: Vec<Child<T>>) -> Self {
+    pub(super) fn new(children: Vec<Child<T>>) -> Self {
         let bounds: Bounds = children
             .iter()
             .skip(1)
@@ -222,7 +239,8 @@ impl<T: Subtree> Node<T> {
     }
 
     fn assemble(bounds: Bounds, children: impl Iterator<Item = Arc<T>>) -> Self {
-        let (mut filled, mut emptied) = (0, 0);
+        let mut filled = 0;
+        let mut emptied = 0;
         let children = children.inspect(|child| match child.empty_since() {
             Some(seq) => emptied = seq.max(emptied),
             None => filled += 1,
@@ -247,14 +265,14 @@ impl<T: Subtree> Node<T> {
 
     /// Returns the index of the child whose range contains `key`.
     pub(super) fn child_for(&self, key: &[u8]) -> usize {
-        self.bounds.count_below(key, true)
+        self.bounds.count_below(key, Count::LessOrEqual)
     }
 
     /// Returns the index of the last child that can hold keys below `key`; without a `key`, the
     /// index of the last child.
     pub(super) fn child_before(&self, key: Option<&[u8]>) -> usize {
         key.map_or(self.children.len() - 1, |key| {
-            self.bounds.count_below(key, false)
+            self.bounds.count_below(key, Count::Less)
         })
     }
 
@@ -273,8 +291,8 @@ impl<T: Subtree> Node<T> {
         Self::assemble(bounds.skip(1).collect(), children)
     }
 
-    /// Splits the node; returns two nodes and the lower bound of the second.
-    pub(super) fn halves(&self) -> (Self, Box<[u8]>, Self) {
+    /// Splits the node, whose own lower bound is `bound`, into two children for its parent.
+    pub(super) fn halves(&self, bound: &[u8]) -> [Child<Self>; 2] {
         let middle = self.children.len() / 2;
         let part = |from: usize, to: usize| {
             Self::assemble(
@@ -282,7 +300,9 @@ impl<T: Subtree> Node<T> {
                 self.children[from..to].iter().map(ArcSwap::load_full),
             )
         };
-        let right = part(middle, self.children.len());
-        (part(0, middle), self.bound(middle).into(), right)
+
+        let left = Arc::new(part(0, middle));
+        let right = Arc::new(part(middle, self.children.len()));
+        [(bound.into(), left), (self.bound(middle).into(), right)]
     }
 }

@@ -86,7 +86,7 @@ impl Version {
     }
 
     /// Decodes the output of [`Version::words`].
-    pub(super) fn of_words([seq, place, len]: [u64; 3]) -> Self {
+    pub(super) fn from_words([seq, place, len]: [u64; 3]) -> Self {
         Self {
             seq,
             segment: (place >> 32) as u32,
@@ -127,7 +127,7 @@ impl ValueLocation {
             | u64::from(version.len)
     }
 
-    pub(super) fn of_word(word: u64) -> Option<Self> {
+    pub(super) fn from_word(word: u64) -> Option<Self> {
         (word != 0).then_some(Self {
             segment: (word >> (64 - Self::SEGMENT_BITS)) as u32,
             offset: (word >> Self::LEN_BITS) as u32,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::leaf::{At, Leaf};
+use super::leaf::{Leaf, RecordAt};
 use super::version::Version;
 use crate::{KeyRange, Seq};
 
@@ -14,7 +14,7 @@ use crate::{KeyRange, Seq};
 #[derive(Debug)]
 pub(crate) struct LeafView {
     leaf: Arc<Leaf>,
-    records: Vec<At>,
+    records: Vec<RecordAt>,
 }
 
 impl LeafView {

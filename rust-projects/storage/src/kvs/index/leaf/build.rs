@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::super::version::{Positions, Version};
 use super::{
-    At, CELLS, Cell, INLINE_KEY, LEAF_MAX, LONG, Leaf, Links, POSITION_BITS, RECORD, ValueLocation,
-    cell_word, fingerprint, probe, record_words, stored_key_words, words_of,
+    CELLS, Cell, INLINE_KEY, LEAF_MAX, LONG, Leaf, Links, POSITION_BITS, RECORD_WORDS, RecordAt,
+    ValueLocation, cell_word, fingerprint, probe, record_words, stored_key_words, words_of,
 };
 use crate::Seq;
 
@@ -17,7 +17,7 @@ use crate::Seq;
 #[derive(Debug)]
 pub(in crate::kvs::index) struct LeafBuilder {
     cells: [Cell; CELLS],
-    came: [AtomicU8; LEAF_MAX],
+    insertion_order: [AtomicU8; LEAF_MAX],
     count: usize,
     puts: u32,
     newest: Seq,
@@ -32,9 +32,10 @@ impl LeafBuilder {
     pub(in crate::kvs::index) fn new(keys: usize, words: usize, room: usize) -> Self {
         let usual = words.div_ceil(keys.max(1)) * room;
         let room_words = usual.max(record_words(INLINE_KEY));
+
         let mut builder = Self {
             cells: std::array::from_fn(|_| Cell::default()),
-            came: std::array::from_fn(|_| AtomicU8::default()),
+            insertion_order: std::array::from_fn(|_| AtomicU8::default()),
             count: 0,
             puts: 0,
             newest: 0,
@@ -54,13 +55,14 @@ impl LeafBuilder {
     /// Adds a key with one version. `stale` is the number of superseded put records of the key that
     /// are still on disk.
     pub(in crate::kvs::index) fn push(&mut self, key: &[u8], version: Version, stale: u32) {
-        let record = At(self.area.len() as u32);
+        let record = RecordAt(self.area.len() as u32);
         let is_long = key.len() > INLINE_KEY;
         let links = Links {
             older: None,
-            key_at: record.0 + RECORD as u32,
+            key_at: record.0 + RECORD_WORDS as u32,
             key_len: if is_long { LONG } else { key.len() as u64 },
         };
+
         self.push_words(version.words(stale));
         self.push_words([links.word()]);
         if is_long {
@@ -69,42 +71,47 @@ impl LeafBuilder {
         } else {
             self.push_words(words_of(key));
         }
+
         self.push_cell(fingerprint(key), record, version);
     }
 
-    fn push_cell(&mut self, print: u32, record: At, version: Version) {
+    fn push_cell(&mut self, print: u32, record: RecordAt, version: Version) {
         let free = probe(print).find(|&at| *self.cells[at].word.get_mut() == 0);
         let free = free.expect("there are more cells than keys");
         self.cells[free] = Cell {
             word: cell_word(print, record).into(),
-            spot: ValueLocation::word(version).into(),
+            location: ValueLocation::word(version).into(),
         };
-        self.came[self.count] = AtomicU8::new(free as u8);
+
+        self.insertion_order[self.count] = AtomicU8::new(free as u8);
         self.count += 1;
         self.puts += u32::from(version.is_put());
         self.newest = self.newest.max(version.seq);
     }
 
+    /// Copies a key of another `leaf`, with the versions that readers at `positions` can see.
     pub(super) fn push_record(
         &mut self,
         leaf: &Leaf,
-        newest: At,
+        newest: RecordAt,
         print: u32,
         positions: &Positions,
     ) {
-        let at = At(self.area.len() as u32);
+        let at = RecordAt(self.area.len() as u32);
         let links = leaf.links(newest);
         let mut kept = Links {
             older: None,
-            key_at: at.0 + RECORD as u32,
+            key_at: at.0 + RECORD_WORDS as u32,
             key_len: links.key_len,
         };
+
         // Order in memory: the key's newest record, the key, and then the records of the older
         // versions.
-        let older: Vec<Version> = leaf.seen(newest, positions).collect();
+        let older: Vec<Version> = leaf.visible_older_versions(newest, positions).collect();
         let words = stored_key_words(links.key_len);
         let after_key = kept.key_at + words as u32;
-        kept.older = (!older.is_empty()).then_some(At(after_key));
+        kept.older = (!older.is_empty()).then_some(RecordAt(after_key));
+
         let version = leaf.version(newest);
         self.push_words(version.words(leaf.stale(newest)));
         self.push_words([kept.word()]);
@@ -114,12 +121,14 @@ impl LeafBuilder {
         } else {
             self.push_words((0..words).map(|word| leaf.word(links.key_at + word as u32)));
         }
+
         for (nth, version) in older.iter().enumerate() {
-            let next = after_key + ((nth + 1) * RECORD) as u32;
-            kept.older = (nth + 1 < older.len()).then_some(At(next));
+            let next = after_key + ((nth + 1) * RECORD_WORDS) as u32;
+            kept.older = (nth + 1 < older.len()).then_some(RecordAt(next));
             self.push_words(version.words(0));
             self.push_words([kept.word()]);
         }
+
         self.push_cell(print, at, version);
     }
 
@@ -130,6 +139,7 @@ impl LeafBuilder {
         let words = used + self.room_words.max(used / 8);
         assert!(words < 1 << POSITION_BITS, "leaf too large: {words} words");
         self.area.resize_with(words, AtomicU64::default);
+
         Leaf {
             newest: AtomicU64::new(self.newest),
             count: AtomicU32::new(self.count as u32),
@@ -139,7 +149,7 @@ impl LeafBuilder {
             cells: self.cells,
             area: self.area.into(),
             order: ArcSwapOption::empty(),
-            came: self.came,
+            insertion_order: self.insertion_order,
             long_keys: ArcSwapOption::from(
                 (!self.long_keys.is_empty()).then(|| Arc::new(self.long_keys)),
             ),

@@ -2,11 +2,11 @@
 //! it.
 //!
 //! ```text
-//!   cells   [ - | print|record, spot | - | - | print|record, spot | ... ]    a hash table: two words per key
+//!   cells   [ - | print|record, location | - | - | print|record, location | ... ]    a hash table: two words per key
 //!   area    [ - | record key | record key | record | ... room ]   only ever appended to
 //!   record  seq | segment, offset | length, stale | older record, key's place, key's length
 //!
-//!   print: the key's fingerprint      spot: the location of the newest value in the log
+//!   print: the key's fingerprint      location: where the newest value is in the log
 //! ```
 //!
 //! The writer appends a new key to the area, and then puts it into the first free cell, starting at
@@ -52,7 +52,11 @@ pub(super) const LEAF_MAX: usize = CELLS * 7 / 8;
 /// Number of additional keys or versions for which a compact copy of a leaf has memory.
 const ROOM: usize = LEAF_MAX / 4;
 /// Length of a version's record in a leaf, in words of 8 bytes, without the key.
-const RECORD: usize = 4;
+const RECORD_WORDS: usize = 4;
+// The words of a record that follow its sequence number; see the module's drawing.
+const PLACE_WORD: u32 = 1;
+const LENGTH_WORD: u32 = 2;
+const LINKS_WORD: u32 = 3;
 /// Maximum length of a key that is stored inside the leaf, in bytes. A longer key has its own
 /// allocation.
 const INLINE_KEY: usize = 64;
@@ -70,7 +74,7 @@ struct Cell {
     /// was removed. The whole word is 0 in a cell that was never used.
     word: AtomicU64,
     /// The [`ValueLocation`] of the newest version; 0 if there is none.
-    spot: AtomicU64,
+    location: AtomicU64,
 }
 
 /// A leaf of the index; see the [module](self).
@@ -94,20 +98,30 @@ pub(crate) struct Leaf {
     /// The order of the keys for scans; `None` before the first scan.
     order: ArcSwapOption<Ordered>,
     /// The indexes of the hash table cells in use, in the order in which the keys were added.
-    came: [AtomicU8; LEAF_MAX],
+    insertion_order: [AtomicU8; LEAF_MAX],
 }
 
 /// The error for a change for which the leaf has no room. The caller must replace the leaf first.
 #[derive(Debug)]
-pub(super) struct Full;
+pub(super) struct LeafFull;
 
 /// The position of a version's record in the `area` of a leaf, in words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct At(u32);
+pub(super) struct RecordAt(u32);
+
+impl RecordAt {
+    /// The position in a cell without a key. No record is stored there.
+    const NONE: Self = Self(0);
+
+    /// Returns the position of the record's word `nth` in the area.
+    fn word(self, nth: u32) -> u32 {
+        self.0 + nth
+    }
+}
 
 /// Encodes a key's fingerprint and the position of its newest record as the first word of a hash
 /// table cell.
-fn cell_word(print: u32, record: At) -> u64 {
+fn cell_word(print: u32, record: RecordAt) -> u64 {
     u64::from(print) << 32 | u64::from(record.0)
 }
 
@@ -140,6 +154,7 @@ pub(super) fn fingerprint(key: &[u8]) -> u32 {
         let product = (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         product ^ product >> 32
     };
+
     let mut hash = key.len() as u64;
     if key.len() <= INLINE_KEY {
         hash = words_of(key).fold(hash, fold);
@@ -147,6 +162,7 @@ pub(super) fn fingerprint(key: &[u8]) -> u32 {
         let ends = [&key[..INLINE_KEY / 2], &key[key.len() - INLINE_KEY / 2..]];
         hash = ends.into_iter().flat_map(words_of).fold(hash, fold);
     }
+
     // Only the highest bits of a product depend on all bits of its factors.
     let hash = (fold(hash, 0) >> 45) as u32;
     // Set the highest bit, so that the fingerprint is never 0: 0 marks a cell that was never used.
@@ -157,7 +173,7 @@ pub(super) fn fingerprint(key: &[u8]) -> u32 {
 /// length.
 #[derive(Debug, Clone, Copy)]
 struct Links {
-    older: Option<At>,
+    older: Option<RecordAt>,
     key_at: u32,
     key_len: u64,
 }
@@ -168,11 +184,11 @@ impl Links {
         u64::from(older) << (POSITION_BITS + 16) | u64::from(self.key_at) << 16 | self.key_len
     }
 
-    fn of(word: u64) -> Self {
+    fn from_word(word: u64) -> Self {
         let mask = (1 << POSITION_BITS) - 1;
         let older = (word >> (POSITION_BITS + 16)) as u32;
         Self {
-            older: (older != 0).then_some(At(older)),
+            older: (older != 0).then_some(RecordAt(older)),
             key_at: (word >> 16) as u32 & mask,
             key_len: word & LONG,
         }
@@ -190,20 +206,21 @@ impl Leaf {
         self.area[at as usize].load(Ordering::Relaxed)
     }
 
-    fn links(&self, record: At) -> Links {
-        Links::of(self.word(record.0 + 3))
+    fn links(&self, record: RecordAt) -> Links {
+        Links::from_word(self.word(record.word(LINKS_WORD)))
     }
 
     /// Returns the index of the hash table cell of `key`, and the key's newest record. `print` is
     /// the fingerprint of `key`.
-    fn find(&self, key: &[u8], print: u32) -> Option<(usize, At)> {
+    fn find(&self, key: &[u8], print: u32) -> Option<(usize, RecordAt)> {
         for at in probe(print) {
             let word = self.cells[at].word.load(Ordering::Acquire);
-            let record = At(word as u32);
+            let record = RecordAt(word as u32);
             if word == 0 {
                 return None;
             }
-            if (word >> 32) as u32 == print && record.0 != 0 && self.has_key(record, key) {
+            if (word >> 32) as u32 == print && record != RecordAt::NONE && self.has_key(record, key)
+            {
                 return Some((at, record));
             }
         }
@@ -213,14 +230,14 @@ impl Leaf {
     /// Returns the location of the newest value for a fingerprint. The caller must verify the key,
     /// because fingerprints can collide. Returns `None` if no location is stored, or if the
     /// leaf has versions newer than `seq`.
-    pub(super) fn spot(&self, print: u32, seq: Seq) -> Option<ValueLocation> {
+    pub(super) fn location(&self, print: u32, seq: Seq) -> Option<ValueLocation> {
         for at in probe(print) {
             let cell = &self.cells[at];
             let word = cell.word.load(Ordering::Acquire);
             if (word >> 32) as u32 == print && word as u32 != 0 {
-                let spot = ValueLocation::of_word(cell.spot.load(Ordering::Acquire))?;
-                // Load `newest` after `spot`, because the writer stores `newest` first.
-                return (self.newest.load(Ordering::Acquire) <= seq).then_some(spot);
+                let location = ValueLocation::from_word(cell.location.load(Ordering::Acquire))?;
+                // Load `newest` after `location`, because the writer stores `newest` first.
+                return (self.newest.load(Ordering::Acquire) <= seq).then_some(location);
             }
             if word == 0 {
                 return None;
@@ -261,24 +278,25 @@ impl Leaf {
         let record = self.cells[print as usize % CELLS]
             .word
             .load(Ordering::Relaxed) as u32;
-        for at in [record + 3, self.used.load(Ordering::Relaxed)] {
+        for at in [record + LINKS_WORD, self.used.load(Ordering::Relaxed)] {
             let word = self.area.get(at as usize);
             std::hint::black_box(word.map(|word| word.load(Ordering::Relaxed)));
         }
     }
 
     /// Returns the newest record of `key`, whose fingerprint is `print`.
-    pub(super) fn newest_record(&self, key: &[u8], print: u32) -> Option<At> {
+    pub(super) fn newest_record(&self, key: &[u8], print: u32) -> Option<RecordAt> {
         self.find(key, print).map(|(_, record)| record)
     }
 
-    fn has_key(&self, record: At, key: &[u8]) -> bool {
+    fn has_key(&self, record: RecordAt, key: &[u8]) -> bool {
         let Links {
             key_at, key_len, ..
         } = self.links(record);
         if key_len == LONG {
             return self.long_key(key_at) == key;
         }
+
         let stored = self.area[key_at as usize..].iter();
         key_len == key.len() as u64
             && words_of(key)
@@ -294,42 +312,46 @@ impl Leaf {
     }
 
     /// Returns the key of `record`. A long key is shared, not copied.
-    pub(super) fn key(&self, record: At) -> Bytes {
+    pub(super) fn key(&self, record: RecordAt) -> Bytes {
         let Links {
             key_at, key_len, ..
         } = self.links(record);
         if key_len == LONG {
             return self.long_key(key_at);
         }
+
         let mut buffer = [0; INLINE_KEY];
-        let words = &mut buffer.as_chunks_mut().0[..stored_key_words(key_len)];
+        let (words, _) = buffer.as_chunks_mut();
+        let words = &mut words[..stored_key_words(key_len)];
         for (word, at) in words.iter_mut().zip(key_at..) {
             *word = self.word(at).to_be_bytes();
         }
         Bytes::copy_from_slice(&buffer[..key_len as usize])
     }
 
-    pub(super) fn version(&self, record: At) -> Version {
-        let place = self.area[record.0 as usize + 1].load(Ordering::Acquire);
-        Version::of_words([self.word(record.0), place, self.word(record.0 + 2)])
+    pub(super) fn version(&self, record: RecordAt) -> Version {
+        let place = self.area[record.word(PLACE_WORD) as usize].load(Ordering::Acquire);
+        let seq = self.word(record.0);
+        let len = self.word(record.word(LENGTH_WORD));
+        Version::from_words([seq, place, len])
     }
 
     /// Returns the number of superseded put records of the key on disk. A tombstone can be dropped
     /// only when it is 0.
-    fn stale(&self, record: At) -> u32 {
-        self.word(record.0 + 2) as u32
+    fn stale(&self, record: RecordAt) -> u32 {
+        self.word(record.word(LENGTH_WORD)) as u32
     }
 
     /// Returns `record` and the records of the key's older versions, newest first.
-    fn chain(&self, record: At) -> impl Iterator<Item = At> + '_ {
+    fn chain(&self, record: RecordAt) -> impl Iterator<Item = RecordAt> + '_ {
         std::iter::successors(Some(record), |&record| self.links(record).older)
     }
 
     /// Returns the versions older than `newest` that readers at `positions` can still see, newest
     /// first.
-    fn seen<'a>(
+    fn visible_older_versions<'a>(
         &'a self,
-        newest: At,
+        newest: RecordAt,
         positions: &'a Positions,
     ) -> impl Iterator<Item = Version> + 'a {
         let mut before = self.version(newest).seq;
@@ -343,12 +365,12 @@ impl Leaf {
     }
 
     /// Returns the versions of the key whose newest record is `record`, newest first.
-    pub(super) fn versions(&self, record: At) -> impl Iterator<Item = Version> + '_ {
+    pub(super) fn versions(&self, record: RecordAt) -> impl Iterator<Item = Version> + '_ {
         self.chain(record).map(|record| self.version(record))
     }
 
     /// Returns the newest version at or before `seq` of the key whose newest record is `record`.
-    pub(super) fn visible_at(&self, record: At, seq: Seq) -> Option<Version> {
+    pub(super) fn visible_at(&self, record: RecordAt, seq: Seq) -> Option<Version> {
         self.versions(record).find(|version| version.seq <= seq)
     }
 }
@@ -361,11 +383,12 @@ impl Leaf {
         key: &[u8],
         print: u32,
         version: Version,
-    ) -> Result<Option<Version>, Full> {
+    ) -> Result<Option<Version>, LeafFull> {
         let Some((at, old)) = self.find(key, print) else {
             self.insert(key, print, version)?;
             return Ok(None);
         };
+
         let before = self.version(old);
         let links = self.links(old);
         let stale = self.stale(old) + u32::from(before.is_put());
@@ -375,7 +398,8 @@ impl Leaf {
         } else {
             Some(old)
         };
-        let record = self.append(RECORD)?;
+
+        let record = self.append(RECORD_WORDS)?;
         self.write(record, version, stale, Links { older, ..links });
         self.publish(at, print, record, version);
         if before.is_put() {
@@ -384,13 +408,15 @@ impl Leaf {
         Ok(Some(before))
     }
 
-    fn insert(&self, key: &[u8], print: u32, version: Version) -> Result<(), Full> {
+    /// Adds a key that the leaf does not contain.
+    fn insert(&self, key: &[u8], print: u32, version: Version) -> Result<(), LeafFull> {
         let count = self.count.load(Ordering::Relaxed);
         if count as usize == LEAF_MAX {
-            return Err(Full);
+            return Err(LeafFull);
         }
+
         let record = self.append(record_words(key.len()))?;
-        let key_at = record.0 + RECORD as u32;
+        let key_at = record.0 + RECORD_WORDS as u32;
         let key_len = if key.len() > INLINE_KEY {
             let mut keys = self
                 .long_keys
@@ -407,16 +433,18 @@ impl Leaf {
             }
             key.len() as u64
         };
+
         let links = Links {
             older: None,
             key_at,
             key_len,
         };
         self.write(record, version, 0, links);
+
         let free = probe(print).find(|&at| self.cells[at].word.load(Ordering::Relaxed) == 0);
         let free = free.expect("there are more cells than keys");
         self.publish(free, print, record, version);
-        self.came[count as usize].store(free as u8, Ordering::Relaxed);
+        self.insertion_order[count as usize].store(free as u8, Ordering::Relaxed);
         // Store the count last: a reader that sees the new count must also find the key.
         self.count.store(count + 1, Ordering::Release);
         Ok(())
@@ -424,31 +452,32 @@ impl Leaf {
 
     /// Makes `record` visible to readers as the newest record of hash table cell `at`. The record
     /// must be completely written.
-    fn publish(&self, at: usize, print: u32, record: At, version: Version) {
-        // Keep the order of these stores, because [`Leaf::shows_nothing`] and [`Leaf::spot`] read
-        // the fields without a lock.
+    fn publish(&self, at: usize, print: u32, record: RecordAt, version: Version) {
+        // Keep the order of these stores, because [`Leaf::shows_nothing`] and [`Leaf::location`]
+        // read the fields without a lock.
         if version.is_put() {
             self.puts.fetch_add(1, Ordering::Release);
         }
         self.newest.fetch_max(version.seq, Ordering::Release);
         self.cells[at]
-            .spot
+            .location
             .store(ValueLocation::word(version), Ordering::Release);
         self.cells[at]
             .word
             .store(cell_word(print, record), Ordering::Release);
     }
 
-    fn append(&self, words: usize) -> Result<At, Full> {
+    /// Takes `words` words from the unused end of the area.
+    fn append(&self, words: usize) -> Result<RecordAt, LeafFull> {
         let used = self.used.load(Ordering::Relaxed);
         if used as usize + words > self.area.len() {
-            return Err(Full);
+            return Err(LeafFull);
         }
         self.used.store(used + words as u32, Ordering::Relaxed);
-        Ok(At(used))
+        Ok(RecordAt(used))
     }
 
-    fn write(&self, record: At, version: Version, stale: u32, links: Links) {
+    fn write(&self, record: RecordAt, version: Version, stale: u32, links: Links) {
         let [seq, place, len] = version.words(stale);
         for (at, word) in [seq, place, len, links.word()].into_iter().enumerate() {
             self.area[record.0 as usize + at].store(word, Ordering::Relaxed);
@@ -468,11 +497,12 @@ impl Leaf {
         let record = self
             .chain(newest)
             .find(|&record| self.version(record) == from)?;
+
         let [_, place, _] = to.words(0);
-        self.area[record.0 as usize + 1].store(place, Ordering::Release);
+        self.area[record.word(PLACE_WORD) as usize].store(place, Ordering::Release);
         if record == newest {
             self.cells[at]
-                .spot
+                .location
                 .store(ValueLocation::word(to), Ordering::Release);
         }
         Some(record == newest)
@@ -480,10 +510,10 @@ impl Leaf {
 
     /// Subtracts one from the number of a key's superseded put records on disk. Returns the new
     /// number.
-    pub(super) fn forget_stale(&self, newest: At) -> u32 {
+    pub(super) fn forget_stale(&self, newest: RecordAt) -> u32 {
         let stale = self.stale(newest).saturating_sub(1);
         let [_, _, len] = self.version(newest).words(stale);
-        self.area[newest.0 as usize + 2].store(len, Ordering::Relaxed);
+        self.area[newest.word(LENGTH_WORD) as usize].store(len, Ordering::Relaxed);
         stale
     }
 
@@ -493,10 +523,12 @@ impl Leaf {
         let Some((at, record)) = self.find(key, print) else {
             return false;
         };
-        self.cells[at].spot.store(0, Ordering::Release);
+
+        self.cells[at].location.store(0, Ordering::Release);
         self.cells[at]
             .word
-            .store(cell_word(print, At(0)), Ordering::Release);
+            .store(cell_word(print, RecordAt::NONE), Ordering::Release);
+
         if self.version(record).is_put() {
             self.puts.fetch_sub(1, Ordering::Release);
         }
@@ -507,7 +539,7 @@ impl Leaf {
 
 /// Returns the number of 8-byte words that a record and its key of `len` bytes need in a leaf.
 pub(super) fn record_words(len: usize) -> usize {
-    RECORD + stored_key_words(if len > INLINE_KEY { LONG } else { len as u64 })
+    RECORD_WORDS + stored_key_words(if len > INLINE_KEY { LONG } else { len as u64 })
 }
 
 /// Returns the number of 8-byte words that a key needs in a leaf. `len` is the length stored in its

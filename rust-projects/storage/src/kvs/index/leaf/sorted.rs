@@ -7,31 +7,33 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::super::version::Positions;
-use super::{At, LEAF_MAX, LONG, Leaf, LeafBuilder, RECORD, ROOM, stored_key_words, words_of};
+use super::{
+    LEAF_MAX, LONG, Leaf, LeafBuilder, RECORD_WORDS, ROOM, RecordAt, stored_key_words, words_of,
+};
 
 /// A list of the keys of a leaf.
 #[derive(Debug)]
-pub(in crate::kvs::index) struct Listed<'a> {
+pub(in crate::kvs::index) struct LeafKeys<'a> {
     leaf: &'a Leaf,
-    records: [(At, u32); LEAF_MAX],
+    records: [(RecordAt, u32); LEAF_MAX],
     len: usize,
 }
 
 impl Leaf {
     /// Returns the keys of the leaf in arbitrary order. This order is enough to build one new leaf
     /// that replaces this leaf.
-    pub(in crate::kvs::index) fn listed(&self) -> Listed<'_> {
-        let mut records = [(At(0), 0); LEAF_MAX];
+    pub(in crate::kvs::index) fn listed(&self) -> LeafKeys<'_> {
+        let mut records = [(RecordAt::NONE, 0); LEAF_MAX];
         let mut len = 0;
         for cell in &self.cells {
             let word = cell.word.load(Ordering::Acquire);
-            let record = At(word as u32);
-            if record.0 != 0 {
+            let record = RecordAt(word as u32);
+            if record != RecordAt::NONE {
                 records[len] = (record, (word >> 32) as u32);
                 len += 1;
             }
         }
-        Listed {
+        LeafKeys {
             leaf: self,
             records,
             len,
@@ -39,14 +41,16 @@ impl Leaf {
     }
 
     /// Returns the keys of the leaf in ascending order.
-    pub(in crate::kvs::index) fn sorted(&self) -> Listed<'_> {
+    pub(in crate::kvs::index) fn sorted(&self) -> LeafKeys<'_> {
         let mut listed = self.listed();
         let records = &mut listed.records[..listed.len];
-        let mut keyed = [(0, At(0), 0); LEAF_MAX];
+
+        let mut keyed = [(0, RecordAt::NONE, 0); LEAF_MAX];
         let keyed = &mut keyed[..records.len()];
         for (keyed, &(record, print)) in keyed.iter_mut().zip(&*records) {
             *keyed = (self.key_head(record), record, print);
         }
+
         self.sort(keyed);
         for (to, &(_, record, print)) in records.iter_mut().zip(&*keyed) {
             *to = (record, print);
@@ -56,21 +60,23 @@ impl Leaf {
 
     /// Sorts records by their keys. The first element of each tuple is the [`Leaf::key_head`] of
     /// the record.
-    pub(super) fn sort<T>(&self, keyed: &mut [(u64, At, T)]) {
+    pub(super) fn sort<T>(&self, keyed: &mut [(u64, RecordAt, T)]) {
         keyed.sort_unstable_by(|(head, record, _), (other, other_record, _)| {
             head.cmp(other)
                 .then_with(|| self.compare_keys(*record, *other_record))
         });
     }
 
-    pub(super) fn compare_keys(&self, one: At, other: At) -> Order {
-        let [a, b] = [one, other].map(|record| self.links(record));
+    pub(super) fn compare_keys(&self, one: RecordAt, other: RecordAt) -> Order {
+        let a = self.links(one);
+        let b = self.links(other);
         if b.key_len == LONG {
             return self.compare_key(one, &self.long_key(b.key_at));
         }
         if a.key_len == LONG {
             return self.compare_keys(other, one).reverse();
         }
+
         let words = a.key_len.min(b.key_len).div_ceil(8) as u32;
         (0..words)
             .map(|word| self.word(a.key_at + word))
@@ -79,11 +85,12 @@ impl Leaf {
     }
 
     /// Compares the key of `record` with `key`.
-    pub(in crate::kvs::index) fn compare_key(&self, record: At, key: &[u8]) -> Order {
+    pub(in crate::kvs::index) fn compare_key(&self, record: RecordAt, key: &[u8]) -> Order {
         let links = self.links(record);
         if links.key_len == LONG {
             return self.long_key(links.key_at)[..].cmp(key);
         }
+
         let len = key.len() as u64;
         let words = links.key_len.min(len).div_ceil(8) as usize;
         let stored = (links.key_at..).map(|at| self.word(at));
@@ -94,7 +101,7 @@ impl Leaf {
     }
 
     /// Returns the first eight bytes of a key as a number that sorts like the bytes.
-    pub(super) fn key_head(&self, record: At) -> u64 {
+    pub(super) fn key_head(&self, record: RecordAt) -> u64 {
         let links = self.links(record);
         match links.key_len {
             0 => 0,
@@ -104,17 +111,18 @@ impl Leaf {
     }
 }
 
-impl Listed<'_> {
+impl LeafKeys<'_> {
     pub(in crate::kvs::index) fn len(&self) -> usize {
         self.len
     }
 
-    pub(in crate::kvs::index) fn records(&self) -> impl Iterator<Item = At> + '_ {
+    pub(in crate::kvs::index) fn records(&self) -> impl Iterator<Item = RecordAt> + '_ {
         self.records[..self.len].iter().map(|&(record, _)| record)
     }
 
     pub(in crate::kvs::index) fn key(&self, at: usize) -> Bytes {
-        self.leaf.key(self.records[at].0)
+        let (record, _) = self.records[at];
+        self.leaf.key(record)
     }
 
     /// Returns whether any key has older versions besides its newest one.
@@ -128,7 +136,7 @@ impl Listed<'_> {
     pub(in crate::kvs::index) fn words(&self, from: usize, to: usize) -> usize {
         self.records[from..to]
             .iter()
-            .map(|(record, _)| RECORD + stored_key_words(self.leaf.links(*record).key_len))
+            .map(|(record, _)| RECORD_WORDS + stored_key_words(self.leaf.links(*record).key_len))
             .sum()
     }
 
