@@ -14,7 +14,7 @@ use storage::kvs::{
 };
 use storage::{Batch, Checkpoint, Engine, Error, KeyRange, Reader};
 
-use crate::support::{self, DIR, Map, content, has_extension, open_with, segments};
+use crate::support::{self, DIR, Map, content, fault_points, has_extension, open_with, segments};
 
 fn options(fs: &FaultFs) -> Options {
     Options {
@@ -185,7 +185,7 @@ fn repair_after_any_flipped_bit_keeps_all_other_records() {
         let mut torn = 0;
         for path in files(&sample) {
             let bytes = sample.read(&path).unwrap();
-            for offset in 0..bytes.len() as u64 {
+            for offset in fault_points(0..bytes.len() as u64) {
                 let fs = sample.fork();
                 fs.flip_bit(&path, offset, (offset % 8) as u8);
                 let context = format!("{} at {offset}, closed: {closed}", path.display());

@@ -12,7 +12,9 @@ use storage::{
     Batch, Checkpoint, Durability, Engine, Error, KeyRange, Reader, Snapshots, SyncPolicy,
 };
 
-use crate::support::{DIR, Map, apply, content, open, open_with, options, segments};
+use crate::support::{
+    DIR, Map, apply, content, fault_points, open, open_with, options, segments, test_size,
+};
 
 fn random_key(random: &mut SplitMix64) -> Bytes {
     Bytes::from(format!("key{:02}", random.below(24)))
@@ -165,7 +167,7 @@ fn cut_power_everywhere(
     let outcome = workload(&whole, seed, 60, sync);
     assert!(outcome.finished);
     assert!(outcome.compacted > 5, "{} compacted", outcome.compacted);
-    for at in 1..=whole.operations() {
+    for at in fault_points(1..=whole.operations()) {
         let disk = FaultFs::new();
         disk.crash_at(at);
         let outcome = workload(&disk, seed, 60, sync);
@@ -207,7 +209,7 @@ fn power_loss_without_syncs_leaves_an_earlier_state() {
 
 #[test]
 fn acknowledged_batches_survive_torn_writes() {
-    for seed in 100..140 {
+    for seed in 100..test_size(106, 140) {
         let whole = FaultFs::new();
         assert!(workload(&whole, seed, 40, SyncPolicy::Always).finished);
         let operations = whole.operations();

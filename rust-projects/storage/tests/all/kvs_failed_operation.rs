@@ -12,7 +12,7 @@ use storage::file::fault::{CrashMode, Fault, FaultFs, Operation, SplitMix64};
 use storage::kvs::{self, LogEngine};
 use storage::{Batch, Durability, Engine, Error, Op, Reader};
 
-use crate::support::{self, Map, apply, content, has_extension, open};
+use crate::support::{self, Map, apply, content, fault_points, has_extension, open};
 
 const KEYS: u64 = 24;
 
@@ -118,7 +118,7 @@ fn fail_each(fault: Fault) {
     assert!(whole.engine().stats().compacted_segments > 3);
     let operations = whole.disk.operations();
     assert!(operations > 300, "{operations} operations");
-    for at in 1..=operations {
+    for at in fault_points(1..=operations) {
         let disk = FaultFs::new();
         disk.fail_nth(at, fault, changes_disk);
         let mut run = Run::new(disk.clone());

@@ -15,7 +15,7 @@ use storage::{
 
 use crate::contract::Subject;
 use crate::contract::engines::*;
-use crate::support::{Map, apply};
+use crate::support::{Map, apply, test_size};
 
 type Snapshot = Box<dyn Reader + Send + Sync>;
 
@@ -272,7 +272,7 @@ macro_rules! model {
 
             proptest! {
                 #![proptest_config(ProptestConfig {
-                    cases: $cases,
+                    cases: test_size($cases / 4, $cases),
                     failure_persistence: None,
                     ..ProptestConfig::default()
                 })]

@@ -10,7 +10,7 @@ use storage::file::fault::{CrashMode, Fault, FaultFs, Operation, Tearing};
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Durability, Engine, Error, KeyRange, Op, Reader, Snapshots, SyncPolicy};
 
-use crate::support::{self, Map, apply, content, open_with};
+use crate::support::{self, Map, apply, content, open_with, test_size};
 
 /// Maximum number of open snapshots.
 const SNAPSHOTS: usize = 3;
@@ -254,7 +254,7 @@ impl Run {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() { 200 } else { 20 },
+        cases: test_size(20, 200),
         max_shrink_iters: 300,
         failure_persistence: None,
         ..ProptestConfig::default()

@@ -937,6 +937,10 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(
+            if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() { 256 } else { 32 }
+        ))]
+
         #[test]
         fn index_behaves_like_an_ordered_map(
             steps in prop::collection::vec(step(), 1..3000),
