@@ -14,7 +14,7 @@ use storage::kvs::{
 };
 use storage::{Batch, Checkpoint, Engine, Error, KeyRange, Reader};
 
-use crate::support::{self, DIR, Map, content, has_extension, open_with, segments};
+use crate::support::{self, DIR, Map, content, fault_points, has_extension, open_with, segments};
 
 fn options(fs: &FaultFs) -> Options {
     Options {
@@ -120,7 +120,7 @@ fn header(bytes: &[u8]) -> Header {
 /// Returns the offsets at which each frame of a segment begins and ends.
 fn frames(bytes: &[u8]) -> Vec<(u64, u64)> {
     let mut frames = Vec::new();
-    segment::scan(bytes, &header(bytes), false, |frame| {
+    segment::scan(bytes, &header(bytes), segment::AtDamage::Stop, |frame| {
         frames.push((frame.offset, frame.offset + frame.frame_len() as u64));
     });
     frames
@@ -143,7 +143,7 @@ fn keys_touched(bytes: &[u8], hit: impl Fn(u64, u64) -> bool) -> BTreeSet<Bytes>
     let new = (0..10).map(|number| format!("new{number:02}"));
     let keys: Vec<Bytes> = old.chain(new).map(Bytes::from).collect();
     let mut touched = BTreeSet::new();
-    segment::scan(bytes, &header(bytes), false, |frame| {
+    segment::scan(bytes, &header(bytes), segment::AtDamage::Stop, |frame| {
         if hit(frame.offset, frame.offset + frame.frame_len() as u64) {
             touched.extend(keys.iter().filter(|key| touches(&frame, key)).cloned());
         }
@@ -156,7 +156,7 @@ fn keys_touched(bytes: &[u8], hit: impl Fn(u64, u64) -> bool) -> BTreeSet<Bytes>
 fn may_be_torn(bytes: &[u8], offset: u64) -> bool {
     let mut hit = None;
     let mut durable = 0;
-    segment::scan(bytes, &header(bytes), false, |frame| {
+    segment::scan(bytes, &header(bytes), segment::AtDamage::Stop, |frame| {
         let end = frame.offset + frame.frame_len() as u64;
         if (frame.offset..end).contains(&offset) {
             hit = Some(frame.offset);
@@ -185,7 +185,7 @@ fn repair_after_any_flipped_bit_keeps_all_other_records() {
         let mut torn = 0;
         for path in files(&sample) {
             let bytes = sample.read(&path).unwrap();
-            for offset in 0..bytes.len() as u64 {
+            for offset in fault_points(0..bytes.len() as u64) {
                 let fs = sample.fork();
                 fs.flip_bit(&path, offset, (offset % 8) as u8);
                 let context = format!("{} at {offset}, closed: {closed}", path.display());
