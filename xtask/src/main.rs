@@ -2,6 +2,7 @@
 
 mod book;
 mod edges;
+mod install;
 mod links;
 mod metadata;
 mod planted;
@@ -18,6 +19,7 @@ use crate::run::Error;
 
 const EXAMPLES: &str = "\
 Examples:
+  cargo xtask install         build all programs into target/bin
   cargo xtask fix             format the code and its comments
   cargo xtask planted s6      add the known bugs of row S6 and check that tests fail";
 
@@ -31,6 +33,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
+    /// Build all programs, and copy them into one directory
+    Install(install::Arguments),
     /// Format the code and apply clippy's safe suggestions
     Fix,
     /// Check the dependencies between crates against the table in `xtask/src/edges.rs`
@@ -52,6 +56,7 @@ enum Verb {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().verb {
+        Verb::Install(arguments) => install::run(&arguments),
         Verb::Fix => run::fix(),
         Verb::Edges => edges::run(),
         Verb::Tidy => tidy::run(),

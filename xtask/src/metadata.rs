@@ -10,6 +10,8 @@ use crate::run::{Error, doing, output};
 #[derive(Debug, Deserialize)]
 pub(crate) struct Metadata {
     pub(crate) packages: Vec<Package>,
+    /// The ids of the crates that Cargo selects without `--package`.
+    pub(crate) workspace_default_members: Vec<String>,
 }
 
 /// A crate of the workspace.

@@ -150,6 +150,7 @@ impl Scratch {
             .current_dir(folder)
             .stdout(output)
             .stderr(Stdio::null())
+            .env("KEYPROOF_FULL_TESTS", "1")
             .envs(seeds.map(|seeds| (SEEDS_VARIABLE, seeds.to_string())))
             .spawn()
             .map_err(doing(format!("run {}", program.executable.display())))?;
@@ -191,10 +192,11 @@ impl Scratch {
                 "--no-run",
                 "--message-format=json-render-diagnostics",
             ])
-            .args(["--package", package])
+            .args(["--package", package, "--all-features"])
             .args(test.target())
             .current_dir(&self.sources)
             .env("CARGO_TARGET_DIR", &self.target)
+            .env("CARGO_INCREMENTAL", "1")
             .stderr(Stdio::piped())
             .output()
             .map_err(doing("run `cargo test`"))?;
