@@ -3,6 +3,7 @@
 mod book;
 mod cycles;
 mod edges;
+mod install;
 mod links;
 mod metadata;
 mod planted;
@@ -19,6 +20,7 @@ use crate::run::Error;
 
 const EXAMPLES: &str = "\
 Examples:
+  cargo xtask install         build all programs into target/bin
   cargo xtask fix             format the code and its comments
   cargo xtask planted s6      add the known bugs of row S6 and check that tests fail";
 
@@ -32,6 +34,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
+    /// Build all programs, and copy them into one directory
+    Install(install::Arguments),
     /// Format the code and apply clippy's safe suggestions
     Fix,
     /// Check for forbidden dependencies between crates, and for import cycles between modules
@@ -53,6 +57,7 @@ enum Verb {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().verb {
+        Verb::Install(arguments) => install::run(&arguments),
         Verb::Fix => run::fix(),
         Verb::Edges => edges::run(),
         Verb::Tidy => tidy::run(),
