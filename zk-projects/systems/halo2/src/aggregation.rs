@@ -39,7 +39,7 @@ pub fn circuit(builder: &mut Builder, inner: &InnerKey, proofs: &[Proof]) -> Res
 }
 
 /// Adds the circuit with dummy proofs. The constraints do not depend on the proofs.
-fn blank(builder: &mut Builder, inner: &InnerKey, count: usize) -> Result<()> {
+pub fn blank(builder: &mut Builder, inner: &InnerKey, count: usize) -> Result<()> {
     let dummy = Proof {
         public: vec![0.into(); inner.inputs],
         bytes: snark::dummy(&inner.protocol),

@@ -188,15 +188,18 @@ pub fn circuit(builder: &mut Builder, previous: &Previous, amount: Fr) -> Result
     Ok(())
 }
 
+/// Adds the circuit with a dummy proof. The constraints do not depend on the proof.
+pub fn blank(builder: &mut Builder) -> Result<()> {
+    let previous = Previous::none(Fr::zero(), G1Affine::generator())?;
+    circuit(builder, &previous, Fr::zero())
+}
+
 /// Creates the keys in `directory`, or continues an interrupted setup. Without `ptau` they are
 /// insecure. Prints the progress on standard error.
 pub fn setup(directory: &Path, ptau: Option<&Path>) -> Result<Key> {
     let _lock = outer::lock(directory)?;
     let origin = reference::create(directory, ptau, &[SHAPE.k])?;
-    let blank = Previous::none(Fr::zero(), G1Affine::generator())?;
-    Key::create(directory, origin, Kind::Recursion, SHAPE, &|builder| {
-        circuit(builder, &blank, Fr::zero())
-    })
+    Key::create(directory, origin, Kind::Recursion, SHAPE, &blank)
 }
 
 /// Proves the step after `previous`, or the first step, with the keys of [`setup`]. Verifies the

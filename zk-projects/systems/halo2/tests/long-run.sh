@@ -1,6 +1,6 @@
 #!/bin/sh
 # Creates the proofs in tests/stored/aggregation and tests/stored/recursion again, attacks both
-# circuits, and runs the tests of the stored proofs. A stopped run continues in the same directory.
+# circuits, and records their digests. A stopped run continues in the same directory.
 # After a change of a circuit, use a new directory. For tests/stored/rollup, see all/rollup.rs.
 set -eu
 mkdir -p "${1:?usage: long-run.sh DIRECTORY}"
@@ -9,6 +9,15 @@ cd "$(dirname "$0")"
 
 halo2() { cargo run --quiet --release -p zk-prove-halo2 -- "$@"; }
 attacks() { cargo run --quiet --release -p zk-prove-halo2 --example attacks -- "$@"; }
+tests() { cargo test --release -p zk-prove-halo2 --test all -- "$@"; }
+
+# The keys and proofs of a stopped run are kept, so they must belong to the same circuits.
+(export KEYPROOF_RECORD_CIRCUITS="$work/circuits-now" && tests digests::aggregation digests::recursion)
+[ -d "$work/aggregation" ] || cp -R "$work/circuits-now/." "$work/circuits"
+if ! diff -r "$work/circuits" "$work/circuits-now"; then
+    echo "$work contains a run for other circuits: choose a new directory" >&2
+    exit 1
+fi
 
 attacks aggregation
 halo2 aggregation demo --proofs 4 --out "$work/aggregation"
@@ -27,4 +36,7 @@ cp -R "$work/aggregation/all" stored/aggregation
 cp -R "$work"/recursion/step-[123] stored/recursion
 
 attacks recursion
-KEYPROOF_FULL_TESTS=1 cargo test --release -p zk-prove-halo2 --test all stored::
+(export KEYPROOF_FULL_TESTS=1 && tests stored::)
+
+# Record the circuits only after they have withstood all attacks.
+cp -R "$work/circuits/." stored

@@ -3,6 +3,7 @@
 
 mod cli;
 mod contract;
+mod digests;
 mod lookup;
 mod outer;
 mod proofs;

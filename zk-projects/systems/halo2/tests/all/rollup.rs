@@ -1,7 +1,12 @@
 //! A stored aggregate of rollup batches in the contracts.
 //!
 //! To replace it, follow `zk-projects/rollup/aggregation.md`. Copy `key.json` from the operator's
-//! keys, and save `cast tx HASH input` of the operator's last transaction as `settle.hex`.
+//! keys, and save `cast tx HASH input` of the operator's last transaction as `settle.hex`. Then
+//! record the circuits:
+//!
+//! ```sh
+//! KEYPROOF_RECORD_CIRCUITS=tests/stored cargo test -p zk-prove-halo2 digests::rollup
+//! ```
 
 use std::fs;
 use std::path::Path;

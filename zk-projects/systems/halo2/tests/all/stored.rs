@@ -20,7 +20,7 @@ use crate::cli::run;
 const R: U256 = U256::from_limbs(Fr::MODULUS.0);
 const VALID: [(&str, &str); 2] = [("aggregation", "all"), ("recursion", "step-3")];
 
-fn stored(kind: &str) -> PathBuf {
+pub(crate) fn stored(kind: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/stored")
         .join(kind)
