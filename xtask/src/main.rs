@@ -2,13 +2,13 @@
 
 mod book;
 mod edges;
+mod generated;
 mod links;
 mod metadata;
 mod planted;
 mod run;
 mod sol;
 mod tidy;
-mod wasm;
 
 use std::process::ExitCode;
 
@@ -35,7 +35,7 @@ enum Verb {
     Fix,
     /// Check the dependencies between crates against the table in `xtask/src/edges.rs`
     Edges,
-    /// Check the format, links in Markdown, and that planted bugs still apply
+    /// Check the format, links in Markdown, generated files, and that planted bugs still apply
     Tidy,
     /// Plant each bug of `xtask/planted/` in a copy of the workspace and check that its tests fail
     Planted(planted::Arguments),
@@ -45,9 +45,11 @@ enum Verb {
     /// Compile the contracts with solc into smart-contracts/artifacts (needs Node, and `npm ci`
     /// there)
     Sol(sol::Arguments),
-    /// Compile the prover for browsers into zk-projects/browser/package (needs the
-    /// target wasm32-unknown-unknown)
-    Wasm(wasm::Arguments),
+    /// Compile programs that are checked in, and record their sources for `tidy`
+    Generate {
+        /// The programs to compile
+        artifact: generated::Artifact,
+    },
 }
 
 fn main() -> ExitCode {
@@ -57,7 +59,7 @@ fn main() -> ExitCode {
         Verb::Tidy => tidy::run(),
         Verb::Planted(arguments) => planted::run(&arguments),
         Verb::Book => book::build(),
-        Verb::Wasm(arguments) => wasm::run(&arguments),
+        Verb::Generate { artifact } => generated::generate(artifact),
         Verb::Sol(arguments) => sol::run_verb(&arguments),
     };
     match outcome {

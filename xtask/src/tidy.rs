@@ -1,15 +1,17 @@
-//! `cargo xtask tidy`: checks the format, links in Markdown, and that planted bugs still apply.
+//! `cargo xtask tidy`: checks the format, links in Markdown, generated files, and that planted bugs
+//! still apply.
 
 use std::path::{Path, PathBuf};
 
 use crate::metadata::Metadata;
 use crate::run::{Error, output, read, report, root, rustfmt};
-use crate::{links, planted};
+use crate::{generated, links, planted};
 
 /// Checks all files that git does not ignore.
 pub(crate) fn run() -> Result<(), Error> {
     let metadata = Metadata::read()?;
     let mut findings = planted::findings(&metadata)?;
+    findings.extend(generated::findings()?);
     for file in files()? {
         if file.extension().is_some_and(|extension| extension == "md") {
             findings.extend(links::findings(&file, &read(&file)?, content));

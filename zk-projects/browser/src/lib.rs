@@ -1,4 +1,4 @@
-//! The prover as WebAssembly. `cargo xtask wasm` compiles it to `package/prover.wasm`, and
+//! The prover as WebAssembly. `cargo xtask generate wasm` compiles it to `package/prover.wasm`, and
 //! `package/instance.js` calls it.
 //!
 //! The program imports nothing, so it cannot reach the network or the page. A call has three steps:

@@ -10,7 +10,7 @@ const zlib = require('zlib');
 
 function loadCompiler() {
   try {
-    return require(require.resolve('@noir-lang/noir_wasm', { paths: [process.cwd()] }));
+    return require(require.resolve('@noir-lang/noir_wasm', { paths: [process.cwd(), __dirname] }));
   } catch {
     console.error('cannot find the compiler: run `npm install @noir-lang/noir_wasm@1.0.0-beta.26` in this directory');
     process.exit(2);

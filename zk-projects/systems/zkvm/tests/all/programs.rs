@@ -1,8 +1,6 @@
 //! The programs, run in the zkVM without a proof.
 
-use std::io::Write;
 use std::ops::Bound;
-use std::process::Command;
 
 use guest::segment::{Invalid, last_value};
 use proptest::prelude::*;
@@ -125,28 +123,4 @@ fn preimage_program_outputs_the_digest_of_its_whole_input() {
         assert_eq!(journal(Statement::Preimage, &input), Some(claim.journal()));
     }
     assert!(Claim::preimage(&vec![7; guest::MAX_INPUT_BYTES + 1]).is_err());
-}
-
-#[test]
-fn committed_programs_match_their_source() {
-    let (script, out) = (
-        concat!(env!("CARGO_MANIFEST_DIR"), "/guest/build"),
-        tempfile::tempdir().unwrap(),
-    );
-    let built = Command::new(script).arg(out.path()).output().unwrap();
-    let errors = String::from_utf8_lossy(&built.stderr);
-    if errors.contains("rustup component add rust-src") {
-        // The test runner would hide the output of `eprintln`.
-        let line = b"SKIPPED: rust-src is not installed: committed_programs_match_their_source\n";
-        std::io::stderr().write_all(line).unwrap();
-        return;
-    }
-    assert!(built.status.success(), "{errors}");
-    for (name, statement) in [
-        ("preimage", Statement::Preimage),
-        ("last-value", Statement::LastValue),
-    ] {
-        let is_equal = std::fs::read(out.path().join(name)).unwrap() == statement.elf();
-        assert!(is_equal, "{name} has changed: run guest/build");
-    }
 }
