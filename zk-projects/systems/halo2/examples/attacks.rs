@@ -23,13 +23,14 @@ use zk_prove_halo2::reference::{self, Params};
 use zk_prove_halo2::snark::{self, ACCUMULATOR_LIMBS};
 use zk_prove_halo2::{Proof, aggregation, inner};
 
+/// The result of an attack.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Outcome {
+enum Verdict {
     Accepted,
     FalseAccumulator,
     NotSatisfied,
 }
-use Outcome::{Accepted, FalseAccumulator, NotSatisfied};
+use Verdict::{Accepted, FalseAccumulator, NotSatisfied};
 
 fn main() -> Result<()> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
@@ -42,9 +43,10 @@ fn main() -> Result<()> {
     }
 }
 
+/// Fills `circuit`, and fails unless the verdict is `expected`. `decide` checks the accumulator.
 fn expect(
     name: &str,
-    expected: Outcome,
+    expected: Verdict,
     shape: Shape,
     circuit: impl FnOnce(&mut Builder) -> Result<()>,
     decide: impl FnOnce(&[Fr]) -> Result<()>,
@@ -52,12 +54,14 @@ fn expect(
     let mut builder = shape.builder();
     circuit(&mut builder)?;
     let instance = outer::instance(&builder);
+
     let found = if decide(&instance).is_err() {
         FalseAccumulator
     } else {
         let verified = MockProver::run(shape.k, &builder, vec![instance])?.verify();
         verified.map_or(NotSatisfied, |()| Accepted)
     };
+
     println!("{name}: {found:?}");
     ensure!(found == expected, "expected {expected:?}");
     Ok(())
@@ -66,10 +70,12 @@ fn expect(
 /// Returns a valid proof of a circuit with the same gates, but for a tree of one level.
 fn proof_of_another_circuit(params: &Params) -> Result<Proof> {
     let (mut public, private) = Membership::example(&mut OsRng);
-    let (layout, mut table) = (Layout::new(1), Table::new(&private, public.scope));
+    let layout = Layout::new(1);
+    let mut table = Table::new(&private, public.scope);
     let root = layout.levels[0].result;
     table.0.drain(root + 1..keys::layout().nullifier.first);
     public.root = table.0[root][0];
+
     let circuit = MembershipCircuit {
         layout,
         table: Some(table),
@@ -82,13 +88,16 @@ fn attack_aggregation() -> Result<()> {
     let params = &reference::insecure(&[K])[0];
     let key = keys::inner_key(params)?;
     let shape = aggregation::shape(&key, 2)?;
+
     let (public, private) = Membership::example(&mut OsRng);
     let valid = keys::prove_inner(params, &public, &private)?;
     let other = proof_of_another_circuit(params)?;
-    let [mut nullifier, mut opening] = [valid.clone(), valid.clone()];
+    let mut nullifier = valid.clone();
     nullifier.public[1] = 1.into();
+    let mut opening = valid.clone();
     let last = valid.bytes.len() - 32;
     opening.bytes.copy_within(..32, last);
+
     for (name, expected, proofs) in [
         ("valid proofs", Accepted, [&valid, &valid]),
         ("false nullifier", FalseAccumulator, [&nullifier, &valid]),
@@ -115,9 +124,12 @@ fn attack_recursion() -> Result<()> {
             key.check_accumulator(instance)
         })
     };
-    let (valid, one) = (read("step-1")?, Fr::one());
+
+    let valid = read("step-1")?;
+    let one = Fr::one();
     check("valid step", Accepted, &valid, one)?;
     check("negative amount", NotSatisfied, &valid, -one)?;
+
     for (name, expected, state) in [
         ("valid first step", Accepted, [0, 0, 0]),
         ("first step with a total", NotSatisfied, [0, 9, 0]),
@@ -134,14 +146,17 @@ fn attack_recursion() -> Result<()> {
         };
         check(name, expected, &previous, one)?;
     }
+
     let other = Previous {
         key: one,
         ..valid.clone()
     };
     check("another key", FalseAccumulator, &other, one)?;
+
     let mut forged = read("forged")?;
     check("step after a forged step", FalseAccumulator, &forged, one)?;
-    (forged.points, forged.scalars) = (valid.points, valid.scalars);
+    forged.points = valid.points;
+    forged.scalars = valid.scalars;
     check("replaced accumulator", FalseAccumulator, &forged, one)
 }
 
@@ -154,10 +169,9 @@ fn forge_aggregate(demo: &Path) -> Result<()> {
     let mut proofs: Vec<_> = (1..).map_while(member).collect();
     proofs.pop();
     proofs.push(proof_of_another_circuit(&params)?);
-    let (key, inner) = (
-        Key::load(&directory, aggregation::PROTOCOL)?,
-        keys::inner_key(&params)?,
-    );
+
+    let key = Key::load(&directory, aggregation::PROTOCOL)?;
+    let inner = keys::inner_key(&params)?;
     let proof = key.prove(&directory, &|builder| {
         aggregation::circuit(builder, &inner, &proofs)
     })?;

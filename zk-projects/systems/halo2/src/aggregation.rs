@@ -25,6 +25,7 @@ pub fn circuit(builder: &mut Builder, inner: &InnerKey, proofs: &[Proof]) -> Res
     let range = builder.range_chip();
     let field = verifier::field_chip(&range);
     let curve = &Curve::new(&field);
+
     let key = builder.main(0).load_constant(inner.digest);
     let mut claims = Vec::new();
     for Proof { public, bytes } in proofs {
@@ -33,6 +34,7 @@ pub fn circuit(builder: &mut Builder, inner: &InnerKey, proofs: &[Proof]) -> Res
         claims.push(claim);
         builder.assigned_instances[0].extend(public);
     }
+
     let accumulator = verifier::accumulate(builder, curve, claims, &[]);
     builder.assigned_instances[0].extend(accumulator.cells());
     Ok(())
@@ -68,10 +70,13 @@ pub fn setup(
         .try_into()
         .context("there are too many inner proofs")?;
     let _lock = outer::lock(directory)?;
+
     let shape = progress::step("counting the cells", || {
-        shape(&inner(&reference::insecure(&[inner_k])[0])?, count)
+        let temporary = &reference::insecure(&[inner_k])[0];
+        shape(&inner(temporary)?, count)
     })?;
     shape.announce();
+
     let origin = reference::create(directory, ptau, &[inner_k, shape.k])?;
     let inner = inner(&reference::load(directory, inner_k)?)?;
     let inputs = inner
@@ -91,7 +96,8 @@ pub fn setup(
 /// Creates an aggregate with the keys of [`setup`], and verifies it. Refuses wrong inner proofs
 /// before the long work begins.
 pub fn prove(directory: &Path, inner: &InnerKey, proofs: &[Proof]) -> Result<Proof> {
-    let (key, name) = (Key::load(directory, PROTOCOL)?, directory.display());
+    let key = Key::load(directory, PROTOCOL)?;
+    let name = directory.display();
     let count = match key.kind {
         Kind::Aggregation {
             proofs,
@@ -100,6 +106,7 @@ pub fn prove(directory: &Path, inner: &InnerKey, proofs: &[Proof]) -> Result<Pro
         } if digest == inner.digest => usize::from(proofs),
         _ => bail!("the keys in {name} are for another inner circuit: run `setup` again"),
     };
+
     let given = proofs.len();
     ensure!(
         given == count,
@@ -110,6 +117,7 @@ pub fn prove(directory: &Path, inner: &InnerKey, proofs: &[Proof]) -> Result<Pro
             .verify(proof)
             .with_context(|| format!("proof {number} of {count} is refused"))?;
     }
+
     key.shape.announce();
     let proof = key.prove(directory, &|builder| circuit(builder, inner, proofs))?;
     key.verify(&proof)
@@ -123,9 +131,13 @@ pub fn contract(key: &Key) -> Result<String> {
         key.kind != Kind::Recursion,
         "a recursive proof has no contract"
     );
-    let (mut protocol, inputs) = (key.protocol()?, key.kind.public_inputs());
+
+    // With the cells of the accumulator, the generated code includes it in its pairing.
+    let mut protocol = key.protocol()?;
+    let inputs = key.kind.public_inputs();
     let limbs = (inputs..inputs + ACCUMULATOR_LIMBS).map(|row| (0, row));
     protocol.accumulator_indices = vec![limbs.collect()];
+
     let contract = Contract {
         title: "an aggregate of proofs",
         names: "those of the inner proofs, in order",

@@ -70,10 +70,12 @@ impl Columns {
         let constraint = |i: usize| {
             let sum = state[i].clone() + constants[i].clone();
             let power = sum.clone().square().square() * sum;
+            // A partial round applies the S-box only to the first number.
             let after_sbox = match i {
                 0 => any.clone() * power,
                 _ => full.clone() * power + (any.clone() - full.clone()) * state[i].clone(),
             };
+
             // A column beyond the width of a hash has no row in its matrix, and is constrained to
             // be 0.
             let matrices = widths.iter().zip(&inverses).filter(|(_, m)| i < m.len());
@@ -140,12 +142,16 @@ impl MembershipCircuit {
         for level in levels {
             region.assign_fixed(columns.link, level.first - 1, Fr::one());
         }
+
         let cells = self.assign_state(columns, region);
         // The gate `link` constrains this cell to be 0.
         let zero = cells[levels[0].first][0];
         region.constrain_equal(cells[leaf.first][0], zero);
         region.constrain_equal(cells[nullifier.first][0], zero);
+
+        // Both hashes have the same secret.
         region.constrain_equal(cells[leaf.first][1], cells[nullifier.first][1]);
+
         let root = cells[levels[levels.len() - 1].result][0];
         [root, cells[nullifier.result][0], cells[nullifier.first][2]]
     }
@@ -167,6 +173,7 @@ impl Circuit<Fr> for MembershipCircuit {
         // Without this, halo2-axiom silently assumes a degree of at most 5. The mock prover then
         // succeeds, but every proof is invalid.
         system.set_minimum_degree(DEGREE);
+
         let columns = Columns {
             state: [(); COLUMNS].map(|()| system.advice_column()),
             constants: [(); COLUMNS].map(|()| system.fixed_column()),
@@ -175,10 +182,13 @@ impl Circuit<Fr> for MembershipCircuit {
             link: system.fixed_column(),
             public: system.instance_column(),
         };
+
+        // Only the first three columns have cells in copy constraints.
         for column in &columns.state[..3] {
             system.enable_equality(*column);
         }
         system.enable_equality(columns.public);
+
         system.create_gate("round", |cells| columns.round(cells));
         system.create_gate("link", |cells| columns.link(cells));
         columns
@@ -200,10 +210,13 @@ impl Circuit<Fr> for MembershipCircuit {
 /// pivot is 0.
 fn inverse(matrix: &[Vec<ark_bn254::Fr>]) -> Vec<Vec<ark_bn254::Fr>> {
     let size = matrix.len();
+
+    // Row operations turn `[matrix | identity]` into `[identity | inverse]`.
     let mut rows = matrix.to_vec();
     for (i, row) in rows.iter_mut().enumerate() {
         row.extend((0..size).map(|j| ark_bn254::Fr::from(i == j)));
     }
+
     for i in 0..size {
         let scale = rows[i][i].inverse().expect("Poseidon's matrix is MDS");
         let pivot: Vec<_> = rows[i].iter().map(|x| *x * scale).collect();
@@ -215,5 +228,6 @@ fn inverse(matrix: &[Vec<ark_bn254::Fr>]) -> Vec<Vec<ark_bn254::Fr>> {
         }
         rows[i] = pivot;
     }
+
     rows.into_iter().map(|row| row[size..].to_vec()).collect()
 }

@@ -58,7 +58,8 @@ fn copied_word(line: &str) -> Option<(usize, usize)> {
 /// Replaces two patterns of the generated code by shorter ones. Without this, the contract for an
 /// aggregate of four proofs exceeds [`SIZE_LIMIT`].
 fn shorten(code: &str) -> String {
-    let (mut lines, mut result) = (code.lines().peekable(), Vec::new());
+    let mut lines = code.lines().peekable();
+    let mut result = Vec::new();
     while let Some(line) = lines.next() {
         if let Some((to, from)) = copied_word(line)
             && to != from + WORD
@@ -66,6 +67,7 @@ fn shorten(code: &str) -> String {
                 .next_if(|next| copied_word(next) == Some((to + WORD, from + WORD)))
                 .is_some()
         {
+            // Two lines copy adjacent words, and the second does not read what the first wrote.
             result.push(format!("mcopy({to:#x}, {from:#x}, 0x40)"));
         } else if let Some(rest) = line.strip_prefix("success := and(eq(staticcall")
             && let Some(arguments) = rest.strip_suffix(", 1), success)")
@@ -100,6 +102,8 @@ impl Contract<'_> {
         let loader = EvmLoader::new::<Fq, Fr>();
         let protocol = self.protocol.loaded(&loader);
         let key = snark::deciding_key(self.tau_g2);
+
+        // With this loader, the verifier emits code for each operation instead of computing it.
         let mut transcript = EvmTranscript::<_, Rc<EvmLoader>, _, _>::new(&loader);
         let instances = transcript.load_instances(protocol.num_instance.clone());
         Verifier::read_proof(&key, &protocol, &instances, &mut transcript)
@@ -131,19 +135,21 @@ impl Contract<'_> {
     /// Returns the Solidity source.
     pub(crate) fn source(&self) -> Result<String> {
         let generated = self.generate()?;
-        let start = generated.find("let success := true");
-        let body = start.zip(generated.rfind("// Revert if anything fails"));
-        let (start, end) = body.context("the generated contract has an unknown form")?;
+        let unknown = "the generated contract has an unknown form";
+        let start = generated.find("let success := true").context(unknown)?;
+        let end = generated
+            .rfind("// Revert if anything fails")
+            .context(unknown)?;
         let body = self.read_arguments(shorten(generated[start..end].trim_end()))?;
+
         // A precompiled contract would use all gas for a point that is not on the curve.
-        let (check, rejected) = (
-            "valid := and(valid, is_affine)",
-            hex::encode(selector(PROOF_REJECTED)),
-        );
+        let check = "valid := and(valid, is_affine)";
+        let rejected = hex::encode(selector(PROOF_REJECTED));
         let body = body.replace(
             check,
             &format!("{check}\nif iszero(valid) {{ fail(0x{rejected}) }}"),
         );
+
         let warning = match self.origin {
             Origin::Insecure => {
                 "/// @notice INSECURE development key: the person who created it can forge proofs.\n"
@@ -206,6 +212,7 @@ pub fn compile(compiler: &str, source: &str) -> Result<Vec<u8>> {
         "sources": { "verifier": { "content": source } },
         "settings": { "evmVersion": "cancun", "outputSelection": { "*": { "*": ["evm.bytecode.object"] } } },
     });
+
     // solcjs can exit before it has written all output to a pipe, so use files.
     let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
     let [input, output] = ["input", "output"].map(|name| directory.path().join(name));
@@ -217,6 +224,7 @@ pub fn compile(compiler: &str, source: &str) -> Result<Vec<u8>> {
         .status()
         .with_context(|| format!("cannot start {compiler}"))?;
     let output = fs::read_to_string(&output)?;
+
     // solcjs prints a line of text before the JSON.
     let json = &output[output.find('{').unwrap_or(0)..];
     let reply: Value = serde_json::from_str(json).context("the Solidity compiler failed")?;
@@ -263,6 +271,7 @@ impl Deployed {
             Ok(receipt) => return Ok(receipt.gas),
             Err(error) => error,
         };
+
         if let CallError::Reverted { data, .. } = &error {
             for name in [NOT_IN_FIELD, PROOF_REJECTED] {
                 ensure!(

@@ -36,7 +36,8 @@ impl InnerKey {
 
     /// Verifies a proof. The error is the reason why it is refused.
     pub fn verify(&self, proof: &Proof) -> Result<()> {
-        let (Proof { public, bytes }, hash) = (proof, Hash::Poseidon);
+        let Proof { public, bytes } = proof;
+        let hash = Hash::Poseidon;
         snark::check_sizes(public, self.inputs, bytes, hash.proof_bytes(&self.protocol))?;
         snark::verify(hash, &self.protocol, self.tau_g2, scalars(public), bytes)
     }
@@ -58,6 +59,7 @@ pub fn prove(
         &scalars(public),
         &mut bytes,
     )?;
+
     let key = InnerKey::new(params, key.get_vk(), public.len());
     let proof = Proof {
         public: public.to_vec(),

@@ -99,6 +99,7 @@ impl Keys {
             powers.starts_with(&K.to_le_bytes()),
             "the keys are for a circuit of another size: run `setup` again"
         );
+
         let parameters = ParamsKZG::read_custom(&mut powers, SerdeFormat::RawBytes)
             .context("the keys are damaged")?;
         let keys = Self::from_parameters(parameters, directory.origin())?;
@@ -157,6 +158,7 @@ impl Prover<'_> {
         Membership::check(public, private)?;
         let inputs = Membership::public_inputs(public);
         let circuit = circuit(Some(Table::new(private, public.scope)));
+
         let mut proof = Vec::new();
         snark::prove(
             Hash::Keccak,
@@ -166,8 +168,10 @@ impl Prover<'_> {
             &scalars(&inputs),
             &mut proof,
         )?;
-        let verified = self.keys.verify(&inputs, &proof);
-        verified.context("the new proof does not verify")?;
+
+        self.keys
+            .verify(&inputs, &proof)
+            .context("the new proof does not verify")?;
         Ok(proof)
     }
 }
@@ -206,6 +210,7 @@ pub fn parameters(powers: &Powers) -> ParamsKZG<Bn256> {
         let points = points.iter().map(|point| (base(point.x), base(point.y)));
         points.map(|(x, y)| G1Affine { x, y }).collect()
     };
+
     let tau_g2 = G2Affine {
         x: pair(powers.tau_g2.x),
         y: pair(powers.tau_g2.y),
@@ -213,6 +218,7 @@ pub fn parameters(powers: &Powers) -> ParamsKZG<Bn256> {
     let k = powers.g1.len().ilog2();
     let lagrange = powers.lagrange.as_deref();
     let lagrange = lagrange.map(|points| reorder(&convert(points), k));
+
     // `from_parts` is a method, but does not use the value on which it is called.
     let unused = ParamsKZG::<Bn256>::setup(1, OsRng);
     let g1 = convert(&powers.g1);
@@ -222,12 +228,15 @@ pub fn parameters(powers: &Powers) -> ParamsKZG<Bn256> {
 /// Reorders a Lagrange basis of snarkjs for Halo2. snarkjs and arkworks derive their root of unity
 /// from 5, Halo2 from 7.
 fn reorder(points: &[G1Affine], k: u32) -> Vec<G1Affine> {
-    let theirs = ark_bn254::Fr::get_root_of_unity(1 << k).map(scalar);
-    let ours = EvaluationDomain::<Fr>::new(1, k).get_omega();
-    let step = std::iter::successors(Some(Fr::one()), |power| Some(*power * ours))
+    let snarkjs_root = ark_bn254::Fr::get_root_of_unity(1 << k).map(scalar);
+    let halo2_root = EvaluationDomain::<Fr>::new(1, k).get_omega();
+
+    // With snarkjs_root = halo2_root^step, row i of snarkjs is row i * step of Halo2.
+    let step = std::iter::successors(Some(Fr::one()), |power| Some(*power * halo2_root))
         .take(points.len())
-        .position(|power| Some(power) == theirs)
+        .position(|power| Some(power) == snarkjs_root)
         .expect("both roots have the order 2^k");
+
     let mut reordered = points.to_vec();
     for (i, point) in points.iter().enumerate() {
         reordered[i * step % points.len()] = *point;

@@ -63,6 +63,7 @@ pub fn rounds(width: usize) -> impl Iterator<Item = Round> {
     let round = |full| move |constants| Round { full, constants };
     let full = parameters.full.iter().map(Vec::as_slice).map(round(true));
     let partial = parameters.partial.chunks(1).map(round(false));
+
     let half = FULL_ROUNDS / 2;
     let before = full.clone().take(half);
     before.chain(partial).chain(full.skip(half))
@@ -110,6 +111,7 @@ impl Table {
         let mut table = Self::default();
         let mut node = table.push_hash(vec![Fr::ZERO, private.secret]);
         for (level, siblings) in private.path.iter().enumerate() {
+            // Two bits of the position select one of the four children.
             let child = (private.position >> (2 * level) & 3) as usize;
             let (left, right) = siblings.split_at(child);
             node = table.push_hash([&[Fr::ZERO], left, &[node], right].concat());
@@ -129,6 +131,7 @@ impl Table {
             let mix = |row: &Vec<Fr>| row.iter().zip(&state).map(|(m, x)| *m * x).sum();
             state = matrix.iter().map(mix).collect();
         }
+
         let hash = state[0];
         self.0.push(state);
         hash

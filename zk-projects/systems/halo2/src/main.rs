@@ -149,6 +149,7 @@ fn main() -> ExitCode {
         eprintln!("zk-prove: Halo2 needs the instructions ADX and BMI2: use a newer processor");
         return ExitCode::FAILURE;
     }
+
     let result = match command {
         Command::Setup { ptau, out } => setup(ptau.as_deref(), &out),
         Command::Prove { keys, input, out } => prove(&keys, &input, &out),
@@ -170,6 +171,7 @@ fn setup(ptau: Option<&Path>, out: &Path) -> Result<Report> {
     progress("computing the keys");
     let keys = Keys::new(&powers)?;
     keys.save(out)?;
+
     let rows = keys::layout().rows();
     let text = format!(
         "merkle-proof: created keys for {rows} of {} rows in {}\npowers of tau: {}",
@@ -188,12 +190,14 @@ fn setup(ptau: Option<&Path>, out: &Path) -> Result<Report> {
 
 fn prove(keys: &Path, input: &Path, out: &Path) -> Result<Report> {
     let input = proof::input::read::<Membership>(&files::read_secret(input)?).context("input")?;
+
     progress("proving");
     let (keys, loading_ms) = timed(|| Keys::load(keys));
     let keys = keys?;
     let (prover, computing_ms) = timed(|| keys.prover());
     let (proof, proving_ms) = timed(|| prover?.prove(&input.public, &input.private));
     let proof = proof?;
+
     let public = json::write_public(&Membership::public_inputs(&input.public));
     let written = files::write_proof(out, PROTOCOL, &proof, &public)?;
     let loading_ms = (loading_ms + computing_ms).round();
@@ -201,7 +205,9 @@ fn prove(keys: &Path, input: &Path, out: &Path) -> Result<Report> {
 }
 
 fn verify(claim: &Claim) -> Result<Report> {
-    let (proof, keys) = (claim.read(PROTOCOL)?, Keys::load(&claim.keys)?);
+    let proof = claim.read(PROTOCOL)?;
+    let keys = Keys::load(&claim.keys)?;
+
     let (outcome, verifying_ms) = timed(|| keys.verify(&proof.public, &proof.bytes));
     let outcome = outcome.map(|()| format!("verified in {verifying_ms} ms"));
     let report = Report::verdict(&claim.proof, outcome).with("verifying_ms", verifying_ms);
@@ -216,10 +222,13 @@ fn call(claim: &Claim) -> Result<Report> {
 fn call_contract(claim: &Claim, protocol: &str, source: &str) -> Result<Report> {
     let proof = claim.read(protocol)?;
     let calldata = contract::calldata(&proof.public, &proof.bytes);
+
     progress("compiling the contract");
     let code = contract::compile(contract::compiler()?, source)?;
     let mut contract = Deployed::new(&code)?;
-    let (outcome, bytes) = (contract.call(&calldata), contract.code_bytes());
+    let bytes = contract.code_bytes();
+
+    let outcome = contract.call(&calldata);
     let gas = outcome.as_ref().ok().copied();
     let outcome =
         outcome.map(|gas| format!("{gas} gas; the contract has {bytes} of {SIZE_LIMIT} bytes"));
@@ -249,6 +258,7 @@ fn demo(json: bool) -> Result<Report> {
     let input = proof::input::write::<Membership>(&public, &private, true);
     demo.write("input.json", &input)?;
     demo.prove_and_verify("--input input.json")?;
+
     if let Err(reason) = contract::compiler() {
         eprintln!("The contract is skipped, because {reason}.");
     } else {

@@ -77,7 +77,8 @@ impl Kind {
         }
     }
 
-    /// A recursive circuit has one more cell: the digest of its own key.
+    /// Returns the length of the instance column. A recursive circuit has one more cell: the digest
+    /// of its own key.
     pub(crate) fn instance_cells(self) -> usize {
         self.public_inputs() + self.accumulator_cells() + usize::from(self == Self::Recursion)
     }
@@ -151,11 +152,13 @@ impl Key {
             eprintln!("keys: kept from an earlier run");
             return Ok(key);
         }
+
         progress::step("computing the keys", || {
             let params = reference::load(directory, shape.k)?;
             let mut builder = shape.builder().unknown(true);
             circuit(&mut builder)?;
             let proving = keygen_pk2(&params, &builder, false)?;
+
             let verifying = proving.get_vk();
             let key = Self {
                 kind,
@@ -167,6 +170,8 @@ impl Key {
                 tau_g2: params.s_g2(),
                 break_points: builder.break_points(),
             };
+
+            // Free the table before the proving key is encoded: both are large.
             drop(builder);
             checksum::write(
                 &directory.join(PROVING_KEY),
@@ -218,7 +223,7 @@ impl Key {
         directory: &Path,
         circuit: &dyn Fn(&mut Builder) -> Result<()>,
     ) -> Result<Proof> {
-        let (config, hash) = (self.shape.config(), self.kind.hash());
+        let config = self.shape.config();
         let mut builder = Builder::prover(config.clone(), self.break_points.clone());
         let (params, proving) = progress::step("loading the keys and filling the table", || {
             let bytes = checksum::read(&directory.join(PROVING_KEY))?;
@@ -234,19 +239,29 @@ impl Key {
         })?;
 
         let instance = instance(&builder);
-        let words = self.accumulator(&instance).iter().map(Fr::to_repr);
-        let mut bytes = words.flat_map(|word| word.into_iter().rev()).collect();
-        let (written, total) = (AtomicUsize::new(0), snark::commitments(&self.protocol()?));
-        let state = || {
+        let mut bytes = Vec::new();
+        for number in self.accumulator(&instance) {
+            bytes.extend(number.to_repr().into_iter().rev());
+        }
+
+        // Halo2 appends its proof to the accumulator.
+        let hash = self.kind.hash();
+        let written = AtomicUsize::new(0);
+        let total = snark::commitments(&self.protocol()?);
+        let status = || {
             let done = total.min(written.load(Relaxed) / hash.point_bytes());
             format!("proving: {done} of {total} commitments")
         };
-        let out = &mut Counting(&mut bytes, &written);
-        progress::watch(state, || {
+        let out = &mut CountingWriter {
+            bytes: &mut bytes,
+            written: &written,
+        };
+        progress::watch(status, || {
             snark::prove(hash, &params, &proving, builder, &instance, out)
         })?;
-        let public = instance[..self.kind.public_inputs()].iter();
-        let public = public
+
+        let public = instance[..self.kind.public_inputs()]
+            .iter()
             .map(|x| ark_ff::PrimeField::from_le_bytes_mod_order(&x.to_repr()))
             .collect();
         Ok(Proof { public, bytes })
@@ -258,28 +273,32 @@ impl Key {
 
     /// Splits a proof into the instance column and Halo2's proof.
     pub(crate) fn split<'a>(&self, proof: &'a Proof) -> Result<(Vec<Fr>, &'a [u8])> {
-        let parts = proof
+        let (words, rest) = proof
             .bytes
-            .split_at_checked(self.kind.accumulator_cells() * WORD);
-        let (words, rest) = parts.context("the proof is too short")?;
+            .split_at_checked(self.kind.accumulator_cells() * WORD)
+            .context("the proof is too short")?;
+
         let mut instance = scalars(&proof.public);
         for word in words.chunks(WORD) {
             let number = Fr::from_repr_vartime(std::array::from_fn(|i| word[WORD - 1 - i]));
             instance.push(number.context("a number of the accumulator is not below r")?);
         }
-        instance.extend((self.kind == Kind::Recursion).then_some(self.digest));
+        if self.kind == Kind::Recursion {
+            instance.push(self.digest);
+        }
         Ok((instance, rest))
     }
 
     /// Verifies a proof and its accumulator. The error is the reason why it is refused.
     pub fn verify(&self, proof: &Proof) -> Result<()> {
-        let (protocol, inputs) = (self.protocol()?, self.kind.public_inputs());
+        let protocol = self.protocol()?;
         snark::check_sizes(
             &proof.public,
-            inputs,
+            self.kind.public_inputs(),
             &proof.bytes,
             self.proof_bytes(&protocol),
         )?;
+
         let (instance, bytes) = self.split(proof)?;
         snark::verify(
             self.kind.hash(),
@@ -302,13 +321,16 @@ impl Key {
     }
 }
 
-/// Counts the bytes that the prover has written, which is its only sign of progress.
-struct Counting<'a>(&'a mut Vec<u8>, &'a AtomicUsize);
+/// A writer that counts the bytes of the proof, which are the prover's only sign of progress.
+struct CountingWriter<'a> {
+    bytes: &'a mut Vec<u8>,
+    written: &'a AtomicUsize,
+}
 
-impl Write for Counting<'_> {
+impl Write for CountingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.1.fetch_add(bytes.len(), Relaxed);
-        self.0.write(bytes)
+        self.written.fetch_add(bytes.len(), Relaxed);
+        self.bytes.write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -44,7 +44,8 @@ fn text(x: usize, y: usize, anchor: &str, content: &str) -> String {
 
 /// Draws `rows` cells of a column, from the row `first` down.
 fn cells(column: usize, first: usize, rows: usize, color: &str) -> String {
-    let (x, y) = (LEFT + column * CELL_WIDTH, TOP + first * CELL_HEIGHT);
+    let x = LEFT + column * CELL_WIDTH;
+    let y = TOP + first * CELL_HEIGHT;
     rectangle(x, y, CELL_WIDTH - 3, rows * CELL_HEIGHT, color)
 }
 
@@ -53,6 +54,7 @@ fn draw_hash(shapes: &mut Vec<String>, hash: &Hash, name: &str) {
     let count = hash.result - hash.first;
     shapes.extend((0..hash.width).map(|i| cells(i, hash.first, count + 1, ADVICE)));
     shapes.push(cells(0, hash.result, 1, RESULT));
+
     shapes.push(cells(CONSTANTS, hash.first, count, FIXED));
     let selector = WIDTHS.iter().take_while(|w| **w != hash.width).count();
     shapes.push(cells(SELECTORS + selector, hash.first, count, SELECTOR));
@@ -61,6 +63,7 @@ fn draw_hash(shapes: &mut Vec<String>, hash: &Hash, name: &str) {
         shapes.push(cells(FULL, row, 1, SELECTOR));
         shapes.extend((1..hash.width).map(|i| cells(CONSTANTS + i, row, 1, FIXED)));
     }
+
     let middle = TOP + (hash.first + count / 2) * CELL_HEIGHT;
     shapes.push(text(LEFT - 12, middle, "end", name));
     let rows = format!("rows {} to {}", hash.first, hash.result);
@@ -73,16 +76,19 @@ pub fn svg(layout: &Layout) -> String {
     let width = LEFT + NAMES.len() * CELL_WIDTH + 10;
     let height = TOP + layout.rows() * CELL_HEIGHT + 10;
     let mut shapes = vec![rectangle(0, 0, width, height, "white")];
+
     for (i, (color, meaning)) in LEGEND.into_iter().enumerate() {
         let x = LEFT + i * 140;
         shapes.push(rectangle(x, 8, 12, 12, color));
         shapes.push(text(x + 17, 19, "start", meaning));
     }
+
     for (column, name) in NAMES.into_iter().enumerate() {
         let middle = LEFT + column * CELL_WIDTH + CELL_WIDTH / 2 - 1;
         shapes.push(text(middle, TOP - 8, "middle", name));
         shapes.push(cells(column, 0, layout.rows(), "#f5f5f5"));
     }
+
     draw_hash(&mut shapes, &layout.leaf, "leaf = P1(secret)");
     for (number, level) in (1..).zip(&layout.levels) {
         draw_hash(
@@ -98,6 +104,7 @@ pub fn svg(layout: &Layout) -> String {
         "nullifier = P2(secret, scope)",
     );
     shapes.push(cells(PUBLIC, 0, 4, INSTANCE));
+
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" font-family="sans-serif" font-size="12">
 {}

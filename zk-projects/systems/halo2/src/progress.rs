@@ -16,21 +16,24 @@ pub fn step<T>(name: &str, work: impl FnOnce() -> T) -> T {
 pub(crate) fn watch<T>(state: impl Fn() -> String + Sync, work: impl FnOnce() -> T) -> T {
     let began = Instant::now();
     let line = &|| format!("{} ({} s)", state(), began.elapsed().as_secs());
-    let (seconds, show): (_, fn(&str)) = if io::stderr().is_terminal() {
-        (1, progress)
-    } else {
-        (30, |line| eprintln!("{line} ..."))
-    };
+    let is_terminal = io::stderr().is_terminal();
+    let pause = Duration::from_secs(if is_terminal { 1 } else { 30 });
+
     let result = thread::scope(|scope| {
+        // The sender is dropped when `work` returns or panics, which ends the thread.
         let (_running, ended) = mpsc::channel::<()>();
         scope.spawn(move || {
-            let pause = Duration::from_secs(seconds);
             while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-                show(&line());
+                if is_terminal {
+                    progress(&line());
+                } else {
+                    eprintln!("{} ...", line());
+                }
             }
         });
         work()
     });
+
     progress("");
     eprintln!("{}", line());
     result

@@ -11,6 +11,7 @@ use ark_ff::One;
 use halo2_axiom::halo2curves::bn256::Fr;
 use proof::r1cs::{R1cs, Term};
 use snark_verifier::halo2_base::QuantumCell::{Constant, Existing};
+use snark_verifier::halo2_base::gates::circuit::CircuitBuilderStage;
 use snark_verifier::halo2_base::gates::{GateChip, GateInstructions};
 use snark_verifier::halo2_base::{AssignedValue, Context};
 
@@ -31,17 +32,19 @@ const SPARE_ROWS: usize = 20;
 /// If there are fewer values than wires.
 #[must_use]
 pub fn circuit(r1cs: &R1cs, values: &[ark_bn254::Fr]) -> Builder {
-    let mut builder = Builder::new(false).use_instance_columns(1);
+    let mut builder = Builder::from_stage(CircuitBuilderStage::Mock).use_instance_columns(1);
     let mut table = Table::new(builder.main(0), values);
     let public = Vec::from_iter((1..=r1cs.public()).map(|wire| table.wire(wire)));
     for ((a, b), c) in r1cs.a.rows().zip(r1cs.b.rows()).zip(r1cs.c.rows()) {
         table.constrain(a, b, c);
     }
+
     let cells = table.context.advice.len();
     let rows = cells.div_ceil(COLUMNS).max(public.len()) + SPARE_ROWS;
     builder.assigned_instances[0] = public;
     builder.set_k(rows.next_power_of_two().ilog2() as usize);
     builder.calculate_params(Some(SPARE_ROWS));
+
     // Also the constants must avoid the spare rows, which halo2-base does not take into account.
     let constants = builder.statistics().gate.total_fixed;
     builder.config_params.num_fixed = constants.div_ceil(rows.next_power_of_two() - SPARE_ROWS);
@@ -79,8 +82,10 @@ impl<'a> Table<'a> {
 
     /// Adds the constraint `a b = c`.
     fn constrain(&mut self, a: &[Term], b: &[Term], c: &[Term]) {
-        let (a, b) = (self.sum(a), self.sum(b));
+        let a = self.sum(a);
+        let b = self.sum(b);
         let product = self.gate.mul(self.context, a, b);
+
         if let Some(wire) = single_wire(c)
             && self.wires[wire as usize].is_none()
         {
@@ -107,6 +112,7 @@ impl<'a> Table<'a> {
         if let Some(sum) = self.sums.get(&terms) {
             return *sum;
         }
+
         let factors = terms.iter().map(|&(wire, coefficient)| match wire {
             // halo2-base saves a gate if the first term's right factor is 1.
             0 => (Constant(scalar(coefficient)), Constant(Fr::one())),

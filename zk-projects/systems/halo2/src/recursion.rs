@@ -36,15 +36,24 @@ pub const STATE: usize = 3;
 /// Number of scalars in the accumulator. Each column has a selector and a permutation. The others
 /// are for the generator, the lookup table, the constants and three more permutations.
 pub(crate) const DEFERRED: usize = 2 * SHAPE.columns + 6;
+/// Bits of an amount.
+const AMOUNT_BITS: usize = 64;
 
-/// Returns the public inputs after one more step. `state` has [`STATE`] numbers.
+/// Returns the public inputs after one more step.
+///
+/// # Panics
+///
+/// If `state` does not have [`STATE`] numbers.
 #[must_use]
 pub fn next(state: &[ark_bn254::Fr], amount: u64) -> Vec<ark_bn254::Fr> {
-    let [one, amount] = [1, amount].map(ark_bn254::Fr::from);
+    let &[steps, total, chain] = state else {
+        panic!("a state has {STATE} numbers");
+    };
+    let amount = ark_bn254::Fr::from(amount);
     vec![
-        state[0] + one,
-        state[1] + amount,
-        poseidon::hash(&[state[2], amount]),
+        steps + ark_bn254::Fr::from(1),
+        total + amount,
+        poseidon::hash(&[chain, amount]),
     ]
 }
 
@@ -55,9 +64,13 @@ fn step(
     state: [Cell; STATE],
     amount: Fr,
 ) -> [Cell; STATE] {
-    let ([steps, total, chain], gate) = (state, range.gate());
+    let [steps, total, chain] = state;
+    let gate = range.gate();
+
+    // Without the range check, the amount r - 1 would subtract 1 from the total.
     let amount = ctx.load_witness(amount);
-    range.range_check(ctx, amount, 64);
+    range.range_check(ctx, amount, AMOUNT_BITS);
+
     [
         gate.inc(ctx, steps),
         gate.add(ctx, total, amount),
@@ -102,12 +115,13 @@ impl Previous {
     /// Returns the input of the first step: the empty ledger, a dummy proof, and the true
     /// accumulator `tau_g1 = tau * generator`.
     pub fn none(key: Fr, tau_g1: G1Affine) -> Result<Self> {
+        let (protocol, _) = own_protocol()?;
         Ok(Self {
             state: [Fr::zero(); STATE],
             points: [tau_g1, G1Affine::generator()],
             scalars: vec![Fr::zero(); DEFERRED],
             key,
-            proof: snark::dummy(&own_protocol()?.0),
+            proof: snark::dummy(&protocol),
         })
     }
 
@@ -117,6 +131,7 @@ impl Previous {
             key.kind == Kind::Recursion && proof.public.len() == STATE,
             "the proof is not a recursive proof"
         );
+
         let (instance, proof) = key.split(proof)?;
         let (limbs, scalars) = instance[STATE..].split_at(ACCUMULATOR_LIMBS);
         Ok(Self {
@@ -143,7 +158,11 @@ fn own_protocol() -> Result<(Protocol, Vec<G1Affine>)> {
 pub fn circuit(builder: &mut Builder, previous: &Previous, amount: Fr) -> Result<()> {
     let range = builder.range_chip();
     let field = verifier::field_chip(&range);
-    let (curve, gate, ctx) = (&Curve::new(&field), range.gate(), builder.main(0));
+    let curve = &Curve::new(&field);
+    let gate = range.gate();
+
+    // The prover supplies the instance column of the previous proof.
+    let ctx = builder.main(0);
     let state = previous.state.map(|number| ctx.load_witness(number));
     let key = ctx.load_witness(previous.key);
     let [left, right] = previous.points.map(|point| assign_point(ctx, curve, point));
@@ -171,14 +190,16 @@ pub fn circuit(builder: &mut Builder, previous: &Previous, amount: Fr) -> Result
     };
     let new = verifier::accumulate(builder, curve, vec![proof, earlier], &deferred);
 
-    // The first step has no previous proof, so it passes on the accumulator that it was given. It
-    // must begin with the empty ledger.
+    // No proof covers the state before the first step, so it must be the empty ledger.
     let ctx = builder.main(0);
-    let is_first = gate.is_zero(ctx, state[0]);
+    let [steps, ..] = state;
+    let is_first = gate.is_zero(ctx, steps);
     for cell in state {
         let product = gate.mul(ctx, cell, is_first);
         gate.assert_is_const(ctx, &product, &Fr::zero());
     }
+
+    // The first step has a dummy proof, so it passes on the accumulator that it was given.
     let mut public = step(ctx, &range, state, amount).to_vec();
     for (old, new) in old_cells.into_iter().zip(new.cells()) {
         public.push(gate.select(ctx, old, new, is_first));
@@ -211,8 +232,12 @@ pub fn prove(directory: &Path, previous: Option<&Proof>, amount: u64) -> Result<
             key.verify(proof).context("the previous proof is refused")?;
             Previous::new(&key, proof)?
         }
-        None => Previous::none(key.digest, reference::load(directory, SHAPE.k)?.get_g()[1])?,
+        None => {
+            let tau_g1 = reference::load(directory, SHAPE.k)?.get_g()[1];
+            Previous::none(key.digest, tau_g1)?
+        }
     };
+
     let proof = key.prove(directory, &|builder| {
         circuit(builder, &previous, amount.into())
     })?;

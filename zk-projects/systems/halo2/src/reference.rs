@@ -45,14 +45,17 @@ pub fn insecure(sizes: &[u32]) -> Vec<Params> {
     let tau = Fr::rand(&mut OsRng);
     let points = sizes.iter().map(|k| 2 << k).sum();
     let generator = BatchMulPreprocessing::new(G1Projective::generator(), points);
+
     let of_size = |k: &u32| {
         let n = 1_u64 << k;
         let powers =
             |x: Fr| std::iter::successors(Some(Fr::ONE), move |p| Some(*p * x)).take(n as usize);
+
         // L_i(tau) = (tau^n - 1) / (n (tau / root^i - 1)). This avoids an FFT over points.
         let root = Fr::get_root_of_unity(n).expect("k is at most 28");
         let mut basis: Vec<_> = powers(Fr::ONE / root).map(|x| tau * x - Fr::ONE).collect();
         batch_inversion_and_mul(&mut basis, &((tau.pow([n]) - Fr::ONE) / Fr::from(n)));
+
         parameters(&Powers {
             g1: generator.batch_mul(&powers(tau).collect::<Vec<_>>()),
             tau_g2: (G2Affine::generator() * tau).into_affine(),
@@ -87,6 +90,7 @@ pub fn create(directory: &Path, ptau: Option<&Path>, sizes: &[u32]) -> Result<Or
         ptau: ptau.map(absolute).transpose()?,
         sizes: sizes.to_vec(),
     };
+
     let manifest = directory.join(SOURCE);
     if manifest.exists() {
         ensure!(
@@ -100,6 +104,7 @@ pub fn create(directory: &Path, ptau: Option<&Path>, sizes: &[u32]) -> Result<Or
             Some(ptau) => progress::step("verifying the powers of tau", || from_file(ptau, sizes))?,
             None => progress::step("creating INSECURE powers of tau", || insecure(sizes)),
         };
+
         for params in all {
             let mut bytes = Vec::new();
             params.write(&mut bytes)?;
@@ -107,7 +112,11 @@ pub fn create(directory: &Path, ptau: Option<&Path>, sizes: &[u32]) -> Result<Or
         }
         files::write(&manifest, serde_json::to_string_pretty(&source)?)?;
     }
-    Ok(ptau.map_or(Origin::Insecure, |_| Origin::Ceremony))
+
+    Ok(match ptau {
+        Some(_) => Origin::Ceremony,
+        None => Origin::Insecure,
+    })
 }
 
 /// Reads the 2^`k` powers that [`create`] wrote.

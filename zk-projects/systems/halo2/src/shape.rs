@@ -1,10 +1,10 @@
 //! The size of the table of an outer circuit, and the cost that follows from it.
 
-use anyhow::{Context, Result};
+use anyhow::{Result, bail};
 use halo2_axiom::plonk::keygen_vk;
 use rand::rngs::OsRng;
 use serde::{Deserialize, Serialize};
-use snark_verifier::halo2_base::gates::circuit::BaseCircuitParams;
+use snark_verifier::halo2_base::gates::circuit::{BaseCircuitParams, CircuitBuilderStage};
 use snark_verifier::util::arithmetic::{Domain, root_of_unity};
 
 use crate::contract::SIZE_LIMIT;
@@ -33,25 +33,28 @@ impl Shape {
     /// Counts the cells of a circuit, and returns the shape with the fewest rows that holds them
     /// and whose contract can be deployed.
     pub fn fit(circuit: impl FnOnce(&mut Builder) -> Result<()>) -> Result<Self> {
-        let mut builder = Builder::new(true)
+        // A builder for the prover records no constraints, so it counts faster.
+        let mut builder = Builder::from_stage(CircuitBuilderStage::Prover)
             .use_lookup_bits(LOOKUP_BITS as usize)
             .use_instance_columns(1);
         circuit(&mut builder)?;
+
         let counts = builder.statistics();
         let cells = counts.gate.total_advice_per_phase[0];
         let instance = builder.assigned_instances[0].len();
-        let with_rows = |k: u32| {
+        let lookups = counts.total_lookup_advice_per_phase[0];
+
+        for k in LOOKUP_BITS + 1..=MAX_K {
             let rows = (1_usize << k) - SPARE_ROWS;
             let shape = Self {
                 k,
                 columns: cells.div_ceil(rows),
             };
-            let fits = shape.is_valid() && counts.total_lookup_advice_per_phase[0] <= rows;
-            (fits && shape.contract_bytes(instance) <= SIZE_LIMIT).then_some(shape)
-        };
-        (LOOKUP_BITS + 1..=MAX_K)
-            .find_map(with_rows)
-            .context("the circuit or its contract is too large: aggregate fewer proofs")
+            if shape.is_valid() && lookups <= rows && shape.contract_bytes(instance) <= SIZE_LIMIT {
+                return Ok(shape);
+            }
+        }
+        bail!("the circuit or its contract is too large: aggregate fewer proofs")
     }
 
     /// Returns the size of the contract for an instance column of `instance` cells. The factors
@@ -79,7 +82,7 @@ impl Shape {
     /// Returns an empty circuit that records constraints, for keys and for the mock prover.
     #[must_use]
     pub fn builder(self) -> Builder {
-        Builder::new(false).use_params(self.config())
+        Builder::from_stage(CircuitBuilderStage::Mock).use_params(self.config())
     }
 
     /// Returns what all verifying keys of this shape have in common. The commitments and the digest

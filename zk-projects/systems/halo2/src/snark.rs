@@ -144,7 +144,11 @@ pub(crate) fn prove(
     out: &mut dyn Write,
 ) -> Result<()> {
     type Prover<'a> = ProverSHPLONK<'a, Bn256>;
-    let (circuits, inputs) = (&[circuit], &[&[instance][..]]);
+
+    // Halo2 can prove several circuits at once, each with several instance columns.
+    let circuits = &[circuit];
+    let inputs = &[&[instance][..]];
+
     match hash {
         Hash::Keccak => {
             let out = &mut EvmTranscript::<G1Affine, NativeLoader, _, _>::new(out);
@@ -190,7 +194,9 @@ pub(crate) fn verify(
     instance: Vec<Fr>,
     proof: &[u8],
 ) -> Result<()> {
-    let (key, instances) = (deciding_key(tau_g2), [instance]);
+    let key = deciding_key(tau_g2);
+    let instances = [instance];
+
     let proof = match hash {
         Hash::Keccak => {
             let mut transcript = EvmTranscript::<G1Affine, NativeLoader, _, _>::new(proof);
@@ -200,6 +206,7 @@ pub(crate) fn verify(
             let mut transcript =
                 PoseidonTranscript::<NativeLoader, _>::from_spec(proof, POSEIDON.clone());
             let read = Verifier::read_proof(&key, protocol, &instances, &mut transcript);
+
             // The decoder ignores a flag of compressed points, so a proof would have many
             // encodings.
             for (object, word) in transcript.loaded_stream.iter().zip(proof.chunks(WORD)) {
@@ -213,6 +220,7 @@ pub(crate) fn verify(
             read
         }
     };
+
     proof
         .and_then(|proof| Verifier::verify(&key, protocol, &instances, &proof))
         .map_err(|_| anyhow!("the proof is not valid for these public inputs and this key"))

@@ -119,10 +119,8 @@ pub(crate) fn run(command: Command) -> Result<Report> {
         Command::Verify(claim) => verify(&claim, PROTOCOL, describe),
         Command::Call(claim) => {
             let key = Key::load(&claim.keys, PROTOCOL)?;
-            Ok(
-                call_contract(&claim, PROTOCOL, &aggregation::contract(&key)?)?
-                    .with_key(key.origin),
-            )
+            let report = call_contract(&claim, PROTOCOL, &aggregation::contract(&key)?)?;
+            Ok(report.with_key(key.origin))
         }
         Command::Export { keys, out } => {
             let key = Key::load(&keys, PROTOCOL)?;
@@ -148,18 +146,19 @@ fn member(keys: &Path, public: &Public, private: &Private, out: &Path) -> Result
 
 fn prove(keys: &Path, members: &[PathBuf], out: &Path) -> Result<Report> {
     let key = Key::load(keys, PROTOCOL)?;
-    let proofs = members
+    let proofs: Vec<_> = members
         .iter()
-        .map(|path| Proof::read(path, inner::PROTOCOL));
-    let proofs: Vec<_> = proofs
+        .map(|path| Proof::read(path, inner::PROTOCOL))
         .collect::<Result<_>>()
         .context("expected directories that `aggregation member` wrote")?;
     let public: Vec<_> = proofs
         .iter()
         .flat_map(|proof| proof.public.clone())
         .collect();
+
     let proof = keep_or_prove(&key, PROTOCOL, out, &public, || {
-        aggregation::prove(keys, &keys::inner_key(&key.params(keys, K)?)?, &proofs)
+        let inner = keys::inner_key(&key.params(keys, K)?)?;
+        aggregation::prove(keys, &inner, &proofs)
     })?;
     Ok(proved(&key, &proof, out, &describe(&proof)))
 }
@@ -167,6 +166,7 @@ fn prove(keys: &Path, members: &[PathBuf], out: &Path) -> Result<Report> {
 fn demo(count: &Count, out: &Path) -> Result<Report> {
     let keys = out.join("keys");
     setup(count, None, &keys)?;
+
     let members = (1..=count.proofs).map(|number| out.join(format!("member-{number}")));
     let members: Vec<_> = members.collect();
     for directory in &members {
@@ -176,5 +176,6 @@ fn demo(count: &Count, out: &Path) -> Result<Report> {
             member(&keys, &public, &private, directory)?;
         }
     }
+
     prove(&keys, &members, &out.join("all"))
 }

@@ -42,9 +42,11 @@ fn keep_or_prove(
         eprintln!("{name}: kept from an earlier run");
         return Ok(proof);
     }
+
     // Report a wrong directory before the long work.
     let writable = std::fs::create_dir_all(out).and_then(|()| tempfile::tempfile_in(out));
     writable.with_context(|| format!("cannot write to {name}"))?;
+
     let proof = prove()?;
     proof.write(out, protocol)?;
     Ok(proof)
@@ -62,7 +64,9 @@ fn proved(key: &Key, proof: &Proof, out: &Path, claim: &str) -> Report {
 
 /// Verifies the files of `claim`. `describe` says what a valid proof shows.
 fn verify(claim: &Claim, protocol: &str, describe: fn(&Proof) -> String) -> Result<Report> {
-    let (key, proof) = (Key::load(&claim.keys, protocol)?, claim.read(protocol)?);
+    let key = Key::load(&claim.keys, protocol)?;
+    let proof = claim.read(protocol)?;
+
     let (outcome, ms) = timed(|| key.verify(&proof));
     let outcome = outcome.map(|()| format!("{}; verified in {ms} ms", describe(&proof)));
     let report = Report::verdict(&claim.proof, outcome).with("verifying_ms", ms);

@@ -96,14 +96,21 @@ fn public_inputs<'a>(r1cs: &R1cs, wires: &'a [Fr]) -> &'a [Fr] {
 /// Returns the key that an earlier setup has created for the same circuit and number of proofs.
 fn finished_key(keys: &Path, r1cs: &R1cs, count: usize) -> Option<Key> {
     let key = Key::load(keys, PROTOCOL).ok()?;
-    let fits = matches!(key.kind, Kind::Aggregation { proofs, .. } if usize::from(proofs) == count);
-    (fits && read_circuit(&keys.join(CIRCUIT)).ok()? == *r1cs).then_some(key)
+    let Kind::Aggregation { proofs, .. } = key.kind else {
+        return None;
+    };
+    let circuit = read_circuit(&keys.join(CIRCUIT)).ok()?;
+    (usize::from(proofs) == count && circuit == *r1cs).then_some(key)
 }
 
 fn setup(path: &Path, count: usize, ptau: Option<&Path>, out: &Path) -> Result<Report> {
-    let (r1cs, compiler) = (read_circuit(path)?, contract::compiler()?);
-    let (table, inputs) = (blank(&r1cs), r1cs.public() as usize);
+    let r1cs = read_circuit(path)?;
+    // Report a missing compiler before the long work.
+    let compiler = contract::compiler()?;
+    let inputs = r1cs.public() as usize;
     ensure!(inputs > 0, "{} has no public inputs", path.display());
+
+    let table = blank(&r1cs);
     let k = table.config_params.k as u32;
     let key = if let Some(key) = finished_key(out, &r1cs, count) {
         // This fails if the keys are from other powers of tau.
@@ -116,15 +123,14 @@ fn setup(path: &Path, count: usize, ptau: Option<&Path>, out: &Path) -> Result<R
         })?
     };
     files::write(&out.join(CIRCUIT), files::read(path)?)?;
+
     let code = contract::compile(compiler, &aggregation::contract(&key)?)?;
     Ok(keys_created(&key, out).with("creation_code", format!("0x{}", hex::encode(code))))
 }
 
 fn prove(keys: &Path, paths: &[PathBuf], out: &Path) -> Result<Report> {
-    let (key, r1cs) = (
-        Key::load(keys, PROTOCOL)?,
-        read_circuit(&keys.join(CIRCUIT))?,
-    );
+    let key = Key::load(keys, PROTOCOL)?;
+    let r1cs = read_circuit(&keys.join(CIRCUIT))?;
     if let Kind::Aggregation { proofs, .. } = key.kind {
         let given = paths.len();
         ensure!(
@@ -132,9 +138,15 @@ fn prove(keys: &Path, paths: &[PathBuf], out: &Path) -> Result<Report> {
             "the keys need exactly {proofs} witnesses, not {given}"
         );
     }
-    let witnesses = paths.iter().map(|path| read_witness(path, &r1cs));
-    let witnesses: Vec<_> = witnesses.collect::<Result<_>>()?;
-    let public = Vec::from_iter(witnesses.iter().map(|wires| public_inputs(&r1cs, wires))).concat();
+
+    let mut witnesses = Vec::new();
+    let mut public = Vec::new();
+    for path in paths {
+        let wires = read_witness(path, &r1cs)?;
+        public.extend_from_slice(public_inputs(&r1cs, &wires));
+        witnesses.push(wires);
+    }
+
     let proof = keep_or_prove(&key, PROTOCOL, out, &public, || {
         let (inner, proofs) = prove_each(keys, &r1cs, &witnesses, out)?;
         aggregation::prove(keys, &inner, &proofs)
@@ -155,21 +167,23 @@ fn prove_each(
         keygen_pk2(&params, &table, false)
     })?;
     let key = InnerKey::new(&params, proving.get_vk(), r1cs.public() as usize);
+
     let mut proofs: Vec<Proof> = Vec::new();
     for (number, wires) in (1..).zip(witnesses) {
-        let (directory, public) = (
-            out.join(format!("inner-{number}")),
-            public_inputs(r1cs, wires),
-        );
+        let directory = out.join(format!("inner-{number}"));
+        let public = public_inputs(r1cs, wires);
+
+        // A stopped run, or an earlier witness, may have proved the same inputs.
         let kept = Proof::read(&directory, inner::PROTOCOL);
         let mut known = proofs.iter().chain(&kept);
-        let proof = match known.find(|it| it.public == public && key.verify(it).is_ok()) {
+        let proof = match known.find(|proof| proof.public == public && key.verify(proof).is_ok()) {
             Some(proof) => proof.clone(),
             None => progress::step(
                 &format!("inner proof {number} of {}", witnesses.len()),
                 || inner::prove(&params, &proving, circuit(r1cs, wires), public),
             )?,
         };
+
         proof.write(&directory, inner::PROTOCOL)?;
         proofs.push(proof);
     }

@@ -68,10 +68,10 @@ pub(crate) fn run(command: Command) -> Result<Report> {
             recursion::setup(&keys, None)?;
             prove(&keys, None, &out, &[5, 7])
         }
-        Command::Setup { ptau, out } => Ok(keys_created(
-            &recursion::setup(&out, ptau.as_deref())?,
-            &out,
-        )),
+        Command::Setup { ptau, out } => {
+            let key = recursion::setup(&out, ptau.as_deref())?;
+            Ok(keys_created(&key, &out))
+        }
         Command::Prove {
             keys,
             previous,
@@ -83,10 +83,9 @@ pub(crate) fn run(command: Command) -> Result<Report> {
 }
 
 fn describe(proof: &Proof) -> String {
-    format!(
-        "the total after step {} is {}",
-        proof.public[0], proof.public[1]
-    )
+    let steps = proof.public[0];
+    let total = proof.public[1];
+    format!("the total after step {steps} is {total}")
 }
 
 fn prove(keys: &Path, previous: Option<&Path>, out: &Path, amounts: &[u64]) -> Result<Report> {
@@ -99,19 +98,18 @@ fn prove(keys: &Path, previous: Option<&Path>, out: &Path, amounts: &[u64]) -> R
         key.verify(proof).context("the previous proof is refused")?;
         state.clone_from(&proof.public);
     }
-    let directory = |step| out.join(format!("step-{step}"));
+
+    let mut directory = PathBuf::new();
     for &amount in amounts {
         state = recursion::next(&state, amount);
-        eprintln!("step {}: adding {amount}", state[0]);
+        let step = state[0];
+        eprintln!("step {step}: adding {amount}");
+
+        directory = out.join(format!("step-{step}"));
         let prove = || recursion::prove(keys, last.as_ref(), amount);
-        last = Some(keep_or_prove(
-            &key,
-            PROTOCOL,
-            &directory(state[0]),
-            &state,
-            prove,
-        )?);
+        last = Some(keep_or_prove(&key, PROTOCOL, &directory, &state, prove)?);
     }
+
     let last = last.context("pass at least one amount")?;
-    Ok(proved(&key, &last, &directory(state[0]), &describe(&last)))
+    Ok(proved(&key, &last, &directory, &describe(&last)))
 }

@@ -32,8 +32,11 @@ impl Sum {
     }
 }
 
+/// The chip, whose points are [`Sum`]s.
 #[derive(Debug, Clone)]
-pub(super) struct Deferred<'a>(pub(super) Curve<'a>);
+pub(super) struct Deferred<'a> {
+    pub(super) curve: Curve<'a>,
+}
 
 impl EccInstructions<G1Affine> for Deferred<'_> {
     type Context = SinglePhaseCoreManager<Fr>;
@@ -43,7 +46,7 @@ impl EccInstructions<G1Affine> for Deferred<'_> {
     type AssignedEcPoint = Sum;
 
     fn scalar_chip(&self) -> &GateChip<Fr> {
-        self.0.field_chip.gate()
+        self.curve.field_chip.gate()
     }
 
     fn assign_constant(&self, pool: &mut Self::Context, point: G1Affine) -> Sum {
@@ -55,7 +58,7 @@ impl EccInstructions<G1Affine> for Deferred<'_> {
     }
 
     fn assign_point(&self, pool: &mut Self::Context, point: G1Affine) -> Sum {
-        let plain = vec![assign_point(pool.main(), &self.0, point)];
+        let plain = vec![assign_point(pool.main(), &self.curve, point)];
         Sum {
             plain,
             ..Sum::default()
@@ -107,7 +110,7 @@ impl EccInstructions<G1Affine> for Deferred<'_> {
 
     fn assert_equal(&self, pool: &mut Self::Context, a: &Sum, b: &Sum) {
         let [a, b] = [a, b].map(|sum| sum.point().clone());
-        self.0.assert_equal(pool.main(), a, b);
+        self.curve.assert_equal(pool.main(), a, b);
     }
 }
 

@@ -90,7 +90,10 @@ fn with_loader<'a, T>(
     curve: &Curve<'a>,
     work: impl FnOnce(&Loader<'a>) -> T,
 ) -> T {
-    let loader = Halo2Loader::new(Deferred(curve.clone()), mem::take(builder.pool(0)));
+    let chip = Deferred {
+        curve: curve.clone(),
+    };
+    let loader = Halo2Loader::new(chip, mem::take(builder.pool(0)));
     let result = work(&loader);
     *builder.pool(0) = loader.take_ctx();
     result
@@ -111,6 +114,7 @@ pub(crate) fn reduce(
         let mut protocol = protocol.loaded(loader);
         protocol.transcript_initial_state = Some(load(&key));
         let instances = [instance.iter().map(load).collect()];
+
         let generator = G1Affine::generator().into();
         let mut transcript =
             PoseidonTranscript::<Loader<'_>, _>::from_spec(loader, proof, POSEIDON.clone());
@@ -118,6 +122,7 @@ pub(crate) fn reduce(
             .and_then(|proof| Succinct::verify(&generator, &protocol, &instances, &proof))
             .map_err(|_| anyhow!("the proof is damaged, or belongs to another circuit"))?
             .remove(0);
+
         Ok(Claim {
             left: claim.lhs.into_assigned(),
             right: claim.rhs.into_assigned().point().clone(),
@@ -149,15 +154,20 @@ pub(crate) fn accumulate(
     deferred: &[G1Affine],
 ) -> Accumulator {
     let challenges = challenges(builder, curve, &claims);
-    let (ctx, gate) = (builder.main(0), curve.field_chip.gate());
-    let (mut left, mut right) = (Vec::new(), Vec::new());
     let weight_digits = WEIGHT_DIGITS + claims.len();
+    let ctx = builder.main(0);
+    let gate = curve.field_chip.gate();
+
+    // Collect the terms of both sides. A weight multiplies only scalars, which is cheap.
+    let mut left = Vec::new();
+    let mut right = Vec::new();
     let zero = ctx.load_zero();
     let mut fixed: Vec<_> = deferred.iter().map(|point| (zero, *point)).collect();
     for (claim, challenge) in claims.into_iter().zip(challenges) {
         let mut digits = msm::digits(ctx, gate, challenge);
         digits.truncate(weight_digits);
         let weight = msm::value(ctx, gate, &digits);
+
         right.push((digits, claim.right));
         left.extend(claim.left.plain.into_iter().map(|point| (weight, point)));
         for (scalar, point) in claim.left.variable {
@@ -170,9 +180,12 @@ pub(crate) fn accumulate(
             }
         }
     }
+
+    // The fixed points that are not deferred become constants of the circuit.
     for (scalar, point) in fixed.split_off(deferred.len()) {
         left.push((scalar, curve.assign_constant_point(ctx, point)));
     }
+
     let with_digits = |(scalar, point)| (msm::digits(ctx, gate, scalar), point);
     let left: Vec<_> = left.into_iter().map(with_digits).collect();
     Accumulator {

@@ -47,6 +47,7 @@ impl Digit {
         let digit = 2 * i32::from(nibble) - 15;
         let positive = bit(digit > 0);
         let index = [2, 4, 8].map(|mask| bit(digit.abs() & mask != 0));
+
         let sign = gate.mul_add(ctx, positive, Constant(Fr::from(2)), Constant(-Fr::ONE));
         let even = gate.inner_product(ctx, index, [2, 4, 8].map(|n| Constant(Fr::from(n))));
         let value = gate.mul_add(ctx, even, sign, sign);
@@ -57,10 +58,12 @@ impl Digit {
 /// Returns digits, the lowest first, whose [`value`] is `scalar` modulo r. There are at most six
 /// such lists. All give the same product, because r is the order of the group.
 pub(super) fn digits(ctx: &mut Context<Fr>, gate: &GateChip<Fr>, scalar: Cell) -> Vec<Digit> {
+    // A digit is 2 * nibble - 15, so the scalar is 2 * nibbles - largest.
     let largest = Fr::from(RADIX).pow_vartime([DIGITS as u64]) - Fr::ONE;
     let bytes = ((largest + scalar.value()) * Fr::TWO_INV).to_repr();
     let nibbles = bytes.into_iter().flat_map(|byte| [byte & 15, byte >> 4]);
     let digits: Vec<_> = nibbles.map(|n| Digit::assign(ctx, gate, n)).collect();
+
     let sum = value(ctx, gate, &digits);
     ctx.constrain_equal(&sum, &scalar);
     digits
@@ -80,8 +83,10 @@ struct Unreduced {
 
 impl From<Point> for Unreduced {
     fn from(point: Point) -> Self {
-        let (x, y) = (point.x, point.y.into());
-        Self { x, y }
+        Self {
+            x: point.x,
+            y: point.y.into(),
+        }
     }
 }
 
@@ -90,6 +95,8 @@ impl Unreduced {
     fn select(ctx: &mut Context<Fr>, curve: &Curve<'_>, table: &[Point], digit: &Digit) -> Self {
         let field = curve.field_chip;
         let Self { x, mut y } = ec_select_from_bits(field, ctx, table, &digit.index).into();
+
+        // The negative of (x, y) is (x, -y).
         for cell in y.truncation.limbs.iter_mut().chain([&mut y.native]) {
             *cell = field.gate().mul(ctx, *cell, digit.sign);
         }
@@ -103,16 +110,20 @@ impl Unreduced {
     /// series of additions.
     fn add(self, ctx: &mut Context<Fr>, curve: &Curve<'_>, other: Self) -> Self {
         let field = curve.field_chip;
+
+        // slope = (other.y - self.y) / (other.x - self.x)
         let dx = field.sub_no_carry(ctx, &other.x, &self.x);
         assert_not_zero(ctx, curve, dx.native);
         let dy = field.sub_no_carry(ctx, &other.y, self.y);
         let slope = field.divide_unsafe(ctx, dy, dx);
 
+        // x = slope^2 - self.x - other.x
         let x = field.mul_no_carry(ctx, &slope, &slope);
         let x = field.sub_no_carry(ctx, x, self.x);
         let x = field.sub_no_carry(ctx, x, &other.x);
         let x = field.carry_mod(ctx, x);
 
+        // y = slope * (other.x - x) - other.y
         let run = field.sub_no_carry(ctx, other.x, &x);
         let rise = field.mul_no_carry(ctx, slope, run);
         let y = field.sub_no_carry(ctx, rise, other.y);
@@ -127,9 +138,11 @@ impl Unreduced {
 /// Constrains an integer with |d| < 2p, given modulo r, not to be a multiple of p:
 /// `d (d - p) (d + p)` must have an inverse.
 fn assert_not_zero(ctx: &mut Context<Fr>, curve: &Curve<'_>, d: Cell) {
-    let (gate, p) = (curve.field_chip.gate(), curve.field_chip.p_native);
+    let gate = curve.field_chip.gate();
+    let p = curve.field_chip.p_native;
     let product = gate.mul_add(ctx, d, d, Constant(-p.square()));
     let product = gate.mul(ctx, product, d);
+
     let inverse = ctx.load_witness(product.value().invert().unwrap_or(Fr::ZERO));
     let one = gate.mul(ctx, product, inverse);
     gate.assert_is_const(ctx, &one, &Fr::ONE);
@@ -153,25 +166,31 @@ pub(super) fn sum(
     curve: &Curve<'_>,
     terms: &[(Vec<Digit>, Point)],
 ) -> Point {
-    let tables = terms
+    let tables: Vec<_> = terms
         .iter()
-        .map(|(_, point)| odd_multiples(ctx, curve, point));
-    let tables: Vec<_> = tables.collect();
+        .map(|(_, point)| odd_multiples(ctx, curve, point))
+        .collect();
+    let (first_scalar, _) = &terms[0];
+
+    // Horner's rule, from the highest digit down. All terms share the doublings.
     let mut offset = G1::hash_to_curve("keyproof")(b"offset");
     let mut sum = Unreduced::from(curve.assign_constant_point(ctx, G1Affine::from(offset)));
-    for position in (0..terms[0].0.len()).rev() {
+    for position in (0..first_scalar.len()).rev() {
         for ((digits, _), table) in terms.iter().zip(&tables) {
             let multiple = Unreduced::select(ctx, curve, table, &digits[position]);
             sum = sum.add(ctx, curve, multiple);
         }
         if position > 0 {
-            let reduced = sum.reduce(ctx, curve);
-            sum = (0..WINDOW)
-                .fold(reduced, |point, _| curve.double(ctx, point))
-                .into();
+            let mut point = sum.reduce(ctx, curve);
+            for _ in 0..WINDOW {
+                point = curve.double(ctx, point);
+            }
+            sum = point.into();
             offset *= Fr::from(RADIX);
         }
     }
+
+    // Subtract the starting point, which was doubled with the sum.
     let correction = curve.assign_constant_point(ctx, G1Affine::from(-offset));
     sum.add(ctx, curve, correction.into()).reduce(ctx, curve)
 }
@@ -200,7 +219,8 @@ mod tests {
     #[test]
     fn sum_equals_the_sum_outside_the_circuit() {
         assert!(is_satisfied(|ctx, curve| {
-            let (gate, point) = (curve.field_chip.gate(), G1Affine::random(OsRng));
+            let gate = curve.field_chip.gate();
+            let point = G1Affine::random(OsRng);
             let mut total = Fr::ZERO;
             // The number of terms is odd, so the total is not 0.
             let terms = [Fr::ZERO, -Fr::ONE, Fr::random(OsRng)].map(|scalar| {
@@ -209,6 +229,7 @@ mod tests {
                 total += value(ctx, gate, &low).value();
                 (low, assign_point(ctx, curve, point))
             });
+
             let expected = assign_point(ctx, curve, (point * total).into());
             let found = sum(ctx, curve, &terms);
             curve.assert_equal(ctx, found, expected);
@@ -232,9 +253,11 @@ mod tests {
     #[test]
     fn point_must_be_on_the_curve() {
         for (x, y, valid) in [(1, 2, true), (1, 3, false), (0, 0, false)] {
-            let (x, y) = (Fq::from(x), Fq::from(y));
-            let found =
-                is_satisfied(|ctx, curve| drop(assign_point(ctx, curve, G1Affine { x, y })));
+            let point = G1Affine {
+                x: Fq::from(x),
+                y: Fq::from(y),
+            };
+            let found = is_satisfied(|ctx, curve| drop(assign_point(ctx, curve, point)));
             assert_eq!(found, valid);
         }
     }

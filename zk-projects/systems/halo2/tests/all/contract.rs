@@ -53,14 +53,17 @@ fn errors_after_adding(contract: &mut Deployed, calldata: &[u8], amount: U256) -
 #[test]
 fn valid_proof_is_accepted_within_size_and_gas() {
     with_contract(|mut contract, calldata| {
-        let (gas, bytes) = (contract.call(&calldata).unwrap(), contract.code_bytes());
+        let gas = contract.call(&calldata).unwrap();
+        let bytes = contract.code_bytes();
         assert!(gas < 400_000 && bytes < 20_000, "{gas} gas, {bytes} bytes");
+
         let longer = [&PROVED.proof[..], &[0]].concat();
         assert!(
             contract
                 .call(&contract::calldata(&PROVED.public, &longer))
                 .is_err()
         );
+
         let more = [&PROVED.public[..], &[Fr::from(0)]].concat();
         assert!(
             contract
@@ -93,11 +96,13 @@ fn nullifier_or_any_other_word_plus_r_is_refused() {
 #[test]
 fn membership_contract_counts_a_member_once() {
     with_contract(|Deployed { mut chain, address }, _| {
-        let (sender, topic) = (Address::repeat_byte(2), B256::repeat_byte(1));
+        let sender = Address::repeat_byte(2);
+        let topic = B256::repeat_byte(1);
         let (mut public, private) = Membership::example(&mut OsRng);
         let arguments = (address, sender, word(public.root)).abi_encode_params();
         let deployed = chain.deploy(sender, &MEMBERSHIP.creation_code(), &arguments);
         let group = deployed.unwrap().created;
+
         public.scope = scope_of(chain.chain_id(), group.into_array(), topic.0);
         public.nullifier = gadgets::nullifier::scoped(private.secret, public.scope);
         public.signal = number_of(b"yes");
@@ -109,6 +114,7 @@ fn membership_contract_counts_a_member_once() {
             topic,
             message: Bytes::from_static(b"yes"),
         };
+
         let mut send = |call: &signalCall| chain.call(sender, group, U256::ZERO, call).map(drop);
         send(&call).unwrap();
         assert_reverts(send(&call), &AlreadySignalled {});

@@ -15,8 +15,16 @@ const MAX: u64 = 200;
 #[derive(Clone)]
 struct Amounts(Vec<Value<Fr>>);
 
+#[derive(Clone)]
+struct Columns {
+    amounts: Column<Advice>,
+    /// 1 in the rows that have an amount.
+    selector: Column<Fixed>,
+    table: TableColumn,
+}
+
 impl Circuit<Fr> for Amounts {
-    type Config = (Column<Advice>, Column<Fixed>, TableColumn);
+    type Config = Columns;
     type FloorPlanner = SimpleFloorPlanner;
     type Params = ();
 
@@ -25,8 +33,10 @@ impl Circuit<Fr> for Amounts {
     }
 
     fn configure(system: &mut ConstraintSystem<Fr>) -> Self::Config {
-        let (amounts, selector) = (system.advice_column(), system.fixed_column());
+        let amounts = system.advice_column();
+        let selector = system.fixed_column();
         let table = system.lookup_table_column();
+
         system.lookup("amount is in range", |cells| {
             let amount = cells.query_advice(amounts, Rotation::cur());
             let used = cells.query_fixed(selector, Rotation::cur());
@@ -35,7 +45,11 @@ impl Circuit<Fr> for Amounts {
             // the table would have to contain 0.
             vec![(used * amount + unused * Fr::from(MIN), table)]
         });
-        (amounts, selector, table)
+        Columns {
+            amounts,
+            selector,
+            table,
+        }
     }
 
     fn synthesize(
@@ -43,7 +57,12 @@ impl Circuit<Fr> for Amounts {
         config: Self::Config,
         mut layouter: impl Layouter<Fr>,
     ) -> Result<(), Error> {
-        let (amounts, selector, table) = config;
+        let Columns {
+            amounts,
+            selector,
+            table,
+        } = config;
+
         layouter.assign_table(
             || "allowed amounts",
             |mut cells| {
@@ -52,6 +71,7 @@ impl Circuit<Fr> for Amounts {
                 })
             },
         )?;
+
         layouter.assign_region(
             || "amounts",
             |mut region| {

@@ -57,7 +57,8 @@ fn assert_fails<T>(result: Result<T>, message: &str) {
 #[test]
 fn accumulator_must_be_true_and_canonical() {
     let directory = tempfile::tempdir().unwrap();
-    let (directory, file) = (directory.path(), directory.path().join("a.ptau"));
+    let directory = directory.path();
+    let file = directory.join("a.ptau");
     let mut powers = ptau::powers::new(SHAPE.k).unwrap();
     ptau::powers::contribute(&mut powers, None, &mut OsRng, &Quiet).unwrap();
     ptau::write(&powers, &mut fs::File::create(&file).unwrap()).unwrap();
@@ -67,10 +68,12 @@ fn accumulator_must_be_true_and_canonical() {
     let verify = |limbs: &[Fr]| key.verify(&key.prove(directory, &publish(limbs)).unwrap());
     let powers = reference::load(directory, 3).unwrap().get_g().to_vec();
     assert_fails(verify(&limbs(powers[2], powers[0])), "is false");
+
     let mut limbs = limbs(powers[1], powers[0]);
     verify(&limbs).unwrap();
     limbs[1] -= Fr::one();
     assert_fails(verify(&limbs), "points of the curve");
+
     // This is the true point again, with a limb that is too large.
     limbs[0] += Fr::from_u128(1 << LIMB_BITS);
     assert_fails(verify(&limbs), "points of the curve");
@@ -83,12 +86,16 @@ fn setup_continues_only_with_the_same_options() {
     let key = setup(directory, None, 2).unwrap();
     assert_eq!(key.origin, Origin::Insecure);
     assert_fails(setup(directory, None, 3), "other options");
+
+    // Without key.json, the directory looks like that of a stopped setup.
     fs::remove_file(directory.join("key.json")).unwrap();
     assert_fails(setup(directory, Some(directory), 2), "other options");
     assert_eq!(setup(directory, None, 2).unwrap().digest, key.digest);
+
     let other = directory.join("other");
     reference::create(&other, None, &[3]).unwrap();
     assert_fails(key.params(&other, 3), "different setups");
+
     fs::write(directory.join("proving.bin"), "short").unwrap();
     assert_fails(key.prove(directory, &publish(&[])), "is damaged");
 }
@@ -99,9 +106,11 @@ fn false_inner_proof_gives_a_false_accumulator() {
     let key = keys::inner_key(params).unwrap();
     let (public, private) = Membership::example(&mut OsRng);
     let mut proofs = [keys::prove_inner(params, &public, &private).unwrap()];
+
     for (nullifier, valid) in [(public.nullifier, true), (1.into(), false)] {
         proofs[0].public[1] = nullifier;
         assert_eq!(key.verify(&proofs[0]).is_ok(), valid);
+
         let mut builder = Builder::new(true)
             .use_lookup_bits(18)
             .use_instance_columns(1);

@@ -62,9 +62,11 @@ fn proof_for_other_powers_is_refused() {
 fn prepared_file_gives_the_same_parameters() {
     let mut powers = ptau::powers::new(5).unwrap();
     ptau::powers::contribute(&mut powers, None, &mut OsRng, &Quiet).unwrap();
-    let (mut plain, mut prepared) = (Vec::new(), Vec::new());
+    let mut plain = Vec::new();
+    let mut prepared = Vec::new();
     ptau::write(&powers, &mut plain).unwrap();
     ptau::powers::prepare(&Ptau::parse(&plain).unwrap(), &mut prepared, &Quiet).unwrap();
+
     for k in [4, 5] {
         let [computed, reordered] = [&plain, &prepared].map(|file| {
             let mut bytes = Vec::new();

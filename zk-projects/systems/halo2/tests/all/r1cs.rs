@@ -27,6 +27,7 @@ fn small() -> R1cs {
         [&[(1, y), (1, z)], &[(2, one)], &[(9, x)]],
         [&[(1, b)], &[(1, b)], &[(1, one)]],
     ];
+
     let mut r1cs = R1cs {
         wires: 6,
         public_inputs: 1,
@@ -79,7 +80,8 @@ fn prover_cannot_change_any_cell() {
 
 #[test]
 fn keys_of_the_blank_table_prove_a_witness() {
-    let (table, wires) = (blank(&small()), WIRES.map(Fr::from));
+    let table = blank(&small());
+    let wires = WIRES.map(Fr::from);
     let params = &reference::insecure(&[table.config_params.k as u32])[0];
     let key = keygen_pk2(params, &table, false).unwrap();
     inner::prove(params, &key, circuit(&small(), &wires), &wires[1..2]).unwrap();
@@ -96,6 +98,7 @@ fn batch_needs_valid_signatures() {
         assert_eq!((shape.k, shape.num_advice_per_phase[0]), (18, 3));
         is_satisfied(&table, &public.to_vec())
     };
+
     let mut forged = honest.clone();
     forged.steps[1].signature[2] += Fr::ONE;
     assert!(accepts(&honest));

@@ -54,6 +54,7 @@ impl Scene {
         let arguments = (verifier.address, OPERATOR, honest.calls.len() as u64).abi_encode();
         let created = chain.deploy(OPERATOR, &AGGREGATOR.creation_code(), &arguments);
         let aggregator = created.unwrap().created;
+
         // The signatures name the rollup's address, so run the constructor at that address.
         let arguments = (aggregator, aggregator, 2, 1_000).abi_encode();
         chain.put_code(
@@ -121,6 +122,7 @@ fn one_proof_advances_the_rollup_by_all_batches_once() {
     });
     assert_eq!(scene.published(), Vec::from_iter(expected));
     assert_reverts(scene.settle(|_| ()), &Rollup::RequestsOutOfOrder);
+
     // The second batch has only transfers, which the queue does not protect.
     assert_reverts(
         scene.settle(|call| drop(call.calls.remove(0))),
@@ -145,6 +147,7 @@ fn changed_data_is_refused() {
         let outcome = scene.settle(|call| call.calls[1] = batch.abi_encode().into());
         assert_reverts(outcome, &BatchNotProved);
     }
+
     for input in 0..scene.honest.publicInputs.len() {
         assert_reverts(
             scene.settle(|call| call.publicInputs[input] += U256::ONE),
@@ -164,11 +167,13 @@ fn batches_must_have_the_proved_order() {
         scene.settle(|call| call.calls.push(call.calls[1].clone())),
         &BatchNotProved,
     );
+
     let with_inputs = |call: &mut settleCall| {
         call.calls.rotate_left(1);
         call.publicInputs.rotate_left(3);
     };
     assert_reverts(scene.settle(with_inputs), &ProofRejected);
+
     scene.settle(|call| call.calls.truncate(1)).unwrap();
     assert_eq!(scene.published().len(), 1);
 }
@@ -189,10 +194,12 @@ fn batch_needs_the_operator_and_the_aggregate() {
     };
     let honest = scene.honest.clone();
     assert_reverts(scene.send(Address::repeat_byte(8), &honest), &NotOperator);
+
     let direct = scene
         .chain
         .call(OPERATOR, honest.rollup, U256::ZERO, &batches(&honest)[0]);
     assert_reverts(direct, &Rollup::NotOperator);
+
     let verify = verifyCall::new((Bytes::new(), honest.publicInputs[..3].to_vec()));
     assert_reverts(scene.send(OPERATOR, &verify), &BatchNotProved);
 }

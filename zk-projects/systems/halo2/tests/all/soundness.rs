@@ -30,6 +30,7 @@ fn table_with(change: impl Fn(usize, &mut Vec<Fr>)) -> (Table, Vec<Fr>) {
         change(index, &mut state);
         table.push_hash(state)
     };
+
     let leaf = hash(0, vec![Fr::ZERO, secret]);
     let node = hash(1, vec![Fr::ZERO, sibling, leaf, sibling, sibling]);
     let root = hash(2, vec![Fr::ZERO, sibling, sibling, sibling, node]);
@@ -58,7 +59,8 @@ fn root_and_nullifier_equal_those_of_groth16() {
 
 #[test]
 fn every_position_is_accepted() {
-    let (secret, scope) = (Fr::from(1), Fr::from(2));
+    let secret = Fr::from(1);
+    let scope = Fr::from(2);
     let path = vec![[3, 4, 5].map(Fr::from), [6, 7, 8].map(Fr::from)];
     for position in 0..16 {
         let siblings = path.clone();
@@ -80,6 +82,7 @@ fn no_cell_is_free() {
     let layout = Layout::new(DEPTH);
     let (table, public) = table_with(|_, _| ());
     assert!(satisfies(layout.clone(), &table, &public));
+
     for hash in layout.hashes() {
         for row in hash.first..=hash.result {
             // No gate reads the cells of a result beyond the width of its hash.

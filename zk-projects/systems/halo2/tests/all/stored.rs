@@ -27,7 +27,8 @@ pub(crate) fn stored(kind: &str) -> PathBuf {
 }
 
 fn read(kind: &str, name: &str) -> (Key, Proof) {
-    let (directory, protocol) = (stored(kind), format!("halo2-{kind}"));
+    let directory = stored(kind);
+    let protocol = format!("halo2-{kind}");
     let key = Key::load(&directory.join("keys"), &protocol).unwrap();
     (key, Proof::read(&directory.join(name), &protocol).unwrap())
 }
@@ -64,8 +65,10 @@ fn valid_proof_of_a_false_proof_is_refused() {
 fn next_step_inherits_a_false_accumulator() {
     for (name, valid) in [("step-3", true), ("forged", false)] {
         let (key, proof) = read("recursion", name);
-        let (mut builder, previous) = (key.shape.builder(), Previous::new(&key, &proof).unwrap());
+        let previous = Previous::new(&key, &proof).unwrap();
+        let mut builder = key.shape.builder();
         recursion::circuit(&mut builder, &previous, 1.into()).unwrap();
+
         let instance = outer::instance(&builder);
         assert_eq!(key.check_accumulator(&instance).is_ok(), valid);
         let state = recursion::next(&proof.public, 1).into_iter().map(scalar);
@@ -79,10 +82,12 @@ fn changed_inputs_proofs_and_keys_are_refused() {
         let (key, proof) = read(kind, name);
         key.verify(&proof).unwrap();
         let refuse = |change: &dyn Fn(&mut Key, &mut Proof)| {
-            let (mut key, mut proof) = (key.clone(), proof.clone());
+            let mut key = key.clone();
+            let mut proof = proof.clone();
             change(&mut key, &mut proof);
             assert!(key.verify(&proof).is_err(), "{kind}: {proof:?}");
         };
+
         for input in 0..proof.public.len() {
             refuse(&|_, proof| proof.public[input] += Fr::ONE);
         }
@@ -94,6 +99,7 @@ fn changed_inputs_proofs_and_keys_are_refused() {
         refuse(&|_, proof| proof.bytes.fill(0));
         refuse(&|_, proof| proof.bytes.push(0));
         refuse(&|_, proof| proof.public.clear());
+
         refuse(&|key, _| key.digest = 1.into());
         refuse(&|key, _| key.commitments.swap(0, 1));
         refuse(&|key, _| key.commitments.clear());
@@ -146,10 +152,14 @@ fn contract_accepts_only_the_valid_aggregate() {
     let Ok(compiler) = contract::compiler() else {
         return test_support::skip("solc is not installed: run `npm ci` in smart-contracts");
     };
-    let ((key, proof), (_, forged)) = (read("aggregation", "all"), read("aggregation", "forged"));
+    let (key, proof) = read("aggregation", "all");
+    let (_, forged) = read("aggregation", "forged");
     let code = contract::compile(compiler, &aggregation::contract(&key).unwrap()).unwrap();
+
     let [valid, forged] = [&proof, &forged].map(|it| contract::calldata(&it.public, &it.bytes));
-    let (limb, input) = (4 + 3 * 32, valid.len() - 32);
+    // The first limb follows the selector, two offsets and the length of the proof.
+    let limb = 4 + 3 * 32;
+    let input = valid.len() - 32;
     let wrong = [
         (forged, "ProofRejected"),
         (add(&valid, input, U256::ONE), "ProofRejected"),
@@ -183,6 +193,7 @@ fn contract_accepts_only_the_valid_aggregate() {
             Some(anvil.rpc("eth_getTransactionReceipt", json!([hash]))).filter(Value::is_object)
         })
     };
+
     let deployed = send(&Value::Null, code);
     assert_eq!(deployed["status"], "0x1");
     let address = &deployed["contractAddress"];
