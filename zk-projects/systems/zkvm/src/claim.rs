@@ -78,6 +78,7 @@ impl Claim {
             let key = key.escape_ascii();
             anyhow!("the key \"{key}\" is missing or deleted; for a key of kvs-server, put the letter r before it")
         })?;
+
         let claim = Self::LastValue {
             segment: Sha256::digest(segment).into(),
             key: key.to_vec(),

@@ -136,14 +136,17 @@ fn prove(
         claim_about(&files::read_secret(file)?).with_context(|| file.display().to_string())?;
     // Report a wrong directory before the long work.
     std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
+
     let (run, executing_ms) = timed(|| receipt::execute(claim.statement(), &input));
     let run = run?;
     let cycles = run.total_cycles;
+
     let (proof, proving_ms) = timed(|| {
         let proof = receipt::prove(run)?;
         receipt::verify(&claim, &proof).map(|()| proof)
     });
     let proof = proof?;
+
     let public = serde_json::to_string_pretty(&claim)?;
     let written = files::write_proof(out, PROTOCOL, &proof, &public)?;
     let report = Report::proved(&written, proof.len(), None, executing_ms + proving_ms);
@@ -159,6 +162,7 @@ fn verify(statement: Statement, proof: &Path, public: &Path) -> Result<Report> {
         "{} belongs to another statement: check the first argument of `verify`",
         public.display()
     );
+
     // The verdict reports a panic of the verifier.
     std::panic::set_hook(Box::new(|_| {}));
     let (outcome, verifying_ms) = timed(|| receipt::verify(&claim, &bytes));
@@ -182,6 +186,7 @@ fn demo(statement: Statement, json: bool) -> Result<Report> {
         }
     };
     demo.run(&format!("prove {name} {inputs} --out ."))?;
+
     // Change only a digit in a value, not in the name of a field.
     demo.verify_with_changes(&format!("verify {name}"), |text, at| {
         let line = text[..at].rsplit('\n').next();

@@ -53,6 +53,7 @@ pub fn execute(statement: Statement, input: &[u8]) -> Result<Session> {
         .segment_limit_po2(PART_CYCLES_LOG2)
         .write_slice(input);
     let mut executor = ExecutorImpl::from_elf(environment.build()?, &binary(statement))?;
+
     // Keep the parts in memory: they contain the secret input, and `run` would write them to
     // temporary files.
     executor.run_with_callback(|part| Ok(Box::new(SimpleSegmentRef::new(part))))
@@ -78,6 +79,7 @@ pub fn prove(mut run: Session) -> Result<Vec<u8>> {
 /// The reason why the proof is refused.
 pub fn verify(claim: &Claim, proof: &[u8]) -> Result<()> {
     let parts = decode(proof).context("the proof is damaged")?;
+
     // This type has no constructor. It is not read from the proof, because nested assumptions could
     // overflow the stack.
     let mut composite: CompositeReceipt = serde_json::from_value(json!({
@@ -88,6 +90,7 @@ pub fn verify(claim: &Claim, proof: &[u8]) -> Result<()> {
     composite.segments = parts;
     let receipt = Receipt::new(InnerReceipt::Composite(composite), claim.journal());
     let id = image_id(claim.statement())?;
+
     // RISC Zero's verifier panics for some invalid proofs, for example those that are too short.
     match panic::catch_unwind(|| receipt.verify(id)) {
         Ok(Ok(())) => Ok(()),
@@ -107,6 +110,7 @@ fn encode(parts: &[SegmentReceipt]) -> Result<Vec<u8>> {
 fn decode(proof: &[u8]) -> Result<Vec<SegmentReceipt>> {
     let format = bincode::config::legacy().with_limit::<MAX_PROOF_BYTES>();
     let (parts, _): (Vec<SegmentReceipt>, _) = bincode::serde::decode_from_slice(proof, format)?;
+
     let parameters = SegmentReceiptVerifierParameters::default().digest();
     for (index, part) in (0..).zip(&parts) {
         ensure!(part.index == index && part.verifier_parameters == parameters);
@@ -117,17 +121,20 @@ fn decode(proof: &[u8]) -> Result<Vec<SegmentReceipt>> {
                 .is_some_and(|log2| (MIN_CYCLES_LOG2..=PART_CYCLES_LOG2).contains(log2))
         );
     }
+
     ensure!(encode(&parts)? == proof);
     Ok(parts)
 }
 
+/// A hook that shows which part the prover works on.
 struct Progress {
     parts: usize,
 }
 
 impl SessionEvents for Progress {
     fn on_pre_prove_segment(&self, part: &Segment) {
-        let (number, parts) = (part.index + 1, self.parts);
+        let number = part.index + 1;
+        let parts = self.parts;
         progress(&format!(
             "proving part {number} of {parts}; each takes a minute or more"
         ));

@@ -1,4 +1,5 @@
-//! The code that runs inside the zkVM. The host uses the module [`segment`] too, to compute the result before it proves it.
+//! The code that runs inside the zkVM. The host uses the module [`segment`] too, to compute the
+//! result before it proves it.
 
 #![no_std]
 

@@ -1,8 +1,10 @@
 //! Reads a log segment of the storage engine. `docs/format-kvs.md` describes the format.
 //!
-//! The crate `storage` cannot be used here, because it needs an operating system. A test compares this module with the engine.
+//! The crate `storage` cannot be used here, because it needs an operating system. A test compares
+//! this module with the engine.
 //!
-//! The checksums detect damage. This module does not check the order of the batches: it assumes that the engine wrote the segment.
+//! The checksums detect damage. This module does not check the order of the batches: it assumes
+//! that the engine wrote the segment.
 
 use core::ops::{Bound, RangeBounds};
 
@@ -15,6 +17,11 @@ const HEADER_BYTES: usize = 32;
 /// The text `KPSEGMT`, the kind of a log segment, and the version of the format.
 const MAGIC: &[u8] = b"KPSEGMTL\x01\0\0\0";
 
+/// The first byte of each kind of record.
+const PUT: u8 = 1;
+const DELETE: u8 = 2;
+const DELETE_RANGE: u8 = 3;
+
 /// The bytes are damaged, or are not a log segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Invalid {
@@ -22,13 +29,15 @@ pub struct Invalid {
     pub offset: usize,
 }
 
-/// Returns the value of `key` after all batches of `segment`; `None` if the segment does not contain the key, or deletes it.
+/// Returns the value of `key` after all batches of `segment`; `None` if the segment does not
+/// contain the key, or deletes it.
 ///
 /// # Errors
 /// The segment is damaged, ends with an incomplete frame, or was written by compaction.
 pub fn last_value<'a>(segment: &'a [u8], key: &[u8]) -> Result<Option<&'a [u8]>, Invalid> {
     let mut rest = Cursor(segment);
     let salt = salt(&mut rest).ok_or(Invalid { offset: 0 })?;
+
     let mut value = None;
     while !rest.0.is_empty() {
         let offset = segment.len() - rest.0.len();
@@ -51,40 +60,47 @@ fn frame<'a>(rest: &mut Cursor<'a>, salt: &[u8], offset: usize) -> Option<Cursor
     let header = rest.take(HEADER_BYTES)?;
     let length = u32::from_le_bytes(*header[8..].first_chunk()?);
     let records = rest.take(length as usize)?;
+
     let mut check = CRC.digest();
     for part in [salt, &(offset as u64).to_le_bytes(), &header[4..], records] {
         check.update(part);
     }
+
     let is_batch_or_footer = matches!(header[4], b'B' | b'F');
     let is_intact = header[..4] == check.finalize().to_le_bytes();
     (is_batch_or_footer && is_intact).then_some(Cursor(records))
 }
 
-/// Returns the value of `key` after a batch, given its value `before`. The outer `None` means that a record is invalid.
+/// Returns the value of `key` after a batch, given its value `before`. The outer `None` means that
+/// a record is invalid.
 fn apply_batch<'a>(
     mut records: Cursor<'a>,
     key: &[u8],
     before: Option<&'a [u8]>,
 ) -> Option<Option<&'a [u8]>> {
     // Within a batch, a put or a deletion of the key has priority over a range deletion.
-    let (mut kept, mut written) = (before, None);
+    let mut kept = before;
+    let mut written = None;
+
     while let Some(kind) = records.take(1) {
         match kind[0] {
-            1 => {
-                let (key_len, value_len) = (records.varint()?, records.varint()?);
-                let (found, value) = (records.take(key_len)?, records.take(value_len)?);
+            PUT => {
+                let key_len = records.varint()?;
+                let value_len = records.varint()?;
+                let found = records.take(key_len)?;
+                let value = records.take(value_len)?;
                 // Skip the record's checksum: that of the frame covers the same bytes.
                 records.take(4)?;
                 if found == key {
                     written = Some(Some(value));
                 }
             }
-            2 => {
+            DELETE => {
                 if records.key()? == key {
                     written = Some(None);
                 }
             }
-            3 => {
+            DELETE_RANGE => {
                 let range = (records.bound()?, records.bound()?);
                 if RangeBounds::<[u8]>::contains(&range, key) {
                     kept = None;
@@ -93,6 +109,7 @@ fn apply_batch<'a>(
             _ => return None,
         }
     }
+
     Some(written.unwrap_or(kept))
 }
 
@@ -106,7 +123,8 @@ impl<'a> Cursor<'a> {
 
     fn varint(&mut self) -> Option<usize> {
         let mut number = 0;
-        // Four bytes are enough for any length within an input, and cannot overflow on the 32-bit zkVM.
+        // Four bytes are enough for any length within an input, and cannot overflow on the 32-bit
+        // zkVM.
         for shift in [0, 7, 14, 21] {
             let byte = self.take(1)?[0];
             number |= usize::from(byte & 0x7f) << shift;

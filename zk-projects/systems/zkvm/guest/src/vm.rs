@@ -1,6 +1,7 @@
 //! The interface to the zkVM: the start of a program, its private input and its public output.
 //!
-//! The crate `risc0-zkvm` offers the same, but needs an allocator, and its larger code takes longer to prove.
+//! The crate `risc0-zkvm` offers the same, but needs an allocator, and its larger code takes longer
+//! to prove.
 
 use risc0_zkvm_platform::syscall::{sys_halt, sys_panic, sys_read, sys_write};
 use risc0_zkvm_platform::{fileno, memory};
@@ -30,12 +31,14 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
     unsafe { sys_panic(message.as_ptr(), message.len()) }
 }
 
-/// Calls `program` with the private input. The prover chooses these bytes, so the program must not trust them.
+/// Calls `program` with the private input. The prover chooses these bytes, so the program must not
+/// trust them.
 pub fn with_input(program: fn(&[u8]) -> !) -> ! {
     static mut BUFFER: [u8; MAX_INPUT_BYTES] = [0; MAX_INPUT_BYTES];
     let buffer = (&raw mut BUFFER).cast::<u8>();
     let mut len = 0;
-    // SAFETY: all accesses stay within `BUFFER`, also if the prover reports a wrong length. The zkVM has one thread.
+    // SAFETY: all accesses stay within `BUFFER`, also if the prover reports a wrong length. The
+    // zkVM has one thread.
     unsafe {
         loop {
             let free = MAX_INPUT_BYTES - len;
@@ -56,8 +59,8 @@ pub fn finish(parts: &[&[u8]]) -> ! {
         // SAFETY: the pointer and the length belong to `part`.
         unsafe { sys_write(fileno::JOURNAL, part.as_ptr(), part.len()) };
     }
-    // The proof contains only this digest. It is that of the type `Output` in `risc0-zkvm`: a tag, the journal, an empty list of
-    // assumptions, and the number of fields.
+    // The proof contains only this digest. It is that of the type `Output` in `risc0-zkvm`: a tag,
+    // the journal, an empty list of assumptions, and the number of fields.
     let output = Sha256::new()
         .chain_update(Sha256::digest("risc0.Output"))
         .chain_update(journal.finalize())

@@ -25,6 +25,7 @@ fn segment_of(batches: &[Vec<Op>]) -> (Vec<u8>, [Option<Vec<u8>>; 4]) {
         ops.iter().for_each(|op| _ = batch.push(op.clone()));
         engine.write(&batch).unwrap();
     }
+
     let values = KEYS.map(|key| engine.get(key.as_bytes()).unwrap().map(Vec::from));
     drop(engine);
     let segment = std::fs::read(dir.path().join("0000000001.segment"));
@@ -32,8 +33,10 @@ fn segment_of(batches: &[Vec<Op>]) -> (Vec<u8>, [Option<Vec<u8>>; 4]) {
 }
 
 fn put(key: &'static str, value: impl Into<Vec<u8>>) -> Op {
-    let (key, value) = (key.into(), value.into().into());
-    Op::Put { key, value }
+    Op::Put {
+        key: key.into(),
+        value: value.into().into(),
+    }
 }
 
 fn any_op() -> impl Strategy<Value = Op> {
@@ -83,7 +86,9 @@ fn every_changed_byte_makes_a_segment_invalid() {
         changed[at] ^= 1;
         assert!(last_value(&changed, b"a").is_err(), "byte {at}");
     }
-    let (cut, offset) = (&segment[..segment.len() - 1], segment.len() - 32);
+
+    let cut = &segment[..segment.len() - 1];
+    let offset = segment.len() - 32;
     assert_eq!(last_value(cut, b"a"), Err(Invalid { offset }));
     assert_eq!(journal(Statement::LastValue, &input("a", cut)), None);
 }
@@ -105,6 +110,7 @@ fn prover_cannot_hide_the_last_batch_or_move_the_end_of_the_key() {
     };
     assert_eq!(claim, about_segment("a", "bc"));
     assert_ne!(claim.journal(), about_segment("ab", "c").journal());
+
     // The segment's header, a frame's header, and the first record.
     let first_batch = &segment[..32 + 32 + 11];
     let shortened = journal(Statement::LastValue, &input("a", first_batch)).unwrap();

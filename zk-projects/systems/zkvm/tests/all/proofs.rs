@@ -26,6 +26,7 @@ fn proof_holds_only_unchanged_and_for_its_own_claim() {
     let proof = prove(execute(Statement::Preimage, &input).unwrap()).unwrap();
     verify(&claim, &proof).unwrap();
     verify(&Claim::preimage(b"other").unwrap().0, &proof).unwrap_err();
+
     // RISC Zero's own fields are at both ends; the STARK is between them.
     let ends = (0..64).chain(proof.len() - 400..proof.len());
     for at in ends.chain((0..proof.len()).step_by(4999)) {
@@ -33,6 +34,7 @@ fn proof_holds_only_unchanged_and_for_its_own_claim() {
         changed[at] ^= 1;
         assert!(verify(&claim, &changed).is_err(), "byte {at}");
     }
+
     for wrong in [
         &[][..],
         &[0; 8],

@@ -1,7 +1,7 @@
 //! Proves the last value of a key in a log segment.
 //!
-//! The input is the length of the key (4 bytes, little-endian), the key and the segment. The journal is the SHA-256 digest of the segment,
-//! the length of the key, the key and the value.
+//! The input is the length of the key (4 bytes, little-endian), the key and the segment. The
+//! journal is the SHA-256 digest of the segment, the length of the key, the key and the value.
 
 #![no_std]
 #![no_main]

@@ -1,4 +1,5 @@
-//! Proves that the prover knows bytes with a certain SHA-256 digest. The input is the bytes, and the journal is the digest.
+//! Proves that the prover knows bytes with a certain SHA-256 digest. The input is the bytes, and
+//! the journal is the digest.
 
 #![no_std]
 #![no_main]
