@@ -3,6 +3,7 @@
 mod book;
 mod cycles;
 mod edges;
+mod generated;
 mod install;
 mod links;
 mod metadata;
@@ -10,7 +11,6 @@ mod planted;
 mod run;
 mod sol;
 mod tidy;
-mod wasm;
 
 use std::process::ExitCode;
 
@@ -40,7 +40,8 @@ enum Verb {
     Fix,
     /// Check for forbidden dependencies between crates, and for import cycles between modules
     Edges,
-    /// Check the format, links in Markdown, and that planted bugs still apply (needs lychee)
+    /// Check the format, links in Markdown, generated files, and that planted bugs still apply
+    /// (needs lychee)
     Tidy,
     /// Plant each bug of `xtask/planted/` in a copy of the workspace and check that its tests fail
     Planted(planted::Arguments),
@@ -50,9 +51,11 @@ enum Verb {
     /// Compile the contracts with solc into smart-contracts/artifacts (needs Node, and `npm ci`
     /// there)
     Sol(sol::Arguments),
-    /// Compile the prover for browsers into zk-projects/browser/package (needs the
-    /// target wasm32-unknown-unknown)
-    Wasm(wasm::Arguments),
+    /// Compile programs that are checked in, and record their sources for `tidy`
+    Generate {
+        /// The programs to compile
+        artifact: generated::Artifact,
+    },
 }
 
 fn main() -> ExitCode {
@@ -63,7 +66,7 @@ fn main() -> ExitCode {
         Verb::Tidy => tidy::run(),
         Verb::Planted(arguments) => planted::run(&arguments),
         Verb::Book => book::build(),
-        Verb::Wasm(arguments) => wasm::run(&arguments),
+        Verb::Generate { artifact } => generated::generate(artifact),
         Verb::Sol(arguments) => sol::run_verb(&arguments),
     };
     match outcome {

@@ -1,15 +1,18 @@
-//! `cargo xtask tidy`: checks the format, links in Markdown, and that planted bugs still apply.
+//! `cargo xtask tidy`: checks the format, links in Markdown, generated files, and that planted bugs
+//! still apply.
 
 use std::path::PathBuf;
 
 use crate::metadata::Metadata;
 use crate::run::{Error, output, report, root, rustfmt};
-use crate::{links, planted};
+use crate::{generated, links, planted};
 
 /// Checks all files that git does not ignore.
 pub(crate) fn run() -> Result<(), Error> {
     let metadata = Metadata::read()?;
-    report(planted::findings(&metadata)?)?;
+    let mut findings = planted::findings(&metadata)?;
+    findings.extend(generated::findings()?);
+    report(findings)?;
 
     let mut pages = files()?;
     pages.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
