@@ -27,7 +27,7 @@ pub(crate) enum CliError {
         source: io::Error,
     },
     #[error(
-        "`zk-prove {0}` is not built: run `{build}` in the repository. If zk-prove is installed elsewhere, copy `zk-prove-{0}` to its directory",
+        "`zk-prove {0}` is not built: run `{build}` in the repository, and use the zk-prove that it installs",
         build = crate::external::build_command(.0)
     )]
     NotBuilt(&'static str),
@@ -81,7 +81,7 @@ pub(crate) enum CliError {
     Verify(#[from] VerifyError),
     #[cfg(not(feature = "noir"))]
     #[error(
-        "this zk-prove was built without Noir: build it with `cargo build --release -p zk-prove --features noir`"
+        "this zk-prove was built without Noir: run `cargo xtask install` in the repository, and use the zk-prove that it installs"
     )]
     WithoutNoir,
     #[error("cannot write to standard output: {0}")]

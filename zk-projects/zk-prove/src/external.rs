@@ -19,10 +19,10 @@ pub(crate) struct Forwarded {
 }
 
 /// Returns the shell command that builds the program for `zk-prove COMMAND`.
-pub(crate) fn build_command(command: &str) -> String {
+pub(crate) fn build_command(command: &str) -> &'static str {
     match command {
-        "zkvm" => "cd zk-projects/systems/zkvm && cargo build --release".to_owned(),
-        _ => format!("cargo build --release -p zk-prove-{command}"),
+        "zkvm" => "cargo xtask install --zkvm",
+        _ => "cargo xtask install",
     }
 }
 

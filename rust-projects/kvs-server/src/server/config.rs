@@ -36,7 +36,7 @@ pub struct Args {
     #[command(flatten)]
     pub clients: resp_server::ClientOptions,
 
-    /// Storage engine; fjall needs a build with `--features fjall` [default: the engine of the
+    /// Storage engine; fjall needs `cargo xtask install --fjall` [default: the engine of the
     /// existing data, else kvs]
     #[arg(long, value_name = "ENGINE", value_parser = engine_parser())]
     pub engine: Option<EngineKind>,
@@ -46,7 +46,7 @@ pub struct Args {
     pub data_dir: PathBuf,
 
     /// Experimental: keep the data in a cluster that several servers can share. Tested with
-    /// kvs-node, never with a real TiKV. Needs a build with `--features tikv`
+    /// kvs-node, never with a real TiKV. Needs the build of `cargo xtask install`
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
         conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "cache_mib"])]
     pub store: Option<StoreAddress>,

@@ -46,7 +46,8 @@ pub enum ServerError {
     NodeDirectory(std::path::PathBuf),
     /// The options or the data directory need a Cargo feature that this build does not have.
     #[error(
-        "this kvs-server was built without the engine `{0}`: build it with `cargo build --release -p kvs-server --features {0}`"
+        "this kvs-server was built without the engine `{0}`: run `cargo xtask install{option}` in the repository, and use the kvs-server that it installs",
+        option = if *.0 == EngineKind::Fjall { " --fjall" } else { "" }
     )]
     MissingFeature(EngineKind),
     /// The server can't listen for Redis clients.

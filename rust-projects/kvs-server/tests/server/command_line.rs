@@ -188,18 +188,22 @@ fn engine_of_the_existing_data_is_the_default() {
 
 #[test]
 fn missing_feature_is_refused_with_the_command_that_builds_it() {
-    for (is_built, feature, option) in [
-        (cfg!(feature = "fjall"), "fjall", "--engine=fjall"),
+    for (is_built, remedy, option) in [
+        (
+            cfg!(feature = "fjall"),
+            "`cargo xtask install --fjall`",
+            "--engine=fjall",
+        ),
         (
             cfg!(feature = "tikv"),
-            "tikv",
+            "`cargo xtask install`",
             "--store=tikv://127.0.0.1:1/shop",
         ),
     ] {
         if !is_built {
             let dir = tempfile::tempdir().unwrap();
             let refusal = stderr(&run(SERVER, dir.path(), &format!("-p0 {option}")));
-            assert!(refusal.contains(&format!("-p kvs-server --features {feature}")));
+            assert!(refusal.contains(remedy), "{refusal}");
             assert_eq!(dir.path().read_dir().unwrap().count(), 0);
         }
     }

@@ -20,9 +20,9 @@ const MANY_SEEDS: u64 = 500;
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo run --release -p raft-sim -- --seeds 1000
-  cargo run --release -p raft-sim -- --start 366 --seeds 1     repeats one seed, event by event
-  cargo run --release -p raft-sim -- --without crash,members";
+  cargo run --release --bin raft-sim -- --seeds 1000
+  cargo run --release --bin raft-sim -- --start 366 --seeds 1     repeats one seed, event by event
+  cargo run --release --bin raft-sim -- --without crash,members";
 
 /// Simulates Raft clusters with faults, and checks what clients saw.
 #[derive(Parser)]

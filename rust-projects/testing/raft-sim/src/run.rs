@@ -62,7 +62,7 @@ impl fmt::Display for Options {
         let Self { seed, events, .. } = self;
         write!(
             f,
-            "cargo run --release -p raft-sim -- --start {seed} --seeds 1 --events {events}"
+            "cargo run --release --bin raft-sim -- --start {seed} --seeds 1 --events {events}"
         )?;
         for (position, fault) in self.without.iter().enumerate() {
             let before = if position == 0 { " --without " } else { "," };

@@ -159,9 +159,8 @@ pub fn root() -> &'static Path {
 /// Returns an error if cargo fails.
 pub fn build(program: &str) -> Result<PathBuf> {
     let options: &[&str] = match program {
-        "kvs-node" => &["--package=kvstore-raft", "--bin"],
-        "kvs-server" => &["--package=kvs-server", "--features=tikv,fjall", "--bin"],
-        _ => &["--package", program, "--bin"],
+        "kvs-server" => &["--features=kvs-server/tikv,kvs-server/fjall", "--bin"],
+        _ => &["--bin"],
     };
     build_target(options, program, program)
 }

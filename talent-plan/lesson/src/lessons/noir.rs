@@ -53,7 +53,7 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
 }];
 
 const LIMIT: Duration = Duration::from_secs(300);
-const INSTALL: &str = "this lesson needs zk-prove with Noir; install it with `cargo install --path zk-projects/zk-prove --locked --features noir` in a clone of keyproof";
+const INSTALL: &str = "this lesson needs zk-prove with Noir; install it with `cargo xtask install` in a clone of keyproof";
 
 /// The private inputs, and their commitment.
 #[derive(Clone, Copy)]

@@ -27,9 +27,7 @@ Examples:
 
 To include Circom, Noir, Halo2 and the zkVM, run these commands in the repository first:
   npm ci --prefix zk-projects && PATH=$PWD/zk-projects/node_modules/.bin:$PATH
-  cargo build --release -p zk-prove --features noir
-  cargo build --release -p zk-prove-halo2
-  (cd zk-projects/systems/zkvm && cargo build --release)";
+  cargo xtask install --zkvm";
 
 #[derive(Debug, Args)]
 pub(crate) struct Compare {

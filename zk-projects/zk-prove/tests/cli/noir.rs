@@ -6,7 +6,7 @@ use super::*;
 #[test]
 fn build_without_noir_says_how_to_get_it() {
     let samples = Path::new("../lib/frontends/noir/samples");
-    assert!(ends_with(1, samples, "inspect age.json").contains("--features noir"));
+    assert!(ends_with(1, samples, "inspect age.json").contains("cargo xtask install"));
 }
 
 #[cfg(feature = "noir")]

@@ -1,5 +1,5 @@
-//! Runs the full simulation with a few seeds. `cargo run --release -p raft-sim --` runs any number
-//! of seeds, and writes a trace of a failing run.
+//! Runs the full simulation with a few seeds. `cargo run --release --bin raft-sim --` runs any
+//! number of seeds, and writes a trace of a failing run.
 
 use std::thread;
 
