@@ -1,4 +1,5 @@
-//! Milestone 1: a store in memory. The methods return `io::Result`, because they can fail from milestone 2 on.
+//! Milestone 1: a store in memory. The methods return `io::Result`, because they can fail from
+//! milestone 2 on.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,6 +1,7 @@
 //! Milestone 2: a store on disk.
 //!
-//! Each line of the log is one record: a checksum, the key and the value, separated by tabs. A removal has no value.
+//! Each line of the log is one record: a checksum, the key and the value, separated by tabs. A
+//! removal has no value.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -8,8 +9,10 @@ use std::io::{self, Read, Write};
 
 const LOG: &str = "log";
 const NEW_LOG: &str = "log.new";
-/// In bytes.
+/// The bytes of garbage above which the log is compacted.
 const GARBAGE_LIMIT: usize = 1_000_000;
+/// An estimate of the bytes that a record needs besides its key and its value.
+const RECORD_OVERHEAD: usize = 20;
 
 /// A key and its new value. `None` means that the key is removed.
 pub type Change = (String, Option<String>);
@@ -27,28 +30,33 @@ impl Store {
     pub fn open() -> io::Result<Self> {
         let directory = File::open(".")?;
         directory.lock()?;
+
         let mut store = Self {
             log: open_log()?,
             directory,
             values: HashMap::new(),
             garbage: 0,
         };
+
         // The name of a new file is part of the directory.
         store.directory.sync_all()?;
         store.recover()?;
         Ok(store)
     }
 
-    /// Reads the log. Removes an incomplete last record: its write was interrupted, and was never confirmed.
+    /// Reads the log. Removes an incomplete last record: its write was interrupted, and was never
+    /// confirmed.
     fn recover(&mut self) -> io::Result<()> {
         let mut bytes = Vec::new();
         self.log.read_to_end(&mut bytes)?;
+
         let mut length = 0;
         for record in bytes.split_inclusive(|byte| *byte == b'\n') {
             let Some(line) = record.strip_suffix(b"\n") else {
                 return self.log.set_len(length as u64);
             };
-            self.apply(decode(line).ok_or_else(|| io::Error::other("the log is damaged"))?);
+            let change = decode(line).ok_or_else(|| io::Error::other("the log is damaged"))?;
+            self.apply(change);
             length += record.len();
         }
         Ok(())
@@ -56,7 +64,7 @@ impl Store {
 
     fn apply(&mut self, (key, value): Change) {
         if let Some(old) = self.values.remove(&key) {
-            self.garbage += key.len() + old.len() + 20;
+            self.garbage += key.len() + old.len() + RECORD_OVERHEAD;
         }
         if let Some(value) = value {
             self.values.insert(key, value);
@@ -86,9 +94,11 @@ impl Store {
             .iter()
             .map(|(key, value)| encode(key, value.as_deref()));
         append(&mut self.log, records.collect())?;
+
         for change in changes {
             self.apply(change);
         }
+
         if self.garbage > GARBAGE_LIMIT {
             self.compact()?;
         }
@@ -102,8 +112,10 @@ impl Store {
             .iter()
             .map(|(key, value)| encode(key, Some(value)));
         append(&mut File::create(NEW_LOG)?, records.collect())?;
+
         fs::rename(NEW_LOG, LOG)?;
         self.directory.sync_all()?;
+
         self.log = open_log()?;
         self.garbage = 0;
         Ok(())
@@ -130,6 +142,7 @@ fn encode(key: &str, value: Option<&str>) -> String {
             .replace('\t', "%t")
             .replace('\n', "%n")
     };
+
     let text = match value {
         Some(value) => format!("{}\t{}", escape(key), escape(value)),
         None => escape(key),
@@ -144,10 +157,12 @@ fn decode(line: &[u8]) -> Option<Change> {
             .replace("%t", "\t")
             .replace("%p", "%")
     };
+
     let (stored, text) = str::from_utf8(line).ok()?.split_once('\t')?;
     if stored != format!("{:08x}", checksum(text)) {
         return None;
     }
+
     let mut fields = text.split('\t').map(unescape);
     Some((fields.next()?, fields.next()))
 }

@@ -15,6 +15,7 @@ const USAGE: &str = "usage: kvs set KEY VALUE | get KEY | rm KEY | --addr IP:POR
 fn main() -> io::Result<ExitCode> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+
     match arguments[..] {
         ["-V"] => println!("kvs {}", env!("CARGO_PKG_VERSION")),
         ["set", key, value] => Store::open()?.set(key, value)?,
@@ -31,5 +32,6 @@ fn main() -> io::Result<ExitCode> {
             return Ok(ExitCode::from(2));
         }
     }
+
     Ok(ExitCode::SUCCESS)
 }

@@ -23,6 +23,7 @@ fn serve(store: &mut Store, mut connection: &TcpStream) -> io::Result<()> {
     connection.set_nodelay(true)?;
     // The reader keeps the bytes that arrive after the current request.
     let mut reader = BufReader::new(connection);
+
     loop {
         let request = match read_request(&mut reader) {
             Ok(request) => request,
@@ -32,6 +33,7 @@ fn serve(store: &mut Store, mut connection: &TcpStream) -> io::Result<()> {
             }
             Err(_) => return Ok(()),
         };
+
         let reply = execute(store, &request).unwrap_or_else(|error| {
             // A failed write can leave an incomplete record. The next start removes it.
             eprintln!("{error}");

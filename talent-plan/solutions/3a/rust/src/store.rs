@@ -25,7 +25,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Executes the committed requests in an answer of Raft. The leader adds the replies to the answer.
+    /// Executes the committed requests in an answer of Raft. The leader adds the replies to the
+    /// answer.
     pub fn apply(&mut self, answer: &mut Value) {
         let mut replies = Value::Null;
         for entry in list(&answer["apply"]) {
@@ -37,6 +38,7 @@ impl Store {
                 push(&mut replies, reply);
             }
         }
+
         if answer["role"] == "leader" {
             answer["reply"] = replies;
         }

@@ -21,16 +21,20 @@ impl Server {
         if event["event"] == "start" {
             self.limit = event["limit"].as_u64();
         }
+
         let mut answer = self.raft.handle(event);
         if let Some(snapshot) = answer.get("install") {
-            let state = serde_json::from_value(snapshot["state"].clone());
-            (self.store.values, self.store.sessions) = state.expect("the snapshot is valid");
+            let state = snapshot["state"].clone();
+            let (values, sessions) = serde_json::from_value(state).expect("the snapshot is valid");
+            self.store = Store { values, sessions };
             self.applied_bytes = 0;
         }
+
         self.store.apply(&mut answer);
         for entry in list(&answer["apply"]) {
             self.applied_bytes += entry.to_string().len() as u64;
         }
+
         if self.limit.is_some_and(|limit| self.applied_bytes >= limit) {
             self.take_snapshot(&event["now"], &mut answer);
         }
@@ -42,11 +46,13 @@ impl Server {
         let Some(last) = list(&answer["apply"]).last() else {
             return;
         };
+
         // Without the sessions, a restored store would execute a repeated request again.
         let state = json!([self.store.values, self.store.sessions]);
         let event =
             json!({"event": "snapshot", "now": now, "index": last["index"], "state": state});
         let compacted = self.raft.handle(&event);
+
         for (key, value) in compacted["write"].as_object().into_iter().flatten() {
             answer["write"][key] = value.clone();
         }

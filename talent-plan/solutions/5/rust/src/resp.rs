@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 
 const MAX_ARGUMENTS: usize = 1024;
 const MAX_BYTES: usize = 16_000_000;
-/// In bytes.
+/// The longest line with a length, in bytes.
 const MAX_LINE: u64 = 32;
 
 type Stream = BufReader<TcpStream>;
@@ -15,8 +15,9 @@ type Stream = BufReader<TcpStream>;
 /// Returns the arguments of the next request. The error is `InvalidData` if the request is not RESP
 /// or not UTF-8. Dropping the future loses the part of the request that it has read.
 pub async fn read_request(stream: &mut Stream) -> io::Result<Vec<String>> {
+    let count = read_length(stream, '*', MAX_ARGUMENTS).await?;
     let mut arguments = Vec::new();
-    for _ in 0..read_length(stream, '*', MAX_ARGUMENTS).await? {
+    for _ in 0..count {
         arguments.push(read_argument(stream).await?);
     }
     Ok(arguments)
@@ -26,6 +27,7 @@ async fn read_argument(stream: &mut Stream) -> io::Result<String> {
     let length = read_length(stream, '$', MAX_BYTES).await?;
     let mut bytes = vec![0; length + 2];
     stream.read_exact(&mut bytes).await?;
+
     if bytes.split_off(length) != b"\r\n" {
         return Err(ErrorKind::InvalidData.into());
     }
@@ -38,6 +40,7 @@ async fn read_length(stream: &mut Stream, prefix: char, limit: usize) -> io::Res
     if stream.take(MAX_LINE).read_line(&mut line).await? == 0 {
         return Err(ErrorKind::UnexpectedEof.into());
     }
+
     line.strip_prefix(prefix)
         .and_then(|rest| rest.strip_suffix("\r\n")?.parse().ok())
         .filter(|length| *length <= limit)

@@ -23,6 +23,7 @@ pub fn run(mut store: Store, address: &str) -> io::Result<()> {
     let listener = runtime.block_on(TcpListener::bind(address))?;
     let (queue, mut jobs) = mpsc::channel(MAX_WAITING);
     runtime.spawn(accept(listener, queue));
+
     // This thread runs no tasks, so it may block. During a sync, the tasks fill the queue again.
     let mut waiting = Vec::new();
     while jobs.blocking_recv_many(&mut waiting, MAX_WAITING) > 0 {
@@ -37,9 +38,11 @@ fn commit(store: &mut Store, jobs: impl Iterator<Item = Job>) -> io::Result<()> 
     let replies: Vec<_> = jobs
         .map(|(request, client)| (batch.execute(&request), client))
         .collect();
+
     if batch.has_changes() {
         batch.write()?;
     }
+
     for (reply, client) in replies {
         // This fails only if the task of the client has ended.
         let _ = client.send(reply);
@@ -69,6 +72,7 @@ async fn serve(queue: mpsc::Sender<Job>, connection: TcpStream) -> io::Result<()
     connection.set_nodelay(true)?;
     // The buffer keeps the bytes that arrive after the current request.
     let mut connection = BufReader::new(connection);
+
     loop {
         let request = match read_request(&mut connection).await {
             Ok(request) => request,
@@ -78,9 +82,11 @@ async fn serve(queue: mpsc::Sender<Job>, connection: TcpStream) -> io::Result<()
             }
             Err(_) => return Ok(()),
         };
+
         let (client, reply) = oneshot::channel();
         let job = (request, client);
         queue.send(job).await.map_err(io::Error::other)?;
+
         let reply = reply.await.map_err(io::Error::other)?;
         connection.write_all(reply.as_bytes()).await?;
     }

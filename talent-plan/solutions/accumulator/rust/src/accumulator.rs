@@ -26,7 +26,8 @@ pub fn challenge(accumulator: &Accumulator, openings: &[Opening]) -> Fr {
 /// Adds the openings to the accumulator, with the weights r, r^2, and so on. r is the challenge.
 pub fn fold(accumulator: &Accumulator, openings: &[Opening]) -> Accumulator {
     let r = challenge(accumulator, openings);
-    let (mut sum, mut weight) = (*accumulator, Fr::ONE);
+    let mut sum = *accumulator;
+    let mut weight = Fr::ONE;
     for claim in openings.iter().map(defer) {
         weight *= r;
         sum.left += claim.left * weight;
@@ -37,9 +38,9 @@ pub fn fold(accumulator: &Accumulator, openings: &[Opening]) -> Accumulator {
 
 /// Returns true if the accumulator and the openings of all steps are valid. Calls `decide` once.
 pub fn verify_all(setup: &Setup, accumulator: &Accumulator, steps: &[Vec<Opening>]) -> bool {
-    let mut sum = *accumulator;
+    let mut folded = *accumulator;
     for openings in steps {
-        sum = fold(&sum, openings);
+        folded = fold(&folded, openings);
     }
-    decide(setup, &sum)
+    decide(setup, &folded)
 }

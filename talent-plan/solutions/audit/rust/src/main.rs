@@ -21,8 +21,11 @@ fn order(node: &Number, sibling: &Number, bit: &Number, children: &[Number; 2]) 
 
 /// Requires that `slope` is that of the line through two different points of the curve y = x^2.
 fn slope(x1: &Number, x2: &Number, slope: &Number) -> Result<()> {
+    // Zero has no inverse, so this requires that the points differ.
     let _ = (x2 - x1).inverse()?;
-    let (y1, y2) = (x1 * x1, x2 * x2);
+
+    let y1 = x1 * x1;
+    let y2 = x2 * x2;
     Ok(slope.mul_equals(&(x2 - x1), &(y2 - y1))?)
 }
 
@@ -38,6 +41,7 @@ fn last_digit(number: &Number, digit: &Number) -> Result<()> {
     to_bits(number, 16)?;
     to_bits(digit, 4)?;
     to_bits(&(constant(9) - digit), 4)?;
+
     let value = || Ok(Fr::from(number.value()?.into_bigint().0[0] / 10));
     let quotient = Number::new_witness(number.cs(), value)?;
     to_bits(&quotient, 16)?;
@@ -47,8 +51,10 @@ fn last_digit(number: &Number, digit: &Number) -> Result<()> {
 /// Requires that `parity` is the lowest bit of `secret`, which can be any number.
 fn parity(secret: &Number, parity: &Number) -> Result<()> {
     let bits = to_bits(secret, 254)?;
+
     // `equal` is 1 while all higher bits are equal to those of r - 1.
-    let (largest, mut equal) = ((-Fr::ONE).into_bigint(), constant(1));
+    let largest = (-Fr::ONE).into_bigint();
+    let mut equal = constant(1);
     for (index, bit) in bits.iter().enumerate().rev() {
         if largest.get_bit(index) {
             equal *= bit;
@@ -56,6 +62,7 @@ fn parity(secret: &Number, parity: &Number) -> Result<()> {
             equal.mul_equals(bit, &constant(0))?;
         }
     }
+
     Ok(parity.enforce_equal(&bits[0])?)
 }
 
@@ -67,8 +74,10 @@ fn all(inputs: &mut Inputs) -> Result<()> {
     for name in "x node sibling bit x1 x2 balance amount number secret".split(' ') {
         values.insert(name, inputs.private(name)?);
     }
+
     let get = |name| &values[name];
     let children = [get("left").clone(), get("right").clone()];
+
     fifth_power(get("x"), get("power"))?;
     order(get("node"), get("sibling"), get("bit"), &children)?;
     slope(get("x1"), get("x2"), get("slope"))?;

@@ -10,12 +10,20 @@ pub fn commit_accounts(setup: &Setup, accounts: &[Account]) -> Option<G1> {
 
 /// Returns true if the owner of `sender` has signed the transfer with the account's current nonce.
 pub fn is_signed(sender: &Account, transfer: &Transfer) -> bool {
-    let (Account { owner, nonce, .. }, t) = (sender, transfer);
-    let c = hash(
+    let Account { owner, nonce, .. } = sender;
+    let Transfer {
+        r,
+        s,
+        receiver,
+        amount,
+        ..
+    } = transfer;
+
+    let challenge = hash(
         "transfer",
-        &[owner, &t.r, &t.sender, &t.receiver, &t.amount, nonce],
+        &[owner, r, &transfer.sender, receiver, amount, nonce],
     );
-    G1::generator() * t.s == t.r + *owner * c
+    G1::generator() * s == *r + *owner * challenge
 }
 
 /// Returns the accounts after the transfers, in the same order, or `None` if a transfer breaks a
@@ -30,6 +38,7 @@ pub fn execute(accounts: &[Account], transfers: &[Transfer]) -> Option<Vec<Accou
         }
         sender.balance = sender.balance.checked_sub(transfer.amount)?;
         sender.nonce = sender.nonce.checked_add(1)?;
+
         let receiver = &mut after[find(transfer.receiver)?];
         receiver.balance = receiver.balance.checked_add(transfer.amount)?;
     }
@@ -40,9 +49,11 @@ pub fn execute(accounts: &[Account], transfers: &[Transfer]) -> Option<Vec<Accou
 pub fn propose(setup: &Setup, accounts: &[Account], transfers: &[Transfer]) -> Option<Batch> {
     execute(accounts, transfers)?;
     let f = polynomial(accounts);
+
     let numbers = Vec::from_iter(transfers.iter().flat_map(|t| [t.sender, t.receiver]));
     let mut used = accounts.to_vec();
     used.retain(|account| numbers.contains(&account.number));
+
     let prove = |account| Some(kzg::open(setup, &f, point(account))?.proof);
     Some(Batch {
         proofs: used.iter().map(prove).collect::<Option<_>>()?,
@@ -59,6 +70,8 @@ pub fn submit(lagrange: &[G1], state: &State, batch: &Batch) -> Option<State> {
         return None;
     }
     let after = execute(&batch.accounts, &batch.transfers)?;
+
+    // A commitment is linear in the leaves, so the changed accounts are enough to update it.
     let mut commitment = state.commitment;
     let mut openings = Vec::new();
     for ((old, new), &proof) in batch.accounts.iter().zip(&after).zip(&batch.proofs) {
@@ -70,6 +83,7 @@ pub fn submit(lagrange: &[G1], state: &State, batch: &Batch) -> Option<State> {
             proof,
         });
     }
+
     Some(State {
         commitment,
         accumulator: accumulator::fold(&state.accumulator, &openings),

@@ -50,13 +50,15 @@ pub fn grind(y: F) -> Square {
 /// Hashes a row of ones, and then splits it into the square 1 and the non-square 11 as the bits
 /// require. This works if the guessed number of elevens is right.
 pub fn forge_digits() -> Square {
-    let (eleven, mut t) = (F::new(11), F::ONE);
+    let eleven = F::new(11);
+    let mut t = F::ONE;
     loop {
         let mut proof = Square {
             y: eleven * t * t,
             commitments: [F::ONE, eleven].repeat(MANY_ROUNDS / 2),
             responses: Vec::new(),
         };
+
         let challenge = proof.challenge_from_digits();
         let round = |index| match bit(challenge, index) {
             false => (F::ONE, F::ONE),

@@ -14,7 +14,8 @@ pub fn fold(layer: &[F], beta: F) -> Vec<F> {
 
 /// Folds the values at x = ω^index and at -x, of a layer with `size` values.
 fn fold_pair([low, high]: [F; 2], index: usize, size: usize, beta: F) -> F {
-    let (x, two) = (F::root_of_unity(size).pow(index as u64), F::new(2));
+    let x = F::root_of_unity(size).pow(index as u64);
+    let two = F::new(2);
     (low + high) / two + beta * (low - high) / (two * x)
 }
 
@@ -62,7 +63,13 @@ pub fn answer(layers: &[Vec<F>], positions: &[usize]) -> Proof {
         let half = layer.len() / 2;
         [0, half].map(|offset| open(layer, position % half + offset))
     };
-    let query = |&position| committed.iter().map(|it| pair(it, position)).collect();
+    let query = |&position| {
+        committed
+            .iter()
+            .map(|layer| pair(layer, position))
+            .collect()
+    };
+
     Proof {
         roots: committed.iter().map(|layer| root(layer)).collect(),
         last: last[0].clone(),
@@ -83,19 +90,26 @@ pub fn verify(challenges: &Challenges, proof: &Proof) -> bool {
 
 /// Follows one position from the first layer to the last.
 fn check_query(challenges: &Challenges, proof: &Proof, query: usize) -> bool {
-    let (position, mut folded) = (challenges.positions[query], None);
+    let position = challenges.positions[query];
+    let mut folded = None;
     for (round, [low, high]) in proof.queries[query].iter().enumerate() {
-        let (size, root) = (challenges.size >> round, proof.roots[round]);
-        let (half, values) = (size / 2, [low.value, high.value]);
+        let size = challenges.size >> round;
+        let root = proof.roots[round];
+        let half = size / 2;
+        let values = [low.value, high.value];
         let index = position % half;
+
         if !check_path(low, index, size, root) || !check_path(high, index + half, size, root) {
             return false;
         }
+
+        // The result of the previous round must be one of the two opened values.
         if folded.is_some_and(|folded| folded != values[position % size / half]) {
             return false;
         }
         folded = Some(fold_pair(values, index, size, challenges.betas[round]));
     }
+
     folded == Some(proof.last[position % proof.last.len()])
 }
 

@@ -23,6 +23,7 @@ pub fn verify_proof(key: &VerifyingKey, inputs: &[Fr], proof: &Proof) -> bool {
     if inputs.len() + 1 != key.public.len() {
         return false;
     }
+
     let public = key.public[0] + combine(&key.public[1..], inputs);
     let expected = pairing(key.alpha_g1, key.beta_g2)
         + pairing(public, key.gamma_g2)

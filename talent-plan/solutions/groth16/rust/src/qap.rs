@@ -6,11 +6,15 @@ use crate::types::*;
 
 /// Returns the polynomial of the lowest degree with f(1) = values[0], f(2) = values[1], and so on.
 pub fn interpolate(values: &[Fr]) -> Polynomial {
-    let z = points(values.len()).fold(vec![Fr::ONE], |z, x| multiply(&z, &[-x, Fr::ONE]));
+    let mut vanishing = vec![Fr::ONE];
+    for x in points(values.len()) {
+        vanishing = multiply(&vanishing, &[-x, Fr::ONE]);
+    }
+
     let mut f = vec![Fr::ZERO; values.len()];
     for (x, value) in points(values.len()).zip(values) {
         // This polynomial is 0 at all other points.
-        let basis = divide(&z, x);
+        let basis = divide(&vanishing, x);
         let factor = *value / evaluate(&basis, x);
         for (sum, k) in f.iter_mut().zip(basis) {
             *sum += factor * k;
@@ -37,9 +41,15 @@ pub fn quotient(a: &[Fr], b: &[Fr], c: &[Fr], n: usize) -> Option<Polynomial> {
     for (difference, k) in f.iter_mut().zip(c) {
         *difference -= k;
     }
-    points(n).try_fold(f, |f, x| {
-        (evaluate(&f, x) == Fr::ZERO).then(|| divide(&f, x))
-    })
+
+    for x in points(n) {
+        // The remainder of a division by X - x is f(x).
+        if evaluate(&f, x) != Fr::ZERO {
+            return None;
+        }
+        f = divide(&f, x);
+    }
+    Some(f)
 }
 
 /// Returns 1, 2, ..., n.

@@ -14,16 +14,18 @@ pub fn configure(system: &mut ConstraintSystem<Fp>, config: &Config) {
     system.create_gate("item", |cells| {
         let [price, quantity, sum] = config
             .advice
-            .map(|it| cells.query_advice(it, Rotation::cur()));
+            .map(|column| cells.query_advice(column, Rotation::cur()));
         let next_sum = cells.query_advice(config.advice[2], Rotation::next());
         [cells.query_selector(config.item) * (sum + price * quantity - next_sum)]
     });
+
     system.create_gate("payment", |cells| {
         let [total, tip, paid] = config
             .advice
-            .map(|it| cells.query_advice(it, Rotation::cur()));
+            .map(|column| cells.query_advice(column, Rotation::cur()));
         [cells.query_selector(config.payment) * (total + tip - paid)]
     });
+
     system.lookup(|cells| {
         let on = cells.query_selector(config.in_range);
         let off = Expression::Constant(Fp::one()) - on.clone();

@@ -9,12 +9,15 @@ use crate::Table;
 /// Returns the sum of the left table's first column over all matching pairs of rows.
 pub fn join(left: &Table, right: &Table) -> u64 {
     let matches = build(right);
+
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let total = AtomicU64::new(0);
     thread::scope(|scope| {
         for part in split(&left.text, threads) {
-            scope
-                .spawn(|| total.fetch_add(probe(part, &left.columns, &matches), Ordering::Relaxed));
+            scope.spawn(|| {
+                let sum = probe(part, &left.columns, &matches);
+                total.fetch_add(sum, Ordering::Relaxed);
+            });
         }
     });
     total.into_inner()
@@ -41,16 +44,19 @@ fn probe(text: &str, columns: &[usize], matches: &HashMap<String, u64>) -> u64 {
 
 /// Calls `visit` with the key and the first field of each row.
 fn for_each_row(text: &str, columns: &[usize], visit: &mut dyn FnMut(&str, &str)) {
-    let (mut fields, mut key) = (Vec::new(), String::new());
+    let mut fields = Vec::new();
+    let mut key = String::new();
     for line in text.lines() {
         fields.clear();
         fields.extend(line.split(','));
+
         key.clear();
         for &column in columns {
             key.push_str(fields[column]);
             // Without the comma, the fields 1 and 23 would give the same key as 12 and 3.
             key.push(',');
         }
+
         visit(&key, fields[0]);
     }
 }
@@ -58,8 +64,8 @@ fn for_each_row(text: &str, columns: &[usize], visit: &mut dyn FnMut(&str, &str)
 /// Cuts the text between lines, into `count` parts of similar size.
 fn split(mut text: &str, count: usize) -> Vec<&str> {
     let mut parts = Vec::new();
-    for left in (1..=count).rev() {
-        let size = text.len() / left;
+    for remaining in (1..=count).rev() {
+        let size = text.len() / remaining;
         let end = text[size..]
             .find('\n')
             .map_or(text.len(), |at| size + at + 1);

@@ -20,8 +20,12 @@ pub fn divide(f: &[Fr], point: Fr) -> Polynomial {
 
 /// Returns f(tau) G, or `None` if f has more coefficients than the setup has powers.
 pub fn commit(setup: &Setup, f: &[Fr]) -> Option<G1> {
+    if f.len() > setup.powers.len() {
+        return None;
+    }
+
     let terms = setup.powers.iter().zip(f).map(|(power, k)| *power * k);
-    (f.len() <= setup.powers.len()).then(|| terms.sum())
+    Some(terms.sum())
 }
 
 /// Proves the value of f at `point`. Returns `None` if f is too long for `commit`.

@@ -2,6 +2,12 @@
 
 use crate::{Hash, Header, Sibling, Validator, Verdict, Vote, is_valid_signature, sha256};
 
+// The first byte of each hashed text. It keeps a hash of one kind from passing as another kind.
+const LEAF: u8 = 0;
+const INNER_NODE: u8 = 1;
+const HEADER: u8 = 2;
+const VALIDATORS: u8 = 3;
+
 pub struct LightClient {
     /// The newest accepted header.
     pub trusted: Header,
@@ -22,6 +28,7 @@ impl LightClient {
         if !has_quorum(&header_hash(&header), validators, votes) {
             return Err("the signers do not have more than two thirds of the stake");
         }
+
         self.trusted = header;
         Ok(())
     }
@@ -29,12 +36,13 @@ impl LightClient {
     /// Checks that `key` has `value` in the state of the trusted header.
     pub fn verify(&self, key: &str, value: &str, path: &[Sibling]) -> Verdict {
         let length = (key.len() as u64).to_be_bytes();
-        let leaf = sha256(&[&[0][..], &length, key.as_bytes(), value.as_bytes()].concat());
-        let parent = |left: &Hash, right: &Hash| sha256(&[&[1][..], left, right].concat());
+        let leaf = sha256(&[&[LEAF][..], &length, key.as_bytes(), value.as_bytes()].concat());
+        let parent = |left: &Hash, right: &Hash| sha256(&[&[INNER_NODE][..], left, right].concat());
         let root = path.iter().fold(leaf, |node, sibling| match sibling {
             Sibling::Left(left) => parent(left, &node),
             Sibling::Right(right) => parent(&node, right),
         });
+
         if root != self.trusted.state {
             return Err("the path does not lead to the trusted state");
         }
@@ -45,7 +53,8 @@ impl LightClient {
 /// Returns whether validators with more than two thirds of the stake have signed `hash`. The loop
 /// is over the validators, not over the votes, so none can count twice.
 fn has_quorum(hash: &Hash, validators: &[Validator], votes: &[Vote]) -> bool {
-    let (mut signed, mut total) = (0, 0);
+    let mut signed = 0;
+    let mut total = 0;
     for (position, validator) in validators.iter().enumerate() {
         let stake = u128::from(validator.stake);
         let mut own_votes = votes.iter().filter(|vote| vote.signer == position);
@@ -58,7 +67,7 @@ fn has_quorum(hash: &Hash, validators: &[Validator], votes: &[Vote]) -> bool {
 }
 
 fn header_hash(header: &Header) -> Hash {
-    let mut bytes = vec![2];
+    let mut bytes = vec![HEADER];
     bytes.extend(header.chain.to_be_bytes());
     bytes.extend(header.height.to_be_bytes());
     bytes.extend(header.state);
@@ -67,7 +76,7 @@ fn header_hash(header: &Header) -> Hash {
 }
 
 fn validators_hash(validators: &[Validator]) -> Hash {
-    let mut bytes = vec![3];
+    let mut bytes = vec![VALIDATORS];
     for validator in validators {
         bytes.extend(validator.key);
         bytes.extend(validator.stake.to_be_bytes());

@@ -29,6 +29,8 @@ fn login(inputs: &mut Inputs) -> Result<()> {
     enforce_in_set(&region, &regions)?;
 
     poseidon(&[&secret, &scope])?.enforce_equal(&nullifier)?;
+
+    // The constraint of this product makes the context part of the proof.
     let _ = context.square()?;
     Ok(())
 }

@@ -17,6 +17,7 @@ fn membership(inputs: &mut Inputs) -> Result<()> {
     // The leaf and the nullifier use the same secret, so a member has one nullifier in each scope.
     poseidon(&[&secret, &scope])?.enforce_equal(&nullifier)?;
 
+    // The constraint of this product makes the message part of the proof.
     let _ = message.square()?;
     Ok(())
 }

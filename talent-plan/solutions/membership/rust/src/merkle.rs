@@ -2,8 +2,11 @@ use circuit::*;
 
 /// Computes the root of a Merkle tree from a leaf and its path.
 pub fn root(leaf: Number, siblings: &[Number], bits: &[Number]) -> Result<Number> {
-    let mut path = siblings.iter().zip(bits);
-    path.try_fold(leaf, |node, (sibling, bit)| parent(&node, sibling, bit))
+    let mut node = leaf;
+    for (sibling, bit) in siblings.iter().zip(bits) {
+        node = parent(&node, sibling, bit)?;
+    }
+    Ok(node)
 }
 
 /// Computes the parent of `node`, which is the left child if `bit` is 0, and the right one if it is

@@ -56,6 +56,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let log = tracing_subscriber::fmt().with_writer(io::stderr);
     log.with_max_level(arguments.log_level).init();
+
     run(arguments).unwrap_or_else(|error| {
         error!(%error, "stopping");
         ExitCode::FAILURE

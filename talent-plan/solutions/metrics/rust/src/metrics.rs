@@ -37,12 +37,18 @@ pub fn count(request: &[String], reply: &str) {
 pub async fn serve(mut connection: TcpStream) -> io::Result<()> {
     // An empty line ends the request.
     let mut lines = BufReader::new((&mut connection).take(MAX_REQUEST)).lines();
-    while lines.next_line().await?.is_some_and(|it| !it.is_empty()) {}
+    while let Some(line) = lines.next_line().await? {
+        if line.is_empty() {
+            break;
+        }
+    }
+
     let mut registry = Registry::with_prefix("kvs");
     registry.register("requests", "Answered requests", REQUESTS.clone());
     registry.register("errors", "Replies that are errors", ERRORS.clone());
     registry.register("connections", "Connected clients", CONNECTIONS.clone());
     registry.register("commit_seconds", "Write and sync", COMMITS.clone());
+
     let mut page =
         String::from("HTTP/1.0 200 OK\r\nContent-Type: application/openmetrics-text\r\n\r\n");
     encode(&mut page, &registry).map_err(io::Error::other)?;

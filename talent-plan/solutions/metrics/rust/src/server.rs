@@ -25,16 +25,19 @@ pub fn run(mut store: Store, address: SocketAddr, page: Option<SocketAddr>) -> i
     let runtime = Runtime::new()?;
     let listener = runtime.block_on(TcpListener::bind(address))?;
     let (queue, mut jobs) = mpsc::channel(MAX_WAITING);
+
     if let Some(page) = page {
         let listener = runtime.block_on(TcpListener::bind(page))?;
         runtime.spawn(accept(listener, |connection, _| {
             tokio::spawn(metrics::serve(connection));
         }));
     }
+
     info!(%address, "listening");
     runtime.spawn(accept(listener, move |connection, peer| {
         tokio::spawn(serve_counted(queue.clone(), connection, peer));
     }));
+
     // This thread runs no tasks, so it may block. During a sync, the tasks fill the queue again.
     let mut waiting = Vec::new();
     while jobs.blocking_recv_many(&mut waiting, MAX_WAITING) > 0 {
@@ -52,11 +55,13 @@ fn commit(store: &mut Store, jobs: impl Iterator<Item = Job>) -> io::Result<()> 
         metrics::count(&request, &reply);
         replies.push((reply, client));
     }
+
     if batch.has_changes() {
         let start = Instant::now();
         batch.write()?;
         COMMITS.observe(start.elapsed().as_secs_f64());
     }
+
     for (reply, client) in replies {
         // This fails only if the task of the client has ended.
         let _ = client.send(reply);
@@ -96,6 +101,7 @@ async fn serve(queue: mpsc::Sender<Job>, connection: TcpStream) -> io::Result<()
     connection.set_nodelay(true)?;
     // The buffer keeps the bytes that arrive after the current request.
     let mut connection = BufReader::new(connection);
+
     loop {
         let request = match read_request(&mut connection).await {
             Ok(request) => request,
@@ -105,9 +111,11 @@ async fn serve(queue: mpsc::Sender<Job>, connection: TcpStream) -> io::Result<()
             }
             Err(_) => return Ok(()),
         };
+
         let (client, reply) = oneshot::channel();
         let job = (request, client);
         queue.send(job).await.map_err(io::Error::other)?;
+
         let reply = reply.await.map_err(io::Error::other)?;
         connection.write_all(reply.as_bytes()).await?;
     }

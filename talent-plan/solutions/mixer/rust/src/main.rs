@@ -18,6 +18,7 @@ fn withdraw(inputs: &mut Inputs) -> Result<()> {
     // The commitment contains the nullifier, so a note has only one nullifier hash.
     poseidon(&[&nullifier])?.enforce_equal(&nullifier_hash)?;
 
+    // The constraint of this product makes the context part of the proof.
     let _ = context.square()?;
     Ok(())
 }

@@ -4,6 +4,7 @@
 /// one of them is too large.
 pub fn pair<T>(items: &mut [T], i: usize, j: usize) -> Option<(&mut T, &mut T)> {
     let (front, back) = items.split_at_mut_checked(i.max(j))?;
-    let (low, high) = (front.get_mut(i.min(j))?, back.first_mut()?);
+    let low = front.get_mut(i.min(j))?;
+    let high = back.first_mut()?;
     Some(if i < j { (low, high) } else { (high, low) })
 }

@@ -10,9 +10,10 @@ pub fn parallel_map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync
         let start = |item| scope.spawn(move || work(item));
         // An iterator is lazy. `collect` starts all threads before the first `join`.
         let threads: Vec<_> = items.iter().map(start).collect();
-        let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .map(|result| result.expect("`work` does not panic"))
+
+        threads
+            .into_iter()
+            .map(|thread| thread.join().expect("`work` does not panic"))
             .collect()
     })
 }

@@ -17,15 +17,17 @@ pub enum TransferError {
 }
 
 type Accounts = HashMap<String, u64>;
-type Outcome = Result<(), TransferError>;
+type TransferResult = Result<(), TransferError>;
 
 /// Moves `amount` coins from one account to another.
-pub fn transfer(accounts: &mut Accounts, from: &str, to: &str, amount: u64) -> Outcome {
+pub fn transfer(accounts: &mut Accounts, from: &str, to: &str, amount: u64) -> TransferResult {
     let balance = |name: &str| {
         let unknown = || TransferError::UnknownAccount(name.to_owned());
         accounts.get(name).copied().ok_or_else(unknown)
     };
-    let (sender, receiver) = (balance(from)?, balance(to)?);
+    let sender = balance(from)?;
+    let receiver = balance(to)?;
+
     if from == to {
         return Err(TransferError::SameAccount);
     }
@@ -33,8 +35,12 @@ pub fn transfer(accounts: &mut Accounts, from: &str, to: &str, amount: u64) -> O
         let missing = amount - sender;
         return Err(TransferError::TooPoor { missing });
     }
-    let sum = receiver.checked_add(amount);
-    accounts.insert(to.to_owned(), sum.ok_or(TransferError::Overflow)?);
+
+    let sum = receiver
+        .checked_add(amount)
+        .ok_or(TransferError::Overflow)?;
+
+    accounts.insert(to.to_owned(), sum);
     accounts.insert(from.to_owned(), sender - amount);
     Ok(())
 }

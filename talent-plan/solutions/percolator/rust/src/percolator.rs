@@ -63,9 +63,9 @@ struct Lock {
     expires: u64,
 }
 
-/// How a transaction has ended. A record never changes.
+/// The end of a transaction. A record never changes.
 enum Record {
-    Committed(u64),
+    Committed { commit_ts: u64 },
     RolledBack,
 }
 
@@ -75,6 +75,7 @@ impl Row {
         if let Some(lock) = self.lock.as_ref().filter(|lock| lock.start_ts <= ts) {
             return locked(lock);
         }
+
         let visible = self.commits().filter(|(commit_ts, _)| *commit_ts <= ts);
         let value = visible.max().map(|(_, start_ts)| &self.data[&start_ts]);
         json!({"status": "ok", "value": value})
@@ -89,9 +90,10 @@ impl Row {
         if self.commits().any(|(commit_ts, _)| commit_ts > start_ts) {
             return json!({"status": "conflict"});
         }
-        if let Some(other) = self.lock.as_ref().filter(|it| it.start_ts != start_ts) {
+        if let Some(other) = self.lock.as_ref().filter(|held| held.start_ts != start_ts) {
             return locked(other);
         }
+
         self.data.insert(start_ts, value.into());
         self.lock = Some(lock);
         json!({"status": "ok"})
@@ -99,7 +101,7 @@ impl Row {
 
     fn commit(&mut self, start_ts: u64, commit_ts: u64) -> Value {
         if self.unlock(start_ts) {
-            self.write.insert(start_ts, Record::Committed(commit_ts));
+            self.write.insert(start_ts, Record::Committed { commit_ts });
         }
         self.outcome(start_ts)
     }
@@ -119,7 +121,9 @@ impl Row {
 
     fn outcome(&self, start_ts: u64) -> Value {
         match self.write.get(&start_ts) {
-            Some(Record::Committed(commit_ts)) => json!({"status": "ok", "commit_ts": commit_ts}),
+            Some(Record::Committed { commit_ts }) => {
+                json!({"status": "ok", "commit_ts": commit_ts})
+            }
             Some(Record::RolledBack) | None => json!({"status": "aborted"}),
         }
     }
@@ -129,7 +133,7 @@ impl Row {
         self.write
             .iter()
             .filter_map(|(start_ts, record)| match record {
-                Record::Committed(commit_ts) => Some((*commit_ts, *start_ts)),
+                Record::Committed { commit_ts } => Some((*commit_ts, *start_ts)),
                 Record::RolledBack => None,
             })
     }
@@ -174,17 +178,21 @@ impl Client {
         let Some(primary) = self.writes.keys().next() else {
             return "committed";
         };
+
         for (key, value) in &self.writes {
             let prewrite = json!({"type": "prewrite", "start_ts": start_ts, "primary": primary, "value": value});
             if ask(node, key, prewrite)["status"] != "ok" {
                 return self.abort(node);
             }
         }
+
         // Every reader with a higher timestamp now finds either the locks or the commit.
         let commit_ts = timestamp(node);
         if commit_key(node, primary, start_ts, commit_ts).is_none() {
             return self.abort(node);
         }
+
+        // The primary key has decided. If this client stops now, readers commit the other keys.
         for key in self.writes.keys().skip(1) {
             commit_key(node, key, start_ts, commit_ts);
         }
@@ -220,6 +228,7 @@ fn ask(node: &mut Node, key: &str, mut request: Value) -> Value {
         if reply["status"] != "locked" {
             return reply;
         }
+
         if node.now < number(&reply["expires"]) {
             node.wait(PAUSE_MS);
         } else {

@@ -12,6 +12,7 @@ pub fn permutation(cells: usize, copies: &[[usize; 2]]) -> Vec<usize> {
         while cell != left && cell != right {
             cell = sigma[cell];
         }
+
         // The swap joins two cycles, but would split a cycle that contains both cells.
         if cell != right {
             sigma.swap(left, right);
@@ -32,12 +33,14 @@ pub fn targets(sigma: &[usize]) -> Columns {
 pub fn grand_product(wiring: &Wiring) -> Vec<F> {
     let rows = wiring.values[0].len();
     let omega = F::root_of_unity(rows);
+
     let mut products = vec![F::ONE];
     for row in 0..rows {
         let mut product = products[row];
         for (column, &shift) in SHIFTS.iter().enumerate() {
             let factor = |label| wiring.values[column][row] + wiring.beta * label + wiring.gamma;
-            let (own, target) = (shift * omega.pow(row as u64), wiring.targets[column][row]);
+            let own = shift * omega.pow(row as u64);
+            let target = wiring.targets[column][row];
             product = product * factor(own) / factor(target);
         }
         products.push(product);
@@ -48,7 +51,8 @@ pub fn grand_product(wiring: &Wiring) -> Vec<F> {
 /// Returns the quotients for the polynomial `z` of the grand product.
 pub fn quotients(wiring: &Wiring, z: &Polynomial) -> Quotients {
     let rows = wiring.values[0].len();
-    let (mut left, mut right) = (z.clone(), z.scale_argument(F::root_of_unity(rows)));
+    let mut left = z.clone();
+    let mut right = z.scale_argument(F::root_of_unity(rows));
     for (column, &shift) in SHIFTS.iter().enumerate() {
         let value = Polynomial::interpolate(&wiring.values[column]);
         let factor =
@@ -56,6 +60,7 @@ pub fn quotients(wiring: &Wiring, z: &Polynomial) -> Quotients {
         left = left * factor(Polynomial(vec![F::ZERO, shift]));
         right = right * factor(Polynomial::interpolate(&wiring.targets[column]));
     }
+
     Quotients {
         start: (z.clone() - F::ONE.into()).divide_by_vanishing(1),
         step: (left - right).divide_by_vanishing(rows),
@@ -68,6 +73,7 @@ pub fn verify(at: &Openings) -> bool {
     let own: F = (0..3).map(|i| factor(i, SHIFTS[i] * at.x)).product();
     let target: F = (0..3).map(|i| factor(i, at.targets[i])).product();
     let vanishing = at.x.pow(at.rows as u64) - F::ONE;
+
     let starts_at_one = at.z - F::ONE == at.start * (at.x - F::ONE);
     let steps_hold = at.z * own - at.z_next * target == at.step * vanishing;
     starts_at_one && steps_hold

@@ -3,9 +3,16 @@
 /// Returns the x below `prime` with b * x = a modulo `prime`, or `None` if b is 0. Both a and b are
 /// below `prime`.
 pub fn divide_mod(a: u64, b: u64, prime: u64) -> Option<u64> {
+    if b == 0 {
+        return None;
+    }
+
     let multiply = |x: u64, y: u64| (u128::from(x) * u128::from(y) % u128::from(prime)) as u64;
+
     // By Fermat's little theorem, b^(prime - 2) is the inverse of b.
-    let (mut result, mut square, mut exponent) = (a, b, prime - 2);
+    let mut result = a;
+    let mut square = b;
+    let mut exponent = prime - 2;
     while exponent > 0 {
         if exponent % 2 == 1 {
             result = multiply(result, square);
@@ -13,5 +20,5 @@ pub fn divide_mod(a: u64, b: u64, prime: u64) -> Option<u64> {
         square = multiply(square, square);
         exponent /= 2;
     }
-    (b != 0).then_some(result)
+    Some(result)
 }

@@ -58,6 +58,7 @@ fn compare(store: &mut dyn Store, operations: &[Operation]) {
             Operation::Compact => store.compact(),
             Operation::Restart => store.restart(),
         }
+
         for key in KEYS {
             assert_eq!(store.get(key).as_ref(), model.get(key), "get({key:?})");
         }
@@ -92,6 +93,7 @@ pub fn merkle(tree: &dyn Merkle) {
     proptest!(|(leaves in vec(0..3_u8, 1..10), leaf in 0..3_u8, claimed in 0..20_usize)| {
         let root = tree.root(&leaves);
         prop_assert_ne!(tree.root(&[&leaves[..], &[leaf]].concat()), root);
+
         for index in 0..leaves.len() {
             let proof = tree.prove(&leaves, index);
             prop_assert!(tree.verify(root, index, leaves[index], &proof));

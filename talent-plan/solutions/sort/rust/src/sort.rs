@@ -5,7 +5,8 @@ const SHORT: usize = 16;
 
 /// Fills `output` with the numbers of two sorted slices, sorted.
 pub fn merge(left: &[i64], right: &[i64], output: &mut [i64]) {
-    let (mut l, mut r) = (0, 0);
+    let mut l = 0;
+    let mut r = 0;
     while l < left.len() && r < right.len() {
         // This form needs no jump. The processor would mispredict half of the jumps.
         let from_left = usize::from(left[l] <= right[r]);
@@ -13,6 +14,7 @@ pub fn merge(left: &[i64], right: &[i64], output: &mut [i64]) {
         l += from_left;
         r += 1 - from_left;
     }
+
     let rest = if l < left.len() {
         &left[l..]
     } else {
@@ -26,14 +28,17 @@ pub fn merge_sort(numbers: &mut [i64], threads: usize) {
     sort_into(&mut numbers.to_vec(), numbers, threads);
 }
 
-/// Sorts `target`. Both slices must hold the same numbers. They swap their roles at each level, so no level allocates.
+/// Sorts `target`. Both slices must hold the same numbers. They swap their roles at each level, so
+/// no level allocates.
 fn sort_into(scratch: &mut [i64], target: &mut [i64], threads: usize) {
     if target.len() <= SHORT {
         return insertion_sort(target);
     }
+
     let middle = target.len() / 2;
     let (left, right) = scratch.split_at_mut(middle);
     let (left_scratch, right_scratch) = target.split_at_mut(middle);
+
     if threads > 1 {
         std::thread::scope(|scope| {
             scope.spawn(|| sort_into(left_scratch, left, threads / 2));
@@ -43,12 +48,14 @@ fn sort_into(scratch: &mut [i64], target: &mut [i64], threads: usize) {
         sort_into(left_scratch, left, 1);
         sort_into(right_scratch, right, 1);
     }
+
     merge(left, right, target);
 }
 
 fn insertion_sort(numbers: &mut [i64]) {
     for end in 1..numbers.len() {
-        let (number, mut i) = (numbers[end], end);
+        let number = numbers[end];
+        let mut i = end;
         while i > 0 && numbers[i - 1] > number {
             numbers[i] = numbers[i - 1];
             i -= 1;

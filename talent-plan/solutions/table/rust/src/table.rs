@@ -1,7 +1,7 @@
 //! A table with a unique index on `email`, and an index on `age`.
 
 use crate::store::Transaction;
-use crate::{Between, Outcome, Row};
+use crate::{Between, Row, WriteOutcome};
 
 /// The ids of the indexes.
 const BY_EMAIL: i64 = 1;
@@ -18,20 +18,20 @@ pub struct Table {
 
 impl Table {
     /// Adds a row, unless its id or its email is in use.
-    pub fn insert(&self, row: &Row) -> Outcome {
+    pub fn insert(&self, row: &Row) -> WriteOutcome {
         run(|transaction| self.add(transaction, row))
     }
 
     /// Replaces the row with the same id, unless another row has the new email.
-    pub fn update(&self, row: &Row) -> Outcome {
+    pub fn update(&self, row: &Row) -> WriteOutcome {
         run(|transaction| match self.remove(transaction, row.id) {
-            Outcome::Done => self.add(transaction, row),
+            WriteOutcome::Done => self.add(transaction, row),
             refusal => refusal,
         })
     }
 
     /// Removes the row with this id.
-    pub fn delete(&self, id: i64) -> Outcome {
+    pub fn delete(&self, id: i64) -> WriteOutcome {
         run(|transaction| self.remove(transaction, id))
     }
 
@@ -44,6 +44,7 @@ impl Table {
         };
         // In a key, only a flag can follow the upper limit, and all flags are below 0xff.
         end.push(0xff);
+
         let mut transaction = Transaction::begin();
         let mut rows = Vec::new();
         for (key, value) in transaction.scan(&start, &end) {
@@ -62,25 +63,25 @@ impl Table {
     }
 
     /// Writes the keys of a row. If one of them exists, another row has the same id or email.
-    fn add(&self, transaction: &mut Transaction, row: &Row) -> Outcome {
+    fn add(&self, transaction: &mut Transaction, row: &Row) -> WriteOutcome {
         for (key, value) in self.pairs(row) {
             if transaction.get(&key).is_some() {
-                return Outcome::Duplicate;
+                return WriteOutcome::Duplicate;
             }
             transaction.put(&key, &value);
         }
-        Outcome::Done
+        WriteOutcome::Done
     }
 
     /// Deletes the keys of a row. Only the stored row tells which index entries it has.
-    fn remove(&self, transaction: &mut Transaction, id: i64) -> Outcome {
+    fn remove(&self, transaction: &mut Transaction, id: i64) -> WriteOutcome {
         let Some(old) = self.get(transaction, id) else {
-            return Outcome::NotFound;
+            return WriteOutcome::NotFound;
         };
         for (key, _) in self.pairs(&old) {
             transaction.delete(&key);
         }
-        Outcome::Done
+        WriteOutcome::Done
     }
 
     /// Returns the keys and values of a row and of its two index entries.
@@ -90,6 +91,7 @@ impl Table {
             key.extend(integer(row.id));
             (key, b"0".to_vec())
         };
+
         let by_email = match &row.email {
             Some(email) => (self.email_key(email), row.id.to_be_bytes().to_vec()),
             None => with_id(self.index_key(BY_EMAIL, NULL, &[])),
@@ -111,18 +113,19 @@ impl Table {
     }
 
     fn index_key(&self, index: i64, flag: u8, value: &[u8]) -> Vec<u8> {
-        let (table, index) = (integer(self.id), integer(index));
+        let table = integer(self.id);
+        let index = integer(index);
         [&b"t"[..], &table, b"_i", &index, &[flag], value].concat()
     }
 }
 
 /// Runs a statement in one transaction, and commits unless the statement refuses. After a
 /// conflict, the reads are outdated too, so the whole statement runs again.
-fn run(statement: impl Fn(&mut Transaction) -> Outcome) -> Outcome {
+fn run(statement: impl Fn(&mut Transaction) -> WriteOutcome) -> WriteOutcome {
     loop {
         let mut transaction = Transaction::begin();
         let outcome = statement(&mut transaction);
-        if !matches!(outcome, Outcome::Done) || transaction.commit().is_ok() {
+        if !matches!(outcome, WriteOutcome::Done) || transaction.commit().is_ok() {
             return outcome;
         }
     }
@@ -141,6 +144,7 @@ fn bytes(data: &[u8]) -> Vec<u8> {
         encoded.extend(group);
         encoded.push(0xff);
     }
+
     let padding = 8 - rest.len();
     encoded.extend(rest);
     encoded.extend(vec![0; padding]);

@@ -9,6 +9,7 @@ pub fn to_bits(number: &Number, count: usize) -> Result<Vec<Number>> {
         bit.mul_equals(&(&bit - constant(1)), &constant(0))?;
         bits.push(bit);
     }
+
     from_bits(&bits).enforce_equal(number)?;
     Ok(bits)
 }

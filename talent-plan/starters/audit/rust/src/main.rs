@@ -20,7 +20,8 @@ fn order(node: &Number, sibling: &Number, bit: &Number, children: &[Number; 2]) 
 
 /// Requires that `slope` is that of the line through two different points of the curve y = x^2.
 fn slope(x1: &Number, x2: &Number, slope: &Number) -> Result<()> {
-    let (y1, y2) = (x1 * x1, x2 * x2);
+    let y1 = x1 * x1;
+    let y2 = x2 * x2;
     Ok(slope.mul_equals(&(x2 - x1), &(y2 - y1))?)
 }
 
@@ -35,6 +36,7 @@ fn last_digit(number: &Number, digit: &Number) -> Result<()> {
     to_bits(number, 16)?;
     to_bits(digit, 4)?;
     to_bits(&(constant(9) - digit), 4)?;
+
     let value = || Ok(Fr::from(number.value()?.into_bigint().0[0] / 10));
     let quotient = Number::new_witness(number.cs(), value)?;
     Ok(number.enforce_equal(&(constant(10) * quotient + digit))?)
@@ -54,8 +56,10 @@ fn all(inputs: &mut Inputs) -> Result<()> {
     for name in "x node sibling bit x1 x2 balance amount number secret".split(' ') {
         values.insert(name, inputs.private(name)?);
     }
+
     let get = |name| &values[name];
     let children = [get("left").clone(), get("right").clone()];
+
     fifth_power(get("x"), get("power"))?;
     order(get("node"), get("sibling"), get("bit"), &children)?;
     slope(get("x1"), get("x2"), get("slope"))?;

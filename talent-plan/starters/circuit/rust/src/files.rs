@@ -7,17 +7,19 @@ use ark_relations::gr1cs::Matrix;
 use crate::{BigInteger, Fr, Inputs, PrimeField, Result};
 
 pub fn write_constraints(inputs: &Inputs, matrices: &[Matrix<Fr>]) -> Result<()> {
-    let (wires, count) = (inputs.system.num_variables(), matrices[0].len());
+    let wires = inputs.system.num_variables();
+    let count = matrices[0].len();
     let sizes = [
         wires,
-        0,
+        0, // outputs
         inputs.public.len(),
         inputs.private.len(),
-        wires,
-        0,
+        wires, // labels: the low half of 64 bits
+        0,     // labels: the high half
         count,
     ];
     let header = [field(), sizes.map(integer).concat()].concat();
+
     let mut constraints = Vec::new();
     for sum in (0..count).flat_map(|row| matrices.iter().map(move |matrix| &matrix[row])) {
         constraints.extend(integer(sum.len()));
@@ -26,6 +28,7 @@ pub fn write_constraints(inputs: &Inputs, matrices: &[Matrix<Fr>]) -> Result<()>
             constraints.extend(number(factor));
         }
     }
+
     let labels = (0..wires as u64).flat_map(u64::to_le_bytes).collect();
     write(
         "circuit.r1cs",

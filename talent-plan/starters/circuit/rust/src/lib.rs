@@ -43,6 +43,7 @@ impl Inputs {
         if self.system.num_witness_variables() != self.private.len() {
             return Err(format!("declare `{name}` before you compute with other inputs").into());
         }
+
         let value = self.value(name)?;
         self.private.push(name.to_owned());
         Ok(Number::new_witness(self.system.clone(), || Ok(value))?)
@@ -59,6 +60,7 @@ impl Inputs {
         if self.system.is_in_setup_mode() {
             return Ok(Fr::default());
         }
+
         let pointer = format!("/{}", name.replace('[', "/").replace(']', ""));
         let text = self.values.pointer(&pointer).and_then(Value::as_str);
         let value = text.and_then(|text| text.parse().ok());
@@ -85,9 +87,11 @@ pub fn serve(circuit: fn(&mut Inputs) -> Result<()>) -> Result<()> {
     circuit(&mut inputs).map_err(|error| {
         format!("cannot create the constraints: {error}. Call `value()` only in the closure of `new_witness`.")
     })?;
+
     inputs.system.finalize();
     let matrices = &inputs.system.to_matrices()?[R1CS_PREDICATE_LABEL];
     files::write_constraints(&inputs, matrices)?;
+
     for line in std::io::stdin().lines() {
         match prove(circuit, serde_json::from_str(&line?)?, matrices) {
             Ok(()) => println!("{}", json!({"accepted": true})),
@@ -110,6 +114,7 @@ fn prove(
     circuit(&mut inputs)?;
     let system = &inputs.system;
     let witness = [system.instance_assignment()?, system.witness_assignment()?].concat();
+
     let count = matrices[0].len();
     for row in 0..count {
         let [a, b, c]: [Fr; 3] = std::array::from_fn(|side| {
@@ -122,5 +127,6 @@ fn prove(
             return Err(format!("constraint {} of {count} does not hold", row + 1).into());
         }
     }
+
     files::write_witness(&witness)
 }

@@ -18,6 +18,7 @@ pub fn poseidon(inputs: &[&Number]) -> Result<Number> {
         .ok_or("Poseidon takes 1 to 4 numbers")?;
     let Constants { rounds, matrix } = constants.get_or_init(|| Constants::new(inputs.len()));
     let partial = FULL_ROUNDS / 2..rounds.len() - FULL_ROUNDS / 2;
+
     let mut state = vec![Number::zero()];
     state.extend(inputs.iter().copied().cloned());
     for (round, constants) in rounds.iter().enumerate() {
@@ -27,17 +28,19 @@ pub fn poseidon(inputs: &[&Number]) -> Result<Number> {
                 *number = number.square()?.square()? * &*number;
             }
         }
-        let mix = |row: &Vec<Fr>| {
-            state
-                .iter()
-                .zip(row)
-                .fold(Number::zero(), |sum, (number, &factor)| {
-                    sum + number * factor
-                })
-        };
-        state = matrix.iter().map(mix).collect();
+
+        state = matrix.iter().map(|row| dot(row, &state)).collect();
     }
     Ok(state.swap_remove(0))
+}
+
+/// Returns the sum of each number times its factor.
+fn dot(factors: &[Fr], numbers: &[Number]) -> Number {
+    let mut sum = Number::zero();
+    for (number, &factor) in numbers.iter().zip(factors) {
+        sum += number * factor;
+    }
+    sum
 }
 
 struct Constants {
@@ -48,23 +51,32 @@ struct Constants {
 impl Constants {
     /// Generates the constants with the paper's shift register (supplementary material F).
     fn new(inputs: usize) -> Self {
-        let (width, partial) = (inputs + 1, PARTIAL_ROUNDS[inputs - 1]);
+        let width = inputs + 1;
+        let partial = PARTIAL_ROUNDS[inputs - 1];
+
+        // The register starts with the parameters. Each pair is a value and its number of bits.
         let seed = [(1, 2), (0, 4), (254, 12), (width, 12)].into_iter();
         let seed = seed.chain([(FULL_ROUNDS, 10), (partial, 10), ((1 << 30) - 1, 30)]);
         let mut register = seed.fold(0, |all, (value, bits)| all << bits | value as u128);
+
         let mut step = || {
             let taps = [79, 66, 56, 41, 28, 17].iter();
             let bit = taps.fold(0, |bit, tap| bit ^ register >> tap & 1);
             register = register << 1 | bit;
             bit == 1
         };
+
+        // Discard 160 bits. Then the first bit of each pair decides whether the second is used.
         let pairs = std::iter::repeat_with(|| (step(), step())).skip(80);
         let mut bits = pairs.filter_map(|(keep, bit)| keep.then_some(bit));
         let mut next = || BigInt::<4>::from_bits_be(&Vec::from_iter((&mut bits).take(254)));
 
+        // The round constants skip numbers that are not below the prime.
         let mut uniform = std::iter::repeat_with(&mut next).filter_map(Fr::from_bigint);
         let rounds = (0..FULL_ROUNDS + partial).map(|_| (&mut uniform).take(width).collect());
         let rounds = rounds.collect();
+
+        // The matrix is a Cauchy matrix: its entries are 1 / (x + y).
         let mut reduced = |_| Fr::from_le_bytes_mod_order(&next().to_bytes_le());
         let [xs, ys] = [(); 2].map(|()| Vec::from_iter((0..width).map(&mut reduced)));
         let entry = |sum: Fr| sum.inverse().expect("no sum of these constants is 0");

@@ -32,6 +32,7 @@ fn answer(request: &Value) -> Option<Value> {
         "alias" => (&[], Vec::new(), forge::alias(get("secret")?)),
         _ => return None,
     };
+
     let bits = Vec::from_iter(bits.into_iter().map(|bit| u8::from(bit).to_string()));
     let mut answer = json!({"bits": bits});
     for (name, value) in names.iter().zip(values) {

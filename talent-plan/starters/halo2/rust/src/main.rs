@@ -25,6 +25,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             items: rows("items"),
             payment: rows("payment"),
         };
+
         let prover = MockProver::run(K, &bill, vec![numbers(&request["instance"])])?;
         let broken = prover.verify().err().unwrap_or_default();
         let broken: Vec<String> = broken.iter().map(ToString::to_string).collect();

@@ -61,6 +61,7 @@ impl Circuit<Fp> for Bill {
             // Halo2 merges simple selectors to save columns, which a lookup does not allow.
             in_range: system.complex_selector(),
         };
+
         // Copy constraints work only in the columns that are named here.
         for column in config.advice {
             system.enable_equality(column);
@@ -68,6 +69,7 @@ impl Circuit<Fp> for Bill {
         system.enable_equality(config.instance);
         let constants = system.fixed_column();
         system.enable_constant(constants);
+
         rules::configure(system, &config);
         config
     }
@@ -81,6 +83,7 @@ impl Circuit<Fp> for Bill {
                 Ok(items)
             },
         )?;
+
         let payment = layouter.assign_region(
             || "payment",
             |mut region| {
@@ -89,6 +92,7 @@ impl Circuit<Fp> for Bill {
                 Ok(payment)
             },
         )?;
+
         rules::public(&mut layouter, &config, &items, &payment)?;
         rules::fill_table(&mut layouter, &config)
     }
@@ -102,11 +106,8 @@ fn assign(
     let mut cells = vec![Vec::new(); rows.len()];
     for (row, values) in rows.iter().enumerate() {
         for (column, &value) in config.advice.into_iter().zip(values) {
-            cells[row].push(
-                region
-                    .assign_advice(|| "advice", column, row, || value)?
-                    .cell(),
-            );
+            let assigned = region.assign_advice(|| "advice", column, row, || value)?;
+            cells[row].push(assigned.cell());
         }
     }
     Ok(cells)

@@ -15,7 +15,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [left, left_columns, right, right_columns] = &arguments[..] else {
         return Err("usage: LEFT COLUMNS RIGHT COLUMNS".into());
     };
-    let (left, right) = (read(left, left_columns)?, read(right, right_columns)?);
+
+    let left = read(left, left_columns)?;
+    let right = read(right, right_columns)?;
     println!("{}", join::join(&left, &right));
     Ok(())
 }

@@ -105,6 +105,7 @@ fn main() {
             }
             (_, None) => Err("no header is trusted yet"),
         };
+
         let answer = json!({"accepted": verdict.is_ok(), "reason": verdict.err()});
         println!("{answer}");
     }

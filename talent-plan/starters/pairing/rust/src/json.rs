@@ -74,12 +74,14 @@ impl<Curve: SWCurveConfig<BaseField: Field<BasePrimeField = Fq>>> Decode for Pro
         let parts = value.as_array()?.iter();
         let parts = parts.map(|part| part.as_str()?.parse().ok());
         let parts: Vec<Fq> = parts.collect::<Option<_>>()?;
+
         let (x, y) = parts.split_at(parts.len() / 2);
         let x = Curve::BaseField::from_base_prime_field_elems(x.to_vec())?;
         let y = Curve::BaseField::from_base_prime_field_elems(y.to_vec())?;
         if x.is_zero() && y.is_zero() {
             return Some(Self::zero());
         }
+
         let point = Affine::<Curve>::new_unchecked(x, y);
         let is_valid = point.is_on_curve() && point.is_in_correct_subgroup_assuming_on_curve();
         is_valid.then(|| point.into())

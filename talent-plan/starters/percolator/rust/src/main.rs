@@ -7,6 +7,9 @@ mod percolator;
 use percolator::{Client, Oracle, Store};
 use serde_json::{Value, json};
 
+/// The time that a request waits for its reply.
+const TIMEOUT_MS: u64 = 100;
+
 /// The connection to the simulator.
 #[derive(Default)]
 struct Node {
@@ -22,11 +25,13 @@ impl Node {
         if !self.answer.is_null() {
             println!("{}", self.answer);
         }
+
         let Some(Ok(line)) = std::io::stdin().lines().next() else {
             std::process::exit(0);
         };
         let event: Value = serde_json::from_str(&line).expect("an event is JSON");
-        (self.now, self.answer) = (number(&event["now"]), json!({"send": []}));
+        self.now = number(&event["now"]);
+        self.answer = json!({"send": []});
         event
     }
 
@@ -35,22 +40,24 @@ impl Node {
         sent.push(json!({"to": to, "message": message}));
     }
 
-    /// Sends the message once. Returns the reply, or `None` after 100 ms.
+    /// Sends the message once. Returns the reply, or `None` after `TIMEOUT_MS`.
     fn request(&mut self, to: &str, mut message: Value) -> Option<Value> {
         self.last_id += 1;
         message["id"] = self.last_id.into();
         self.send(to, message);
-        self.receive(100, self.last_id)
+        self.receive(TIMEOUT_MS, self.last_id)
     }
 
     /// Lets this much time pass.
     fn wait(&mut self, milliseconds: u64) {
+        // No request has the id 0, so no reply ends the wait.
         self.receive(milliseconds, 0);
     }
 
     fn receive(&mut self, milliseconds: u64, id: u64) -> Option<Value> {
         let deadline = self.now + milliseconds;
         self.answer["wake"] = deadline.into();
+
         while self.now < deadline {
             let mut event = self.next_event();
             if event["message"]["id"] == id {
@@ -72,8 +79,10 @@ fn text(value: &Value) -> &str {
 fn main() {
     let mut node = Node::default();
     let name = text(&node.next_event()["id"]).to_owned();
-    let (mut oracle, mut store, mut client) =
-        (Oracle::default(), Store::default(), Client::default());
+    let mut oracle = Oracle::default();
+    let mut store = Store::default();
+    let mut client = Client::default();
+
     loop {
         let event = node.next_event();
         let mut result = json!({});

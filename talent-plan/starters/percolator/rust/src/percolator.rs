@@ -1,6 +1,7 @@
 //! Your oracle, store and client. Run `lesson` to see what they do not do yet.
 //!
-//! `crate::number` and `crate::text` read a field of a message. `Node` has `request`, `wait` and `now`.
+//! `crate::number` and `crate::text` read a field of a message. `Node` has `request`, `wait` and
+//! `now`.
 
 use serde_json::{Value, json};
 

@@ -40,7 +40,8 @@ fn operations() -> impl Strategy<Value = Vec<Operation>> {
             state = state
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1);
-            let (key, value) = (format!("key{}", state >> 62), (state % 10).to_string());
+            let key = format!("key{}", state >> 62);
+            let value = (state % 10).to_string();
             match (state >> 32) % 6 {
                 0 => Operation::Compact,
                 1 => Operation::Restart,

@@ -33,11 +33,15 @@ impl F {
     }
 
     pub fn pow(self, exponent: u64) -> F {
-        let bits = (0..u64::BITS - exponent.leading_zeros()).rev();
-        bits.fold(F::ONE, |power, bit| match exponent >> bit & 1 {
-            0 => power * power,
-            _ => power * power * self,
-        })
+        // Square and multiply, from the highest bit to the lowest.
+        let mut power = F::ONE;
+        for bit in (0..u64::BITS - exponent.leading_zeros()).rev() {
+            power = power * power;
+            if (exponent >> bit) & 1 == 1 {
+                power = power * self;
+            }
+        }
+        power
     }
 
     /// Returns ω, whose powers repeat after exactly `size` steps. `size` must be a power of two.
@@ -51,8 +55,10 @@ impl TryFrom<u64> for F {
     type Error = String;
 
     fn try_from(number: u64) -> Result<F, String> {
-        let element = (number < PRIME).then_some(F(number));
-        element.ok_or_else(|| format!("{number} is not below the prime {PRIME}"))
+        if number >= PRIME {
+            return Err(format!("{number} is not below the prime {PRIME}"));
+        }
+        Ok(F(number))
     }
 }
 

@@ -14,8 +14,10 @@ pub fn hash(bytes: &[u8]) -> F {
 
 /// Returns 4 big-endian bytes for each element.
 pub fn to_bytes(elements: &[F]) -> Vec<u8> {
-    let bytes = elements.iter().flat_map(|it| it.number().to_be_bytes());
-    bytes.collect()
+    elements
+        .iter()
+        .flat_map(|element| element.number().to_be_bytes())
+        .collect()
 }
 
 /// Returns the hash of a leaf of a Merkle tree.

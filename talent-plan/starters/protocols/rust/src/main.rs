@@ -83,7 +83,8 @@ fn answer(request: Request) -> Value {
 
 /// Runs the steps on a new transcript, and returns its challenges.
 fn challenges(steps: &[Step]) -> Vec<F> {
-    let (mut transcript, mut challenges) = (Transcript::default(), Vec::new());
+    let mut transcript = Transcript::default();
+    let mut challenges = Vec::new();
     for step in steps {
         match step {
             Step::Append(label, values) => transcript.append(label, values),

@@ -15,7 +15,8 @@ impl Polynomial {
     /// `F::root_of_unity(values.len())`.
     pub fn interpolate(values: &[F]) -> Polynomial {
         // The inverse Fourier transform is an evaluation at the powers of 1 / ω.
-        let (size, sum) = (values.len() as u64, Polynomial(values.to_vec()));
+        let size = values.len() as u64;
+        let sum = Polynomial(values.to_vec());
         let step = F::ONE / F::root_of_unity(values.len());
         let coefficients = (0..size).map(|i| sum.evaluate(step.pow(i)) / F::new(size));
         Polynomial(coefficients.collect())

@@ -54,9 +54,12 @@ impl Square {
     /// Returns whether the verifier accepts the proof. Round i uses bit i of `challenge`.
     pub fn passes(&self, rounds: usize, challenge: F) -> bool {
         let round_passes = |round: usize| {
-            let (a, s) = (self.commitments[round], self.responses[round]);
-            a != F::ZERO && s * s == if bit(challenge, round) { a * self.y } else { a }
+            let a = self.commitments[round];
+            let s = self.responses[round];
+            let expected = if bit(challenge, round) { a * self.y } else { a };
+            a != F::ZERO && s * s == expected
         };
+
         self.commitments.len() == rounds
             && self.responses.len() == rounds
             && (0..rounds).all(round_passes)

@@ -8,7 +8,8 @@ struct Server {}
 impl Server {
     /// Returns the answer to one event. raft-protocol.md of the course lists the fields of both.
     ///
-    /// Read a field with `event["now"].as_u64()`. `fastrand::seed(seed)` and `fastrand::u64(300..600)` give repeatable random numbers.
+    /// Read a field with `event["now"].as_u64()`. `fastrand::seed(seed)` and
+    /// `fastrand::u64(300..600)` give repeatable random numbers.
     fn handle(&mut self, _event: &Value) -> Value {
         json!({"role": "follower", "term": 0, "wake": 0, "send": []})
     }

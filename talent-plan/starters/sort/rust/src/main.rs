@@ -9,7 +9,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match &arguments[..] {
         [command, left, right, path] if command == "merge" => {
-            let (left, right) = (read(left)?, read(right)?);
+            let left = read(left)?;
+            let right = read(right)?;
             let mut output = vec![0; left.len() + right.len()];
             sort::merge(&left, &right, &mut output);
             write(path, &output)?;
@@ -33,8 +34,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 fn read(path: &str) -> io::Result<Vec<i64>> {
     let bytes = fs::read(path)?;
-    let numbers = bytes.as_chunks().0.iter();
-    Ok(numbers.map(|bytes| i64::from_le_bytes(*bytes)).collect())
+    let (words, _) = bytes.as_chunks();
+    Ok(words.iter().copied().map(i64::from_le_bytes).collect())
 }
 
 fn write(path: &str, numbers: &[i64]) -> io::Result<()> {

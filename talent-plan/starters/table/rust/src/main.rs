@@ -42,7 +42,7 @@ enum Between {
 /// The result of a statement that writes.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Outcome {
+enum WriteOutcome {
     Done,
     Duplicate,
     NotFound,

@@ -24,7 +24,8 @@ impl Transaction {
 
     /// Returns the keys and values with `start <= key < end`, sorted by key.
     pub fn scan(&mut self, start: &[u8], end: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let (start, end) = (hex::encode(start), hex::encode(end));
+        let start = hex::encode(start);
+        let end = hex::encode(end);
         let mut reply = call(&json!({"call": "scan", "start": start, "end": end}));
         let pairs: Vec<[String; 2]> = serde_json::from_value(reply["pairs"].take()).expect("pairs");
         let decode_pair = |[key, value]: [String; 2]| (decode(&key), decode(&value));

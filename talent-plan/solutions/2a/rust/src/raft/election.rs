@@ -29,6 +29,7 @@ pub struct Node {
     pub voted_for: Option<u64>,
     votes: BTreeSet<u64>,
     pub now: u64,
+    /// The time of the next `wake` event, in milliseconds.
     wake: u64,
     /// The fields of the answer to the current event.
     pub answer: Value,
@@ -39,6 +40,7 @@ impl Node {
         self.id = number(&event["id"]);
         self.peers = list(&event["servers"]).iter().map(number).collect();
         self.peers.retain(|server| *server != self.id);
+
         fastrand::seed(number(&event["seed"]));
         self.reset_election_timer();
     }
@@ -63,19 +65,23 @@ impl Node {
         self.voted_for = Some(self.id);
         self.votes = BTreeSet::from([self.id]);
         self.reset_election_timer();
+
         for peer in self.peers.clone() {
             self.send(peer, "RequestVote", request.clone());
         }
     }
 
-    /// Adopts a higher term, and refuses a lower one (section 5.1). Returns whether to handle the message.
+    /// Adopts a higher term, and refuses a lower one (section 5.1). Returns whether to handle the
+    /// message.
     pub fn check_term(&mut self, from: u64, message: &Value) -> bool {
         let term = number(&message["term"]);
         if term > self.term {
             if self.role == Role::Leader {
                 self.reset_election_timer();
             }
-            (self.role, self.term, self.voted_for) = (Role::Follower, term, None);
+            self.role = Role::Follower;
+            self.term = term;
+            self.voted_for = None;
         } else if term < self.term {
             self.refuse(from, message);
         }
@@ -109,6 +115,7 @@ impl Node {
         if self.role != Role::Candidate || reply["voteGranted"] != true {
             return false;
         }
+
         self.votes.insert(voter);
         if self.votes.len() >= self.majority() {
             self.role = Role::Leader;

@@ -30,6 +30,7 @@ impl Raft {
         if !self.node.check_term(from, message) {
             return;
         }
+
         match text(&message["type"]) {
             "RequestVote" => self.node.on_request_vote(from),
             "RequestVoteReply" => self.on_vote_reply(from, message),

@@ -41,6 +41,7 @@ impl Raft {
         if !self.node.check_term(from, message) {
             return;
         }
+
         match text(&message["type"]) {
             "RequestVote" => self.on_request_vote(from, message),
             "RequestVoteReply" => self.on_vote_reply(from, message),

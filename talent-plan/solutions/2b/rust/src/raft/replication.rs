@@ -33,6 +33,7 @@ impl Raft {
         if !self.node.count_vote(voter, message) {
             return;
         }
+
         for peer in &self.node.peers {
             let progress = Progress {
                 next_index: self.log.last() + 1,
@@ -40,6 +41,7 @@ impl Raft {
             };
             self.progress.insert(*peer, progress);
         }
+
         // An entry of the new term lets the leader commit the entries of earlier terms.
         self.propose(&Value::Null);
     }
@@ -71,10 +73,13 @@ impl Raft {
 
     pub fn on_append_entries(&mut self, leader: u64, message: &Value) {
         self.node.follow();
+
         let mut index = number(&message["prevLogIndex"]);
         if !self.log.has(index, number(&message["prevLogTerm"])) {
-            return self.send_append_reply(leader, false, self.log.last().min(index - 1));
+            let retry_after = self.log.last().min(index - 1);
+            return self.send_append_reply(leader, false, retry_after);
         }
+
         for entry in list(&message["entries"]) {
             index += 1;
             // Only a conflict removes entries, because the message may be an old one.
@@ -83,6 +88,7 @@ impl Raft {
                 self.log.append(entry.clone());
             }
         }
+
         self.commit(number(&message["leaderCommit"]).min(index));
         self.send_append_reply(leader, true, index);
     }
@@ -96,6 +102,7 @@ impl Raft {
         if self.node.role != Role::Leader {
             return;
         }
+
         let index = number(&message["matchIndex"]);
         let progress = self.progress.get_mut(&peer).expect("a known peer");
         if message["success"] == true {
@@ -115,6 +122,7 @@ impl Raft {
         indexes.extend(self.progress.values().map(|peer| peer.match_index));
         indexes.sort_unstable();
         let index = indexes[indexes.len() - self.node.majority()];
+
         if self.log.has(index, self.node.term) {
             self.commit(index);
         }

@@ -40,6 +40,7 @@ impl Raft {
             "message" => self.on_message(number(&event["from"]), &event["message"]),
             _ => {}
         }
+
         self.save();
         self.node.take_answer()
     }
@@ -48,6 +49,7 @@ impl Raft {
         if !self.node.check_term(from, message) {
             return;
         }
+
         match text(&message["type"]) {
             "RequestVote" => self.on_request_vote(from, message),
             "RequestVoteReply" => self.on_vote_reply(from, message),

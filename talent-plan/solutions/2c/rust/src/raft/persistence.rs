@@ -12,9 +12,11 @@ impl Raft {
             self.saved_vote = (number(&saved[0]), saved[1].as_u64());
             (self.node.term, self.node.voted_for) = self.saved_vote;
         }
+
         while let Some(entry) = disk.get(key(self.log.last() + 1)) {
             self.log.append(entry.clone());
         }
+
         // The disk already has all that was loaded.
         self.log.writes = Value::Null;
     }

@@ -37,6 +37,7 @@ impl Raft {
         for old in self.snapshot.index..=index.min(self.log.last()) {
             self.log.remove(old);
         }
+
         // The term of the last removed entry stays in the log, for prevLogTerm and lastLogTerm.
         self.log.entries.insert(index, json!({"term": term}));
         self.log.writes["snapshot"] = json!({"index": index, "term": term, "state": state});
@@ -61,6 +62,7 @@ impl Raft {
         self.node.follow();
         let index = number(&message["lastIncludedIndex"]);
         let term = number(&message["lastIncludedTerm"]);
+
         if index > self.commit_index {
             if !self.log.has(index, term) {
                 self.log.truncate(self.commit_index);
@@ -68,6 +70,7 @@ impl Raft {
             self.compact(index, term, &message["data"]);
             self.install();
         }
+
         self.send_append_reply(leader, true, index);
     }
 
