@@ -16,7 +16,8 @@ impl System {
     /// in the two witnesses. Each constraint then sees the values of only one witness, so it still
     /// holds. If the group contains a hash but not its input, the result proves a false statement.
     pub fn mix(&self, first: &[Element], second: &[Element], wire: usize) -> Vec<Element> {
-        let (mut mixed, mut pending) = (first.to_vec(), vec![wire]);
+        let mut mixed = first.to_vec();
+        let mut pending = vec![wire];
         while let Some(wire) = pending.pop() {
             if mixed[wire] != second[wire] {
                 mixed[wire] = second[wire];
@@ -41,11 +42,12 @@ impl System {
         effort: usize,
         is_wanted: &dyn Fn(&[Element]) -> bool,
     ) -> Option<Vec<Element>> {
-        let mut start = Partial::new(self);
+        let mut start = PartialWitness::new(self);
         for &(wire, value) in fixed {
             start.assign(wire, value);
         }
         start.derive()?;
+
         let (bits, others): (Vec<_>, Vec<_>) =
             (start.undecided().into_iter()).partition(|&wire| self.roles[wire] == Role::Bit);
         // A wire that is only a factor is not the result of any constraint, so it may be free.
@@ -53,11 +55,14 @@ impl System {
         let others = unknown
             .filter(|&wire| self.is_only_factor(wire))
             .chain(others);
+
+        // Wire 0 is already known, so the first attempt has no exception.
         let mut guesses = vec![(0, Element::ONE)];
         for wire in others.take(effort).chain(bits.into_iter().take(effort)) {
             let values = [guide[wire] + Element::ONE, Element::ZERO];
             guesses.extend(values.map(|value| (wire, value)));
         }
+
         let attempt = |(wire, value)| {
             let mut partial = start.clone();
             partial.assign(wire, value);
@@ -70,7 +75,7 @@ impl System {
 
 /// A witness in which some values are still unknown.
 #[derive(Clone)]
-struct Partial<'a> {
+struct PartialWitness<'a> {
     system: &'a System,
     values: Vec<Option<Element>>,
     /// For each constraint, the number of its unknown wires.
@@ -79,7 +84,7 @@ struct Partial<'a> {
     pending: Vec<usize>,
 }
 
-impl<'a> Partial<'a> {
+impl<'a> PartialWitness<'a> {
     fn new(system: &'a System) -> Self {
         let mut values = vec![None; system.uses.len()];
         values[0] = Some(Element::ONE);
@@ -98,6 +103,7 @@ impl<'a> Partial<'a> {
         if self.values[wire].is_some() {
             return;
         }
+
         self.values[wire] = Some(value);
         for &number in &self.system.uses[wire] {
             self.unknown[number] -= 1;
@@ -122,6 +128,7 @@ impl<'a> Partial<'a> {
                     _ => {}
                 }
             }
+
             let mut numbers = 0..self.unknown.len();
             let Some(bits) = numbers.find_map(|number| self.decompose(number)) else {
                 return Some(());
@@ -143,6 +150,7 @@ impl<'a> Partial<'a> {
                 None => break,
             }
         }
+
         let pairs = self.values.iter().zip(guide);
         Some(pairs.map(|(value, &old)| value.unwrap_or(old)).collect())
     }
@@ -152,11 +160,16 @@ impl<'a> Partial<'a> {
     fn undecided(&self) -> Vec<usize> {
         let key = |wire: usize| {
             let uses = self.system.uses[wire].iter();
-            let counts =
-                uses.map(|&it| (self.unknown[it], self.system.constraints[it].wires.len()));
+            let counts = uses.map(|&number| {
+                (
+                    self.unknown[number],
+                    self.system.constraints[number].wires.len(),
+                )
+            });
             let (unknown, _) = counts.filter(|(unknown, all)| unknown < all).min()?;
             Some((self.system.roles[wire], unknown, wire))
         };
+
         let wires = (0..self.values.len()).filter(|&wire| self.values[wire].is_none());
         let mut keys: Vec<_> = wires.filter_map(key).collect();
         keys.sort_unstable();
@@ -172,6 +185,7 @@ impl<'a> Partial<'a> {
             [a, b, c] if is_known(b) => (b, a, c),
             _ => return None,
         };
+
         let mut terms = BTreeMap::<usize, Element>::new();
         // Returns the sum of the known terms, and adds the others to `terms`.
         let mut split = |sum: &[Term], factor: Element| {
@@ -186,6 +200,7 @@ impl<'a> Partial<'a> {
             }
             factor * total
         };
+
         let factor = split(known, Element::ONE);
         let total = -(split(other, factor) + split(result, -Element::ONE));
         terms.retain(|_, coefficient| *coefficient != Element::ZERO);
@@ -200,18 +215,27 @@ impl<'a> Partial<'a> {
             let powers = std::iter::successors(Some(first), |&power| Some(power * two));
             powers.zip(-255..=255).collect()
         });
+
         let constraint = &self.system.constraints[number];
         let is_allowed =
             |&wire: &usize| self.values[wire].is_some() || self.system.roles[wire] == Role::Bit;
         if self.unknown[number] < 2 || !constraint.wires.iter().all(is_allowed) {
             return None;
         }
+
+        // The coefficients must be one unit times different powers of two.
         let (terms, total) = self.linear(constraint)?;
-        let scale = terms.first()?.1.inverse();
+        let (_, first_coefficient) = terms.first()?;
+        let scale = first_coefficient.inverse();
         let mut by_exponent = BTreeMap::new();
-        for &term in &terms {
-            by_exponent.insert(*EXPONENTS.get(&(term.1 * scale))?, term);
+        for &(wire, coefficient) in &terms {
+            let exponent = *EXPONENTS.get(&(coefficient * scale))?;
+            by_exponent.insert(exponent, (wire, coefficient));
         }
+        if by_exponent.len() != terms.len() {
+            return None;
+        }
+
         let (&lowest, &(_, unit)) = by_exponent.first_key_value()?;
         let value = total * unit.inverse();
         let bit = |(exponent, &(wire, _)): (&i32, &Term)| {
@@ -219,6 +243,6 @@ impl<'a> Partial<'a> {
             let is_set = position < Element::BITS && value.bit(position);
             (wire, Element::from(i128::from(is_set)))
         };
-        (by_exponent.len() == terms.len()).then(|| by_exponent.iter().map(bit).collect())
+        Some(by_exponent.iter().map(bit).collect())
     }
 }

@@ -19,6 +19,7 @@ pub fn poseidon(inputs: &[Element]) -> Element {
     let Constants { rounds, matrix } =
         ALL[inputs.len() - 1].get_or_init(|| Constants::new(inputs.len()));
     let partial = FULL_ROUNDS / 2..rounds.len() - FULL_ROUNDS / 2;
+
     let mut state = [&[Element::ZERO], inputs].concat();
     for (round, constants) in rounds.iter().enumerate() {
         for (index, (number, &constant)) in state.iter_mut().zip(constants).enumerate() {
@@ -28,6 +29,7 @@ pub fn poseidon(inputs: &[Element]) -> Element {
                 *number = square * square * *number;
             }
         }
+
         let mix = |row: &Vec<Element>| {
             let pairs = row.iter().zip(&state);
             pairs.fold(Element::ZERO, |sum, (&a, &b)| sum + a * b)
@@ -45,32 +47,43 @@ struct Constants {
 impl Constants {
     /// Generates the constants with the paper's shift register (supplementary material F).
     fn new(inputs: usize) -> Self {
-        let (width, partial) = (inputs + 1, PARTIAL_ROUNDS[inputs - 1]);
+        let width = inputs + 1;
+        let partial = PARTIAL_ROUNDS[inputs - 1];
+
+        // The register starts with the parameters. Each pair is a value and its number of bits.
         let seed = [(1, 2), (0, 4), (Element::BITS, 12), (width, 12)];
         let seed = seed.into_iter();
         let seed = seed.chain([(FULL_ROUNDS, 10), (partial, 10), ((1 << 30) - 1, 30)]);
         let mut register = seed.fold(0, |all, (value, bits)| all << bits | value as u128);
+
         let mut step = || {
             let taps = [79, 66, 56, 41, 28, 17].iter();
             let bit = taps.fold(0, |bit, tap| bit ^ register >> tap & 1);
             register = register << 1 | bit;
             bit as u8
         };
+
+        // Discard 160 bits. Then the first bit of each pair decides whether the second is used.
         let pairs = std::iter::repeat_with(|| (step(), step())).skip(80);
         let mut bits = pairs.filter_map(|(keep, bit)| (keep == 1).then_some(bit));
+
         // Returns the next number modulo the prime, and whether it was below the prime.
         let mut number = || {
-            let (mut number, mut bytes) = (Element::ZERO, [0; 32]);
+            let mut number = Element::ZERO;
+            let mut bytes = [0; 32];
             for (position, bit) in (0..Element::BITS).rev().zip(&mut bits) {
                 number = number + number + [Element::ZERO, Element::ONE][usize::from(bit)];
                 bytes[position / 8] |= bit << (position % 8);
             }
             (number, Element::from_bytes(&bytes).is_some())
         };
+
         let mut uniform = std::iter::repeat_with(&mut number)
             .filter_map(|(number, is_below)| is_below.then_some(number));
         let rounds = (0..FULL_ROUNDS + partial).map(|_| (&mut uniform).take(width).collect());
         let rounds = rounds.collect();
+
+        // The matrix is a Cauchy matrix: its entries are 1 / (x + y).
         let [xs, ys] = [(); 2].map(|()| Vec::from_iter((0..width).map(|_| number().0)));
         let row = |&x: &Element| ys.iter().map(|&y| (x + y).inverse()).collect();
         let matrix = xs.iter().map(row).collect();

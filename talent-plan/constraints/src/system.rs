@@ -52,7 +52,9 @@ impl System {
     pub fn read(file: &[u8]) -> Option<Self> {
         let mut header = file.get(section(file, HEADER)?)?.get(4 + NUMBER..)?;
         let [wires, outputs, public, private] = [(); 4].map(|()| take_integer::<4>(&mut header));
-        let (wires, end) = (wires?.min(file.len()), 1 + outputs? + public?);
+        let wires = wires?.min(file.len());
+        let end = 1 + outputs? + public?;
+
         let mut system = Self {
             public: 1..end,
             private: end..end + private?,
@@ -60,6 +62,7 @@ impl System {
             uses: vec![Vec::new(); wires],
             roles: vec![Role::Other; wires],
         };
+
         let mut rest = file.get(section(file, CONTENT)?)?;
         while !rest.is_empty() {
             let constraint = Constraint::take(&mut rest)?;
@@ -71,6 +74,7 @@ impl System {
             }
             system.constraints.push(constraint);
         }
+
         system.mark_copies_of_bits();
         (system.private.end <= wires).then_some(system)
     }
@@ -95,9 +99,12 @@ impl System {
 
     /// Returns true if `wire` is used, but only as a part of A or B in products.
     pub(crate) fn is_only_factor(&self, wire: usize) -> bool {
-        let mut constraints = self.uses[wire].iter().map(|&it| &self.constraints[it]);
-        let is_result = |it: &Constraint| it.sums[2].iter().any(|term| term.0 == wire);
-        self.uses(wire) && constraints.all(|it| it.is_product() && !is_result(it))
+        self.uses(wire)
+            && self.uses[wire].iter().all(|&number| {
+                let constraint = &self.constraints[number];
+                let [_, _, result] = &constraint.sums;
+                constraint.is_product() && result.iter().all(|&(other, _)| other != wire)
+            })
     }
 
     /// Marks the wires that are equal to a bit. Circom copies each value that enters a template.
@@ -105,13 +112,17 @@ impl System {
         let wires = 0..self.roles.len();
         let mut pending = Vec::from_iter(wires.filter(|&wire| self.roles[wire] == Role::Bit));
         while let Some(bit) = pending.pop() {
-            let constraints = self.uses[bit].iter().map(|&it| &self.constraints[it]);
-            for &wire in constraints
-                .filter(|it| it.is_copy())
-                .flat_map(|it| &it.wires)
-            {
-                if std::mem::replace(&mut self.roles[wire], Role::Bit) != Role::Bit {
-                    pending.push(wire);
+            for &number in &self.uses[bit] {
+                let constraint = &self.constraints[number];
+                if !constraint.is_copy() {
+                    continue;
+                }
+
+                for &wire in &constraint.wires {
+                    if self.roles[wire] != Role::Bit {
+                        self.roles[wire] = Role::Bit;
+                        pending.push(wire);
+                    }
                 }
             }
         }
@@ -129,6 +140,7 @@ impl Constraint {
             }
             sum.retain(|&(_, coefficient)| coefficient != Element::ZERO);
         }
+
         let wires = sums.iter().flatten().map(|&(wire, _)| wire);
         let mut wires: Vec<_> = wires.filter(|&wire| wire != 0).collect();
         wires.sort_unstable();
@@ -153,10 +165,17 @@ impl Constraint {
         if self.allows_only_bits() {
             return vec![(self.wires[0], Role::Bit)];
         }
-        let terms = self.sums.iter().flatten().filter(|_| !self.is_product());
-        let coefficients: HashSet<_> = terms.clone().map(|term| term.1).collect();
-        let digits = terms.filter(|term| coefficients.contains(&(term.1 + term.1)));
-        digits.map(|term| (term.0, Role::Digit)).collect()
+
+        if self.is_product() {
+            return Vec::new();
+        }
+
+        let terms = self.sums.iter().flatten().copied();
+        let coefficients: HashSet<_> = terms.clone().map(|(_, coefficient)| coefficient).collect();
+        terms
+            .filter(|&(_, coefficient)| coefficients.contains(&(coefficient + coefficient)))
+            .map(|(wire, _)| (wire, Role::Digit))
+            .collect()
     }
 
     /// Returns true for a quadratic equation in one wire, whose solutions are 0 and 1.

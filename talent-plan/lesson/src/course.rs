@@ -49,7 +49,8 @@ pub fn state_directory() -> Result<PathBuf, Error> {
 
 /// Returns the number in the words `**Time:** about N hours` of a page.
 pub fn hours(page: &str) -> Option<u32> {
-    let mut words = page.split_once("**Time:**")?.1.split_whitespace();
+    let (_, rest) = page.split_once("**Time:**")?;
+    let mut words = rest.split_whitespace();
     match (words.next()?, words.next()?, words.next()?) {
         ("about", number, unit) if unit.starts_with("hour") => number.parse().ok(),
         _ => None,
@@ -79,6 +80,7 @@ pub fn copy(
         let missing = format!("lesson {} has no solution", solved.name);
         (format!("solutions/{}", solved.name), missing)
     }));
+
     let mut sources = Vec::new();
     for (part, missing) in parts {
         let part = path(&part)?;
@@ -88,9 +90,11 @@ pub fn copy(
         }
         sources.push(part.join(language));
     }
-    Ok(sources
-        .iter()
-        .try_for_each(|source| copy_directory(source, target))?)
+
+    for source in sources {
+        copy_directory(&source, target)?;
+    }
+    Ok(())
 }
 
 /// Returns the languages of a starter or a solution, sorted.

@@ -47,6 +47,7 @@ fn page(steps: &[Step], failure: &Failure) -> String {
     shown.extend(marked.filter(|(_, step)| step.is_marked));
     shown.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
     shown.dedup_by_key(|(age, _)| *age);
+
     let names = shown.iter().flat_map(|(_, step)| [&step.from, &step.node]);
     let nodes = Vec::from_iter(BTreeSet::from_iter(names.flatten()));
     let mut rows = String::from("<header><time>ms</time>");
@@ -55,6 +56,7 @@ fn page(steps: &[Step], failure: &Failure) -> String {
     }
     rows += "</header>\n";
     rows.extend(shown.iter().map(|(_, step)| row(step, &nodes)));
+
     format!(
         "<!doctype html>\n<meta charset=utf-8>\n<title>Failed run</title>\n<style>{style}</style>\n\
          <dl><dt>rule<dd>{why}<dt>expected<dd>{expected}<dt>got<dd>{got}</dl>\n\
@@ -87,6 +89,7 @@ fn row(step: &Step, nodes: &[&String]) -> String {
             escape(text)
         ),
     };
+
     let cells = match (line_of(&step.from), line_of(&step.node)) {
         (_, None) => cell("note", (2, 2 + 2 * nodes.len()), &step.event),
         (from, Some(to)) => {
@@ -98,6 +101,7 @@ fn row(step: &Step, nodes: &[&String]) -> String {
             event + &cell("effects", (to - 1, to + 1), &step.effects)
         }
     };
+
     let class = if step.is_marked { " class=marked" } else { "" };
     format!(
         "<section{class}><time>{}</time>{cells}</section>\n",

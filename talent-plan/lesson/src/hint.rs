@@ -21,14 +21,18 @@ pub struct Hint<Text = &'static str> {
 impl<Text: AsRef<str>> Hint<Text> {
     /// Returns the path and the line numbers of the solution, followed by these lines.
     pub fn code(&self) -> Result<String, Error> {
-        let path = course::path("solutions")?.join(self.solution.0.as_ref());
+        let (file, name) = &self.solution;
+        let path = course::path("solutions")?.join(file.as_ref());
         let source = std::fs::read_to_string(&path)?;
         let lines: Vec<&str> = source.lines().collect();
-        let name = self.solution.1.as_ref();
+
+        let name = name.as_ref();
         let first = lines.iter().position(|line| line.contains(name));
         let first = first.ok_or_else(|| format!("{} does not contain `{name}`", path.display()))?;
         let function = &lines[first..][..function_length(&lines[first..])];
-        let (path, last) = (path.display(), first + function.len());
+
+        let path = path.display();
+        let last = first + function.len();
         Ok(format!(
             "{path}:{}-{last}\n\n{}",
             first + 1,
@@ -38,9 +42,11 @@ impl<Text: AsRef<str>> Hint<Text> {
 
     /// Returns the directories with the solutions of the same lesson in other languages.
     pub fn other_languages(&self) -> Result<Vec<PathBuf>, Error> {
-        let mut parts = self.solution.0.as_ref().split('/');
+        let (file, _) = &self.solution;
+        let mut parts = file.as_ref().split('/');
         let directory = course::path("solutions")?.join(parts.next().unwrap_or_default());
-        let (shown, all) = (parts.next(), course::languages(&directory)?);
+        let shown = parts.next();
+        let all = course::languages(&directory)?;
         let others = all.iter().filter(|name| Some(name.as_str()) != shown);
         Ok(others.map(|name| directory.join(name)).collect())
     }

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::process::{end_of_file, last_lines};
-use crate::{Failure, Hint, Outcome, Process, Stop, Trial, quote};
+use crate::{Failure, Hint, Process, StageResult, Stop, Trial, quote};
 
 /// The time for one answer. It includes the start of the program on a busy machine.
 const TIME_LIMIT: Duration = Duration::from_secs(20);
@@ -50,13 +50,16 @@ pub struct JsonLines {
 
 impl JsonLines {
     /// Starts the program. It replaces the files of an earlier process with the same `name`.
-    pub fn start(trial: &Trial, name: &str) -> Outcome<Self> {
+    pub fn start(trial: &Trial, name: &str) -> StageResult<Self> {
         let file = format!("{name}.jsonl");
         let stderr = trial.directory.join(format!("{name}.stderr"));
-        let ((stdin, input), (output, stdout)) = (io::pipe()?, io::pipe()?);
+        let (stdin, input) = io::pipe()?;
+        let (output, stdout) = io::pipe()?;
+
         let mut command = trial.program.command();
         command.current_dir(&trial.directory);
         command.stdin(stdin).stdout(stdout);
+
         Ok(Self {
             process: Process::start(command.stderr(File::create(&stderr)?))?,
             input,
@@ -81,13 +84,14 @@ impl JsonLines {
     ///
     /// Returns a [`Failure`] without a timeline if the program ends, does not answer in time, or
     /// prints something else than one such JSON object.
-    pub fn ask<Answer: DeserializeOwned>(&mut self, event: &Value) -> Outcome<Answer> {
+    pub fn ask<Answer: DeserializeOwned>(&mut self, event: &Value) -> StageResult<Answer> {
         let event = format!("{event}\n");
         self.events.write_all(event.as_bytes())?;
         let line = match self.exchange(event.as_bytes()) {
             Ok(line) => line,
             Err(error) => return Err(self.no_answer(&error, event.trim_end())?.into()),
         };
+
         let line = String::from_utf8_lossy(&line);
         let why = match serde_json::from_str(&line) {
             Ok(answer) if line.trim_start().starts_with('{') => return Ok(answer),
@@ -113,7 +117,9 @@ impl JsonLines {
             wait_for(&self.input, PollFlags::OUT, deadline)?;
             self.input.write_all(chunk)?;
         }
-        let (mut line, mut buffer) = (Vec::new(), [0; PIPE_BUF]);
+
+        let mut line = Vec::new();
+        let mut buffer = [0; PIPE_BUF];
         while !line.ends_with(b"\n") && line.len() < LONGEST_ANSWER {
             wait_for(&self.output, PollFlags::IN, deadline)?;
             match self.output.read(&mut buffer)? {
@@ -126,7 +132,8 @@ impl JsonLines {
 
     /// Returns the failure for a program that has ended or does not answer.
     fn no_answer(&mut self, error: &io::Error, event: &str) -> io::Result<Failure> {
-        let (program, file) = (&self.program, &self.file);
+        let program = &self.program;
+        let file = &self.file;
         let mut failure = Failure {
             timeline: Vec::new(),
             commands: vec![format!(
@@ -137,6 +144,7 @@ impl JsonLines {
             why: "each event needs one line as its answer, and the line must be flushed. A loop that takes too long or never ends has the same effect".into(),
             hint: ONE_LINE,
         };
+
         if error.kind() != io::ErrorKind::TimedOut {
             failure.commands = vec![self.replay()];
             failure.got = self.process.wait(TIME_LIMIT)?.to_string();

@@ -23,7 +23,7 @@ pub use json_lines::JsonLines;
 pub use lessons::Lesson;
 pub use process::{Output, Process, Program, Status, quote, start_cleaner};
 use stage::Rule;
-pub use stage::{Failure, Outcome, Stage, Stop, Trial};
+pub use stage::{Failure, Stage, StageResult, Stop, Trial};
 
 /// An error of this tool or of its use. The message says what to do.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;

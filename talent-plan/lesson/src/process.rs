@@ -49,6 +49,7 @@ impl Program {
         };
         let words = words.iter().map(AsRef::as_ref).enumerate().map(absolute);
         let words: Vec<_> = words.collect();
+
         let first = words.first()?;
         let executable = python_executable(first, base).unwrap_or_else(|| first.into());
         Some(Self {
@@ -143,6 +144,7 @@ pub fn start_cleaner() -> io::Result<Child> {
         }
         std::process::exit(0);
     }
+
     Command::new(std::env::current_exe()?)
         .env(CLEANER, std::process::id().to_string())
         // Ctrl-C reaches only the process group of the parent.
@@ -159,6 +161,7 @@ fn python_executable(name: &str, base: &Path) -> Option<PathBuf> {
     if !matches!(name, "python" | "python3") {
         return None;
     }
+
     let mut command = Command::new(name);
     command.args(["-c", "import sys; print(sys.executable)"]);
     let output = command.current_dir(base).output().ok()?;
@@ -175,7 +178,7 @@ pub fn quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// How a process ended.
+/// The way in which a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     /// It exited with this code.
@@ -208,10 +211,10 @@ impl fmt::Display for Status {
     }
 }
 
-/// What a process printed, and how it ended.
+/// The output and the end of a process.
 #[derive(Clone, Debug)]
 pub struct Output {
-    /// How it ended.
+    /// Its exit code, signal or timeout.
     pub status: Status,
     /// Its standard output.
     pub stdout: String,
@@ -241,6 +244,7 @@ impl Process {
             };
             io::Error::new(error.kind(), message)
         })?;
+
         let limit = Rlimit {
             current: Some(LARGEST_FILE),
             maximum: Some(LARGEST_FILE),
@@ -260,11 +264,13 @@ impl Process {
 
     /// Like [`Self::run`], but keeps the standard input that `command` has.
     pub(crate) fn run_with_input(command: &mut Command, limit: Duration) -> io::Result<Output> {
-        let (mut stdout, mut stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
+        let mut stdout = tempfile::tempfile()?;
+        let mut stderr = tempfile::tempfile()?;
         command
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?);
         let status = Self::start(command)?.wait(limit)?;
+
         stdout.rewind()?;
         stderr.rewind()?;
         Ok(Output {
@@ -281,6 +287,7 @@ impl Process {
             let limit = Timespec::try_from(limit).map_err(io::Error::other)?;
             poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&limit))?;
         }
+
         Ok(match self.child.try_wait()? {
             Some(status) => match status.code() {
                 Some(code) => Status::Code(code),
@@ -294,10 +301,8 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Ok(None) = self.child.try_wait() {
-            for process in with_descendants(Pid::from_child(&self.child))
-                .into_iter()
-                .rev()
-            {
+            let processes = with_descendants(Pid::from_child(&self.child));
+            for process in processes.into_iter().rev() {
                 // The process may have ended in the meantime.
                 let _ = kill_process(process, Signal::KILL);
             }
@@ -316,10 +321,12 @@ pub(crate) fn with_descendants(root: Pid) -> Vec<Pid> {
     let with_parent = |child: Pid| {
         // The format is `id (name) state parent ...`, see proc_pid_stat(5).
         let stat = fs::read_to_string(format!("/proc/{child}/stat")).ok()?;
-        let parent = stat.rsplit_once(") ")?.1.split(' ').nth(1)?;
+        let (_, after_name) = stat.rsplit_once(") ")?;
+        let parent = after_name.split(' ').nth(1)?;
         Some((child, Pid::from_raw(parent.parse().ok()?)?))
     };
     let all: Vec<_> = all_processes().filter_map(with_parent).collect();
+
     let mut found = vec![root];
     let mut next = 0;
     while let Some(&process) = found.get(next) {

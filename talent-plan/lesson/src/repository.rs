@@ -74,6 +74,7 @@ fn check_owner(path: &Path, current: &Path, user: u32) -> Result<(), Error> {
     if owner == user || is_chosen {
         return Ok(());
     }
+
     let path = path.display();
     Err(
         format!("{path} belongs to another user; go to the top directory of your repository")
@@ -107,7 +108,9 @@ pub fn fill_new_directory<T>(
     directory: &Path,
     fill: impl FnOnce() -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let (path, existed) = (directory.display(), directory.exists());
+    let path = directory.display();
+    let existed = directory.exists();
+
     // Create it first: a path such as `missing/../old` cannot be read before.
     let entries = fs::create_dir_all(directory).and_then(|()| fs::read_dir(directory));
     let mut entries = entries.map_err(|error| match error.kind() {
@@ -117,6 +120,7 @@ pub fn fill_new_directory<T>(
     if entries.next().is_some() {
         return Err(format!("{path} is not empty; choose a new directory").into());
     }
+
     fill().inspect_err(|_| {
         if !existed {
             let _ = fs::remove_dir(directory);
@@ -157,6 +161,7 @@ impl Repository {
             if language == "empty" {
                 return Ok(fs::read_to_string(course::path("starters/empty.toml")?)?);
             }
+
             course::copy(lesson, solved, language, directory)?;
             if directory.join("Cargo.toml").exists() {
                 fs::create_dir_all(directory.join("tests"))?;
@@ -165,11 +170,13 @@ impl Repository {
             }
             Ok(fs::read_to_string(directory.join(FILE))?)
         })?;
+
         fs::write(directory.join(FILE), settings + PROGRESS)?;
         fs::write(
             directory.join(".gitignore"),
             "/.lesson\n/target\n__pycache__\nnode_modules\n",
         )?;
+
         let mut repository = Self::open(directory)?;
         repository.save_progress(lesson.name, lesson.stages[0].name)?;
         Ok(repository)
@@ -190,6 +197,7 @@ impl Repository {
             |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", path.display());
         let text = fs::read_to_string(&path).map_err(|error| failed(&error))?;
         let mut repository: Self = toml::from_str(&text).map_err(|error| failed(&error))?;
+
         repository.directory = directory.canonicalize()?;
         if repository.directory.to_str().is_none() {
             return Err(failed(&"the path is not UTF-8; rename the directory").into());
@@ -208,6 +216,7 @@ impl Repository {
             eprintln!("Waiting for another `lesson` in this repository.");
             lock.lock()?;
         }
+
         // The other process may have saved its progress.
         Ok(Self {
             _lock: Some(lock),
@@ -231,6 +240,8 @@ impl Repository {
         let mut shell = Command::new("sh");
         shell.args(["-c", &self.build]).current_dir(&self.directory);
         shell.stdin(Stdio::null()).stdout(std::io::stderr());
+
+        // Dropping `finished` wakes the thread, so a quick build prints nothing.
         let (finished, waiting) = mpsc::channel::<()>();
         thread::spawn(move || {
             let is_slow = waiting.recv_timeout(SLOW_BUILD) == Err(RecvTimeoutError::Timeout);
@@ -240,6 +251,7 @@ impl Repository {
         });
         let status = Process::start(&mut shell)?.child.wait()?;
         drop(finished);
+
         // The shell exits with 127 if it cannot find a program.
         match (status.code(), tools::first_missing(&self.build)) {
             (Some(0), _) => self.program(),
@@ -262,6 +274,7 @@ impl Repository {
         if (self.lesson.as_str(), self.stage.as_str()) == (lesson, stage) {
             return Ok(());
         }
+
         let path = self.directory.join(FILE);
         let text = fs::read_to_string(&path)?;
         let mut lines: Vec<String> = text.lines().map(|line| format!("{line}\n")).collect();
@@ -277,8 +290,10 @@ impl Repository {
                 *line = format!("{key} = \"{value}\"\n");
             }
         }
+
         replace_file(&path, lines.concat().as_bytes())?;
-        (self.lesson, self.stage) = (lesson.to_owned(), stage.to_owned());
+        self.lesson = lesson.to_owned();
+        self.stage = stage.to_owned();
         Ok(())
     }
 }

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::{Failure, Lesson, Outcome, Program, Stage, Stop, Trial, lessons, quote};
+use crate::{Failure, Lesson, Program, Stage, StageResult, Stop, Trial, lessons, quote};
 
 /// The result of one stage.
 pub struct Report {
-    /// What the stage returned.
-    pub outcome: Outcome,
+    /// The result that the stage returned.
+    pub outcome: StageResult,
     /// The directory with the files of a failure.
     directory: PathBuf,
 }
@@ -25,12 +25,14 @@ pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path)
         program: program.marked(&directory),
         directory: directory.clone(),
     };
+
     let created = fs::create_dir_all(&directory).map_err(Stop::from);
     let mut outcome = created.and_then(|()| (stage.run)(&trial));
     if let Err(Stop::Failed(failure)) = &mut outcome {
         failure.timeline.iter_mut().for_each(shorten_lines);
         shorten_lines(&mut failure.got);
     }
+
     trial.program.kill_all();
     if !matches!(outcome, Err(Stop::Failed(_))) {
         let _ = fs::remove_dir_all(&directory);
@@ -116,6 +118,7 @@ impl Report {
                 "why": failure.why,
             }),
         };
+
         value["lesson"] = lesson.name.into();
         value["stage"] = stage.name.into();
         value
@@ -130,6 +133,7 @@ impl fmt::Display for Report {
                 text.replace('\n', "\n                ")
             )
         };
+
         match &self.outcome {
             Ok(None) => write!(formatter, "ok"),
             Ok(Some(remark)) => write!(formatter, "ok  {remark}"),

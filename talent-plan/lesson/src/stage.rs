@@ -1,4 +1,4 @@
-//! What a stage gets, and what it returns.
+//! The input and the result of a stage.
 
 use std::path::PathBuf;
 
@@ -10,10 +10,10 @@ use crate::{Hint, Program};
 pub struct Stage {
     /// The name for `--stage`. It is unique in the lesson.
     pub name: &'static str,
-    /// What the stage tests, in at most 48 characters.
+    /// The subject of the stage, in at most 48 characters.
     pub title: &'static str,
     /// Runs the stage.
-    pub run: fn(&Trial) -> Outcome,
+    pub run: fn(&Trial) -> StageResult,
 }
 
 /// One run of a stage.
@@ -26,7 +26,7 @@ pub struct Trial {
 }
 
 /// The result of a stage. A stage that passes may return a remark, such as a measured time.
-pub type Outcome<T = Option<String>> = Result<T, Stop>;
+pub type StageResult<T = Option<String>> = Result<T, Stop>;
 
 /// The reason why a stage did not pass.
 #[derive(Debug)]
@@ -51,14 +51,14 @@ pub(crate) struct Rule {
 /// A mistake of the learner's program.
 #[derive(Debug, Serialize)]
 pub struct Failure {
-    /// What happened before the mistake, one event in each line. It may be empty.
+    /// The events before the mistake, one in each line. It may be empty.
     pub timeline: Vec<String>,
     /// Shell commands that show the mistake without this tool. They start in the directory of the
     /// [`Trial`].
     pub commands: Vec<String>,
-    /// What a correct program does.
+    /// The behaviour of a correct program.
     pub expected: String,
-    /// What this program did.
+    /// The behaviour of this program.
     pub got: String,
     /// The rule that the program broke.
     pub why: String,

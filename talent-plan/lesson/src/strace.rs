@@ -4,15 +4,16 @@ use std::collections::HashMap;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::{Outcome, Process, Status, Stop};
+use crate::{Process, StageResult, Status, Stop};
 
 /// Fails with [`Stop::NotInstalled`] unless `strace` works with these options.
-pub(crate) fn check(options: &[&str]) -> Outcome<()> {
+pub(crate) fn check(options: &[&str]) -> StageResult<()> {
     let mut command = Command::new("strace");
     command
         .arg("-f")
         .args(options)
         .args(["-o", "/dev/null", "true"]);
+
     let reason = match Process::run(&mut command, Duration::from_secs(60)) {
         Ok(output) if output.status == Status::Code(0) => return Ok(()),
         Ok(output) => format!(
@@ -53,6 +54,7 @@ pub(crate) fn entries(log: &str) -> Vec<Entry> {
             push(text.to_owned(), number, number);
         }
     }
+
     for (start, first) in unfinished.into_values() {
         push(first.to_owned(), start, usize::MAX);
     }

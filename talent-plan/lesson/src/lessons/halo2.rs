@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use simulation::Random;
 
-use crate::{Failure, Hint, JsonLines, Lesson, Outcome, Rule, Stage, Stop, Trial};
+use crate::{Failure, Hint, JsonLines, Lesson, Rule, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
     name: "halo2",
@@ -68,13 +68,16 @@ struct Table {
 
 impl Bill {
     fn table(&self) -> Table {
-        let (mut items, mut sum) = (Vec::new(), self.sum_errors[0]);
+        let mut items = Vec::new();
+        let mut sum = self.sum_errors[0];
         for (row, &price) in self.prices.iter().enumerate() {
             items.push([price, self.amounts[row], sum]);
             sum += price * self.amounts[row] + self.sum_errors[row + 1];
         }
         items.push([0, 0, sum]);
-        let (total, tip) = (sum + self.total_error, self.amounts[ITEMS]);
+
+        let total = sum + self.total_error;
+        let tip = self.amounts[ITEMS];
         let paid = total + tip + self.paid_error;
         let public = self.prices.into_iter().chain([paid]);
         Table {
@@ -149,11 +152,12 @@ fn wrong_amounts(bill: Bill) -> Forgeries {
 }
 
 /// Checks that the circuit accepts honest bills, and refuses the forgeries of a random one.
-fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> Outcome {
+fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> StageResult {
     #[derive(Deserialize)]
     struct Answer {
         broken: Vec<String>,
     }
+
     let mut program = JsonLines::start(trial, "tables")?;
     let mut random = Random::new(1);
     let bill = Bill {
@@ -161,6 +165,7 @@ fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> Outcom
         amounts: std::array::from_fn(|_| random.between(2, 9) as i64),
         ..Bill::default()
     };
+
     // Together, these bills contain each allowed amount.
     let from = |first: i64| bill.with(|it| it.amounts = std::array::from_fn(|i| first + i as i64));
     let honest = [bill]
@@ -169,6 +174,7 @@ fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> Outcom
     let forged = forgeries(bill)
         .into_iter()
         .map(|(bill, fault)| (bill, Some(fault)));
+
     for (bill, fault) in honest.map(|bill| (bill, None)).chain(forged) {
         let table = bill.table();
         let Answer { broken } = program.ask(&json!(table))?;

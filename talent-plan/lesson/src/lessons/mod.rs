@@ -15,7 +15,7 @@ pub mod server;
 mod table;
 mod zero_knowledge;
 
-use crate::{Outcome, Stage, Trial};
+use crate::{Stage, StageResult, Trial};
 
 /// A page of the course with stages.
 pub struct Lesson {
@@ -82,7 +82,7 @@ pub fn find(name: &str) -> Result<&'static Lesson, String> {
 
 /// Runs a typical scenario of `lesson`. Returns the events that changed something, and the result
 /// of the run. Returns `None` if the lesson has no simulator.
-pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, Outcome<()>)> {
+pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, StageResult<()>)> {
     match lesson.series {
         "percolator" => Some(percolator::story(trial, seed)),
         _ => raft::story(lesson, trial, seed),

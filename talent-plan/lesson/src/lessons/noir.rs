@@ -10,7 +10,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::{
-    Failure, Hint, Lesson, Outcome, Output, Process, Rule, Stage, Status, Stop, Trial, quote, tools,
+    Failure, Hint, Lesson, Output, Process, Rule, Stage, StageResult, Status, Stop, Trial, quote,
+    tools,
 };
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
@@ -102,9 +103,10 @@ impl Payroll {
     }
 }
 
-fn inputs(trial: &Trial) -> Outcome {
+fn inputs(trial: &Trial) -> StageResult {
     let mut prover = Prover::new(trial)?;
     let description = prover.json(&["inspect", &prover.file.clone()])?;
+
     let describe = |parameter: &Value| {
         let text = |name: &str| parameter[name].as_str().unwrap_or_default().to_owned();
         let public = if parameter["public"] == true {
@@ -117,6 +119,7 @@ fn inputs(trial: &Trial) -> Outcome {
     let parameters = description["parameters"].as_array().into_iter().flatten();
     let mut got = Vec::from_iter(parameters.map(describe));
     got.sort();
+
     let expected = [
         "commitment: pub Field",
         "minimum: pub u32",
@@ -130,11 +133,12 @@ fn inputs(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn commitment(trial: &Trial) -> Outcome {
+fn commitment(trial: &Trial) -> StageResult {
     let mut prover = Prover::with_keys(trial)?;
     let honest = PAYROLLS[0];
     prover.accepts(&PAYROLLS[1], 0, &COMMITMENT)?;
     prover.accepts(&honest, 0, &COMMITMENT)?;
+
     let mut raised = honest;
     raised.salaries[0] += 400;
     prover.refuses(
@@ -143,12 +147,13 @@ fn commitment(trial: &Trial) -> Outcome {
         "the first salary is not the committed one",
         &COMMITMENT,
     )?;
+
     let salted = Payroll { salt: 0, ..honest };
     prover.refuses(&salted, 0, "the salt is not the committed one", &COMMITMENT)?;
     Ok(None)
 }
 
-fn minimum(trial: &Trial) -> Outcome {
+fn minimum(trial: &Trial) -> StageResult {
     let mut prover = Prover::with_keys(trial)?;
     for payroll in PAYROLLS {
         let lowest = payroll.lowest();
@@ -163,12 +168,12 @@ fn minimum(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn average(trial: &Trial) -> Outcome {
+fn average(trial: &Trial) -> StageResult {
     let mut prover = Prover::with_keys(trial)?;
     for payroll in PAYROLLS.into_iter().chain([LARGEST]) {
         prover.accepts(&payroll, 0, &AVERAGE)?;
-        let (expected, got) = (payroll.average().to_string(), prover.public_inputs()?.pop());
-        let got = got.unwrap_or_default();
+        let expected = payroll.average().to_string();
+        let got = prover.public_inputs()?.pop().unwrap_or_default();
         if got != expected {
             return Err(prover.fail(&format!("the result {expected}"), &got, &AVERAGE));
         }
@@ -176,7 +181,7 @@ fn average(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn hint(trial: &Trial) -> Outcome {
+fn hint(trial: &Trial) -> StageResult {
     let mut prover = Prover::new(trial)?;
     // Only a sum without a remainder shows that the remainder 4 is allowed.
     prover.write_input(&PAYROLLS[0], 0)?;
@@ -188,10 +193,12 @@ fn hint(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn contract(trial: &Trial) -> Outcome {
+fn contract(trial: &Trial) -> StageResult {
     let mut prover = Prover::with_keys(trial)?;
-    let (payroll, minimum) = (PAYROLLS[0], 1500);
+    let payroll = PAYROLLS[0];
+    let minimum = 1500;
     prover.accepts(&payroll, minimum, &COMMITMENT)?;
+
     let source = prover
         .run(&["export", "solidity", &prover.file.clone()])?
         .stdout;
@@ -203,10 +210,12 @@ fn contract(trial: &Trial) -> Outcome {
         let expected = "a contract with the function verify(proof, commitment, minimum, returned)";
         return Err(prover.fail(expected, function, &CONTRACT));
     }
+
     let deployment = prover.json(&["deploy"])?;
     let address = deployment["contracts"]["verifier"]
         .as_str()
         .unwrap_or_default();
+
     let honest = [
         payroll.commitment.to_owned(),
         minimum.to_string(),
@@ -222,6 +231,7 @@ fn contract(trial: &Trial) -> Outcome {
             json!(arguments).to_string(),
         )?;
         let verdict = prover.json(&["verify", "--public", "call.json", "--contract", address])?;
+
         if verdict["accepted"] != changed.is_none() {
             let verb = if changed.is_none() {
                 "accepts"
@@ -251,17 +261,18 @@ struct Prover<'a> {
 }
 
 impl<'a> Prover<'a> {
-    fn new(trial: &'a Trial) -> Outcome<Self> {
+    fn new(trial: &'a Trial) -> StageResult<Self> {
         // Cargo puts this program beside zk-prove, and its tests one directory below.
         let this = std::env::current_exe()?;
         let beside = this
             .ancestors()
             .skip(1)
             .take(2)
-            .map(|it| it.join("zk-prove"));
+            .map(|directory| directory.join("zk-prove"));
         let zk_prove = beside
             .chain(tools::find("zk-prove"))
-            .find(|it| it.is_file());
+            .find(|path| path.is_file());
+
         Ok(Self {
             trial,
             zk_prove: zk_prove.ok_or_else(|| Stop::NotInstalled(INSTALL.to_owned()))?,
@@ -276,13 +287,13 @@ impl<'a> Prover<'a> {
         })
     }
 
-    fn with_keys(trial: &'a Trial) -> Outcome<Self> {
+    fn with_keys(trial: &'a Trial) -> StageResult<Self> {
         let mut prover = Self::new(trial)?;
         prover.json(&["setup", &prover.file.clone()])?;
         Ok(prover)
     }
 
-    fn accepts(&mut self, payroll: &Payroll, minimum: u32, rule: &Rule) -> Outcome<()> {
+    fn accepts(&mut self, payroll: &Payroll, minimum: u32, rule: &Rule) -> StageResult<()> {
         let output = self.prove(payroll, minimum)?;
         if output.status != Status::Code(0) {
             return Err(self.fail("a proof for this honest input", output.stderr.trim(), rule));
@@ -296,7 +307,7 @@ impl<'a> Prover<'a> {
         minimum: u32,
         fault: &str,
         rule: &Rule,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         if self.prove(payroll, minimum)?.status == Status::Code(0) {
             return Err(self.fail(
                 &format!("a failed assertion: {fault}"),
@@ -307,24 +318,25 @@ impl<'a> Prover<'a> {
         Ok(())
     }
 
-    fn prove(&mut self, payroll: &Payroll, minimum: u32) -> Outcome<Output> {
+    fn prove(&mut self, payroll: &Payroll, minimum: u32) -> StageResult<Output> {
         self.write_input(payroll, minimum)?;
         self.run(&["prove", &self.file.clone(), "--input", "input.json"])
     }
 
     /// Returns the public inputs of the last proof. The returned value is the last one.
-    fn public_inputs(&self) -> Outcome<Vec<String>> {
+    fn public_inputs(&self) -> StageResult<Vec<String>> {
         let file = fs::read(self.trial.directory.join("proof/public.json"))?;
         Ok(serde_json::from_slice(&file).map_err(std::io::Error::from)?)
     }
 
-    fn write_input(&mut self, payroll: &Payroll, minimum: u32) -> Outcome<()> {
+    fn write_input(&mut self, payroll: &Payroll, minimum: u32) -> StageResult<()> {
         let Payroll {
             salaries,
             salt,
             commitment,
         } = payroll;
         let input = json!({"salaries": salaries, "salt": salt, "commitment": commitment, "minimum": minimum});
+
         // `zk-prove` refuses an input file that other users can read.
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
@@ -337,19 +349,20 @@ impl<'a> Prover<'a> {
     }
 
     /// Runs a command that must print a result.
-    fn json(&mut self, arguments: &[&str]) -> Outcome<Value> {
+    fn json(&mut self, arguments: &[&str]) -> StageResult<Value> {
         let output = self.run(&[arguments, &["--json"]].concat())?;
         serde_json::from_str(&output.stdout).map_err(|_| self.cannot_test(&output))
     }
 
     /// Runs `zk-prove`. Its exit code is 1 if it refuses an input or finds a fault.
-    fn run(&mut self, arguments: &[&str]) -> Outcome<Output> {
+    fn run(&mut self, arguments: &[&str]) -> StageResult<Output> {
         let words = Vec::from_iter(arguments.iter().copied().map(quote));
         self.command = format!(
             "{} {}",
             quote(&self.zk_prove.to_string_lossy()),
             words.join(" ")
         );
+
         let mut command = self
             .trial
             .program
@@ -362,6 +375,7 @@ impl<'a> Prover<'a> {
         {
             command.env_remove(name);
         }
+
         let output = Process::run(
             command.args(arguments).current_dir(&self.trial.directory),
             LIMIT,
@@ -376,7 +390,8 @@ impl<'a> Prover<'a> {
     }
 
     fn cannot_test(&self, output: &Output) -> Stop {
-        let (command, error) = (&self.command, output.stderr.trim());
+        let command = &self.command;
+        let error = output.stderr.trim();
         Stop::CannotTest(format!("`{command}` failed: {}\n{error}", output.status))
     }
 

@@ -68,12 +68,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let repository = Repository::current()?.lock()?;
     let current = repository.current_lesson()?;
     let mut finished = current.earlier();
-    finished.extend((repository.stage == DONE).then_some(current));
+    if repository.stage == DONE {
+        finished.push(current);
+    }
     let chosen = arguments.lesson.map_or(finished, |lesson| vec![lesson]);
     let is_chosen = |load: &&Load| chosen.iter().any(|lesson| lesson.name == load.lesson);
     let load = LOADS.iter().rfind(is_chosen).ok_or(
         "`lesson compare` works for milestones 2 to 5; finish milestone 2, or pass one of them with --lesson",
     )?;
+
     let yours = repository.build()?;
     let solution = tempfile::tempdir()?;
     let (name, other) = match &arguments.with {
@@ -84,6 +87,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         Some(path) => return Err(format!("{path} is not a file; correct --with").into()),
         None => ("ours", load.build_solution(&repository, solution.path())?),
     };
+
     // The directory for temporary files may be in memory, where a sync takes no time.
     fs::create_dir_all(repository.failures())?;
     let measure = |program: &Program| {
@@ -95,6 +99,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         })
     };
     let results = [("yours", measure(&yours)?), (name, measure(&other)?)];
+
     let text = if arguments.json {
         load.to_json(&results).to_string()
     } else {
@@ -108,11 +113,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
 type Results<'a> = [(&'a str, [f64; MEASURES.len()]); 2];
 
 fn plot(results: &Results<'_>) -> String {
-    let width = results[0].0.len().max(results[1].0.len());
+    let [(your_name, your_values), (other_name, other_values)] = results;
+    let width = your_name.len().max(other_name.len());
+
     let mut text = String::new();
     for (index, (_, heading)) in MEASURES.iter().enumerate() {
         text += &format!("\n\n{heading}");
-        let longest = results[0].1[index].max(results[1].1[index]);
+        let longest = your_values[index].max(other_values[index]);
         for (name, values) in results {
             let value = values[index];
             let bar = "█".repeat((value / longest * BAR).ceil() as usize);
@@ -140,6 +147,7 @@ impl Load {
             (_, true) => "go",
             _ => "python",
         };
+
         let lesson = lessons::find(self.lesson)?;
         let solved = [lesson.earlier(), vec![lesson]].concat();
         Repository::create(directory, lesson, &solved, language)?.build()
@@ -151,7 +159,8 @@ impl Load {
             1 => "1 client".into(),
             count => format!("{count} clients"),
         };
-        let (count, bytes) = (self.operations, self.value_bytes);
+        let count = self.operations;
+        let bytes = self.value_bytes;
         format!(
             "\nMilestone {}: {count} writes and {count} reads, {sender}. The data is {} values of {bytes} bytes.",
             self.lesson,
@@ -174,14 +183,14 @@ impl Load {
     fn measure(&self, program: &Program, directory: &Path) -> Result<[f64; 5], Error> {
         let plain = || program.command();
         let mut store = Store::open(self, &plain, directory, self.clients)?;
-        let writes = self.operations as f64 / store.run(self.operations, true)?;
-        let reads = self.operations as f64 / store.run(self.operations, false)?;
+        let writes = self.operations as f64 / store.run(self.operations, Operation::Write)?;
+        let reads = self.operations as f64 / store.run(self.operations, Operation::Read)?;
         let bytes = allocated_bytes(&store.data);
         store.close();
 
         let start = Instant::now();
         let mut store = Store::open(self, &plain, directory, self.clients.min(1))?;
-        store.run(1, false)?;
+        store.run(1, Operation::Read)?;
         let open = start.elapsed().as_secs_f64();
         store.close();
 
@@ -194,12 +203,19 @@ impl Load {
             trace.matches("sync(").count() + trace.matches("syncfs(").count()
         };
         let mut store = Store::open(self, &traced, directory, self.clients)?;
-        let (before, count) = (syncs(), self.operations / 4);
-        store.run(count, true)?;
+        let before = syncs();
+        let count = self.operations / 4;
+        store.run(count, Operation::Write)?;
         let syncs = (syncs() - before) as f64 * 1000.0 / count as f64;
         store.close();
         Ok([writes, reads, syncs, bytes as f64, open * 1000.0])
     }
+}
+
+#[derive(Clone, Copy)]
+enum Operation {
+    Read,
+    Write,
 }
 
 /// A program under load. It has a server and connections only from milestone 3 on.
@@ -218,17 +234,23 @@ impl<'a> Store<'a> {
         directory: &Path,
         clients: usize,
     ) -> Result<Self, Error> {
-        let (data, mut connections) = (directory.join("data"), Vec::new());
+        let data = directory.join("data");
         fs::create_dir_all(&data)?;
-        let start = || Server::start(command(), directory);
-        let mut server = (clients > 0).then(start).transpose()?;
-        while let Some(server) = server.as_mut().filter(|_| connections.len() < clients) {
-            let connection = server.connect();
-            let mut connection = connection.map_err(|error| error + &server.last_output())?;
-            connection.send(request(&["PING"]).as_bytes());
-            expect(&mut connection, "+PONG\r\n")?;
-            connections.push(connection);
+
+        let mut server = None;
+        let mut connections = Vec::new();
+        if clients > 0 {
+            let server = server.insert(Server::start(command(), directory)?);
+            for _ in 0..clients {
+                let mut connection = server
+                    .connect()
+                    .map_err(|error| error + &server.last_output())?;
+                connection.send(request(&["PING"]).as_bytes());
+                expect(&mut connection, "+PONG\r\n")?;
+                connections.push(connection);
+            }
         }
+
         Ok(Self {
             load,
             command,
@@ -241,15 +263,16 @@ impl<'a> Store<'a> {
     /// Runs `count` writes or reads, and checks their results. Returns the time in seconds.
     ///
     /// Each client sends its next request when it has got its reply.
-    fn run(&mut self, count: usize, is_write: bool) -> Result<f64, Error> {
-        let (keys, clients) = (self.load.operations / 4, self.connections.len());
+    fn run(&mut self, count: usize, operation: Operation) -> Result<f64, Error> {
+        let keys = self.load.operations / 4;
+        let clients = self.connections.len();
         let key = |number: usize| format!("key{}", number % keys);
         let value = "x".repeat(self.load.value_bytes);
-        let (name, value, reply, printed) = if is_write {
-            ("set", Some(&*value), "+OK\r\n".into(), "")
-        } else {
-            ("get", None, bulk(&value), &*value)
+        let (name, value, reply, printed) = match operation {
+            Operation::Write => ("set", Some(&*value), "+OK\r\n".into(), ""),
+            Operation::Read => ("get", None, bulk(&value), &*value),
         };
+
         let start = Instant::now();
         for number in 0..count + clients {
             let key = key(number);
@@ -259,13 +282,15 @@ impl<'a> Store<'a> {
                 let limit = Duration::from_secs(60);
                 let output = Process::run(command.current_dir(&self.data), limit)?;
                 if output.status != Status::Code(0) || output.stdout.trim_end() != printed {
-                    let (status, error) = (output.status, output.stderr.trim_end());
+                    let status = output.status;
+                    let error = output.stderr.trim_end();
                     return Err(
                         format!("`{name} {key}` has a wrong result, {status}\n{error}").into(),
                     );
                 }
                 continue;
             }
+
             let connection = &mut self.connections[number % clients];
             if number >= clients {
                 expect(connection, &reply)?;

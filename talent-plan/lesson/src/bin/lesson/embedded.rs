@@ -18,13 +18,16 @@ pub(crate) fn unpack() -> Result<PathBuf, Error> {
     if let Some(root) = ROOT.get() {
         return Ok(root.clone());
     }
+
     let mut files = vec![(PathBuf::from("docs/glossary.md"), GLOSSARY)];
     collect(&COURSE, &mut files);
+
     // Each version of the course has its own directory.
     let mut hasher = DefaultHasher::new();
     files.hash(&mut hasher);
     let state = course::state_directory()?;
     let root = state.join(format!("course-{:08x}", hasher.finish() >> 32));
+
     if !root.exists() {
         write(&files, &state, &root)
             .map_err(|error| format!("cannot write the course to {}: {error}", root.display()))?;
@@ -52,6 +55,7 @@ fn write(files: &[(PathBuf, &[u8])], parent: &Path, root: &Path) -> std::io::Res
         fs::create_dir_all(path.with_file_name(""))?;
         fs::write(path, content)?;
     }
+
     match fs::rename(&new, root) {
         // Another `lesson` was faster.
         Err(_) if root.exists() => Ok(()),

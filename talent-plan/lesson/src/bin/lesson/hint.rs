@@ -62,6 +62,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let mut saved = load(&repository).ok_or("no stage has failed; run `lesson` first")?;
     saved.level = arguments.level.unwrap_or(saved.level.min(2) + 1);
     replace_file(&path(&repository), &serde_json::to_vec(&saved)?)?;
+
     let mut stdout = command_line::stdout();
     writeln!(
         stdout,

@@ -61,6 +61,7 @@ fn main() -> ExitCode {
     let _cleaner = lesson::start_cleaner();
     let arguments: Arguments = command_line::parse();
     lesson::course::set_fallback(embedded::unpack);
+
     let result =
         lesson::repository::check_current_directory().and_then(|()| match arguments.command {
             None if arguments.test.program.is_empty() && repair::is_in_copy() => repair::check(),
@@ -75,6 +76,7 @@ fn main() -> ExitCode {
             Some(Command::Plan(arguments)) => plan::run(&arguments),
             Some(Command::Repair(arguments)) => repair::run(&arguments),
         });
+
     result.unwrap_or_else(|error| {
         command_line::print_to_stderr(format_args!("error: {error}"));
         ExitCode::from(2)

@@ -56,24 +56,26 @@ impl Language {
         ];
         match flags.iter().find(|(is_chosen, _)| *is_chosen) {
             Some((_, name)) => Ok((*name).to_owned()),
-            None => Ok(
-                course::languages(&course::path("starters")?.join(lesson.series))?
-                    .pop()
-                    .unwrap_or_default(),
-            ),
+            None => {
+                let starter = course::path("starters")?.join(lesson.series);
+                Ok(course::languages(&starter)?.pop().unwrap_or_default())
+            }
         }
     }
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
-    let (lesson, directory) = (arguments.from, &arguments.directory);
+    let lesson = arguments.from;
+    let directory = &arguments.directory;
     let language = arguments.language.name(lesson)?;
     Repository::create(directory, lesson, &lesson.earlier(), &language)?;
+
     // The lessons also work without git.
     let _ = Command::new("git")
         .args(["init", "--quiet"])
         .current_dir(directory)
         .output();
+
     println!(
         "Created {} for \"{}\".\n",
         directory.display(),

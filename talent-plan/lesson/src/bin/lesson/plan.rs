@@ -104,6 +104,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let repositories = repositories(&arguments.directories)?;
     let mut items = load_with_progress(&repositories)?;
     items.retain(|item| arguments.track.is_empty() || arguments.track.contains(&item.track));
+
     let mut hours_before = 0;
     for item in &mut items {
         if let Some(pace) = arguments.hours {
@@ -111,6 +112,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         }
         hours_before += item.hours;
     }
+
     let mut stdout = command_line::stdout();
     if arguments.json {
         for item in &items {
@@ -128,6 +130,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
 pub(crate) fn list(arguments: &ListArguments) -> Result<ExitCode, Error> {
     let repositories = repositories(&arguments.directories)?;
     let items = load_with_progress(&repositories)?;
+
     let mut stdout = command_line::stdout();
     for month in items.chunk_by(|a, b| a.month == b.month) {
         let entries = month.iter().map(|item| match item.progress {
@@ -138,6 +141,7 @@ pub(crate) fn list(arguments: &ListArguments) -> Result<ExitCode, Error> {
         let entries = Vec::from_iter(entries).join("  ");
         writeln!(stdout, "Month {:2}  {entries}", month[0].month)?;
     }
+
     writeln!(
         stdout,
         "\n`lesson plan` shows titles and pages. `lesson done NAME` ticks off an item with [ ]."
@@ -153,13 +157,18 @@ pub(crate) fn done(DoneArguments { name, undo }: &DoneArguments) -> Result<ExitC
     } else if !load()?.iter().any(|item| item.name == *name) {
         return Err(format!("the course has no item {name}; `lesson list` shows the names").into());
     }
+
     let path = ticks_file()?;
     let mut ticks = ticks()?;
     ticks.retain(|tick| tick != name);
-    ticks.extend((!undo).then(|| name.clone()));
+    if !undo {
+        ticks.insert(name.clone());
+    }
+
     fs::create_dir_all(path.with_file_name(""))?;
     let lines: String = ticks.into_iter().map(|tick| tick + "\n").collect();
     replace_file(&path, lines.as_bytes())?;
+
     let mark = if *undo { ' ' } else { 'x' };
     writeln!(command_line::stdout(), "[{mark}] {name}")?;
     Ok(ExitCode::SUCCESS)
@@ -180,7 +189,10 @@ fn ticks() -> Result<BTreeSet<String>, Error> {
 }
 
 fn load_with_progress(repositories: &[Repository]) -> Result<Vec<Item>, Error> {
-    let (mut items, passed, ticks) = (load()?, passed_stages(repositories)?, ticks()?);
+    let mut items = load()?;
+    let passed = passed_stages(repositories)?;
+    let ticks = ticks()?;
+
     for item in &mut items {
         item.progress = lessons::find(&item.name).ok().map(|lesson| Progress {
             passed: passed.get(lesson.name).copied().unwrap_or(0),
@@ -201,6 +213,7 @@ fn load() -> Result<Vec<Item>, Error> {
         Ok(fs::read_to_string(&path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?)
     };
+
     let mut plan: Plan = toml::from_str(&read("plan.toml")?)?;
     for item in plan.item.iter_mut().filter(|item| item.hours == 0) {
         item.hours = course::hours(&read(&item.page)?).ok_or_else(|| {
@@ -222,6 +235,7 @@ fn repositories(directories: &[PathBuf]) -> Result<Vec<Repository>, Error> {
         let repository = current.ancestors().find(|path| is_repository(path));
         search(repository.unwrap_or(&current), SEARCH_DEPTH, &mut found)?;
     }
+
     for directory in directories {
         search(directory, SEARCH_DEPTH, &mut found)?;
         if !directory.is_dir() {
@@ -265,13 +279,18 @@ fn passed_stages(repositories: &[Repository]) -> Result<BTreeMap<&'static str, u
         if repository.stage != DONE {
             current.stage(&repository.stage).map_err(failed)?;
         }
+
         for lesson in current.earlier() {
             passed.insert(lesson.name, lesson.stages.len());
         }
-        let stages = current.stages.iter();
-        let count = stages.take_while(|stage| stage.name != repository.stage);
+
+        let count = current
+            .stages
+            .iter()
+            .take_while(|stage| stage.name != repository.stage)
+            .count();
         let highest = passed.entry(current.name).or_default();
-        *highest = count.count().max(*highest);
+        *highest = count.max(*highest);
     }
     Ok(passed)
 }
@@ -285,6 +304,7 @@ fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Re
             write!(out, ": {hours} hours, {per_week} per week")?;
         }
         writeln!(out)?;
+
         for item in month {
             let progress = match item.progress {
                 _ if item.done => "done".to_owned(),
@@ -296,7 +316,10 @@ fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Re
                 Track::Zk => "zk",
                 Track::Go => "go",
             };
-            let (name, hours, title) = (&item.name, item.hours, &item.title);
+
+            let name = &item.name;
+            let hours = item.hours;
+            let title = &item.title;
             writeln!(out, "{progress:>6}  {name:13}{track:4}{hours:3} h  {title}")?;
             write!(out, "{:32}{}", "", item.page)?;
             if !item.after.is_empty() {
@@ -329,6 +352,7 @@ fn write_progress(
     let passed: usize = lessons().map(|(_, progress)| progress.passed).sum();
     let stages: usize = lessons().map(|(_, progress)| progress.stages).sum();
     writeln!(out, "You have passed {passed} of {stages} stages.")?;
+
     let open = || lessons().filter(|(_, progress)| progress.passed < progress.stages);
     let is_current = |name: &str| repositories.iter().any(|it| it.lesson == name);
     let begun = open().find(|(item, _)| is_current(&item.name));

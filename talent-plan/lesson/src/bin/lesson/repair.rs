@@ -72,6 +72,7 @@ impl Exercise {
             let target = test.target().join(" ");
             format!("cargo test -p {package} {target} {}", test.function)
         };
+
         Ok(match bug.seeds {
             // The simulation takes long to build, so it runs only if no other test finds the bug.
             Some(seeds) if bug.tests.is_empty() => {
@@ -90,7 +91,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let Some(name) = &arguments.name else {
         writeln!(stdout, "{:15}{:14}symptom", "name", "after lesson")?;
         for exercise in exercises()? {
-            let (name, after) = (exercise.name, exercise.after);
+            let name = exercise.name;
+            let after = exercise.after;
             writeln!(stdout, "{name:15}{after:14}{}", exercise.symptom)?;
         }
         let page = course::path("repair.md")?;
@@ -101,6 +103,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         )?;
         return Ok(ExitCode::SUCCESS);
     };
+
     let exercise = Exercise::find(name)?;
     if arguments.solution {
         let text = exercise.patch_text()?;
@@ -112,9 +115,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         )?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let default = PathBuf::from(format!("repair-{name}"));
     let directory = arguments.directory.as_ref().unwrap_or(&default);
     fill_new_directory(directory, || create(&exercise, directory))?;
+
     let path = directory.to_string_lossy();
     println!(
         "Created {path}, a copy of keyproof with one bug. {}\n",
@@ -134,21 +139,23 @@ fn create(exercise: &Exercise, directory: &Path) -> Result<(), Error> {
     let listing = git(&root, &["ls-files", "-z"])?;
     let mut files: Vec<_> = listing.split_terminator('\0').collect();
     files.retain(|file| root.join(file).is_file() && !reveals_bugs(&root, file));
+
     for file in &files {
         let target = directory.join(file);
         fs::create_dir_all(target.parent().unwrap_or(directory))
             .and_then(|()| fs::copy(root.join(file), &target))
             .map_err(|error| format!("cannot create {}: {error}", target.display()))?;
     }
+
     git(directory, &["init", "--quiet"])?;
     git(
         directory,
         &["apply", &exercise.patch_path()?.to_string_lossy()],
     )?;
+
     // A warning about an unused variable would point to the bug, and so would the time of the last
     // change.
-    let mut config = File::options();
-    let mut config = config
+    let mut config = File::options()
         .append(true)
         .open(directory.join(".cargo/config.toml"))?;
     config.write_all(b"\n[build]\nrustflags = [\"-Awarnings\"]\n")?;
@@ -157,6 +164,7 @@ fn create(exercise: &Exercise, directory: &Path) -> Result<(), Error> {
         File::open(directory.join(file))?.set_modified(now)?;
     }
     fs::write(directory.join(REPAIR_MARKER), &exercise.name)?;
+
     // After this, `git diff` shows only the learner's changes.
     git(directory, &["add", "--all"])?;
     Ok(())
@@ -176,6 +184,7 @@ fn git(directory: &Path, arguments: &[&str]) -> Result<String, Error> {
     let mut command = Command::new("git");
     let output = command.args(arguments).current_dir(directory).output();
     let output = output.map_err(|_| lesson::tools::missing("git"))?;
+
     if !output.status.success() {
         return Err(format!(
             "`git {}` failed in {}: {}\n`lesson repair` needs an unchanged git clone of keyproof",
@@ -218,20 +227,19 @@ pub(crate) fn check() -> Result<ExitCode, Error> {
         // In a shared target directory, cargo could confuse the crates of the copy with those of
         // the original.
         shell.env("CARGO_TARGET_DIR", copy.join("target"));
+
         // Each line is shown at once, because a wrong fix can make the test hang.
-        let (mut child, mut printed) = (shell.stdout(Stdio::piped()).spawn()?, String::new());
-        for line in child
-            .stdout
-            .take()
-            .into_iter()
-            .flat_map(|pipe| BufReader::new(pipe).split(b'\n'))
-        {
+        let mut child = shell.stdout(Stdio::piped()).spawn()?;
+        let pipe = child.stdout.take().expect("the output is piped");
+        let mut printed = String::new();
+        for line in BufReader::new(pipe).split(b'\n') {
             let line = format!("{}\n", String::from_utf8_lossy(&line?));
             write!(stdout, "{line}")?;
             stdout.flush()?;
             printed += &line;
         }
         let status = child.wait()?;
+
         if printed.is_empty() {
             return Err("the test was not built; correct the errors above".into());
         }
@@ -248,6 +256,7 @@ pub(crate) fn check() -> Result<ExitCode, Error> {
             return Ok(ExitCode::FAILURE);
         }
     }
+
     let name = exercise.name;
     writeln!(
         stdout,

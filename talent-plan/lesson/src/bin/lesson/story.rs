@@ -30,6 +30,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     if !matches!(lesson.series, "raft" | "percolator") {
         return Err(no_story().into());
     }
+
     let directory = tempfile::tempdir()?;
     let repository = if arguments.mine {
         Repository::current()?.lock()?
@@ -41,6 +42,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         program: repository.build()?,
         directory: directory.path().to_owned(),
     };
+
     let (lines, outcome) = lessons::story(lesson, &trial, arguments.seed).ok_or_else(no_story)?;
     let mut stdout = command_line::stdout();
     writeln!(
@@ -48,6 +50,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         "    ms  where     event  => what it changed\n{}",
         lines.join("\n")
     )?;
+
     match outcome {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(Stop::CannotTest(reason) | Stop::NotInstalled(reason)) => Err(reason.into()),

@@ -47,6 +47,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         failures.disable_cleanup(first.is_some());
         return Ok(exit_code(first.as_ref()));
     }
+
     let build = || -> Result<_, Error> {
         let repository = Repository::current()?.lock()?;
         Ok((repository.build()?, repository))
@@ -55,6 +56,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     if !arguments.watch {
         return test(build()?);
     }
+
     let directory = Repository::current()?.directory;
     let mut changes = Changes::default();
     loop {
@@ -62,10 +64,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         if let Err(error) = build().and_then(test) {
             writeln!(io::stderr(), "error: {error}")?;
         }
+
         let after = sources(&directory);
         if changes.need_another_run(&before, &texts(&after)) {
             continue;
         }
+
         writeln!(
             io::stderr(),
             "\nWaiting for a change. Press Ctrl-C to stop.\n"
@@ -87,7 +91,9 @@ type Texts = BTreeMap<PathBuf, String>;
 /// The files that have changed during the last run, each with the number of runs in a row during
 /// which it has changed.
 #[derive(Default)]
-struct Changes(BTreeMap<PathBuf, u32>);
+struct Changes {
+    runs: BTreeMap<PathBuf, u32>,
+}
 
 impl Changes {
     /// Returns true if the learner has probably saved a file during a run.
@@ -96,7 +102,7 @@ impl Changes {
     fn need_another_run(&mut self, before: &Texts, after: &Texts) -> bool {
         let is_code = |path: &Path| {
             path.extension()
-                .is_some_and(|it| CODE.iter().any(|code| it == *code))
+                .is_some_and(|extension| CODE.iter().any(|code| extension == *code))
         };
         let has_changed = |path: &&PathBuf| match (before.get(*path), after.get(*path)) {
             // This tool writes lesson.toml.
@@ -104,10 +110,13 @@ impl Changes {
             // A build may create or delete a log with another name in each run.
             _ => is_code(path),
         };
+
         let changed = before.keys().chain(after.keys()).filter(has_changed);
-        let runs = |path| self.0.get(path).map_or(1, |runs| runs + 1);
-        self.0 = changed.map(|path| (path.clone(), runs(path))).collect();
-        self.0.iter().any(|(path, &runs)| runs < 3 || is_code(path))
+        let runs = |path| self.runs.get(path).map_or(1, |runs| runs + 1);
+        self.runs = changed.map(|path| (path.clone(), runs(path))).collect();
+        self.runs
+            .iter()
+            .any(|(path, &runs)| runs < 3 || is_code(path))
     }
 }
 
@@ -123,6 +132,7 @@ fn test_repository(
     let start = lesson.stages.iter().position(is_current);
     let start = start.filter(|_| !arguments.all).unwrap_or(0);
     let first = run_stages(arguments, lesson, start, program, &repository.failures())?;
+
     let hint = first.as_ref().and_then(|(stage, report)| {
         Some((
             report.failure()?.hint,
@@ -133,6 +143,7 @@ fn test_repository(
         .as_ref()
         .map(|_| "Run `lesson hint` for a hint.".to_owned());
     hint::save(&repository, hint)?;
+
     if lesson.name == current.name && arguments.stage.is_none() {
         match (&first, lesson.next()) {
             (Some((stage, _)), _) => repository.save_progress(lesson.name, stage.name)?,
@@ -150,6 +161,7 @@ fn test_repository(
             }
         }
     }
+
     if let Some(advice) = advice.filter(|_| !arguments.json) {
         writeln!(command_line::stdout(), "\n{advice}")?;
     }
@@ -176,12 +188,14 @@ fn run_stages(
     if !arguments.json {
         writeln!(stdout, "{}", lesson.title)?;
     }
+
     let mut first = None;
     for index in (start..lesson.stages.len()).chain(0..start) {
         let stage = &lesson.stages[index];
         if only.is_some_and(|only| only.name != stage.name) {
             continue;
         }
+
         if !arguments.json {
             if index == 0 && start > 0 && only.is_none() {
                 writeln!(stdout, "The earlier stages must still pass:")?;
@@ -190,6 +204,7 @@ fn run_stages(
             write!(stdout, "{number:>6} {:50}", stage.title)?;
             stdout.flush()?;
         }
+
         let report = run::stage(lesson, stage, program, failures);
         if arguments.json {
             writeln!(stdout, "{}", report.to_json(lesson, stage))?;
@@ -197,6 +212,7 @@ fn run_stages(
             print_report(&mut stdout, &report)?;
         }
         stdout.flush()?;
+
         if report.outcome.is_err() {
             first.get_or_insert((stage, report));
             if !arguments.all {
@@ -235,11 +251,13 @@ fn sources(directory: &Path) -> Sources {
     const GENERATED: &[&str] = &["target", "__pycache__", "node_modules", "venv"];
     let mut found = Sources::new();
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
-        let (name, path) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let path = entry.path();
         let name = name.to_string_lossy();
         if name.starts_with('.') || GENERATED.contains(&&*name) {
             continue;
         }
+
         // Follow links to files, but not links to directories, which can form a cycle.
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
             found.extend(sources(&path));
@@ -254,7 +272,7 @@ fn sources(directory: &Path) -> Sources {
 fn texts(sources: &Sources) -> Texts {
     let is_small = |path: &&PathBuf| {
         path.metadata()
-            .is_ok_and(|it| it.is_file() && it.len() < 1 << 20)
+            .is_ok_and(|metadata| metadata.is_file() && metadata.len() < 1 << 20)
     };
     let read = |path: &PathBuf| Some((path.clone(), std::fs::read_to_string(path).ok()?));
     sources.keys().filter(is_small).filter_map(read).collect()

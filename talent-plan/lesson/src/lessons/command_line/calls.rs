@@ -40,6 +40,7 @@ pub(super) fn parse(log: &str) -> Vec<Call> {
 fn parse_call(line: &str) -> Option<Call> {
     let (call, result) = line.rsplit_once(" = ")?;
     let (name, arguments) = call.trim_end().strip_suffix(')')?.split_once('(')?;
+    // A failed call has the result -1, which is not such a number.
     number(result)?;
     Some(Call {
         name: name.to_owned(),
@@ -108,6 +109,7 @@ impl Kernel {
                 self.name(&path(argument(index)?))
             }
         };
+
         match call.name.as_str() {
             "open" | "creat" | "openat" => self.open(call, disk),
             "rename" | "renameat" | "renameat2" => Some(Change::Rename(name(0)?, name(1)?)),
@@ -145,6 +147,7 @@ impl Kernel {
                 .iter()
                 .any(|argument| argument.contains(flag))
         };
+
         let existing = disk.file(&name);
         self.descriptors.insert(descriptor, self.open_files.len());
         self.open_files.push(OpenFile {
@@ -153,6 +156,7 @@ impl Kernel {
             appends: has("O_APPEND"),
             syncs: has("O_SYNC") || has("O_DSYNC"),
         });
+
         match existing {
             None => Some(Change::Create(name)),
             Some(file) => {
@@ -164,14 +168,17 @@ impl Kernel {
     /// Handles a call whose first argument is a descriptor.
     fn use_descriptor(&mut self, call: &Call, disk: &Disk) -> Option<Change> {
         let argument = |index: usize| number(call.arguments.get(index)?);
+
         // The descriptor may have been closed and used again, for example for a pipe. Only reads do
         // not show its path.
         let described = path(&call.arguments[0]);
         if !call.name.starts_with("read") && !described.starts_with(&self.root) {
             return None;
         }
+
         let index = *self.descriptors.get(&argument(0)?)?;
-        let (open, result) = (&mut self.open_files[index], number(&call.result)?);
+        let open = &mut self.open_files[index];
+        let result = number(&call.result)?;
         match call.name.as_str() {
             "lseek" => open.offset = result,
             "read" | "readv" => open.offset += result,
@@ -194,14 +201,14 @@ impl Kernel {
                 if !has_offset {
                     open.offset = offset + result;
                 }
+
                 let mut data = bytes(&call.arguments[1..].concat());
                 data.truncate(result);
-                let (file, syncs) = (open.file, open.syncs);
                 return Some(Change::Write {
-                    file,
+                    file: open.file,
                     offset,
                     data,
-                    syncs,
+                    syncs: open.syncs,
                 });
             }
             _ => {}

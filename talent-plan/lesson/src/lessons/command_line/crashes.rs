@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher;
 
 use super::calls::{self, Kernel};
-use super::disk::{Change, Disk, Version};
+use super::disk::{Change, Disk, NameSync, Version};
 use super::hints;
 use super::store::{Files, OVERWRITES, Reply, Store, for_shell, large, size};
-use crate::{Hint, Outcome, Status, Stop, Trial, strace};
+use crate::{Hint, StageResult, Status, Stop, Trial, strace};
 
 /// For each key, the values that it may have after a crash.
 type Allowed<'a> = BTreeMap<&'a str, Vec<Option<&'a str>>>;
@@ -41,25 +41,26 @@ const MOST_WRITES: usize = 50;
 
 const SMALL_COMMANDS: &[&[&str]] = &[&["set", "a", "1"], &["set", "b", "2"], &["rm", "a"]];
 
-pub(super) fn killed(trial: &Trial) -> Outcome {
+pub(super) fn killed(trial: &Trial) -> StageResult {
     crash_during_all(trial, Crash::Kill)
 }
 
-pub(super) fn power(trial: &Trial) -> Outcome {
+pub(super) fn power(trial: &Trial) -> StageResult {
     crash_during_all(trial, Crash::Power)
 }
 
-pub(super) fn torn_write(trial: &Trial) -> Outcome {
+pub(super) fn torn_write(trial: &Trial) -> StageResult {
     let remark = crash_during_all(trial, Crash::TornWrite)?;
     killed_after_torn_write(trial)?;
     Ok(remark)
 }
 
 /// Tests crashes while the program recovers from a torn write.
-fn killed_after_torn_write(trial: &Trial) -> Outcome<()> {
+fn killed_after_torn_write(trial: &Trial) -> StageResult<()> {
     let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
     store.set("a", "1")?;
-    let mut disk = Disk::new(&store.files()?, false);
+
+    let mut disk = Disk::new(&store.files()?, NameSync::AnySync);
     for change in record(trial, &mut store, &["set", "b", "2"], disk.clone())? {
         if let Change::Write {
             file, offset, data, ..
@@ -71,6 +72,7 @@ fn killed_after_torn_write(trial: &Trial) -> Outcome<()> {
         disk.apply(&change);
     }
     drop(store);
+
     let start = Start {
         history: Some("set a 1, and set b 2, during which the power failed"),
         files: disk.files(Version::Written, Version::Written),
@@ -79,16 +81,18 @@ fn killed_after_torn_write(trial: &Trial) -> Outcome<()> {
     crash_during(trial, Crash::Kill, start, &[&["set", "b", "3"]]).map(drop)
 }
 
-pub(super) fn file_names(trial: &Trial) -> Outcome {
+pub(super) fn file_names(trial: &Trial) -> StageResult {
     crash_during_all(trial, Crash::FileNames)
 }
 
 /// Tests crashes during the first commands on a new store, and during a compaction.
-fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
+fn crash_during_all(trial: &Trial, crash: Crash) -> StageResult {
     strace::check(calls::OPTIONS)?;
     let mut count = crash_during(trial, crash, Start::default(), SMALL_COMMANDS)?;
+
     let (files, number) = before_compaction(trial)?;
-    let (old, new) = (large(number - 1), large(number));
+    let old = large(number - 1);
+    let new = large(number);
     let start = Start {
         history: Some("set old 1, set removed 1, rm removed, and many times set a"),
         files,
@@ -109,21 +113,24 @@ fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
 
 /// Overwrites a key until the directory shrinks. Returns the files before the last overwrite, and
 /// its number.
-fn before_compaction(trial: &Trial) -> Outcome<(Files, usize)> {
+fn before_compaction(trial: &Trial) -> StageResult<(Files, usize)> {
     let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
     store.set("old", "1")?;
     store.set("removed", "1")?;
     store.set("a", &large(1))?;
     store.expect(&["rm", "removed"], &[Reply::silent(0)])?;
     store.overwrite(1)?;
-    let (mut before, mut number) = (store.files()?, 2);
+
+    let mut before = store.files()?;
+    let mut number = 2;
     loop {
         store.overwrite(number)?;
         let after = store.files()?;
         if size(&after) < size(&before) || number == OVERWRITES {
             return Ok((before, number));
         }
-        (before, number) = (after, number + 1);
+        before = after;
+        number += 1;
     }
 }
 
@@ -133,26 +140,33 @@ fn crash_during<'a>(
     crash: Crash,
     start: Start<'a>,
     commands: &[&[&'a str]],
-) -> Outcome<usize> {
+) -> StageResult<usize> {
     let Start {
         history,
         files,
         allowed,
     } = start;
+    let name_sync = match crash {
+        Crash::FileNames => NameSync::DirectorySync,
+        Crash::Kill | Crash::Power | Crash::TornWrite => NameSync::AnySync,
+    };
     let mut test = Test {
         trial,
         crash,
-        disk: Disk::new(&files, crash == Crash::FileNames),
+        disk: Disk::new(&files, name_sync),
         timeline: Vec::from_iter(history.map(|commands| format!("Earlier commands: {commands}"))),
         tested: HashSet::new(),
         allowed,
     };
+
     let mut store = Store::new(trial, files, "this command must work.", hints::LOG)?;
     for command in commands {
-        let (key, value) = (command[1], command.get(2).copied());
+        let key = command[1];
+        let value = command.get(2).copied();
         let changes = record(trial, &mut store, command, test.disk.clone())?;
         test.timeline.push(for_shell(command));
         test.allowed.entry(key).or_insert(vec![None]).push(value);
+
         for (index, change) in changes.iter().enumerate() {
             let is_tested = index % (changes.len() / MOST_WRITES + 1) == 0
                 || !matches!(change, Change::Write { .. });
@@ -166,6 +180,7 @@ fn crash_during<'a>(
                 test.crash_now()?;
             }
         }
+
         test.timeline.push("    exit code 0".into());
         test.allowed.insert(key, vec![value]);
         test.crash_now()?;
@@ -179,7 +194,7 @@ fn record(
     store: &mut Store<'_>,
     command: &[&str],
     mut disk: Disk,
-) -> Outcome<Vec<Change>> {
+) -> StageResult<Vec<Change>> {
     let log = tempfile::NamedTempFile::new()?;
     let option = format!("-o{}", log.path().display());
     let output = store.run_as(
@@ -190,6 +205,7 @@ fn record(
     )?;
     let log = std::fs::read_to_string(log.path())?;
     store.check(&output, &[Reply::silent(0)])?;
+
     let mut kernel = Kernel::new(store.path());
     let mut changes = Vec::new();
     for call in calls::parse(&log) {
@@ -198,6 +214,7 @@ fn record(
             changes.push(change);
         }
     }
+
     if disk.files(Version::Written, Version::Written) != store.files()? {
         return Err(Stop::CannotTest(
             "your program changes files in a way that this stage cannot follow: for example with mmap, io_uring, links or a file copy.\n\
@@ -222,7 +239,7 @@ struct Test<'a> {
 }
 
 impl Test<'_> {
-    fn crash_now(&mut self) -> Outcome<()> {
+    fn crash_now(&mut self) -> StageResult<()> {
         use Version::{Synced, Written};
         if self.crash == Crash::Kill {
             return self.recover(
@@ -231,9 +248,11 @@ impl Test<'_> {
                 hints::KILLED,
             );
         }
+
         if matches!(self.crash, Crash::Power | Crash::FileNames) {
             let event = "The power failed. The disk lost the bytes that were not synced.";
             self.recover(self.disk.files(Written, Synced), event, hints::SYNC)?;
+
             let event = format!(
                 "The power failed. The directory {} was not synced, so the disk lost its changes",
                 self.disk.unsynced_directories()
@@ -243,6 +262,7 @@ impl Test<'_> {
                 &format!("{event}."),
                 hints::DIRECTORY_SYNC,
             )?;
+
             if self.crash == Crash::FileNames {
                 let files = self.disk.with_deletions().files(Synced, Synced);
                 self.recover(
@@ -255,7 +275,7 @@ impl Test<'_> {
         Ok(())
     }
 
-    fn crash_within(&mut self, change: &Change) -> Outcome<()> {
+    fn crash_within(&mut self, change: &Change) -> StageResult<()> {
         let (
             Crash::TornWrite,
             Change::Write {
@@ -265,6 +285,7 @@ impl Test<'_> {
         else {
             return Ok(());
         };
+
         for length in [data.len() / 2, 1, data.len().saturating_sub(1)] {
             let mut disk = self.disk.clone();
             disk.write(*file, *offset, &data[..length.min(data.len())]);
@@ -281,11 +302,12 @@ impl Test<'_> {
     }
 
     /// Starts the program on the `files` that a crash has left.
-    fn recover(&mut self, files: Files, event: &str, hint: Hint) -> Outcome<()> {
+    fn recover(&mut self, files: Files, event: &str, hint: Hint) -> StageResult<()> {
         let hash = self.tested.hasher().hash_one((&files, &self.allowed));
         if !self.tested.insert(hash) {
             return Ok(());
         }
+
         let sizes = files.iter().filter_map(|(name, bytes)| {
             Some(format!(
                 "{} ({} bytes)",
@@ -302,6 +324,7 @@ impl Test<'_> {
             "These files were left, and are in the directory below: {}",
             left.as_deref().unwrap_or("none")
         ));
+
         for (key, values) in &self.allowed {
             let output = store.run(&["get", key])?;
             if output.status != Status::Code(0) {
@@ -314,9 +337,11 @@ impl Test<'_> {
                 &Vec::from_iter(values.iter().copied().map(Reply::value)),
             )?;
         }
+
         store.why = "after a crash, the store must accept new values, and find them again.".into();
         store.set("new", "1")?;
         store.get("new", &[Some("1")])?;
+
         if self.allowed.contains_key("old") && matches!(self.crash, Crash::Kill | Crash::TornWrite)
         {
             store.why = "after a crash during a compaction, the next compaction must work, whatever files are left.".into();

@@ -28,7 +28,16 @@ pub(super) enum Change {
 /// For each path, the number of its file, or `None` for a directory.
 type Names = BTreeMap<PathBuf, Option<usize>>;
 
-/// Which version of the names or of the contents survives a crash.
+/// The kind of sync that saves the names in a directory.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum NameSync {
+    /// Only a sync of that directory, as POSIX says.
+    DirectorySync,
+    /// Every sync, as on ext4.
+    AnySync,
+}
+
+/// The version of the names or of the contents that survives a crash.
 #[derive(Clone, Copy)]
 pub(super) enum Version {
     /// The version that programs see.
@@ -44,9 +53,7 @@ pub(super) struct Disk {
     contents: Vec<[Vec<u8>; 2]>,
     /// The names that the program has deleted, with their files.
     deleted: Vec<(PathBuf, Option<usize>)>,
-    /// If true, only a sync of a directory saves its names, as POSIX says. If false, every sync
-    /// saves all names, as on ext4.
-    is_strict: bool,
+    name_sync: NameSync,
 }
 
 const WRITTEN: usize = Version::Written as usize;
@@ -54,18 +61,20 @@ const SYNCED: usize = Version::Synced as usize;
 
 impl Disk {
     /// Returns a disk on which `files` are synced.
-    pub(super) fn new(files: &Files, is_strict: bool) -> Self {
-        let (mut names, mut contents) = (Names::new(), Vec::new());
+    pub(super) fn new(files: &Files, name_sync: NameSync) -> Self {
+        let mut names = Names::new();
+        let mut contents = Vec::new();
         for (name, bytes) in files {
             names.insert(name.clone(), bytes.as_ref().map(|_| contents.len()));
             contents.extend(bytes.iter().map(|bytes| [bytes.clone(), bytes.clone()]));
         }
+
         let names = [names.clone(), names];
         Self {
             names,
             contents,
             deleted: Vec::new(),
-            is_strict,
+            name_sync,
         }
     }
 
@@ -88,6 +97,7 @@ impl Disk {
 
     pub(super) fn apply(&mut self, change: &Change) {
         let [names, synced_names] = &mut self.names;
+
         match change {
             Change::Create(name) => {
                 names.insert(name.clone(), Some(self.contents.len()));
@@ -124,7 +134,7 @@ impl Disk {
                 }
             }
             Change::Sync(file) => self.sync(*file),
-            Change::SyncDirectory(directory) if self.is_strict => {
+            Change::SyncDirectory(directory) if self.name_sync == NameSync::DirectorySync => {
                 synced_names.retain(|name, _| name.parent() != Some(directory));
                 let inside = names
                     .iter()
@@ -147,7 +157,7 @@ impl Disk {
 
     fn sync(&mut self, file: usize) {
         self.contents[file][SYNCED] = self.contents[file][WRITTEN].clone();
-        if !self.is_strict {
+        if self.name_sync == NameSync::AnySync {
             self.names[SYNCED] = self.names[WRITTEN].clone();
         }
     }
@@ -204,6 +214,7 @@ impl Disk {
                 |(name, _)| name.display().to_string(),
             )
         };
+
         match change {
             Change::Create(path) | Change::CreateDirectory(path) => {
                 format!("create {}", path.display())

@@ -7,7 +7,7 @@ mod hints;
 mod store;
 
 use self::store::{Reply, Store, size};
-use crate::{Lesson, Outcome, Stage, Status, Trial};
+use crate::{Lesson, Stage, StageResult, Status, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[
     Lesson {
@@ -108,7 +108,7 @@ pub(super) const LESSONS: &[Lesson] = &[
     },
 ];
 
-fn version(trial: &Trial) -> Outcome {
+fn version(trial: &Trial) -> StageResult {
     let mut store = Store::empty(
         trial,
         "`-V` prints the name of the program and its version.",
@@ -121,26 +121,26 @@ fn version(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn get_missing(trial: &Trial) -> Outcome {
+fn get_missing(trial: &Trial) -> StageResult {
     let why = "for `get`, a missing key is a normal result.";
     Store::empty(trial, why, hints::MISSING_KEY)?.get("a", &[None])?;
     Ok(None)
 }
 
-fn remove_missing(trial: &Trial) -> Outcome {
+fn remove_missing(trial: &Trial) -> StageResult {
     let why = "for `rm`, a missing key is an error. The message still goes to standard output.";
     Store::empty(trial, why, hints::REMOVE_MISSING)?
         .expect(&["rm", "a"], &[Reply::not_found(1)])?;
     Ok(None)
 }
 
-fn set(trial: &Trial) -> Outcome {
+fn set(trial: &Trial) -> StageResult {
     let why = "`set` prints nothing if it succeeds.";
     Store::empty(trial, why, hints::QUIET)?.set("a", "1")?;
     Ok(None)
 }
 
-fn wrong_arguments(trial: &Trial) -> Outcome {
+fn wrong_arguments(trial: &Trial) -> StageResult {
     let why = "if the command or the number of arguments is wrong, the program prints an error to standard error.";
     let lines = [
         "",
@@ -153,6 +153,7 @@ fn wrong_arguments(trial: &Trial) -> Outcome {
         "rm",
         "rm a b",
     ];
+
     for line in lines {
         let mut store = Store::empty(trial, why, hints::WRONG_ARGUMENTS)?;
         let output = store.run(&line.split_whitespace().collect::<Vec<_>>())?;
@@ -166,18 +167,19 @@ fn wrong_arguments(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn restart(trial: &Trial) -> Outcome {
+fn restart(trial: &Trial) -> StageResult {
     let why =
         "each command is a new process, so `set` must write to a file in the current directory.";
     let mut store = Store::empty(trial, why, hints::LOG)?;
     store.set("a", "1")?;
     store.get("a", &[Some("1")])?;
+
     let why = "this directory is empty, so it contains a new store without keys.";
     Store::empty(trial, why, hints::DIRECTORY)?.get("a", &[None])?;
     Ok(None)
 }
 
-fn overwrite(trial: &Trial) -> Outcome {
+fn overwrite(trial: &Trial) -> StageResult {
     let why = "`get` prints the last value that was set for exactly this key.";
     let mut store = Store::empty(trial, why, hints::NEWEST)?;
     for (key, value) in [("a", "1"), ("ab", "2"), ("a", "3")] {
@@ -189,7 +191,7 @@ fn overwrite(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn remove(trial: &Trial) -> Outcome {
+fn remove(trial: &Trial) -> StageResult {
     let why = "after `rm`, the key is missing until it is set again.";
     let mut store = Store::empty(trial, why, hints::TOMBSTONE)?;
     store.set("a", "1")?;
@@ -201,7 +203,7 @@ fn remove(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn any_text(trial: &Trial) -> Outcome {
+fn any_text(trial: &Trial) -> StageResult {
     let why = "keys and values can contain any character, and a value can be empty.";
     let texts = [
         " two words ",
@@ -214,6 +216,7 @@ fn any_text(trial: &Trial) -> Outcome {
     let pairs = texts
         .into_iter()
         .flat_map(|text| [("a", text), (text, "1")]);
+
     for (key, value) in pairs.chain([("a", "")]) {
         let mut store = Store::empty(trial, why, hints::ESCAPE)?;
         store.set(key, value)?;
@@ -224,7 +227,7 @@ fn any_text(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn compaction(trial: &Trial) -> Outcome {
+fn compaction(trial: &Trial) -> StageResult {
     const LIMIT: usize = 5_000_000;
     let why =
         "compaction must keep the newest value of each key, and must not restore a removed key.";
@@ -233,13 +236,16 @@ fn compaction(trial: &Trial) -> Outcome {
     store.set("empty", "")?;
     store.set("removed", "1")?;
     store.expect(&["rm", "removed"], &[Reply::silent(0)])?;
+
     for number in 1..=store::OVERWRITES {
         store.overwrite(number)?;
     }
+
     store.get("old", &[Some("1")])?;
     store.get("empty", &[Some("")])?;
     store.get("removed", &[None])?;
     store.get("a", &[Some(&store::large(store::OVERWRITES))])?;
+
     let size = size(&store.files()?);
     if size > LIMIT {
         store.why =
@@ -253,14 +259,16 @@ fn compaction(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn full_disk(trial: &Trial) -> Outcome {
+fn full_disk(trial: &Trial) -> StageResult {
     let why = "`ulimit` acts like a full disk. `set` may fail, but it must not exit with code 0 if it did not store the value.";
     let mut store = Store::empty(trial, why, hints::FULL_DISK)?;
     store.set("a", "1")?;
+
     let value = store::large(1);
     if store.run_with_small_disk(&["set", "b", &value])?.status == Status::Code(0) {
         store.get("b", &[Some(&value)])?;
     }
+
     store.why = "`ulimit` acts like a full disk, so a write may have stored only its first part. Afterwards, the store must work again.".into();
     store.hint = hints::TORN_WRITE;
     store.get("b", &[Some(&value), None])?;
@@ -270,10 +278,11 @@ fn full_disk(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn flipped_bit(trial: &Trial) -> Outcome {
+fn flipped_bit(trial: &Trial) -> StageResult {
     // The store may drop the last record, as after an interrupted write. An earlier command may
     // cut off the log although it reports an error, so `a` is read twice.
-    let (a, b) = (("a", &[Some("new")][..]), ("b", &[Some("last"), None][..]));
+    let a = ("a", &[Some("new")][..]);
+    let b = ("b", &[Some("last"), None][..]);
     let history: &[&[&str]] = &[&["set", "a", "old"], &["set", "a", "new"]];
     damage(trial, history, &[a, b, a], |bytes| {
         offsets_to_damage(bytes).collect()
@@ -303,12 +312,13 @@ fn damage(
     history: &[&[&str]],
     allowed: &[(&str, &[Option<&str>])],
     offsets: impl Fn(&[u8]) -> Vec<usize>,
-) -> Outcome<()> {
+) -> StageResult<()> {
     let history = [history, &[&["set", "b", "last"]]].concat();
     let mut store = Store::empty(trial, "this command must work.", hints::LOG)?;
     for command in &history {
         store.expect(command, &[Reply::silent(0)])?;
     }
+
     let history = Vec::from_iter(history.into_iter().map(store::for_shell)).join(", ");
     let files = store.files()?;
     for (name, bytes) in &files {
@@ -319,6 +329,7 @@ fn damage(
             let change = format!("from {:#04x} to {:#04x}", bytes[offset], damaged[offset]);
             let mut files = files.clone();
             files.insert(name.clone(), Some(damaged));
+
             let why =
                 "if a file is damaged, an error is correct. A wrong or an outdated value is not.";
             let mut store = Store::new(trial, files, why, hints::CHECKSUM)?;
@@ -329,6 +340,7 @@ fn damage(
                     name.display()
                 ),
             ];
+
             for (key, values) in allowed {
                 let output = store.run(&["get", key])?;
                 let is_error = matches!(output.status, Status::Code(1..) | Status::Signal(_));
@@ -354,6 +366,7 @@ fn offsets_to_damage(bytes: &[u8]) -> impl Iterator<Item = usize> {
         .iter()
         .rposition(|byte| *byte != 0)
         .map_or(0, |last| last + 1);
+
     let is_value =
         |at: &usize| bytes[*at..].starts_with(b"new") || bytes[*at..].starts_with(b"last");
     let values = (0..used).filter(is_value).take(MOST_BYTES);

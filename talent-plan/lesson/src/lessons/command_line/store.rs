@@ -9,7 +9,7 @@ use std::{fmt, fs, io};
 use tempfile::TempDir;
 
 use crate::process::last_lines;
-use crate::{Failure, Hint, Outcome, Output, Process, Status, Stop, Trial, quote};
+use crate::{Failure, Hint, Output, Process, StageResult, Status, Stop, Trial, quote};
 
 /// The contents of a directory: relative paths, and the bytes of a file or `None` for a
 /// subdirectory.
@@ -95,6 +95,7 @@ fn shown(stdout: &str) -> String {
         ),
         None => format!("{line:?}"),
     };
+
     match stdout {
         "" => "no output".to_owned(),
         _ if line == stdout => format!("{text} without a line break at the end"),
@@ -204,12 +205,12 @@ impl<'a> Store<'a> {
     }
 
     /// Runs the program, and fails unless it gives one of the `allowed` replies.
-    pub(super) fn expect(&mut self, arguments: &[&str], allowed: &[Reply]) -> Outcome<()> {
+    pub(super) fn expect(&mut self, arguments: &[&str], allowed: &[Reply]) -> StageResult<()> {
         let output = self.run(arguments)?;
         self.check(&output, allowed)
     }
 
-    pub(super) fn check(&mut self, output: &Output, allowed: &[Reply]) -> Outcome<()> {
+    pub(super) fn check(&mut self, output: &Output, allowed: &[Reply]) -> StageResult<()> {
         if allowed.iter().any(|reply| reply.matches(output)) {
             return Ok(());
         }
@@ -217,19 +218,19 @@ impl<'a> Store<'a> {
         Err(self.wrong_output(&allowed.join("\nor "), output))
     }
 
-    pub(super) fn set(&mut self, key: &str, value: &str) -> Outcome<()> {
+    pub(super) fn set(&mut self, key: &str, value: &str) -> StageResult<()> {
         self.expect(&["set", key, value], &[Reply::silent(0)])
     }
 
     /// Fails unless the key has one of the `allowed` values.
-    pub(super) fn get(&mut self, key: &str, allowed: &[Option<&str>]) -> Outcome<()> {
+    pub(super) fn get(&mut self, key: &str, allowed: &[Option<&str>]) -> StageResult<()> {
         let allowed: Vec<_> = allowed.iter().copied().map(Reply::value).collect();
         self.expect(&["get", key], &allowed)
     }
 
     /// Sets the key `a` to a [`large`] value. The numbers count up from 1, and a failure shows all
     /// these commands as one loop.
-    pub(super) fn overwrite(&mut self, number: usize) -> Outcome<()> {
+    pub(super) fn overwrite(&mut self, number: usize) -> StageResult<()> {
         let output = self.run(&["set", "a", &large(number)])?;
         self.commands.truncate(self.commands.len() - number.min(2));
         let set = format!(
@@ -245,6 +246,7 @@ impl<'a> Store<'a> {
     pub(super) fn wrong_output(&mut self, expected: &str, output: &Output) -> Stop {
         let errors = last_lines(&output.stderr, 5, "standard error: ");
         let got = format!("{}, {}{errors}", shown(&output.stdout), output.status);
+
         match output.status {
             Status::Code(_) => {}
             Status::Signal(_) => {
@@ -254,6 +256,7 @@ impl<'a> Store<'a> {
                 self.why += "\nThe program hangs: look for an endless loop, or for a lock that it waits for.";
             }
         }
+
         if let Some(last) = self
             .commands
             .last_mut()

@@ -6,7 +6,7 @@ use std::fs;
 use simulation::Random;
 
 use super::{Run, Size};
-use crate::{Hint, Lesson, Outcome, Stage, Stop, Trial};
+use crate::{Hint, Lesson, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "join",
@@ -64,7 +64,7 @@ const PARALLEL: Hint = Hint {
 /// The rows of a table, and the columns that the join compares.
 type Table<'a> = (&'a [[u64; 3]], &'a [usize]);
 
-fn one_column(trial: &Trial) -> Outcome {
+fn one_column(trial: &Trial) -> StageResult {
     let left = [[100, 1, 7], [20, 2, 8], [3, 3, 9]];
     let right = [[1, 9, 20], [3, 5, 0], [4, 8, 6]];
     let why = "the result is the sum of column 0 of the left rows that have a matching right row.";
@@ -76,7 +76,7 @@ fn one_column(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn duplicates(trial: &Trial) -> Outcome {
+fn duplicates(trial: &Trial) -> StageResult {
     let left = [[100, 1, 0], [10, 2, 0], [10, 2, 0], [1, 3, 0]];
     let right = [[1, 0, 0], [2, 0, 0], [1, 5, 0], [1, 0, 0], [2, 6, 0]];
     let why = "each pair of matching rows counts once, so a left row with three partners counts three times.";
@@ -84,7 +84,7 @@ fn duplicates(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn columns(trial: &Trial) -> Outcome {
+fn columns(trial: &Trial) -> StageResult {
     let left = [[1000, 1, 23], [100, 4, 5], [10, 5, 4], [1, 4, 6]];
     let right = [[12, 3, 0], [4, 5, 100], [7, 6, 1]];
     let why = "rows match if the first columns of both lists are equal, and the second columns, and so on.";
@@ -95,6 +95,7 @@ fn columns(trial: &Trial) -> Outcome {
     ] {
         join(trial, (&left, l), (&right, r), why, KEY)?;
     }
+
     let right = [31, 1000, 10_000, 65_536, 100_000].map(|factor| [0, factor, 0]);
     let why =
         "a key such as `a * 1000 + b` is not unique, because a field can be as large as 999999.";
@@ -102,7 +103,7 @@ fn columns(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn large(trial: &Trial) -> Outcome {
+fn large(trial: &Trial) -> StageResult {
     let mut random = Random::new(1);
     let mut row = |frequent: u64| match (random.below(1_000_000), random.chance(frequent)) {
         (value, true) => [value, 7, 7],
@@ -110,13 +111,20 @@ fn large(trial: &Trial) -> Outcome {
     };
     let left: Vec<_> = (0..1_000_000).map(|_| row(100)).collect();
     let right: Vec<_> = (0..100_000).map(|_| row(1)).collect();
+
     let why = "the sum is above 2^32, and one key occurs in every tenth row of the left table.";
     let seconds = join(trial, (&left, &[1, 2]), (&right, &[2, 1]), why, PARALLEL)?;
     Ok(Some(format!("{seconds:.2} s")))
 }
 
 /// Checks the join of two tables, and returns its time in seconds.
-fn join(trial: &Trial, left: Table<'_>, right: Table<'_>, why: &str, hint: Hint) -> Outcome<f64> {
+fn join(
+    trial: &Trial,
+    left: Table<'_>,
+    right: Table<'_>,
+    why: &str,
+    hint: Hint,
+) -> StageResult<f64> {
     let mut arguments = Vec::new();
     for (name, (rows, columns)) in [("left.csv", left), ("right.csv", right)] {
         let text: String = rows
@@ -127,7 +135,9 @@ fn join(trial: &Trial, left: Table<'_>, right: Table<'_>, why: &str, hint: Hint)
         let columns: Vec<_> = columns.iter().map(usize::to_string).collect();
         arguments.push(format!("{name} {}", columns.join(",")));
     }
-    let size = if left.0.len() < 100 {
+
+    let (left_rows, _) = left;
+    let size = if left_rows.len() < 100 {
         Size::Small
     } else {
         Size::Large
@@ -141,20 +151,20 @@ fn join(trial: &Trial, left: Table<'_>, right: Table<'_>, why: &str, hint: Hint)
     Ok(run.seconds)
 }
 
-fn sum(left: Table<'_>, right: Table<'_>) -> u64 {
+fn sum((left_rows, left_columns): Table<'_>, (right_rows, right_columns): Table<'_>) -> u64 {
     // Each field is below 2^20, and a key has at most three fields.
     let key = |row: &[u64; 3], columns: &[usize]| {
         columns
             .iter()
             .fold(0, |key, column| key << 20 | row[*column])
     };
+
     let mut matches = HashMap::<u64, u64>::new();
-    for row in right.0 {
-        *matches.entry(key(row, right.1)).or_default() += 1;
+    for row in right_rows {
+        *matches.entry(key(row, right_columns)).or_default() += 1;
     }
-    let products = left
-        .0
+    left_rows
         .iter()
-        .map(|row| row[0] * matches.get(&key(row, left.1)).unwrap_or(&0));
-    products.sum()
+        .map(|row| row[0] * matches.get(&key(row, left_columns)).unwrap_or(&0))
+        .sum()
 }

@@ -7,7 +7,7 @@ use std::fs;
 use simulation::Random;
 
 use super::{Run, Size};
-use crate::{Hint, Lesson, Outcome, Stage, Stop, Trial};
+use crate::{Hint, Lesson, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "mapreduce",
@@ -110,7 +110,7 @@ fn map_task(
     name: &str,
     pages: &[u64],
     partitions: u64,
-) -> Outcome<(Run, BTreeMap<String, u64>)> {
+) -> StageResult<(Run, BTreeMap<String, u64>)> {
     write(trial, name, pages)?;
     let hint = if partitions == 1 { COUNT } else { PARTITION };
     let run = Run::new(
@@ -119,12 +119,14 @@ fn map_task(
         Size::Small,
         hint,
     )?;
+
     let wrong = |expected: &str, got: &str, hint| {
         let why = format!(
             "a map task prints exactly one line `PARTITION URL COUNT` for each different line of the file `{name}`."
         );
         Err(run.wrong(expected, got, &why, hint).into())
     };
+
     let mut missing: BTreeMap<_, _> = count(pages)
         .into_iter()
         .map(|(page, count)| (url(page), count))
@@ -142,6 +144,7 @@ fn map_task(
                 hint,
             );
         };
+
         match missing.remove(url) {
             Some(expected) if count == expected.to_string() => {
                 found.insert(url.to_owned(), partition)
@@ -152,6 +155,7 @@ fn map_task(
             None => return wrong("no further line for this URL", &got, COUNT),
         };
     }
+
     match missing.first_key_value() {
         Some((url, count)) => wrong(
             &format!("a line that ends with `{url} {count}`"),
@@ -162,7 +166,7 @@ fn map_task(
     }
 }
 
-fn map(trial: &Trial) -> Outcome {
+fn map(trial: &Trial) -> StageResult {
     let many: Vec<_> = (0..90).map(|line| line % 25).collect();
     for pages in [&[1][..], &[1, 2, 1, 1], &[], &many] {
         map_task(trial, "urls", pages, 1)?;
@@ -170,7 +174,7 @@ fn map(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn partitions(trial: &Trial) -> Outcome {
+fn partitions(trial: &Trial) -> StageResult {
     let pages: Vec<_> = (100..400).collect();
     let (first_run, first) = map_task(trial, "urls-1", &pages, 4)?;
     let used: BTreeSet<_> = first.values().collect();
@@ -181,6 +185,7 @@ fn partitions(trial: &Trial) -> Outcome {
         failure.commands[0] += " | cut -d' ' -f1 | sort | uniq -c";
         return Err(failure.into());
     }
+
     let pages: Vec<_> = (200..450).rev().chain(300..350).collect();
     let (run, second) = map_task(trial, "urls-2", &pages, 4)?;
     for (url, partition) in &second {
@@ -198,7 +203,7 @@ fn partitions(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn reduce(trial: &Trial) -> Outcome {
+fn reduce(trial: &Trial) -> StageResult {
     let many: Vec<_> = (0..70).map(|line| (line * 7 % 30, 1 + line % 4)).collect();
     let ties = [(9, 2), (10, 2), (1, 2), (3, 2), (2, 2)];
     for pairs in [
@@ -208,11 +213,13 @@ fn reduce(trial: &Trial) -> Outcome {
         &[],
         &many,
     ] {
-        let (mut text, mut counts) = (String::new(), BTreeMap::new());
+        let mut text = String::new();
+        let mut counts = BTreeMap::new();
         for (page, count) in pairs {
             text += &format!("{} {count}\n", url(*page));
             *counts.entry(*page).or_default() += count;
         }
+
         fs::write(trial.directory.join("pairs"), text)?;
         let run = Run::new(trial, "reduce pairs", Size::Small, REDUCE)?;
         let why = format!("a reduce task adds up the counts of each URL. {ORDER}");
@@ -227,12 +234,19 @@ fn reduce(trial: &Trial) -> Outcome {
 
 /// Checks the whole job on these files, and returns its time in seconds. `what` describes the
 /// files.
-fn top(trial: &Trial, files: &[Vec<u64>], workers: usize, size: Size, what: &str) -> Outcome<f64> {
+fn top(
+    trial: &Trial,
+    files: &[Vec<u64>],
+    workers: usize,
+    size: Size,
+    what: &str,
+) -> StageResult<f64> {
     let mut arguments = format!("top {workers}");
     for (number, pages) in (1..).zip(files) {
         write(trial, &format!("urls-{number}"), pages)?;
         arguments += &format!(" urls-{number}");
     }
+
     let hint = match size {
         Size::Small => JOB,
         Size::Large => SKEW,
@@ -244,7 +258,7 @@ fn top(trial: &Trial, files: &[Vec<u64>], workers: usize, size: Size, what: &str
     Ok(run.seconds)
 }
 
-fn job(trial: &Trial) -> Outcome {
+fn job(trial: &Trial) -> StageResult {
     let files = [vec![1, 2, 2], vec![], vec![1, 3, 1]];
     for workers in [1, 2, 5] {
         top(
@@ -255,6 +269,7 @@ fn job(trial: &Trial) -> Outcome {
             "the job counts the URLs of all files.",
         )?;
     }
+
     let file = |file: u64| {
         (0..180)
             .map(|line| 100 * file + line / 3)
@@ -264,6 +279,7 @@ fn job(trial: &Trial) -> Outcome {
     let files: Vec<_> = (1..=5).map(file).collect();
     let what = "the most frequent URL of all files is not among the ten most frequent URLs of any one file.";
     top(trial, &files, 3, Size::Small, what)?;
+
     let run = Run::new(trial, "top 2 urls-1 urls-1", Size::Small, JOB)?;
     let expected = top_ten(count(files[0].iter().chain(&files[0])));
     run.prints(&expected, "a file that is named twice counts twice.", JOB)
@@ -271,7 +287,7 @@ fn job(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn large(trial: &Trial) -> Outcome {
+fn large(trial: &Trial) -> StageResult {
     let workers = std::thread::available_parallelism()?.get();
     let mut random = Random::new(1);
     let mut skewed = |lines: usize| {
@@ -290,10 +306,12 @@ fn large(trial: &Trial) -> Outcome {
     let what =
         "three URLs fill 90% of the lines, and the first file is much longer than the others.";
     let skewed = top(trial, &files, workers, Size::Large, what)?;
+
     let mut uniform = |_| (0..125_000).map(|_| random.below(50_000)).collect();
     let files: Vec<_> = (0..8).map(&mut uniform).collect();
     let what = "50,000 URLs are about equally frequent.";
     let uniform = top(trial, &files, workers, Size::Large, what)?;
+
     Ok(Some(format!(
         "skewed {skewed:.2} s, uniform {uniform:.2} s (workers: {workers})"
     )))

@@ -7,7 +7,7 @@ mod sort;
 
 use std::time::{Duration, Instant};
 
-use crate::{Failure, Hint, Lesson, Outcome, Process, Status, Stop, Trial};
+use crate::{Failure, Hint, Lesson, Process, StageResult, Status, Stop, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[sort::LESSON, mapreduce::LESSON, join::LESSON];
 
@@ -31,7 +31,7 @@ struct Run {
 impl Run {
     /// Runs the program with `arguments`, which are separated by spaces. `hint` is for a program
     /// that crashes.
-    fn new(trial: &Trial, arguments: &str, size: Size, hint: Hint) -> Outcome<Self> {
+    fn new(trial: &Trial, arguments: &str, size: Size, hint: Hint) -> StageResult<Self> {
         let mut process = trial.program.command();
         process
             .args(arguments.split(' '))
@@ -40,9 +40,11 @@ impl Run {
             Size::Small => 60,
             Size::Large => 600,
         });
+
         let began = Instant::now();
         let output = Process::run(&mut process, limit)?;
         let seconds = began.elapsed().as_secs_f64();
+
         let mut command = format!("{} {arguments}", trial.program);
         let why = match (output.status, size) {
             (Status::Code(0), _) => {
@@ -65,6 +67,7 @@ impl Run {
             }
             _ => "the input is valid, so the program must not fail.",
         };
+
         let lines: Vec<_> = output.stderr.lines().collect();
         // Go and Rust print the cause first, and Python prints it last.
         let errors = match lines.len() {
@@ -98,14 +101,11 @@ impl Run {
     /// Checks that the program printed `expected`. The failure shows the first line that differs.
     fn prints(&self, expected: &[String], why: &str, hint: Hint) -> Result<(), Box<Failure>> {
         let got: Vec<_> = self.stdout.trim_end().lines().map(str::trim_end).collect();
-        let lines = (0..got.len().max(expected.len())).map(|index| {
-            (
-                index + 1,
-                expected.get(index).map(String::as_str),
-                got.get(index).copied(),
-            )
-        });
-        for (number, expected, got) in lines {
+        for index in 0..got.len().max(expected.len()) {
+            let number = index + 1;
+            let expected = expected.get(index).map(String::as_str);
+            let got = got.get(index).copied();
+
             let show = |line: Option<&str>| match line {
                 Some(line) => format!("`{line:.200}` in line {number}"),
                 None => format!("no line {number}"),

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use simulation::Random;
 
 use super::{Run, Size};
-use crate::{Hint, Lesson, Outcome, Stage, Trial};
+use crate::{Hint, Lesson, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "sort",
@@ -67,7 +67,7 @@ const STANDARD: Hint = Hint {
     solution: ("../starters/sort/go/main.go", "func main("),
 };
 
-fn merge(trial: &Trial) -> Outcome {
+fn merge(trial: &Trial) -> StageResult {
     let cases: [(&[i64], &[i64]); 9] = [
         (&[1, 3], &[2, 4]),
         (&[7, 8, 9], &[1]),
@@ -79,6 +79,7 @@ fn merge(trial: &Trial) -> Outcome {
         (&[1], &[i64::MAX, i64::MAX]),
         (&[i64::MAX, i64::MAX], &[1]),
     ];
+
     for (left, right) in cases {
         write(trial, "left", left)?;
         write(trial, "right", right)?;
@@ -89,7 +90,7 @@ fn merge(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn one_thread(trial: &Trial) -> Outcome {
+fn one_thread(trial: &Trial) -> StageResult {
     let mut inputs = vec![vec![2, 1], vec![3, 1, 2], vec![], vec![7], vec![4; 50]];
     inputs.extend([(0..99).rev().collect(), random(37), random(1000)]);
     for numbers in inputs {
@@ -98,14 +99,14 @@ fn one_thread(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn threads(trial: &Trial) -> Outcome {
+fn threads(trial: &Trial) -> StageResult {
     for (length, threads) in [(40, 2), (41, 2), (100, 3), (3, 8), (0, 4), (20_011, 7)] {
         sort(trial, &random(length), threads, Size::Small, THREADS)?;
     }
     Ok(None)
 }
 
-fn large(trial: &Trial) -> Outcome {
+fn large(trial: &Trial) -> StageResult {
     let numbers = random(16_000_000);
     let threads = std::thread::available_parallelism()?.get();
     let own = sort(trial, &numbers, threads, Size::Large, MEMORY)?;
@@ -133,7 +134,13 @@ fn describe(numbers: &[i64]) -> String {
 }
 
 /// Checks that the program sorts `numbers`, and returns its time in seconds.
-fn sort(trial: &Trial, numbers: &[i64], threads: usize, size: Size, hint: Hint) -> Outcome<f64> {
+fn sort(
+    trial: &Trial,
+    numbers: &[i64],
+    threads: usize,
+    size: Size,
+    hint: Hint,
+) -> StageResult<f64> {
     write(trial, "input", numbers)?;
     let run = run(trial, &format!("sort {threads} input"), size, hint)?;
     check(trial, &run, numbers, &describe(numbers), hint)?;
@@ -146,7 +153,7 @@ fn write(trial: &Trial, name: &str, numbers: &[i64]) -> std::io::Result<()> {
 }
 
 /// Runs a command whose last argument is the new file `output`.
-fn run(trial: &Trial, arguments: &str, size: Size, hint: Hint) -> Outcome<Run> {
+fn run(trial: &Trial, arguments: &str, size: Size, hint: Hint) -> StageResult<Run> {
     // The file does not exist before the first run.
     let _ = fs::remove_file(trial.directory.join("output"));
     Run::new(trial, &format!("{arguments} output"), size, hint)
@@ -154,7 +161,7 @@ fn run(trial: &Trial, arguments: &str, size: Size, hint: Hint) -> Outcome<Run> {
 
 /// Checks that the file `output` holds `numbers` in ascending order. `input` describes the input
 /// files.
-fn check(trial: &Trial, run: &Run, numbers: &[i64], input: &str, hint: Hint) -> Outcome<()> {
+fn check(trial: &Trial, run: &Run, numbers: &[i64], input: &str, hint: Hint) -> StageResult<()> {
     let wrong = |expected: &str, got: &str, show: &str| {
         let why =
             format!("{input}. The file `output` must hold the same numbers in ascending order.");
@@ -162,6 +169,7 @@ fn check(trial: &Trial, run: &Run, numbers: &[i64], input: &str, hint: Hint) -> 
         failure.commands.push(show.into());
         Err(failure.into())
     };
+
     let bytes = match fs::read(trial.directory.join("output")) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return wrong("a file `output`", "no such file", "ls");
@@ -172,24 +180,23 @@ fn check(trial: &Trial, run: &Run, numbers: &[i64], input: &str, hint: Hint) -> 
         let expected = format!("{} bytes, 8 for each number", 8 * numbers.len());
         return wrong(&expected, &format!("{} bytes", bytes.len()), "wc -c output");
     }
-    let got = || {
-        bytes
-            .as_chunks()
-            .0
-            .iter()
-            .map(|bytes| i64::from_le_bytes(*bytes))
-    };
+
+    let (words, _) = bytes.as_chunks();
+    let got = || words.iter().copied().map(i64::from_le_bytes);
     // Sorting a long list would take longer than the learner's program.
     if got().is_sorted() && checksum(got()) == checksum(numbers.iter().copied()) {
         return Ok(());
     }
-    let (mut expected, got): (_, Vec<_>) = (numbers.to_vec(), got().collect());
+
+    let got: Vec<_> = got().collect();
+    let mut expected = numbers.to_vec();
     expected.sort_unstable();
     let equal = expected
         .iter()
         .zip(&got)
         .take_while(|(a, b)| a == b)
         .count();
+
     let first = if got.len() <= 8 { 0 } else { equal };
     let part = |numbers: &[i64]| match &numbers[first..numbers.len().min(first + 8)] {
         all if all.len() == numbers.len() => format!("{all:?}"),

@@ -18,7 +18,8 @@ pub(super) struct Header {
 
 impl Header {
     pub(super) fn hash(&self) -> Hash {
-        let (chain, height) = (self.chain.to_be_bytes(), self.height.to_be_bytes());
+        let chain = self.chain.to_be_bytes();
+        let height = self.height.to_be_bytes();
         sha256(&[&[2], &chain, &height, &self.state, &self.next_validators])
     }
 
@@ -47,9 +48,11 @@ impl Validator {
 
     /// Returns a valid signature. Each call returns another one.
     pub(super) fn sign(&self, random: &mut Random, header: &Header) -> String {
-        let (secret, noise) = (self.secret.as_nonzero_scalar(), random_hash(random));
+        let secret = self.secret.as_nonzero_scalar();
+        let noise = random_hash(random);
         let signed = secret.try_sign_prehashed_rfc6979::<Sha256>(&header.hash().into(), &noise);
-        hex::encode(signed.expect("a valid key signs").0.to_bytes())
+        let (signature, _) = signed.expect("a valid key signs");
+        hex::encode(signature.to_bytes())
     }
 
     pub(super) fn to_json(&self) -> Value {
@@ -77,6 +80,7 @@ pub(super) fn merkle(pairs: &[(String, String)], position: usize) -> (Hash, Vec<
         let leaf = sha256(&[&[0], &length, key.as_bytes(), value.as_bytes()]);
         return (leaf, Vec::new());
     }
+
     let middle = pairs.len().div_ceil(2);
     let (left, mut left_path) = merkle(&pairs[..middle], position);
     let (right, mut right_path) = merkle(&pairs[middle..], position.saturating_sub(middle));

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use self::chain::{Header, merkle, random_hash, validators_hash};
 use self::relayer::Relayer;
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use self::relayer::Verdict::{self, Accepted, Refused};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
     name: "light-client",
@@ -102,7 +103,7 @@ const PATH: Rule = Rule {
     },
 };
 
-fn signatures(trial: &Trial) -> Outcome {
+fn signatures(trial: &Trial) -> StageResult {
     let mut relayer = Relayer::start(trial)?;
     for size in 1..=3 {
         let validators = relayer.trust(&vec![1; size])?;
@@ -124,7 +125,9 @@ fn signatures(trial: &Trial) -> Outcome {
             let what = format!("`{field}` was changed after the validators signed");
             relayer.refuses(&update, &what, &SIGNED)?;
         }
-        let (mut update, strangers) = (genuine.clone(), relayer.validators(&vec![1; size]));
+
+        let mut update = genuine.clone();
+        let strangers = relayer.validators(&vec![1; size]);
         update.votes = relayer.signed(header, &strangers).votes;
         relayer.refuses(&update, "other keys made the signatures", &SIGNED)?;
         update.votes.clear();
@@ -133,7 +136,7 @@ fn signatures(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn quorum(trial: &Trial) -> Outcome {
+fn quorum(trial: &Trial) -> StageResult {
     const HUGE: u64 = u64::MAX;
     let mut relayer = Relayer::start(trial)?;
     let mut cases = vec![
@@ -152,9 +155,12 @@ fn quorum(trial: &Trial) -> Outcome {
         let signers = (0..5).filter(|_| relayer.random.chance(700));
         cases.push((stakes, signers.collect()));
     }
+
     for (stakes, signers) in cases {
-        let (validators, header) = (relayer.trust(&stakes)?, relayer.next_header());
+        let validators = relayer.trust(&stakes)?;
+        let header = relayer.next_header();
         let update = relayer.signed_by(header, &validators, &signers);
+
         let stake = |signer: &u64| u128::from(stakes[*signer as usize]);
         let signed: u128 = signers.iter().map(stake).sum();
         let total: u128 = stakes.iter().copied().map(u128::from).sum();
@@ -165,40 +171,48 @@ fn quorum(trial: &Trial) -> Outcome {
             relayer.refuses(&update, &what, &QUORUM)?;
         }
     }
+
     for position in 0..3 {
-        let (validators, header) = (relayer.trust(&[1; 4])?, relayer.next_header());
+        let validators = relayer.trust(&[1; 4])?;
+        let header = relayer.next_header();
         let mut update = relayer.signed_by(header, &validators, &[0, 1, 2]);
-        update.votes[position].1 = "00".repeat(64);
+        update.votes[position].signature = "00".repeat(64);
         let what = format!("the vote of signer {position} is invalid, so 2 of 4 have signed");
         relayer.refuses(&update, &what, &QUORUM)?;
-        let (_, signature) = relayer.signed_by(header, &validators, &[3]).votes.remove(0);
-        update.votes.push((7, signature.clone()));
+
+        let vote = relayer.signed_by(header, &validators, &[3]).votes.remove(0);
+        update.votes.push(vote.with_signer(7));
         relayer.refuses(&update, "there is no validator 7", &QUORUM)?;
-        update.votes.push((3, signature));
+
+        update.votes.push(vote);
         let what = "3 of 4 have signed, and the two invalid votes do not matter";
         relayer.accepts(&update, what, &QUORUM)?;
     }
     Ok(None)
 }
 
-fn once(trial: &Trial) -> Outcome {
+fn once(trial: &Trial) -> StageResult {
     let mut relayer = Relayer::start(trial)?;
     // The large set does not fit into a bit mask of 64 bits.
     for stakes in [vec![100; 4], [vec![0; 64], vec![100; 4]].concat()] {
         let [a, b, c] = [1, 2, 3].map(|back| stakes.len() as u64 - back);
-        let (validators, header) = (relayer.trust(&stakes)?, relayer.next_header());
+        let validators = relayer.trust(&stakes)?;
+        let header = relayer.next_header();
         let mut update = relayer.signed_by(header, &validators, &[a]);
-        let signature = update.votes[0].1.clone();
-        update.votes = vec![(a, signature.clone()); 3];
+        let vote = update.votes[0].clone();
+        update.votes = vec![vote.clone(); 3];
         relayer.refuses(&update, "these are copies of one vote", &ONCE)?;
-        update.votes = [a, b, c].map(|signer| (signer, signature.clone())).into();
+
+        update.votes = [a, b, c].map(|signer| vote.with_signer(signer)).into();
         relayer.refuses(&update, "all votes have the first one's signature", &ONCE)?;
+
         let update = relayer.signed_by(header, &validators, &[a, b, a]);
         let what = "one validator made two different signatures, so only half of the stake signed";
         relayer.refuses(&update, what, &ONCE)?;
+
         let mut update = relayer.signed_by(header, &validators, &[a, a, b, b, c, c]);
         for position in [0, 3] {
-            update.votes[position].1 = "ff".repeat(64);
+            update.votes[position].signature = "ff".repeat(64);
         }
         let what =
             "three validators have a valid vote; only the first and the fourth vote are invalid";
@@ -207,7 +221,7 @@ fn once(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn replay(trial: &Trial) -> Outcome {
+fn replay(trial: &Trial) -> StageResult {
     let mut relayer = Relayer::start(trial)?;
     let validators = relayer.trust(&[2, 3])?;
     for step in [1, 5, 1 << 40] {
@@ -216,6 +230,7 @@ fn replay(trial: &Trial) -> Outcome {
         let update = relayer.signed(header, &validators);
         relayer.accepts(&update, "the header is newer; gaps are allowed", &NEWER)?;
         relayer.refuses(&update, "this header is already trusted", &NEWER)?;
+
         for (height, what) in [
             (header.height, "another header of this height is trusted"),
             (header.height - 1, "a newer header is trusted"),
@@ -229,9 +244,11 @@ fn replay(trial: &Trial) -> Outcome {
             let update = relayer.signed(old, &validators);
             relayer.refuses(&update, what, &NEWER)?;
         }
+
         header.height += 1000;
         let update = relayer.signed_by(header, &validators, &[0]);
         relayer.refuses(&update, "there is no quorum", &QUORUM)?;
+
         header.chain += 1;
         let update = relayer.signed(header, &validators);
         relayer.refuses(&update, "the header is of another chain", &NEWER)?;
@@ -239,17 +256,19 @@ fn replay(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn handover(trial: &Trial) -> Outcome {
+fn handover(trial: &Trial) -> StageResult {
     let mut relayer = Relayer::start(trial)?;
     let mut old = relayer.trust(&[10, 20, 30])?;
     for stakes in [&[25, 25][..], &[5, 6, 7], &[8, 9]] {
-        let (new, same) = (relayer.validators(stakes), relayer.next_header());
+        let new = relayer.validators(stakes);
+        let same = relayer.next_header();
         let change = Header {
             next_validators: validators_hash(&new),
             ..same
         };
         let mut inflated = old.clone();
         inflated[0].stake = 1000;
+
         for (header, list, signers, what) in [
             (
                 same,
@@ -271,8 +290,10 @@ fn handover(trial: &Trial) -> Outcome {
             let update = relayer.signed_by(header, list, signers);
             relayer.refuses(&update, what, &HANDOVER)?;
         }
+
         let update = relayer.signed(change, &old);
         relayer.accepts(&update, "the old validators name new ones", &HANDOVER)?;
+
         let header = relayer.next_header();
         let update = relayer.signed(header, &old);
         relayer.refuses(&update, "these validators were replaced", &HANDOVER)?;
@@ -283,36 +304,48 @@ fn handover(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn state(trial: &Trial) -> Outcome {
+fn state(trial: &Trial) -> StageResult {
     let mut relayer = Relayer::start(trial)?;
     let validators = relayer.trust(&[1])?;
     let mut earlier: Option<(_, Vec<Value>)> = None;
     for size in [1, 2, 5, 8, 21] {
         let pair = |id| (format!("café/{id}"), relayer.random.below(1000).to_string());
         let pairs = Vec::from_iter((0..size).map(pair));
-        let ((state, path), mut header) = (merkle(&pairs, 0), relayer.next_header());
+        let (state, path) = merkle(&pairs, 0);
+        let mut header = relayer.next_header();
         header.state = state;
+
         let update = relayer.signed_by(header, &validators, &[]);
         relayer.refuses(&update, "there is no vote", &SIGNED)?;
         let what = "the header with this state was refused";
-        claim(&mut relayer, &pairs[0], &path, false, what)?;
+        claim(&mut relayer, &pairs[0], &path, Refused, what)?;
+
         let update = relayer.signed(header, &validators);
         relayer.accepts(&update, "the validator has signed", &SIGNED)?;
         for (position, pair) in pairs.iter().enumerate() {
-            claims(&mut relayer, pair, &merkle(&pairs, position).1)?;
+            let (_, path) = merkle(&pairs, position);
+            claims(&mut relayer, pair, &path)?;
         }
+
         if let Some((pair, path)) = earlier.replace((pairs[0].clone(), path)) {
             let what = "the path leads to the state of an earlier header";
-            claim(&mut relayer, &pair, &path, false, what)?;
+            claim(&mut relayer, &pair, &path, Refused, what)?;
         }
     }
     Ok(None)
 }
 
 /// Sends a true claim, and forgeries of it.
-fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> Outcome<()> {
+fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> StageResult<()> {
     let (key, value) = pair;
-    claim(relayer, pair, path, true, "the state contains this pair")?;
+    claim(
+        relayer,
+        pair,
+        path,
+        Accepted,
+        "the state contains this pair",
+    )?;
+
     for (forged, what) in [
         ((key.clone(), format!("{value}0")), "the value was changed"),
         ((format!("{key}x"), value.clone()), "the key was changed"),
@@ -321,20 +354,28 @@ fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> Out
             "the value was moved into the key",
         ),
     ] {
-        claim(relayer, &forged, path, false, what)?;
+        claim(relayer, &forged, path, Refused, what)?;
     }
+
     let extra = json!({"left": hex::encode(random_hash(&mut relayer.random))});
     let longer = [path, &[extra]].concat();
-    claim(relayer, pair, &longer, false, "the path goes past the root")?;
+    claim(
+        relayer,
+        pair,
+        &longer,
+        Refused,
+        "the path goes past the root",
+    )?;
+
     if let Some((_, shorter)) = path.split_last() {
-        claim(relayer, pair, shorter, false, "the last step is missing")?;
+        claim(relayer, pair, shorter, Refused, "the last step is missing")?;
         let mut mirrored = path.to_vec();
         mirrored[0] = match path[0].get("left") {
             Some(hash) => json!({"right": hash}),
             None => json!({"left": path[0]["right"]}),
         };
         let what = "the first sibling is on the wrong side";
-        claim(relayer, pair, &mirrored, false, what)?;
+        claim(relayer, pair, &mirrored, Refused, what)?;
     }
     Ok(())
 }
@@ -343,10 +384,10 @@ fn claim(
     relayer: &mut Relayer,
     (key, value): &(String, String),
     path: &[Value],
-    is_true: bool,
+    expected: Verdict,
     what: &str,
-) -> Outcome<()> {
+) -> StageResult<()> {
     let message = json!({"message": "claim", "key": key, "value": value, "path": path});
     let summary = format!("claim {key:?} = {value:?}, path of length {}", path.len());
-    relayer.check(&message, &summary, is_true, what, &PATH)
+    relayer.check(&message, &summary, expected, what, &PATH)
 }

@@ -5,19 +5,40 @@ use serde_json::{Value, json};
 use simulation::Random;
 
 use super::chain::{Header, Validator, random_hash, validators_hash};
-use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
+use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 
 /// A message with a new header.
 #[derive(Clone)]
 pub(super) struct Update {
     pub header: Header,
     pub validators: Vec<Validator>,
-    /// The position of each signer, and its signature.
-    pub votes: Vec<(u64, String)>,
+    pub votes: Vec<Vote>,
+}
+
+#[derive(Clone)]
+pub(super) struct Vote {
+    /// A position in the list of validators.
+    signer: u64,
+    pub signature: String,
+}
+
+impl Vote {
+    /// Returns a vote with the same signature, in the name of `signer`.
+    pub(super) fn with_signer(&self, signer: u64) -> Self {
+        let signature = self.signature.clone();
+        Self { signer, signature }
+    }
+}
+
+/// The decision of a correct light client about a message.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Verdict {
+    Accepted,
+    Refused,
 }
 
 #[derive(Deserialize)]
-struct Verdict {
+struct Answer {
     accepted: bool,
     reason: Option<String>,
 }
@@ -32,7 +53,7 @@ pub(super) struct Relayer {
 }
 
 impl Relayer {
-    pub(super) fn start(trial: &Trial) -> Outcome<Self> {
+    pub(super) fn start(trial: &Trial) -> StageResult<Self> {
         Ok(Self {
             random: Random::new(1),
             trusted: Header::default(),
@@ -48,7 +69,7 @@ impl Relayer {
     }
 
     /// Starts a new chain, and returns its validators.
-    pub(super) fn trust(&mut self, stakes: &[u64]) -> Outcome<Vec<Validator>> {
+    pub(super) fn trust(&mut self, stakes: &[u64]) -> StageResult<Vec<Validator>> {
         let validators = self.validators(stakes);
         self.trusted = Header {
             chain: self.random.between(1, 1000),
@@ -56,7 +77,8 @@ impl Relayer {
             state: random_hash(&mut self.random),
             next_validators: validators_hash(&validators),
         };
-        let (chain, height) = (self.trusted.chain, self.trusted.height);
+
+        let Header { chain, height, .. } = self.trusted;
         self.timeline = vec![format!("trust chain {chain} at height {height}")];
         let message = json!({"message": "trust", "header": self.trusted.to_json()});
         self.program.ask::<Value>(&message)?;
@@ -79,7 +101,10 @@ impl Relayer {
         set: &[Validator],
         signers: &[u64],
     ) -> Update {
-        let vote = |&signer: &u64| (signer, set[signer as usize].sign(&mut self.random, &header));
+        let vote = |&signer: &u64| Vote {
+            signer,
+            signature: set[signer as usize].sign(&mut self.random, &header),
+        };
         Update {
             header,
             validators: set.to_vec(),
@@ -92,37 +117,43 @@ impl Relayer {
         self.signed_by(header, set, &Vec::from_iter(0..set.len() as u64))
     }
 
-    pub(super) fn accepts(&mut self, update: &Update, what: &str, rule: &Rule) -> Outcome<()> {
+    pub(super) fn accepts(&mut self, update: &Update, what: &str, rule: &Rule) -> StageResult<()> {
         self.trusted = update.header;
-        self.update(update, true, what, rule)
+        self.update(update, Verdict::Accepted, what, rule)
     }
 
-    pub(super) fn refuses(&mut self, update: &Update, what: &str, rule: &Rule) -> Outcome<()> {
-        self.update(update, false, what, rule)
+    pub(super) fn refuses(&mut self, update: &Update, what: &str, rule: &Rule) -> StageResult<()> {
+        self.update(update, Verdict::Refused, what, rule)
     }
 
-    fn update(&mut self, update: &Update, is_true: bool, what: &str, rule: &Rule) -> Outcome<()> {
+    fn update(
+        &mut self,
+        update: &Update,
+        expected: Verdict,
+        what: &str,
+        rule: &Rule,
+    ) -> StageResult<()> {
         let Update {
             header,
             validators,
             votes,
         } = update;
-        let vote =
-            |(signer, signature): &(u64, String)| json!({"signer": signer, "signature": signature});
+        let vote = |vote: &Vote| json!({"signer": vote.signer, "signature": vote.signature});
         let message = json!({
             "message": "update",
             "header": header.to_json(),
             "validators": Vec::from_iter(validators.iter().map(Validator::to_json)),
             "votes": Vec::from_iter(votes.iter().map(vote)),
         });
+
         let summary = format!(
             "update of chain {} to height {}, stakes {:?}, signers {:?}",
             header.chain,
             header.height,
             Vec::from_iter(validators.iter().map(|validator| validator.stake)),
-            Vec::from_iter(votes.iter().map(|(signer, _)| signer)),
+            Vec::from_iter(votes.iter().map(|vote| vote.signer)),
         );
-        self.check(&message, &summary, is_true, what, rule)
+        self.check(&message, &summary, expected, what, rule)
     }
 
     /// Sends a message, and checks the verdict. `what` says why the message is true or false.
@@ -130,18 +161,20 @@ impl Relayer {
         &mut self,
         message: &Value,
         summary: &str,
-        is_true: bool,
+        expected: Verdict,
         what: &str,
         rule: &Rule,
-    ) -> Outcome<()> {
-        let verdict: Verdict = self.program.ask(message)?;
+    ) -> StageResult<()> {
+        let is_true = expected == Verdict::Accepted;
+        let answer: Answer = self.program.ask(message)?;
         let word = |is_accepted| if is_accepted { "accepted" } else { "refused" };
-        let got = word(verdict.accepted);
+        let got = word(answer.accepted);
         self.timeline.push(format!("{summary}: {got}"));
-        if verdict.accepted == is_true {
+        if answer.accepted == is_true {
             return Ok(());
         }
-        let reason = verdict.reason.map(|reason| format!(": {reason}"));
+
+        let reason = answer.reason.map(|reason| format!(": {reason}"));
         Err(Stop::from(Failure {
             timeline: self.timeline[self.timeline.len().saturating_sub(8)..].to_vec(),
             commands: vec!["tail -n 1 messages.jsonl".into(), self.program.replay()],

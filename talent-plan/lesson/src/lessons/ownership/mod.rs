@@ -15,7 +15,7 @@ use self::exercises::{
     BUFFER, CACHE, FOLDER, INTERLEAVE, LONGEST, LOOKUP, PAIR, PARALLEL, STACK, SUM, TRANSFER, WORDS,
 };
 use crate::process::last_lines;
-use crate::{Failure, Lesson, Outcome, Process, Rule, Stage, Status, Stop, Trial};
+use crate::{Failure, Lesson, Process, Rule, Stage, StageResult, Status, Stop, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
     name: "ownership",
@@ -68,7 +68,7 @@ struct Exercise {
     rule: Rule,
 }
 
-fn check_all(trial: &Trial, exercises: &[Exercise]) -> Outcome {
+fn check_all(trial: &Trial, exercises: &[Exercise]) -> StageResult {
     for exercise in exercises {
         exercise.compile(trial)?;
         exercise.run(trial)?;
@@ -77,7 +77,7 @@ fn check_all(trial: &Trial, exercises: &[Exercise]) -> Outcome {
 }
 
 impl Exercise {
-    fn compile(&self, trial: &Trial) -> Outcome<()> {
+    fn compile(&self, trial: &Trial) -> StageResult<()> {
         let path = Path::new(trial.program.command().get_program()).join(self.file);
         if !path.is_file() {
             return Err(Stop::CannotTest(format!(
@@ -85,26 +85,31 @@ impl Exercise {
                 path.display()
             )));
         }
-        let (check, main) = (self.check, include_str!("checks/main.rs"));
+
+        let check = self.check;
+        let main = include_str!("checks/main.rs");
         let source = format!("{check}\n{main}\n#[path = {path:?}]\nmod exercise;\n");
         fs::write(trial.directory.join("check.rs"), source)?;
+
         let mut rustc = trial.program.with_environment(Command::new("rustc"));
         rustc.args(RUSTC_OPTIONS.split(' '));
         let output = Process::run(rustc.current_dir(&trial.directory), COMPILE_LIMIT)?;
         if output.status == Status::Code(0) {
             return Ok(());
         }
+
         let first_error = output.stderr.split("\n\n").next().unwrap_or_default();
         Err(self.failure("compiles with our check.rs, which calls it", first_error))
     }
 
-    fn run(&self, trial: &Trial) -> Outcome<()> {
+    fn run(&self, trial: &Trial) -> StageResult<()> {
         let check = Command::new(trial.directory.join("check"));
         let mut check = trial.program.with_environment(check);
         let output = Process::run(check.current_dir(&trial.directory), RUN_LIMIT)?;
         if output.status == Status::Code(0) && output.stdout.ends_with("\npassed\n") {
             return Ok(());
         }
+
         let field = |name| output.stdout.lines().find_map(|it| it.strip_prefix(name));
         if let (Some(expected), Some(got)) = (field("expected: "), field("got: ")) {
             return Err(self.failure(expected, got));

@@ -10,7 +10,7 @@ use simulation::Random;
 
 use super::kzg::{Opening, Setup};
 use super::{Learner, brief, g1, number, parse_number, powers, random_number, small};
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "accumulator",
@@ -101,10 +101,10 @@ pub(super) struct Accumulator {
 impl Accumulator {
     /// Returns a random accumulator that is true.
     fn random(setup: &Setup, random: &mut Random) -> Self {
-        Self::of(&setup.random_opening(random))
+        Self::from_opening(&setup.random_opening(random))
     }
 
-    fn of(opening: &Opening) -> Self {
+    fn from_opening(opening: &Opening) -> Self {
         Self {
             left: opening.commitment - opening.value + opening.point * opening.proof,
             right: opening.proof,
@@ -123,15 +123,23 @@ impl Accumulator {
     }
 
     /// Folds the openings with the challenge of the learner's program.
-    pub(super) fn fold(self, learner: &mut Learner, openings: &[Opening]) -> Outcome<Self> {
+    pub(super) fn fold(self, learner: &mut Learner, openings: &[Opening]) -> StageResult<Self> {
         let r = self.challenge(learner, "Compute the challenge.", openings)?;
-        let weighted = openings.iter().map(Self::of).zip(powers(r).skip(1));
+        let weighted = openings
+            .iter()
+            .map(Self::from_opening)
+            .zip(powers(r).skip(1));
         Ok(weighted.fold(self, |sum, (claim, weight)| {
             sum.plus(claim.left * weight, claim.right * weight)
         }))
     }
 
-    fn challenge(self, learner: &mut Learner, story: &str, openings: &[Opening]) -> Outcome<Fr> {
+    fn challenge(
+        self,
+        learner: &mut Learner,
+        story: &str,
+        openings: &[Opening],
+    ) -> StageResult<Fr> {
         let got = learner.call(story, &self.request("challenge", openings))?;
         // An attacker can guess a short challenge.
         let is_long = |r: &Fr| r.into_bigint().num_bits() > 100;
@@ -157,14 +165,16 @@ fn honest(seed: u64) -> (Setup, Accumulator, [Opening; 3]) {
     (setup, accumulator, openings)
 }
 
-fn defer(trial: &Trial) -> Outcome {
+fn defer(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &DEFER)?;
     let mut expect = |story, opening: Opening| {
         let request = json!({"call": "defer", "opening": opening.json()});
-        learner.expect(story, &request, Accumulator::of(&opening).json())
+        learner.expect(story, &request, Accumulator::from_opening(&opening).json())
     };
+
     let example = Setup::new(Fr::from(5)).open(&small(&[1, 2, 3]), Fr::from(2));
     expect("This is the first opening of the worked example.", example)?;
+
     let (_, _, [opening, ..]) = honest(1);
     expect("The opening is valid.", opening)?;
     for (_, opening) in opening.changed(Fr::ONE) {
@@ -176,7 +186,7 @@ fn defer(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn decide(trial: &Trial) -> Outcome {
+fn decide(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &DECIDE)?;
     for seed in 0..2 {
         let (setup, Accumulator { left, right }, _) = honest(seed);
@@ -198,7 +208,7 @@ fn decide(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn challenge(trial: &Trial) -> Outcome {
+fn challenge(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &CHALLENGE)?;
     let (_, accumulator, openings) = honest(2);
     let r = accumulator.challenge(&mut learner, "Compute the challenge.", &openings)?;
@@ -231,6 +241,7 @@ fn challenge(trial: &Trial) -> Outcome {
         accumulator.plus(Fr::ONE, -Fr::ONE),
         &openings,
     )?;
+
     for index in 0..openings.len() {
         for (name, opening) in openings[index].changed(Fr::ONE) {
             let mut changed = openings;
@@ -242,6 +253,7 @@ fn challenge(trial: &Trial) -> Outcome {
             )?;
         }
     }
+
     let [first, second, third] = openings;
     for ((name, more), (_, less)) in first
         .changed(Fr::ONE)
@@ -258,10 +270,11 @@ fn challenge(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn fold(trial: &Trial) -> Outcome {
+fn fold(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &FOLD)?;
     let (_, old, openings) = honest(3);
     let false_openings = openings[0].changed(Fr::ONE).map(|(_, opening)| opening);
+
     for (story, accumulator, openings) in [
         (
             "Fold one opening into zeros.",
@@ -287,15 +300,17 @@ fn fold(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn chain(trial: &Trial) -> Outcome {
+fn chain(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &CHAIN)?;
     let (setup, start, [a, b, c]) = honest(4);
     let lie = |opening: Opening, error: Fr| Opening {
         value: opening.value + error,
         ..opening
     };
-    let (high, low) = (lie(a, Fr::ONE), lie(b, -Fr::ONE));
+    let high = lie(a, Fr::ONE);
+    let low = lie(b, -Fr::ONE);
     let false_start = start.plus(Fr::ONE, Fr::ZERO);
+
     // A value that is too large by 1 makes the left point too small by its weight times G.
     let mut peek =
         |openings: &[Opening]| start.challenge(&mut learner, "Eve computes a challenge.", openings);
@@ -309,6 +324,7 @@ fn chain(trial: &Trial) -> Outcome {
     };
     expect("All is valid.", start, &[&[a, b], &[], &[c], &[a]], true)?;
     expect("There is no step.", Accumulator::default(), &[], true)?;
+
     let attacks: [(_, _, &[&[Opening]]); 9] = [
         ("The last step is false.", start, &[&[c], &[b, high]]),
         ("The first step is false.", start, &[&[high], &[b], &[c]]),

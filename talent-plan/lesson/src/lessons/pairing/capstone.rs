@@ -11,7 +11,7 @@ use simulation::Random;
 use super::accumulator::Accumulator;
 use super::kzg::{Opening, SIZE, Setup};
 use super::{Learner, dot, g1, lagrange, number, random_number};
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "capstone",
@@ -155,7 +155,9 @@ impl Account {
 
 /// The operator's copy of all accounts.
 #[derive(Clone)]
-struct Ledger(Vec<Account>);
+struct Ledger {
+    accounts: Vec<Account>,
+}
 
 /// A batch, and the openings that the verifier must derive from it.
 struct Batch {
@@ -165,11 +167,11 @@ struct Batch {
 
 impl Ledger {
     fn json(&self) -> Value {
-        self.0.iter().map(Account::json).collect()
+        self.accounts.iter().map(Account::json).collect()
     }
 
     fn commitment(&self, setup: &Setup) -> Fr {
-        let leaves = Vec::from_iter(self.0.iter().map(Account::leaf));
+        let leaves = Vec::from_iter(self.accounts.iter().map(Account::leaf));
         dot(&leaves, &lagrange(leaves.len(), setup.tau))
     }
 
@@ -177,10 +179,10 @@ impl Ledger {
     fn pay(&mut self, payments: &[Payment]) -> Value {
         let apply = |&payment: &Payment| {
             let (sender, receiver, amount) = payment;
-            let transfer = self.0[sender].sign(payment);
-            self.0[sender].nonce += 1;
-            self.0[sender].balance = self.0[sender].balance.wrapping_sub(amount);
-            self.0[receiver].balance = self.0[receiver].balance.wrapping_add(amount);
+            let transfer = self.accounts[sender].sign(payment);
+            self.accounts[sender].nonce += 1;
+            self.accounts[sender].balance = self.accounts[sender].balance.wrapping_sub(amount);
+            self.accounts[receiver].balance = self.accounts[receiver].balance.wrapping_add(amount);
             transfer
         };
         payments.iter().map(apply).collect()
@@ -188,8 +190,12 @@ impl Ledger {
 
     /// Like [`Self::pay`], but returns a batch.
     fn batch(&mut self, setup: &Setup, payments: &[Payment]) -> Batch {
-        let used = BTreeSet::from_iter(payments.iter().flat_map(|payment| [payment.0, payment.1]));
-        let used = Vec::from_iter(used.into_iter().map(|number| self.0[number].clone()));
+        let used = BTreeSet::from_iter(
+            payments
+                .iter()
+                .flat_map(|&(sender, receiver, _)| [sender, receiver]),
+        );
+        let used = Vec::from_iter(used.into_iter().map(|number| self.accounts[number].clone()));
         let commitment = self.commitment(setup);
         let open = |account: &Account| {
             setup.prove(
@@ -199,8 +205,9 @@ impl Ledger {
             )
         };
         let openings = Vec::from_iter(used.iter().map(open));
+
         let json = json!({
-            "accounts": Ledger(used).json(),
+            "accounts": Ledger { accounts: used }.json(),
             "proofs": Value::from_iter(openings.iter().map(|opening| g1(opening.proof))),
             "transfers": self.pay(payments),
         });
@@ -223,9 +230,9 @@ fn genesis() -> (Setup, Value, Ledger) {
             nonce: 1 + random.below(9),
         }
     };
-    let ledger = Ledger(balances.into_iter().enumerate().map(account).collect());
+    let accounts = balances.into_iter().enumerate().map(account).collect();
     let points = lagrange(SIZE, setup.tau).into_iter().map(g1).collect();
-    (setup, points, ledger)
+    (setup, points, Ledger { accounts })
 }
 
 /// Returns the same number as `hash` of the starter.
@@ -233,11 +240,12 @@ fn hash(list: &Value) -> Fr {
     Fr::from_be_bytes_mod_order(&Sha256::digest(list.to_string()))
 }
 
-fn accounts(trial: &Trial) -> Outcome {
+fn accounts(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &ACCOUNTS)?;
     let (setup, _, all) = genesis();
     for count in [1, 2, SIZE] {
-        let ledger = Ledger(all.0[..count].to_vec());
+        let accounts = all.accounts[..count].to_vec();
+        let ledger = Ledger { accounts };
         let request =
             json!({"call": "commit_accounts", "setup": setup.json, "accounts": ledger.json()});
         learner.expect(
@@ -249,17 +257,20 @@ fn accounts(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn signature(trial: &Trial) -> Outcome {
+fn signature(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &SIGNATURE)?;
-    for sender in &genesis().2.0[..2] {
+    let (_, _, ledger) = genesis();
+    for sender in &ledger.accounts[..2] {
         let mut expect = |story: &str, transfer: &Value, is_valid: bool| {
             let request =
                 json!({"call": "is_signed", "sender": sender.json(), "transfer": transfer});
             learner.expect(story, &request, is_valid)
         };
+
         let payment = (sender.number, 2, 3);
         let honest = sender.sign(payment);
         expect("The owner has signed.", &honest, true)?;
+
         for (name, value) in [
             ("sender", json!(5)),
             ("receiver", json!(6)),
@@ -271,6 +282,7 @@ fn signature(trial: &Trial) -> Outcome {
             changed[name] = value;
             expect(&format!("Eve changes `{name}`."), &changed, false)?;
         }
+
         let earlier = Account {
             nonce: sender.nonce - 1,
             ..sender.clone()
@@ -280,6 +292,7 @@ fn signature(trial: &Trial) -> Outcome {
             &earlier.sign(payment),
             false,
         )?;
+
         let eve = Account {
             secret: Fr::from(666),
             ..sender.clone()
@@ -289,7 +302,7 @@ fn signature(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn execute(trial: &Trial) -> Outcome {
+fn execute(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &EXECUTE)?;
     let mut expect = |story, accounts: Value, transfers: Value, after: Option<Value>| {
         let request = json!({"call": "execute", "accounts": accounts, "transfers": transfers});
@@ -297,7 +310,9 @@ fn execute(trial: &Trial) -> Outcome {
     };
     let (_, _, before) = genesis();
     // The positions in this list are not the numbers of the accounts.
-    let part = |ledger: &Ledger| Value::from_iter([1, 2, 7].map(|number| ledger.0[number].json()));
+    let part =
+        |ledger: &Ledger| Value::from_iter([1, 2, 7].map(|number| ledger.accounts[number].json()));
+
     for (story, payments, is_valid) in [
         (
             "Account 1 pays 3 coins to account 2.",
@@ -340,14 +355,16 @@ fn execute(trial: &Trial) -> Outcome {
             is_valid.then(|| part(&after)),
         )?;
     }
-    let transfer = before.0[1].sign((1, 2, 3));
+
+    let transfer = before.accounts[1].sign((1, 2, 3));
     expect(
         "Eve sends one transfer twice.",
         part(&before),
         json!([transfer, transfer]),
         None,
     )?;
-    let stolen = before.0[2].sign((1, 2, 3));
+
+    let stolen = before.accounts[2].sign((1, 2, 3));
     expect(
         "The receiver has signed.",
         part(&before),
@@ -357,7 +374,7 @@ fn execute(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn propose(trial: &Trial) -> Outcome {
+fn propose(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &PROPOSE)?;
     let (setup, _, mut ledger) = genesis();
     let mut expect = |story, payments, is_valid: bool| {
@@ -366,6 +383,7 @@ fn propose(trial: &Trial) -> Outcome {
         let request = json!({"call": "propose", "setup": setup.json, "accounts": before, "transfers": batch["transfers"]});
         learner.expect(story, &request, is_valid.then_some(batch))
     };
+
     for payments in HISTORY {
         expect("The transfers are valid.", payments, true)?;
     }
@@ -373,14 +391,16 @@ fn propose(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn submit(trial: &Trial) -> Outcome {
+fn submit(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &SUBMIT)?;
     let (setup, points, mut ledger) = genesis();
     let state = |ledger: &Ledger, accumulator: Accumulator| json!({"commitment": g1(ledger.commitment(&setup)), "accumulator": accumulator.json()});
     let request = |state: &Value, batch: &Value| json!({"call": "submit", "lagrange": points, "state": state, "batch": batch});
+
     let mut accumulator = Accumulator::default();
     for payments in HISTORY {
-        let (before, batch) = (state(&ledger, accumulator), ledger.batch(&setup, payments));
+        let before = state(&ledger, accumulator);
+        let batch = ledger.batch(&setup, payments);
         accumulator = accumulator.fold(&mut learner, &batch.openings)?;
         learner.expect(
             "The batch is valid.",
@@ -403,6 +423,7 @@ fn submit(trial: &Trial) -> Outcome {
     };
     let mut outside = with(&["accounts", "proofs"], &[0, 1, 1]);
     outside["accounts"][2]["number"] = json!(SIZE);
+
     for (story, batch) in [
         ("Eve leaves out the last proof.", with(&["proofs"], &[0])),
         (
@@ -432,7 +453,7 @@ fn submit(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn settle(trial: &Trial) -> Outcome {
+fn settle(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &SETTLE)?;
     let (setup, points, first) = genesis();
     let start = g1(first.commitment(&setup));
@@ -440,6 +461,7 @@ fn settle(trial: &Trial) -> Outcome {
         let request = json!({"call": "settle", "setup": setup.json, "lagrange": points, "commitment": start, "batches": batches});
         learner.expect(story, &request, after)
     };
+
     let mut ledger = first.clone();
     let [a, b, c, d] = HISTORY.map(|payments| ledger.batch(&setup, payments).json);
     expect(
@@ -447,6 +469,7 @@ fn settle(trial: &Trial) -> Outcome {
         &[&a, &b, &c, &d],
         Some(g1(ledger.commitment(&setup))),
     )?;
+
     expect("There is no batch.", &[], Some(start.clone()))?;
     expect("Eve repeats a batch.", &[&a, &a], None)?;
     expect("Eve swaps two batches.", &[&b, &a], None)?;
@@ -458,10 +481,13 @@ fn settle(trial: &Trial) -> Outcome {
         None,
     )?;
 
-    let (mut rich, mut stolen) = (first.clone(), first.clone());
-    rich.0[4].balance = 100;
+    let mut rich = first.clone();
+    let mut stolen = first.clone();
+    rich.accounts[4].balance = 100;
     let secret = Fr::from(666);
-    (stolen.0[5].secret, stolen.0[5].owner) = (secret, g1(secret));
+    stolen.accounts[5].secret = secret;
+    stolen.accounts[5].owner = g1(secret);
+
     for (story, mut forged, payment) in [
         ("Eve invents a balance.", rich, (4, 0, 100)),
         ("Eve claims to own account 5.", stolen, (5, 0, 1)),
@@ -470,6 +496,7 @@ fn settle(trial: &Trial) -> Outcome {
         lie["proofs"] = first.clone().batch(&setup, &[payment]).json["proofs"].take();
         expect(story, &[&lie], None)?;
     }
+
     // The false proof does not change the commitment, so all later openings are true.
     let mut wrong = a;
     wrong["proofs"][0] = g1(Fr::ONE);

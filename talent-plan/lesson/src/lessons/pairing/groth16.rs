@@ -10,7 +10,7 @@ use super::{
     Learner, dot, evaluate, g1, g2, lagrange, number, numbers, powers, random_number,
     random_numbers, small,
 };
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "groth16",
@@ -105,7 +105,7 @@ const VERIFY: Rule = Rule {
     },
 };
 
-fn interpolate(trial: &Trial) -> Outcome {
+fn interpolate(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &INTERPOLATE)?;
     let mut random = Random::new(1);
     let mut cases = vec![
@@ -114,6 +114,7 @@ fn interpolate(trial: &Trial) -> Outcome {
         (small(&[7]), 3),
     ];
     cases.extend([0, 1, 4, 13].map(|n| (random_numbers(&mut random, n), n)));
+
     for (f, n) in cases {
         let request = json!({"call": "interpolate", "values": numbers(&values(&f, n))});
         learner.expect("Find the polynomial.", &request, numbers(&f))?;
@@ -121,7 +122,7 @@ fn interpolate(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn qap(trial: &Trial) -> Outcome {
+fn qap(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &QAP)?;
     let example = [[-3, 6], [2, 1], [-18, 27]].map(|f| numbers(&small(&f)));
     learner.expect(
@@ -129,6 +130,7 @@ fn qap(trial: &Trial) -> Outcome {
         &System::example().request("polynomials"),
         example,
     )?;
+
     let mut random = Random::new(2);
     for n in [1, 3, 8] {
         // Choose the polynomials first, and fit the coefficients of wire 0 to them.
@@ -140,6 +142,7 @@ fn qap(trial: &Trial) -> Outcome {
                 constraint[column][0] += change;
             }
         }
+
         let expected = polynomials.map(|f| numbers(&f));
         learner.expect(
             "The witness is random, and breaks the constraints.",
@@ -150,14 +153,17 @@ fn qap(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn quotient(trial: &Trial) -> Outcome {
+fn quotient(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &QUOTIENT)?;
     let mut expect = |story, [a, b, c]: [&[Fr]; 3], n: usize, q: Option<&[Fr]>| {
         let request =
             json!({"call": "quotient", "a": numbers(a), "b": numbers(b), "c": numbers(c), "n": n});
         learner.expect(story, &request, q.map(numbers))
     };
-    let (a, b, c) = (small(&[-3, 6]), small(&[2, 1]), small(&[-18, 27]));
+
+    let a = small(&[-3, 6]);
+    let b = small(&[2, 1]);
+    let c = small(&[-18, 27]);
     expect(
         "This is the worked example.",
         [&a, &b, &c],
@@ -183,10 +189,12 @@ fn quotient(trial: &Trial) -> Outcome {
         2,
         None,
     )?;
+
     let mut random = Random::new(3);
     for n in [3, 8] {
         // A = Z + u and C = u B give the quotient B.
-        let (u, b) = (random_number(&mut random), random_numbers(&mut random, n));
+        let u = random_number(&mut random);
+        let b = random_numbers(&mut random, n);
         let mut a = vanishing(n);
         a[0] += u;
         let c = Vec::from_iter(b.iter().map(|k| u * k));
@@ -202,21 +210,23 @@ fn quotient(trial: &Trial) -> Outcome {
 }
 
 /// Checks the proofs with each pair of blinding numbers.
-fn prove(trial: &Trial, rule: &'static Rule, blindings: &[[i64; 2]]) -> Outcome {
+fn prove(trial: &Trial, rule: &'static Rule, blindings: &[[i64; 2]]) -> StageResult {
     let mut learner = Learner::start(trial, rule)?;
     for ceremony in ceremonies() {
         let mut request = json!({"call": "prove", "key": ceremony.proving_key(), "witness": numbers(&ceremony.system.witness)});
         for [r, s] in blindings.iter().map(|pair| pair.map(Fr::from)) {
-            (request["r"], request["s"]) = (number(r), number(s));
+            request["r"] = number(r);
+            request["s"] = number(s);
             learner.expect(ceremony.story, &request, proof_json(ceremony.prove(r, s)))?;
         }
+
         request["witness"][1] = json!("37");
         learner.expect("The witness breaks a constraint.", &request, Value::Null)?;
     }
     Ok(None)
 }
 
-fn verify(trial: &Trial) -> Outcome {
+fn verify(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &VERIFY)?;
     for ceremony in ceremonies() {
         let key = ceremony.verifying_key();
@@ -224,6 +234,7 @@ fn verify(trial: &Trial) -> Outcome {
             let request = json!({"call": "verify_proof", "key": key, "inputs": numbers(inputs), "proof": proof_json(proof)});
             learner.expect(&format!("{} {case}", ceremony.story), &request, is_valid)
         };
+
         let inputs = &ceremony.system.witness[1..ceremony.public];
         let proof @ [a, b, c] = ceremony.prove(Fr::ONE, Fr::from(2));
         expect("The proof is honest.", inputs, proof, true)?;
@@ -237,6 +248,7 @@ fn verify(trial: &Trial) -> Outcome {
             proof,
             false,
         )?;
+
         for index in 0..inputs.len() {
             let mut changed = inputs.to_vec();
             changed[index] += Fr::ONE;
@@ -247,6 +259,7 @@ fn verify(trial: &Trial) -> Outcome {
                 false,
             )?;
         }
+
         if let Some((last, others)) = inputs.split_last() {
             let share = ceremony.wires()[inputs.len()] * last / ceremony.delta;
             expect(
@@ -294,6 +307,7 @@ fn ceremonies() -> [Ceremony; 3] {
             [(); 5].map(|()| random_number(&mut random)),
         )
     };
+
     [
         new(
             "This is the worked example.",
@@ -332,7 +346,8 @@ impl Ceremony {
 
     fn proving_key(&self) -> Value {
         let n = self.system.constraints.len();
-        let (z, wires) = (evaluate(&vanishing(n), self.tau), self.wires());
+        let z = evaluate(&vanishing(n), self.tau);
+        let wires = self.wires();
         let powers = |count| powers(self.tau).take(count);
         json!({
             "constraints": self.system.constraints_json(),
@@ -362,10 +377,8 @@ impl Ceremony {
     /// Returns the numbers of a proof. It solves the verifier's equation for c.
     fn prove(&self, r: Fr, s: Fr) -> [Fr; 3] {
         let [a, b, _] = self.at_tau(&self.system.witness);
-        let (a, b) = (
-            self.alpha + a + r * self.delta,
-            self.beta + b + s * self.delta,
-        );
+        let a = self.alpha + a + r * self.delta;
+        let b = self.beta + b + s * self.delta;
         let public = dot(&self.wires()[..self.public], &self.system.witness);
         [a, b, (a * b - self.alpha * self.beta - public) / self.delta]
     }

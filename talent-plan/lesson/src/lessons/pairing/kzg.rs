@@ -8,7 +8,7 @@ use simulation::Random;
 use super::{
     Learner, evaluate, g1, g2, number, numbers, powers, random_number, random_numbers, small,
 };
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "kzg",
@@ -160,12 +160,17 @@ impl Opening {
 
     /// Returns the name of each field, with a copy in which this field is larger by `change`.
     pub(super) fn changed(self, change: Fr) -> [(&'static str, Self); 4] {
-        let mut copies = ["commitment", "point", "value", "proof"].map(|name| (name, self));
-        copies[0].1.commitment += change;
-        copies[1].1.point += change;
-        copies[2].1.value += change;
-        copies[3].1.proof += change;
-        copies
+        let [mut commitment, mut point, mut value, mut proof] = [self; 4];
+        commitment.commitment += change;
+        point.point += change;
+        value.value += change;
+        proof.proof += change;
+        [
+            ("commitment", commitment),
+            ("point", point),
+            ("value", value),
+            ("proof", proof),
+        ]
     }
 }
 
@@ -185,6 +190,7 @@ fn cases() -> Vec<Case> {
         f: small(&[1, 2, 3]),
         point: Fr::from(2),
     }];
+
     for (story, f, point) in [
         ("The point is 0.", small(&[4, 0, -1, 7]), Fr::ZERO),
         ("The value is 0.", small(&[-9, 0, 1]), Fr::from(3)),
@@ -207,7 +213,7 @@ fn cases() -> Vec<Case> {
     cases
 }
 
-fn values(trial: &Trial) -> Outcome {
+fn values(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &EVALUATE)?;
     for Case {
         story, f, point, ..
@@ -219,7 +225,7 @@ fn values(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn divide(trial: &Trial) -> Outcome {
+fn divide(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &DIVIDE)?;
     for Case {
         story, f, point, ..
@@ -232,7 +238,7 @@ fn divide(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn commit(trial: &Trial) -> Outcome {
+fn commit(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &COMMIT)?;
     for Case {
         story, setup, f, ..
@@ -244,7 +250,7 @@ fn commit(trial: &Trial) -> Outcome {
     refuses_long_polynomial(&mut learner, "commit")
 }
 
-fn open(trial: &Trial) -> Outcome {
+fn open(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &OPEN)?;
     for Case {
         story,
@@ -260,8 +266,9 @@ fn open(trial: &Trial) -> Outcome {
     refuses_long_polynomial(&mut learner, "open")
 }
 
-fn refuses_long_polynomial(learner: &mut Learner, call: &str) -> Outcome {
-    let (setup, f) = (Setup::new(Fr::from(5)), numbers(&[Fr::ONE; SIZE + 1]));
+fn refuses_long_polynomial(learner: &mut Learner, call: &str) -> StageResult {
+    let setup = Setup::new(Fr::from(5));
+    let f = numbers(&[Fr::ONE; SIZE + 1]);
     let request = json!({"call": call, "setup": setup.json, "f": f, "point": "2"});
     learner.expect(
         "The polynomial has 9 coefficients, and the setup 8 powers.",
@@ -271,7 +278,7 @@ fn refuses_long_polynomial(learner: &mut Learner, call: &str) -> Outcome {
     Ok(None)
 }
 
-fn verify(trial: &Trial) -> Outcome {
+fn verify(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &VERIFY)?;
     for Case {
         story,
@@ -286,25 +293,24 @@ fn verify(trial: &Trial) -> Outcome {
             let request = json!({"call": "verify", "setup": setup.json, "opening": opening.json()});
             learner.expect(&format!("{story} {lie}"), &request, is_valid)
         };
+
         let honest = setup.open(&f, point);
         expect("The opening is honest.", honest)?;
         for (name, opening) in honest.changed(Fr::ONE) {
             expect(&format!("Eve changes the {name}."), opening)?;
         }
-        let (value, proof) = (honest.value + Fr::ONE, Fr::ZERO);
-        expect(
-            "Eve sends another value, and zero as its proof.",
-            Opening {
-                value,
-                proof,
-                ..honest
-            },
-        )?;
+
+        let forged = Opening {
+            value: honest.value + Fr::ONE,
+            proof: Fr::ZERO,
+            ..honest
+        };
+        expect("Eve sends another value, and zero as its proof.", forged)?;
     }
     Ok(None)
 }
 
-fn forge(trial: &Trial) -> Outcome {
+fn forge(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &FORGE)?;
     for Case {
         story,

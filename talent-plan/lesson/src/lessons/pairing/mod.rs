@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use simulation::Random;
 
-use crate::{Failure, JsonLines, Lesson, Outcome, Rule, Stop, Trial};
+use crate::{Failure, JsonLines, Lesson, Rule, StageResult, Stop, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[
     proofs::LESSON,
@@ -39,7 +39,7 @@ struct Learner {
 }
 
 impl Learner {
-    fn start(trial: &Trial, rule: &'static Rule) -> Outcome<Self> {
+    fn start(trial: &Trial, rule: &'static Rule) -> StageResult<Self> {
         Ok(Self {
             program: JsonLines::start(trial, "requests")?,
             rule,
@@ -48,7 +48,7 @@ impl Learner {
     }
 
     /// Sends a request, and returns the result. `story` describes the request in a failure.
-    fn call(&mut self, story: &str, request: &Value) -> Outcome<Value> {
+    fn call(&mut self, story: &str, request: &Value) -> StageResult<Value> {
         #[derive(Deserialize)]
         struct Answer {
             result: Value,
@@ -59,6 +59,7 @@ impl Learner {
         for (name, value) in arguments.filter(|(name, _)| *name != "call") {
             self.timeline.push(format!("  {name}: {}", brief(value)));
         }
+
         match self.program.ask::<Answer>(request) {
             Ok(answer) => Ok(answer.result),
             Err(Stop::Failed(mut failure)) => {
@@ -76,11 +77,18 @@ impl Learner {
     }
 
     /// Sends a request, and checks the result.
-    fn expect(&mut self, story: &str, request: &Value, expected: impl Into<Value>) -> Outcome<()> {
-        let (got, expected) = (self.call(story, request)?, expected.into());
+    fn expect(
+        &mut self,
+        story: &str,
+        request: &Value,
+        expected: impl Into<Value>,
+    ) -> StageResult<()> {
+        let got = self.call(story, request)?;
+        let expected = expected.into();
         if got == expected {
             return Ok(());
         }
+
         let (place, expected, got) = first_difference(&expected, &got);
         Err(self.wrong(&format!("result{place} = {}", brief(expected)), &brief(got)))
     }

@@ -8,7 +8,7 @@ use simulation::Random;
 use super::{
     Learner, brief, dot, number, numbers, parse_number, random_number, random_numbers, small,
 };
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "proofs",
@@ -140,13 +140,14 @@ impl System {
     }
 }
 
-fn field(trial: &Trial) -> Outcome {
+fn field(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &FIELD)?;
     let mut random = Random::new(1);
     let mut cases = vec![(38, 12, 97), (0, 5, 97), (1, 1, 2), (5, 0, 97)];
     for prime in [7, 97, 65_537, (1 << 61) - 1, u64::MAX - 58] {
         cases.extend([(); 4].map(|()| (random.below(prime), 1 + random.below(prime - 1), prime)));
     }
+
     for (x, b, prime) in cases {
         let a = (u128::from(x) * u128::from(b) % u128::from(prime)) as u64;
         let request = json!({"call": "divide_mod", "a": a, "b": b, "prime": prime});
@@ -159,17 +160,19 @@ fn field(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn check(trial: &Trial) -> Outcome {
+fn check(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &CHECK)?;
     let mut expect = |story, system: &System, index: Option<usize>| {
         learner.expect(story, &system.request("first_broken"), index)
     };
+
     let mut system = System::example();
     expect("This is the worked example.", &system, None)?;
     system.witness[1] += Fr::ONE;
     expect("The prover claims 37.", &system, Some(1))?;
     system.witness[2] += Fr::ONE;
     expect("Both constraints are broken.", &system, Some(0))?;
+
     let mut random = Random::new(2);
     for count in [0, 1, 7] {
         let mut system = System::random(&mut random, count);
@@ -182,7 +185,7 @@ fn check(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn witness(trial: &Trial) -> Outcome {
+fn witness(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &WITNESS)?;
     for x in inputs() {
         let request = json!({"call": "cubic_witness", "x": number(x)});
@@ -193,7 +196,7 @@ fn witness(trial: &Trial) -> Outcome {
 }
 
 /// Checks that the learner's circuit `name` allows y = `function(x)`, and tries other values of y.
-fn circuit(trial: &Trial, name: &str, function: fn(Fr) -> Fr, rule: &'static Rule) -> Outcome {
+fn circuit(trial: &Trial, name: &str, function: fn(Fr) -> Fr, rule: &'static Rule) -> StageResult {
     let mut learner = Learner::start(trial, rule)?;
     let mut witnesses = Vec::new();
     for x in inputs() {
@@ -206,6 +209,7 @@ fn circuit(trial: &Trial, name: &str, function: fn(Fr) -> Fr, rule: &'static Rul
         };
         witnesses.push(witness);
     }
+
     let request = json!({"call": format!("{name}_constraints")});
     let got = learner.call("Return the constraints.", &request)?;
     let Some(constraints) = parse_constraints(&got) else {
@@ -214,6 +218,7 @@ fn circuit(trial: &Trial, name: &str, function: fn(Fr) -> Fr, rule: &'static Rul
             &brief(&got),
         ));
     };
+
     for witness in witnesses {
         let show = |wires: &[Fr]| format!("the wires [1, y, x, h] = {}", brief(&numbers(wires)));
         if let Some(index) = first_broken(&constraints, &witness) {
@@ -253,6 +258,7 @@ fn roots(f: impl Fn(Fr) -> Fr) -> Vec<Fr> {
     if a == Fr::ZERO {
         return Vec::from_iter(b.inverse().map(|inverse| -c * inverse));
     }
+
     let root = (b * b - Fr::from(4) * a * c).sqrt();
     let both = root.into_iter().flat_map(|root| [root, -root]);
     both.map(|root| (root - b) / a.double()).collect()

@@ -10,7 +10,7 @@ use simulation::history::snapshot::{self, Anomaly, Fate, Transaction};
 
 use super::cluster::{CALL_LIMIT, Cluster, working_network};
 use super::hints;
-use crate::{Outcome, Stop, Trial};
+use crate::{StageResult, Stop, Trial};
 
 /// The keys. The number in a key is its index, which the messages of the checker use.
 const ACCOUNTS: [&str; 4] = ["bob-0", "sue-1", "joe-2", "tom-3"];
@@ -21,6 +21,13 @@ const SEEDS: u64 = 3;
 const DURATION: u64 = 15_000;
 /// The time between the deaths of two clients, in milliseconds.
 const LIFETIME: u64 = 3000;
+
+/// The work of a new transaction.
+#[derive(Clone, Copy, PartialEq)]
+enum Workload {
+    Audit,
+    TransferOrAudit,
+}
 
 /// A transaction that has not ended. It is a transfer if it reads two accounts, and an audit if it
 /// reads all.
@@ -41,26 +48,29 @@ struct Bank<'a> {
     stories: Vec<String>,
 }
 
-pub(super) fn run(trial: &Trial) -> Outcome {
-    let (mut transfers, mut killed) = (0, 0);
+pub(super) fn run(trial: &Trial) -> StageResult {
+    let mut transfers = 0;
+    let mut killed = 0;
     for seed in 1..=SEEDS {
         let mut bank = Bank::open(trial, seed)?;
         bank.run_with_faults()?;
         let is_transfer =
-            |it: &&Transaction| matches!(it.fate, Fate::Committed(_)) && !it.writes.is_empty();
+            |txn: &&Transaction| matches!(txn.fate, Fate::Committed(_)) && !txn.writes.is_empty();
         transfers += bank.history[1..].iter().filter(is_transfer).count();
         killed += bank.cluster.killed();
     }
+
     Ok(Some(format!(
         "{transfers} transfers committed, {killed} clients killed"
     )))
 }
 
 impl<'a> Bank<'a> {
-    fn open(trial: &'a Trial, seed: u64) -> Outcome<Self> {
+    fn open(trial: &'a Trial, seed: u64) -> StageResult<Self> {
         let mut cluster = Cluster::start(trial, hints::OWNER)?;
         cluster.random = Random::new(seed);
         cluster.write("client-1", &ACCOUNTS, &format!("{OPENING_BALANCE} by T0"))?;
+
         let opening = Transaction {
             called: 0,
             fate: Fate::Committed(0),
@@ -77,65 +87,74 @@ impl<'a> Bank<'a> {
         })
     }
 
-    fn run_with_faults(&mut self) -> Outcome<()> {
+    fn run_with_faults(&mut self) -> StageResult<()> {
         let network = &mut self.cluster.network;
-        (network.delay_low_us, network.delay_high_us) = (1000, 20_000);
-        (
-            network.loss,
-            network.duplicate,
-            network.straggle,
-            network.old,
-        ) = (50, 50, 30, 30);
+        network.delay_low_us = 1000;
+        network.delay_high_us = 20_000;
+        network.loss = 50;
+        network.duplicate = 50;
+        network.straggle = 30;
+        network.old = 30;
+
         let mut running = Vec::new();
         for client in 1..=CLIENTS {
-            running.push(self.begin(format!("client-{client}"), false)?);
+            running.push(self.begin(format!("client-{client}"), Workload::TransferOrAudit)?);
         }
+
         while self.cluster.now() < DURATION {
             let has_result = |cluster: &Cluster<'_>| {
                 running
                     .iter()
-                    .any(|it: &Running| !cluster.is_busy(&it.client))
+                    .any(|txn: &Running| !cluster.is_busy(&txn.client))
             };
             self.cluster.run_until(100, has_result)?;
-            for it in &mut running {
-                if let Some(result) = self.cluster.take_result(&it.client) {
-                    if !self.advance(it, &result)? {
-                        *it = self.begin(it.client.clone(), false)?;
+            for txn in &mut running {
+                if let Some(result) = self.cluster.take_result(&txn.client) {
+                    if !self.advance(txn, &result)? {
+                        *txn = self.begin(txn.client.clone(), Workload::TransferOrAudit)?;
                     }
-                } else if it.is_committing()
+                } else if txn.is_committing()
                     && self.cluster.now() > LIFETIME * (self.cluster.killed() as u64 + 1)
                     && self.cluster.random.chance(200)
                 {
-                    self.cluster.kill(&it.client);
-                    self.stories[it.number] += ", killed";
-                    *it =
-                        self.begin(format!("client-{}", CLIENTS + self.cluster.killed()), false)?;
+                    self.cluster.kill(&txn.client);
+                    self.stories[txn.number] += ", killed";
+                    *txn = self.begin(
+                        format!("client-{}", CLIENTS + self.cluster.killed()),
+                        Workload::TransferOrAudit,
+                    )?;
                 }
             }
         }
+
         self.cluster.network = working_network();
         self.cluster.note("the network works again");
         // The last copies of old messages arrive in this time.
         self.cluster.run_for(CALL_LIMIT)?;
+
         let auditor = running[0].client.clone();
-        running.into_iter().try_for_each(|it| self.finish(it))?;
-        let audit = self.begin(auditor, true)?;
+        for txn in running {
+            self.finish(txn)?;
+        }
+        let audit = self.begin(auditor, Workload::Audit)?;
         self.finish(audit)
     }
 
-    fn finish(&mut self, mut it: Running) -> Outcome<()> {
+    fn finish(&mut self, mut txn: Running) -> StageResult<()> {
         loop {
-            let result = self.cluster.finish_call(&it.client)?;
-            if !self.advance(&mut it, &result)? {
+            let result = self.cluster.finish_call(&txn.client)?;
+            if !self.advance(&mut txn, &result)? {
                 return Ok(());
             }
         }
     }
 
-    fn begin(&mut self, client: String, must_audit: bool) -> Outcome<Running> {
-        let (random, count) = (&mut self.cluster.random, ACCOUNTS.len() as u64);
-        let (first, distance) = (random.below(count), random.between(1, count - 1));
-        let offsets = if must_audit || random.chance(250) {
+    fn begin(&mut self, client: String, workload: Workload) -> StageResult<Running> {
+        let random = &mut self.cluster.random;
+        let count = ACCOUNTS.len() as u64;
+        let first = random.below(count);
+        let distance = random.between(1, count - 1);
+        let offsets = if workload == Workload::Audit || random.chance(250) {
             (0..count).collect()
         } else {
             vec![0, distance]
@@ -144,7 +163,9 @@ impl<'a> Bank<'a> {
             .iter()
             .map(|offset| ((first + offset) % count) as usize)
             .collect();
-        let (number, called) = (self.history.len(), self.cluster.now());
+
+        let number = self.history.len();
+        let called = self.cluster.now();
         self.history.push(Transaction {
             called,
             fate: Fate::Unknown,
@@ -153,6 +174,7 @@ impl<'a> Bank<'a> {
         });
         self.stories
             .push(format!("T{number}  {client}  begins at {called} ms"));
+
         self.cluster
             .begin_call(&client, json!({"event": "begin"}))?;
         Ok(Running {
@@ -166,91 +188,94 @@ impl<'a> Bank<'a> {
 
     /// Checks the result of a call, and begins the next call. Returns false if the transaction has
     /// ended.
-    fn advance(&mut self, it: &mut Running, result: &Value) -> Outcome<bool> {
-        let (number, reads) = (it.number, it.accounts.len());
-        if it.is_committing() {
-            let (outcome, now) = (
-                result["outcome"].as_str().unwrap_or_default(),
-                self.cluster.now(),
-            );
+    fn advance(&mut self, txn: &mut Running, result: &Value) -> StageResult<bool> {
+        let number = txn.number;
+        let reads = txn.accounts.len();
+        if txn.is_committing() {
+            let outcome = result["outcome"].as_str().unwrap_or_default();
+            let now = self.cluster.now();
             self.stories[number] += &format!(", {outcome} at {now} ms");
             self.history[number].fate = match outcome {
                 "committed" => Fate::Committed(now),
                 "aborted" => Fate::Aborted,
                 _ => Fate::Unknown,
             };
-            return self.check(it).map(|()| false);
+            self.check(txn)?;
+            return Ok(false);
         }
-        if (1..=reads).contains(&it.step) {
-            self.record_read(it, &result["value"])?;
+
+        if (1..=reads).contains(&txn.step) {
+            self.record_read(txn, &result["value"])?;
         }
-        it.step += 1;
-        let call = if it.step <= reads {
-            json!({"event": "get", "key": ACCOUNTS[it.accounts[it.step - 1]]})
-        } else if it.is_committing() {
+        txn.step += 1;
+
+        let call = if txn.step <= reads {
+            json!({"event": "get", "key": ACCOUNTS[txn.accounts[txn.step - 1]]})
+        } else if txn.is_committing() {
             json!({"event": "commit"})
         } else {
-            let index = it.step - reads - 1;
+            let index = txn.step - reads - 1;
             let amount = [-1, 1][index] * (number as i64 % 9 + 1);
-            let (key, balance) = (ACCOUNTS[it.accounts[index]], it.balances[index] + amount);
+            let key = ACCOUNTS[txn.accounts[index]];
+            let balance = txn.balances[index] + amount;
             let transaction = &mut self.history[number];
             transaction.writes.push(transaction.reads.remove(0));
             self.stories[number] += &format!(", sets {key} = {balance}");
             json!({"event": "set", "key": key, "value": format!("{balance} by T{number}")})
         };
-        self.cluster.begin_call(&it.client, call).map(|()| true)
+        self.cluster.begin_call(&txn.client, call)?;
+        Ok(true)
     }
 
-    fn record_read(&mut self, it: &mut Running, value: &Value) -> Outcome<()> {
-        let account = it.accounts[it.step - 1];
+    fn record_read(&mut self, txn: &mut Running, value: &Value) -> StageResult<()> {
+        let account = txn.accounts[txn.step - 1];
         let parts = value.as_str().and_then(|text| text.split_once(" by T"));
         let parsed =
             parts.and_then(|(balance, writer)| Some((balance.parse().ok()?, writer.parse().ok()?)));
         let Some((balance, writer)) = parsed else {
             let why = "All accounts were opened before this transaction began.";
             return Err(self.cluster.failure(
-                &it.client,
+                &txn.client,
                 "a value that a transaction has set",
                 &value.to_string(),
                 why,
             ));
         };
-        it.balances.push(balance);
-        self.stories[it.number] +=
+
+        txn.balances.push(balance);
+        self.stories[txn.number] +=
             &format!(", reads {} = {balance} by T{writer}", ACCOUNTS[account]);
-        self.history[it.number]
+        self.history[txn.number]
             .reads
             .push((account as u64, Some(writer)));
-        let (total, expected) = (
-            it.balances.iter().sum::<i64>(),
-            OPENING_BALANCE * ACCOUNTS.len() as i64,
-        );
-        if it.balances.len() == ACCOUNTS.len() && total != expected {
-            let (expected, got) = (
-                format!("a total of {expected}"),
-                format!("a total of {total}"),
-            );
-            let writers = self.history[it.number]
+
+        let total = txn.balances.iter().sum::<i64>();
+        let expected = OPENING_BALANCE * ACCOUNTS.len() as i64;
+        if txn.balances.len() == ACCOUNTS.len() && total != expected {
+            let expected = format!("a total of {expected}");
+            let got = format!("a total of {total}");
+            let writers = self.history[txn.number]
                 .reads
                 .iter()
                 .filter_map(|(_, writer)| *writer);
-            let involved = writers.chain([it.number]).collect();
+            let involved = writers.chain([txn.number]).collect();
             return Err(self.failure(
-                it,
+                txn,
                 involved,
                 &expected,
                 &got,
                 "A transfer does not change the total.",
             ));
         }
-        self.check(it)
+        self.check(txn)
     }
 
     /// Checks that snapshot isolation explains all results so far.
-    fn check(&self, it: &Running) -> Outcome<()> {
+    fn check(&self, txn: &Running) -> StageResult<()> {
         let Err(anomaly) = snapshot::check(&self.history) else {
             return Ok(());
         };
+
         let (involved, why) = match &*anomaly {
             Anomaly::NeverWritten { reader, writer, .. }
             | Anomaly::AbortedRead { reader, writer, .. } => (
@@ -268,7 +293,7 @@ impl<'a> Bank<'a> {
             ),
         };
         Err(self.failure(
-            it,
+            txn,
             involved,
             "snapshot isolation",
             &anomaly.to_string(),
@@ -279,7 +304,7 @@ impl<'a> Bank<'a> {
     /// Returns a failure whose timeline shows only the `involved` transactions.
     fn failure(
         &self,
-        it: &Running,
+        txn: &Running,
         mut involved: Vec<usize>,
         expected: &str,
         got: &str,
@@ -287,7 +312,8 @@ impl<'a> Bank<'a> {
     ) -> Stop {
         involved.sort_unstable();
         involved.dedup();
-        let mut stop = self.cluster.failure(&it.client, expected, got, why);
+
+        let mut stop = self.cluster.failure(&txn.client, expected, got, why);
         if let Stop::Failed(failure) = &mut stop {
             failure.timeline = involved
                 .iter()

@@ -9,7 +9,7 @@ use simulation::{Network, Queue, Random, Time};
 
 use super::hints;
 use crate::diagram::{self, Step};
-use crate::{Failure, Hint, JsonLines, Outcome, Stop, Trial};
+use crate::{Failure, Hint, JsonLines, StageResult, Stop, Trial};
 
 /// The time in milliseconds within which a call must return on a working network.
 pub(super) const CALL_LIMIT: u64 = 10_000;
@@ -39,7 +39,7 @@ pub(super) struct Packet {
     sent: Sent,
 }
 
-/// What the network does with the messages of one client.
+/// The treatment that the network gives to the messages of one client.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Action {
     /// It loses one message from or to the client.
@@ -99,7 +99,8 @@ pub(super) struct Cluster<'a> {
 /// Returns a network that delivers each message once, after 5 ms.
 pub(super) fn working_network() -> Network {
     let mut network = Network::default();
-    (network.delay_low_us, network.delay_high_us) = (5000, 5000);
+    network.delay_low_us = 5000;
+    network.delay_high_us = 5000;
     network
 }
 
@@ -108,6 +109,7 @@ pub(super) fn fields(message: &Value) -> String {
     let Some(object) = message.as_object() else {
         return format!("{:.120}", message.to_string());
     };
+
     let kind = ["event", "type", "status"]
         .iter()
         .find(|name| message[name].is_string());
@@ -116,6 +118,7 @@ pub(super) fn fields(message: &Value) -> String {
         .map(str::to_owned)
         .into_iter()
         .collect();
+
     for (name, value) in object {
         if name != "id" && kind.is_none_or(|kind| kind != name) {
             words.push(format!("{name}={value}"));
@@ -138,7 +141,7 @@ fn line(step: &Step) -> String {
 
 impl<'a> Cluster<'a> {
     /// Starts the servers. A client starts at its first call.
-    pub(super) fn start(trial: &'a Trial, hint: Hint) -> Outcome<Self> {
+    pub(super) fn start(trial: &'a Trial, hint: Hint) -> StageResult<Self> {
         let mut cluster = Self {
             trial,
             nodes: BTreeMap::new(),
@@ -158,7 +161,7 @@ impl<'a> Cluster<'a> {
         Ok(cluster)
     }
 
-    fn start_nodes(&mut self, names: &[&str]) -> Outcome<()> {
+    fn start_nodes(&mut self, names: &[&str]) -> StageResult<()> {
         for &name in names {
             let process = JsonLines::start(self.trial, name)?;
             self.nodes.insert(
@@ -171,9 +174,11 @@ impl<'a> Cluster<'a> {
                 },
             );
         }
-        names
-            .iter()
-            .try_for_each(|name| self.handle(name, json!({"event": "start", "id": name})))
+
+        for name in names {
+            self.handle(name, json!({"event": "start", "id": name}))?;
+        }
+        Ok(())
     }
 
     /// Returns the time in milliseconds.
@@ -183,7 +188,8 @@ impl<'a> Cluster<'a> {
 
     /// Begins a scenario. A failure does not show the lines of earlier scenarios.
     pub(super) fn begin_scenario(&mut self, description: &str) {
-        (self.first_line, self.scenario) = (self.timeline.len(), description.into());
+        self.first_line = self.timeline.len();
+        self.scenario = description.into();
     }
 
     /// Adds a line to the timeline that each failure of this scenario shows.
@@ -202,7 +208,9 @@ impl<'a> Cluster<'a> {
     }
 
     fn record_message(&mut self, from: &str, to: &str, message: &Value) {
-        let (from, node, event) = (Some(from.into()), Some(to.into()), fields(message));
+        let from = Some(from.into());
+        let node = Some(to.into());
+        let event = fields(message);
         // A client that waits for a lock repeats the same request and gets the same reply.
         let is_same = |old: &Step| (&old.from, &old.node, &old.event) == (&from, &node, &event);
         self.timeline.push(Step {
@@ -229,13 +237,12 @@ impl<'a> Cluster<'a> {
 
     /// Lets `after` messages of `node` pass, and then begins a fault.
     pub(super) fn plan_fault(&mut self, node: &str, action: Action, after: usize) {
-        let (passed, stopped) = (Vec::new(), Vec::new());
         self.fault = Some(Fault {
             node: node.into(),
             action,
             after,
-            passed,
-            stopped,
+            passed: Vec::new(),
+            stopped: Vec::new(),
         });
     }
 
@@ -249,12 +256,8 @@ impl<'a> Cluster<'a> {
     /// Delivers a second copy of the messages that passed before the fault.
     pub(super) fn repeat_earlier_messages(&mut self) {
         self.note("the network delivers the writer's earlier messages again");
-        for packet in self
-            .fault
-            .iter()
-            .flat_map(|fault| fault.passed.clone())
-            .collect::<Vec<_>>()
-        {
+        let Some(fault) = &self.fault else { return };
+        for packet in fault.passed.clone() {
             self.plan(Time::ZERO, Event::Deliver(packet));
         }
     }
@@ -275,12 +278,13 @@ impl<'a> Cluster<'a> {
     }
 
     /// Gives a call to a client, and does not wait for its result.
-    pub(super) fn begin_call(&mut self, client: &str, call: Value) -> Outcome<()> {
+    pub(super) fn begin_call(&mut self, client: &str, call: Value) -> StageResult<()> {
         if !self.nodes.contains_key(client) {
             self.start_nodes(&[client])?;
         }
         if let Some(node) = self.nodes.get_mut(client) {
-            (node.call, node.result) = (Some(call.clone()), None);
+            node.call = Some(call.clone());
+            node.result = None;
         }
         if call["event"] == "commit" {
             self.record(Some(client), "commit ...".into(), String::new());
@@ -301,7 +305,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Waits for the result of the client's last call.
-    pub(super) fn finish_call(&mut self, client: &str) -> Outcome<Value> {
+    pub(super) fn finish_call(&mut self, client: &str) -> StageResult<Value> {
         self.run_until(CALL_LIMIT, |cluster| !cluster.is_busy(client))?;
         self.take_result(client).ok_or_else(|| {
             let call = self.nodes.get(client).and_then(|node| node.call.as_ref());
@@ -312,13 +316,13 @@ impl<'a> Cluster<'a> {
     }
 
     /// Gives a call to a client, and returns its result.
-    pub(super) fn call(&mut self, client: &str, call: Value) -> Outcome<Value> {
+    pub(super) fn call(&mut self, client: &str, call: Value) -> StageResult<Value> {
         self.begin_call(client, call)?;
         self.finish_call(client)
     }
 
     /// Lets this many milliseconds pass.
-    pub(super) fn run_for(&mut self, milliseconds: u64) -> Outcome<()> {
+    pub(super) fn run_for(&mut self, milliseconds: u64) -> StageResult<()> {
         self.run_until(milliseconds, |_| false)
     }
 
@@ -327,7 +331,7 @@ impl<'a> Cluster<'a> {
         &mut self,
         milliseconds: u64,
         is_done: impl Fn(&Self) -> bool,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         let end = self.now + Time::from_millis(milliseconds);
         while !is_done(self) {
             let is_due = self.queue.next_time().is_some_and(|time| time <= end);
@@ -335,7 +339,9 @@ impl<'a> Cluster<'a> {
                 self.now = end;
                 break;
             };
-            (self.now, self.planned) = (time, self.planned - 1);
+
+            self.now = time;
+            self.planned -= 1;
             match event {
                 Event::Deliver(Packet {
                     from,
@@ -367,24 +373,27 @@ impl<'a> Cluster<'a> {
     }
 
     /// Gives an event to a node, and carries out its answer.
-    fn handle(&mut self, name: &str, mut event: Value) -> Outcome<()> {
+    fn handle(&mut self, name: &str, mut event: Value) -> StageResult<()> {
         let now = self.now();
         event["now"] = now.into();
         let Some(node) = self.nodes.get_mut(name) else {
             return Ok(());
         };
+
         let answer: Answer = match node.process.ask(&event) {
             Ok(answer) => answer,
             Err(Stop::Failed(failure)) => return Err(self.with_timeline(name, *failure)),
             Err(other) => return Err(other),
         };
-        if let Some(wake) = answer
-            .wake
-            .map(|wake| Time::from_millis((wake.ceil() as u64).max(now + 1)))
-            && node.wake.replace(wake) != Some(wake)
-        {
-            self.plan(wake - self.now, Event::Wake(name.into()));
+
+        if let Some(wake) = answer.wake {
+            let wake = Time::from_millis((wake.ceil() as u64).max(now + 1));
+            if node.wake != Some(wake) {
+                node.wake = Some(wake);
+                self.plan(wake - self.now, Event::Wake(name.into()));
+            }
         }
+
         for sent in answer.send.into_iter().flatten() {
             if !self.nodes.contains_key(&sent.to) && !self.dead.contains(&sent.to) {
                 let got = format!("a message to {:?}", sent.to);
@@ -399,6 +408,7 @@ impl<'a> Cluster<'a> {
                 sent,
             });
         }
+
         if self.planned > MOST_PLANNED {
             return Err(self.broke_protocol(
                 name,
@@ -406,12 +416,14 @@ impl<'a> Cluster<'a> {
                 "thousands of messages at the same time",
             ));
         }
-        answer
-            .result
-            .map_or(Ok(()), |result| self.accept_result(name, result.into()))
+
+        match answer.result {
+            Some(result) => self.accept_result(name, result.into()),
+            None => Ok(()),
+        }
     }
 
-    fn accept_result(&mut self, name: &str, result: Value) -> Outcome<()> {
+    fn accept_result(&mut self, name: &str, result: Value) -> StageResult<()> {
         let got = format!("\"result\": {result}");
         let Some(call) = self.nodes.get_mut(name).and_then(|node| node.call.take()) else {
             return Err(self.broke_protocol(
@@ -420,6 +432,7 @@ impl<'a> Cluster<'a> {
                 &got,
             ));
         };
+
         self.record(Some(name), fields(&call), fields(&result));
         let is_outcome = matches!(
             result["outcome"].as_str(),
@@ -432,6 +445,7 @@ impl<'a> Cluster<'a> {
                 &got,
             ));
         }
+
         if let Some(node) = self.nodes.get_mut(name) {
             node.result = Some(result);
         }
@@ -461,6 +475,7 @@ impl<'a> Cluster<'a> {
                 return;
             }
         }
+
         for delay in self.network.arrivals(&mut self.random).0 {
             self.plan(delay, Event::Deliver(packet.clone()));
         }
@@ -484,6 +499,7 @@ impl<'a> Cluster<'a> {
         }
         lines.reverse();
         failure.timeline = lines;
+
         let mut steps = self.timeline[self.first_line..].to_vec();
         let is_own = |step: &&mut Step| step.node.as_deref() == Some(node);
         if let Some(last) = steps.iter_mut().rfind(is_own) {

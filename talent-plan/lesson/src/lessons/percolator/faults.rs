@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::cluster::{Action, CALL_LIMIT, Cluster};
 use super::hints;
 use super::isolation::{ONE as READER, TWO};
-use crate::{Hint, Outcome, Trial};
+use crate::{Hint, StageResult, Trial};
 
 /// The highest number of messages after which a fault begins. A commit of two keys needs about ten.
 const MOST_MESSAGES: usize = 40;
@@ -28,20 +28,23 @@ fn at_each_message(
     cluster: &mut Cluster<'_>,
     action: Action,
     scenario: &str,
-    test: fn(&mut Case<'_, '_>) -> Outcome<()>,
-) -> Outcome<()> {
+    test: fn(&mut Case<'_, '_>) -> StageResult<()>,
+) -> StageResult<()> {
     for after in 0..MOST_MESSAGES {
         for is_reversed in [false, true] {
             // Each case has new keys, so that the locks of earlier cases do not disturb it.
             let number = cluster.now();
-            let (bob, sue) = (format!("bob-{number}"), format!("sue-{number}"));
+            let bob = format!("bob-{number}");
+            let sue = format!("sue-{number}");
             let writer = format!("client-{}", 2 + cluster.killed());
             cluster.begin_scenario("");
             cluster.write(&writer, &[&bob, &sue], "old")?;
+
             cluster.begin_scenario(scenario);
             cluster.note(&format!("{bob} and {sue} are \"old\""));
             cluster.begin(&writer)?;
             cluster.set(&writer, &[&bob, &sue], "new")?;
+
             cluster.plan_fault(&writer, action, after);
             cluster.begin_call(&writer, json!({"event": "commit"}))?;
             cluster.run_until(CALL_LIMIT, Cluster::fault_has_begun)?;
@@ -49,6 +52,7 @@ fn at_each_message(
                 cluster.repair();
                 return cluster.finish_call(&writer).map(drop);
             }
+
             let keys = if is_reversed {
                 [&*sue, &*bob]
             } else {
@@ -66,14 +70,14 @@ fn at_each_message(
 
 impl Case<'_, '_> {
     /// Begins a transaction that reads both keys, and returns their common value.
-    fn read(&mut self) -> Outcome<Value> {
+    fn read(&mut self) -> StageResult<Value> {
         self.cluster.begin(READER)?;
         let first = self.cluster.get(READER, self.keys[0])?;
         self.read_second(first)
     }
 
     /// Checks that the reader's second key has the value of its first key, and returns this value.
-    fn read_second(&mut self, first: Value) -> Outcome<Value> {
+    fn read_second(&mut self, first: Value) -> StageResult<Value> {
         if first != "old" && first != "new" {
             let why = "The key has had only these two values.";
             return Err(self.cluster.failure(
@@ -89,18 +93,18 @@ impl Case<'_, '_> {
     }
 
     /// Checks that the reader still reads `seen`, and ends its transaction.
-    fn read_again(&mut self, seen: &Value) -> Outcome<()> {
+    fn read_again(&mut self, seen: &Value) -> StageResult<()> {
         let why = "A transaction that reads a key twice gets the same value.";
         self.cluster.reads(READER, &self.keys, seen.clone(), why)?;
         self.cluster.commit(READER).map(drop)
     }
 
     /// Waits for the writer's commit, and returns its outcome.
-    fn outcome(&mut self) -> Outcome<Value> {
+    fn outcome(&mut self) -> StageResult<Value> {
         Ok(self.cluster.finish_call(self.writer)?["outcome"].clone())
     }
 
-    fn must_commit(&mut self, why: &str) -> Outcome<Value> {
+    fn must_commit(&mut self, why: &str) -> StageResult<Value> {
         match self.outcome()? {
             outcome if outcome == "committed" => Ok(outcome),
             other => {
@@ -113,7 +117,7 @@ impl Case<'_, '_> {
 
     /// Checks that a new transaction agrees with the writer's outcome, and with the value that an
     /// earlier reader has `seen`.
-    fn check_end(&mut self, outcome: &Value, seen: &Value) -> Outcome<()> {
+    fn check_end(&mut self, outcome: &Value, seen: &Value) -> StageResult<()> {
         let value = self.read()?;
         let (expected, why) = match outcome.as_str() {
             Some("committed") => (
@@ -134,6 +138,7 @@ impl Case<'_, '_> {
                 why,
             ));
         }
+
         if seen == "new" && value != "new" {
             let why = "An earlier transaction has already read the new value.";
             return Err(self
@@ -144,7 +149,7 @@ impl Case<'_, '_> {
     }
 
     /// Checks that a transaction that only writes the keys commits if the application repeats it.
-    fn overwrite(&mut self) -> Outcome<()> {
+    fn overwrite(&mut self) -> StageResult<()> {
         let deadline = self.cluster.now() + CALL_LIMIT;
         // The first attempt after the deadline may only remove the lock, so there is a second one.
         let mut late_attempts = 0;
@@ -153,6 +158,7 @@ impl Case<'_, '_> {
             self.cluster.begin(READER)?;
             self.cluster.set(READER, &self.keys[..1], "newer")?;
             let outcome = self.cluster.commit(READER)?;
+
             if outcome == "committed" {
                 return Ok(());
             }
@@ -175,13 +181,13 @@ fn stage(
     hint: Hint,
     action: Action,
     scenario: &str,
-    test: fn(&mut Case<'_, '_>) -> Outcome<()>,
-) -> Outcome {
+    test: fn(&mut Case<'_, '_>) -> StageResult<()>,
+) -> StageResult {
     at_each_message(&mut Cluster::start(trial, hint)?, action, scenario, test)?;
     Ok(None)
 }
 
-pub(super) fn slow_writer(trial: &Trial) -> Outcome {
+pub(super) fn slow_writer(trial: &Trial) -> StageResult {
     let scenario = "The network delays the writer's messages for 60 ms.";
     // The delay is shorter than the timeout of the starters, because repeated requests belong to
     // the next stage.
@@ -192,7 +198,7 @@ pub(super) fn slow_writer(trial: &Trial) -> Outcome {
 
 /// Reads the keys while the writer's messages are held for `delay_ms`. The writer must still
 /// commit.
-fn read_during_delay(case: &mut Case<'_, '_>, delay_ms: u64) -> Outcome<()> {
+fn read_during_delay(case: &mut Case<'_, '_>, delay_ms: u64) -> StageResult<()> {
     let has_returned = !case.cluster.is_busy(case.writer);
     let end = case.cluster.now() + delay_ms;
     case.cluster.begin(READER)?;
@@ -201,6 +207,7 @@ fn read_during_delay(case: &mut Case<'_, '_>, delay_ms: u64) -> Outcome<()> {
     case.cluster
         .run_for(end.saturating_sub(case.cluster.now()))?;
     case.cluster.repair();
+
     let first = case.cluster.finish_call(READER)?["value"].clone();
     let outcome =
         case.must_commit("The writer is alive, and its locks live for at least 500 ms.")?;
@@ -210,15 +217,17 @@ fn read_during_delay(case: &mut Case<'_, '_>, delay_ms: u64) -> Outcome<()> {
             .cluster
             .failure(READER, "\"new\"", &first.to_string(), why));
     }
+
     let seen = case.read_second(first)?;
     case.read_again(&seen)?;
     case.check_end(&outcome, &seen)
 }
 
-pub(super) fn lost_message(trial: &Trial) -> Outcome {
+pub(super) fn lost_message(trial: &Trial) -> StageResult {
     let scenario = "The network loses one message.";
     let mut cluster = Cluster::start(trial, hints::RETRY)?;
     cluster.begin_scenario(scenario);
+
     // These are the requests and replies of `begin` and `get`.
     for after in 0..4 {
         cluster.plan_fault(READER, Action::LoseOne, after);
@@ -227,12 +236,14 @@ pub(super) fn lost_message(trial: &Trial) -> Outcome {
         cluster.repair();
         cluster.commit(READER)?;
     }
+
     at_each_message(&mut cluster, Action::LoseOne, scenario, |case| {
         let outcome = case.must_commit(
             "The client repeats the request, and the store accepts a repeated request.",
         )?;
         case.check_end(&outcome, &Value::Null)
     })?;
+
     cluster.hint = hints::WAIT;
     let scenario = "The network delays the writer's messages for 300 ms.";
     at_each_message(&mut cluster, Action::Hold, scenario, |case| {
@@ -241,7 +252,7 @@ pub(super) fn lost_message(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn dead_client(trial: &Trial) -> Outcome {
+pub(super) fn dead_client(trial: &Trial) -> StageResult {
     let scenario = "The writer dies during its commit.";
     let mut cluster = Cluster::start(trial, hints::RESOLVE)?;
     at_each_message(&mut cluster, Action::Hold, scenario, |case| {
@@ -249,6 +260,7 @@ pub(super) fn dead_client(trial: &Trial) -> Outcome {
         case.cluster.kill(case.writer);
         case.check_end(&result["outcome"], &Value::Null)
     })?;
+
     at_each_message(&mut cluster, Action::Hold, scenario, |case| {
         case.cluster.kill(case.writer);
         case.overwrite()
@@ -256,7 +268,7 @@ pub(super) fn dead_client(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn outage(trial: &Trial) -> Outcome {
+pub(super) fn outage(trial: &Trial) -> StageResult {
     let mut cluster = Cluster::start(trial, hints::UNKNOWN)?;
     let scenario = "The writer's network fails for 3 s.";
     at_each_message(&mut cluster, Action::LoseAll, scenario, |case| {
@@ -265,6 +277,7 @@ pub(super) fn outage(trial: &Trial) -> Outcome {
         let outcome = case.outcome()?;
         case.check_end(&outcome, &Value::Null)
     })?;
+
     cluster.begin_scenario(
         "The oracle is not reachable for 3 s. `begin` cannot fail, so it must keep trying.",
     );
@@ -277,7 +290,7 @@ pub(super) fn outage(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn late_messages(trial: &Trial) -> Outcome {
+pub(super) fn late_messages(trial: &Trial) -> StageResult {
     let scenario = "The writer seems dead to the reader, but its messages arrive later.";
     stage(trial, hints::LATE, Action::Hold, scenario, |case| {
         let seen = case.read()?;
@@ -292,25 +305,29 @@ pub(super) fn late_messages(trial: &Trial) -> Outcome {
 
 /// Lets a writer die during its commit, and a reader clean up. The `seed` counts the last messages
 /// of the commit that are never sent. Returns the events, and the result of the run.
-pub(in crate::lessons) fn story(trial: &Trial, seed: u64) -> (Vec<String>, Outcome<()>) {
+pub(in crate::lessons) fn story(trial: &Trial, seed: u64) -> (Vec<String>, StageResult<()>) {
     // Two prewrites, a timestamp and two commits.
     const MESSAGES: u64 = 5;
     let mut cluster = match Cluster::start(trial, hints::RESOLVE) {
         Ok(cluster) => cluster,
         Err(stop) => return (Vec::new(), Err(stop)),
     };
-    let (writer, keys) = (TWO, ["sue", "bob"]);
+
+    let writer = TWO;
+    let keys = ["sue", "bob"];
     let mut run = || {
         cluster.write(writer, &keys, "old")?;
         cluster.begin_scenario("The writer dies during its commit.");
         cluster.note("bob and sue are \"old\"");
         cluster.begin(writer)?;
         cluster.set(writer, &keys, "new")?;
+
         let delivered = MESSAGES - 1 - seed.saturating_sub(1) % MESSAGES;
         cluster.plan_fault(writer, Action::Hold, delivered as usize);
         cluster.begin_call(writer, json!({"event": "commit"}))?;
         cluster.run_until(CALL_LIMIT, Cluster::fault_has_begun)?;
         cluster.kill(writer);
+
         let cluster = &mut cluster;
         Case {
             cluster,
@@ -320,6 +337,7 @@ pub(in crate::lessons) fn story(trial: &Trial, seed: u64) -> (Vec<String>, Outco
         .read()
         .map(drop)
     };
+
     let outcome = run();
     (cluster.story(), outcome)
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{Action, Cluster};
 use super::hints;
-use crate::{Outcome, Trial};
+use crate::{StageResult, Trial};
 
 pub(super) const ONE: &str = "client-1";
 pub(super) const TWO: &str = "client-2";
@@ -13,22 +13,22 @@ const NO_CONFLICT: &str = "No other transaction has committed one of its keys si
 
 /// The calls of a client. Each function waits for the result.
 impl Cluster<'_> {
-    pub(super) fn begin(&mut self, client: &str) -> Outcome<()> {
+    pub(super) fn begin(&mut self, client: &str) -> StageResult<()> {
         self.call(client, json!({"event": "begin"})).map(drop)
     }
 
-    pub(super) fn get(&mut self, client: &str, key: &str) -> Outcome<Value> {
+    pub(super) fn get(&mut self, client: &str, key: &str) -> StageResult<Value> {
         Ok(self.call(client, json!({"event": "get", "key": key}))?["value"].clone())
     }
 
-    pub(super) fn set(&mut self, client: &str, keys: &[&str], value: &str) -> Outcome<()> {
+    pub(super) fn set(&mut self, client: &str, keys: &[&str], value: &str) -> StageResult<()> {
         for key in keys {
             self.call(client, json!({"event": "set", "key": key, "value": value}))?;
         }
         Ok(())
     }
 
-    pub(super) fn commit(&mut self, client: &str) -> Outcome<Value> {
+    pub(super) fn commit(&mut self, client: &str) -> StageResult<Value> {
         Ok(self.call(client, json!({"event": "commit"}))?["outcome"].clone())
     }
 
@@ -39,7 +39,7 @@ impl Cluster<'_> {
         keys: &[&str],
         expected: impl Into<Value>,
         why: &str,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         let expected = expected.into();
         for key in keys {
             let got = self.get(client, key)?;
@@ -57,7 +57,7 @@ impl Cluster<'_> {
 
     /// Checks the outcome of a commit. Then it leaves time for messages that the client does not
     /// wait for.
-    fn ends(&mut self, client: &str, expected: &str, why: &str) -> Outcome<()> {
+    fn ends(&mut self, client: &str, expected: &str, why: &str) -> StageResult<()> {
         let got = self.commit(client)?;
         if got != expected {
             return Err(self.failure(client, &format!("{expected:?}"), &got.to_string(), why));
@@ -66,7 +66,7 @@ impl Cluster<'_> {
     }
 
     /// Runs a transaction that sets the keys to `value`, and must commit.
-    pub(super) fn write(&mut self, client: &str, keys: &[&str], value: &str) -> Outcome<()> {
+    pub(super) fn write(&mut self, client: &str, keys: &[&str], value: &str) -> StageResult<()> {
         self.begin(client)?;
         self.set(client, keys, value)?;
         self.ends(client, "committed", NO_CONFLICT)
@@ -74,7 +74,7 @@ impl Cluster<'_> {
 
     /// Begins a scenario in which `bob` and `sue` are "old", and both clients have begun a
     /// transaction.
-    fn two_transactions(&mut self, scenario: &str) -> Outcome<()> {
+    fn two_transactions(&mut self, scenario: &str) -> StageResult<()> {
         self.begin_scenario("");
         self.write(ONE, &["bob", "sue"], "old")?;
         self.begin_scenario(scenario);
@@ -84,7 +84,7 @@ impl Cluster<'_> {
     }
 }
 
-pub(super) fn client(trial: &Trial) -> Outcome {
+pub(super) fn client(trial: &Trial) -> StageResult {
     let mut cluster = Cluster::start(trial, hints::CLIENT)?;
     cluster.begin(ONE)?;
     cluster.reads(
@@ -93,6 +93,7 @@ pub(super) fn client(trial: &Trial) -> Outcome {
         Value::Null,
         "A key that was never written has the value null.",
     )?;
+
     cluster.set(ONE, &["bob"], "first")?;
     cluster.set(ONE, &["bob", "sue", "joe"], "second")?;
     cluster.reads(
@@ -102,6 +103,7 @@ pub(super) fn client(trial: &Trial) -> Outcome {
         "A transaction reads its own last write.",
     )?;
     cluster.ends(ONE, "committed", NO_CONFLICT)?;
+
     let why = "A transaction sees all transactions that were committed before it began.";
     cluster.begin(TWO)?;
     cluster.reads(TWO, &["bob", "sue", "joe"], "second", why)?;
@@ -110,6 +112,7 @@ pub(super) fn client(trial: &Trial) -> Outcome {
         "committed",
         "A transaction without writes always commits.",
     )?;
+
     for (key, other_store) in [("bob", "store-2"), ("sue", "store-1")] {
         cluster.begin_scenario(&format!(
             "The key {key} does not belong to {other_store}, which is not reachable."
@@ -124,7 +127,7 @@ pub(super) fn client(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn snapshot(trial: &Trial) -> Outcome {
+pub(super) fn snapshot(trial: &Trial) -> StageResult {
     let mut cluster = Cluster::start(trial, hints::SNAPSHOT)?;
     let why = "A transaction reads the data as it was when the transaction began.";
     cluster.two_transactions("This scenario tests for a dirty read, and for read skew.")?;
@@ -160,7 +163,7 @@ pub(super) fn snapshot(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn conflicts(trial: &Trial) -> Outcome {
+pub(super) fn conflicts(trial: &Trial) -> StageResult {
     let mut cluster = Cluster::start(trial, hints::CONFLICT)?;
     for (shared, other) in [("bob", "sue"), ("sue", "bob")] {
         cluster.two_transactions(&format!(
@@ -174,6 +177,7 @@ pub(super) fn conflicts(trial: &Trial) -> Outcome {
             "aborted",
             "If two concurrent transactions write the same key, only the first one commits.",
         )?;
+
         let why = "An aborted transaction changes no key, and removes its locks.";
         cluster.scenario = why.into();
         // The client may remove its locks after the call has returned.
@@ -182,13 +186,13 @@ pub(super) fn conflicts(trial: &Trial) -> Outcome {
         cluster.begin(ONE)?;
         cluster.reads(ONE, &[shared], "one", "")?;
         cluster.reads(ONE, &[other], "old", "")?;
-        if let waited @ 300.. = cluster.now() - began {
-            let (got, why) = (
-                format!("{waited} ms"),
-                "The reader has probably waited for such a lock.",
-            );
+        let waited = cluster.now() - began;
+        if waited >= 300 {
+            let got = format!("{waited} ms");
+            let why = "The reader has probably waited for such a lock.";
             return Err(cluster.failure(ONE, "two reads within 300 ms", &got, why));
         }
+
         cluster.set(ONE, &["bob", "sue"], "three")?;
         cluster.ends(ONE, "committed", NO_CONFLICT)?;
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use self::bugs::{Bug, CORRECT, DAMAGE, MERKLE, MODEL, NO_RESULT, ROUND_TRIP, SHRINKING};
 use crate::process::last_lines;
-use crate::{Failure, Lesson, Outcome, Process, Stage, Status, Stop, Trial, quote};
+use crate::{Failure, Lesson, Process, Stage, StageResult, Status, Stop, Trial, quote};
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
     name: "properties",
@@ -72,8 +72,9 @@ const RUN_LIMIT: Duration = Duration::from_secs(120);
 const SHORT: usize = 10;
 
 /// Checks that the property of `stage` accepts the correct component, and fails for each bug.
-fn find_bugs(trial: &Trial, stage: &str, bugs: &[Bug]) -> Outcome {
+fn find_bugs(trial: &Trial, stage: &str, bugs: &[Bug]) -> StageResult {
     let planted = build(trial)?;
+
     // The order is random, so a property cannot recognise the correct component by counting runs.
     let mut versions: Vec<_> = [&CORRECT].into_iter().chain(bugs).enumerate().collect();
     let random = RandomState::new();
@@ -83,6 +84,7 @@ fn find_bugs(trial: &Trial, stage: &str, bugs: &[Bug]) -> Outcome {
         runs.push((index, bug, Run::new(trial, &planted, stage, bug)?));
     }
     runs.sort_by_key(|(index, ..)| *index);
+
     let mut found = String::new();
     for (index, bug, run) in runs {
         match (index, run.line("failed: ")) {
@@ -104,13 +106,14 @@ fn find_bugs(trial: &Trial, stage: &str, bugs: &[Bug]) -> Outcome {
     Ok(Some(found))
 }
 
-fn shrinking(trial: &Trial) -> Outcome {
+fn shrinking(trial: &Trial) -> StageResult {
     let run = Run::new(trial, &build(trial)?, "shrinking", &SHRINKING)?;
     let found = run.line("counterexample: ");
     let length = found.and_then(|text| text.split(' ').next()?.parse().ok());
     if length.is_some_and(|length: usize| length <= SHORT) {
         return Ok(found.map(String::from));
     }
+
     let expected = format!("`counterexample` returns at most {SHORT} operations that show the bug");
     let got = found.or(run.line("failed: "));
     let got = got.unwrap_or("no operations that show the bug");
@@ -118,21 +121,24 @@ fn shrinking(trial: &Trial) -> Outcome {
 }
 
 /// Builds `planted.rs` in the learner's directory `target`. Returns the path of the program.
-fn build(trial: &Trial) -> Outcome<PathBuf> {
+fn build(trial: &Trial) -> StageResult<PathBuf> {
     let mut repository = PathBuf::from(trial.program.command().get_program());
     if !repository.ends_with("Cargo.toml") || !repository.pop() {
         let advice = "this lesson needs its starter; run `lesson new DIR --from properties`";
         return Err(Stop::CannotTest(advice.into()));
     }
+
     let package = repository.join("target/planted");
     fs::create_dir_all(&package)?;
     fs::write(package.join("Cargo.toml"), MANIFEST)?;
     fs::copy(repository.join("Cargo.lock"), package.join("Cargo.lock"))?;
-    let (path, source) = (package.join("planted.rs"), include_str!("planted.rs"));
+    let path = package.join("planted.rs");
+    let source = include_str!("planted.rs");
     // Cargo would compile the file again after each write.
     if !fs::read_to_string(&path).is_ok_and(|old| old == source) {
         fs::write(path, source)?;
     }
+
     let mut cargo = trial.program.with_environment(Command::new("cargo"));
     cargo.args(["build", "--quiet", "--offline", "--target-dir", "target"]);
     cargo.args(["--manifest-path", "target/planted/Cargo.toml"]);
@@ -153,15 +159,17 @@ struct Run {
 }
 
 impl Run {
-    fn new(trial: &Trial, planted: &Path, stage: &str, bug: &Bug) -> Outcome<Self> {
+    fn new(trial: &Trial, planted: &Path, stage: &str, bug: &Bug) -> StageResult<Self> {
         let (name, mut sender) = io::pipe()?;
         writeln!(sender, "{}", bug.name)?;
         drop(sender);
+
         let mut command = trial.program.with_environment(Command::new(planted));
         let variables = ENVIRONMENT.split(' ').filter_map(|it| it.split_once('='));
         command.arg(stage).envs(variables);
         command.current_dir(&trial.directory);
         let output = Process::run_with_input(command.stdin(name), RUN_LIMIT)?;
+
         let planted = quote(&planted.to_string_lossy());
         let run = Self {
             command: format!("echo {} | {ENVIRONMENT} {planted} {stage}", bug.name),

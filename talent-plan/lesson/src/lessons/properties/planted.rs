@@ -14,18 +14,20 @@ fn main() {
     std::io::stdin().read_line(&mut line).expect("a line");
     let bug: Bug = line.leak().trim();
     let new_store = || Box::new(LogStore::new(bug)) as Box<dyn Store>;
+
     // The property panics again for each step of shrinking. Only the last message matters.
     panic::set_hook(Box::new(|_| {}));
     let result = panic::catch_unwind(|| match std::env::args().nth(1).as_deref() {
-        Some("round-trip") => learner::round_trip(&Checksummed(bug)),
-        Some("damage") => learner::damage(&Checksummed(bug)),
+        Some("round-trip") => learner::round_trip(&Checksummed { bug }),
+        Some("damage") => learner::damage(&Checksummed { bug }),
         Some("model") => learner::model(&new_store),
         Some("shrinking") => print_counterexample(bug, learner::counterexample(&new_store)),
-        _ => learner::merkle(&Tree(bug)),
+        _ => learner::merkle(&Tree { bug }),
     });
     let Err(panic) = result else {
         return println!("\npassed");
     };
+
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or(panic.downcast_ref::<&str>().copied());
     // proptest prints the input on many lines, and then its statistics.
@@ -40,14 +42,16 @@ type Bug = &'static str;
 
 /// A record is its kind (1 byte), the lengths of key and value (4 bytes each), the key, the value,
 /// and a checksum of all this (4 bytes).
-struct Checksummed(Bug);
+struct Checksummed {
+    bug: Bug,
+}
 
 const HEADER: usize = 9;
 
 impl Checksummed {
     /// Returns the FNV-1a hash, which changes whenever one byte changes.
     fn checksum(&self, bytes: &[u8]) -> [u8; 4] {
-        let covered = match self.0 {
+        let covered = match self.bug {
             "short-checksum" => bytes.len().min(128),
             "last-byte" => bytes.len() - 1,
             _ => bytes.len(),
@@ -63,13 +67,15 @@ impl Checksummed {
 impl Codec for Checksummed {
     fn encode(&self, Record { key, value }: &Record) -> Vec<u8> {
         let bytes = value.as_deref().unwrap_or_default();
-        let (mut has_value, mut lengths) = (value.is_some(), [key.len(), bytes.len()]);
-        match self.0 {
+        let mut has_value = value.is_some();
+        let mut lengths = [key.len(), bytes.len()];
+        match self.bug {
             "empty-value" => has_value = !bytes.is_empty(),
             "characters" => lengths[0] = key.chars().count(),
             "long-value" => lengths[1] %= 256,
             _ => {}
         }
+
         let [first, second] = lengths.map(|length| (length as u32).to_le_bytes());
         let body = [
             &[has_value.into()][..],
@@ -85,19 +91,22 @@ impl Codec for Checksummed {
     fn decode(&self, bytes: &[u8]) -> Option<(Record, usize)> {
         let length =
             |at: usize| Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?) as usize);
-        let (key_length, value_length) = (length(1)?, length(5)?);
+        let key_length = length(1)?;
+        let value_length = length(5)?;
         let end = HEADER + key_length + value_length;
-        let stored = match self.0 {
+
+        let stored = match self.bug {
             "cut-off" if bytes.len() == end + 3 => &bytes[end..],
             "following-bytes" => bytes.get(end..)?,
             _ => bytes.get(end..end + 4)?,
         };
         let checksum = self.checksum(&bytes[..end]);
-        let is_valid = match self.0 {
+        let is_valid = match self.bug {
             "cut-off" => checksum.starts_with(stored),
             "removal" if bytes[0] == 0 && value_length == 0 => true,
             _ => checksum == stored,
         };
+
         let (key, value) = bytes[HEADER..end].split_at(key_length);
         let record = Record {
             key: String::from_utf8(key.to_vec()).ok()?,
@@ -138,7 +147,7 @@ impl Store for LogStore {
     }
 
     fn remove(&mut self, key: &str) -> bool {
-        let is_in_log = self.log.iter().any(|record| record.0 == key);
+        let is_in_log = self.log.iter().any(|(logged, _)| logged == key);
         let existed = self.values.remove(key).is_some();
         if existed {
             self.append(key, None);
@@ -158,7 +167,8 @@ impl Store for LogStore {
     }
 
     fn restart(&mut self) {
-        (self.values, self.has_new_file) = Default::default();
+        self.values.clear();
+        self.has_new_file = false;
         for (key, value) in self.log.clone() {
             match value {
                 Some(value) => self.values.insert(key, value),
@@ -192,7 +202,9 @@ fn print_counterexample(bug: Bug, operations: Option<Vec<Operation>>) {
 }
 
 /// A binary tree. A node without a right neighbour is paired with 0.
-struct Tree(Bug);
+struct Tree {
+    bug: Bug,
+}
 
 fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
@@ -202,7 +214,7 @@ fn hash(value: impl Hash) -> u64 {
 
 impl Tree {
     fn parent(&self, left: u64, right: u64) -> u64 {
-        match self.0 {
+        match self.bug {
             "sorted-pairs" => hash((left.min(right), left.max(right))),
             _ => hash((left, right)),
         }
@@ -214,11 +226,15 @@ impl Tree {
             index < leaves.len(),
             "the list has no leaf at index {index}"
         );
-        let (mut level, mut proof) = (Vec::from_iter(leaves.iter().map(hash)), Vec::new());
+
+        let mut level = Vec::from_iter(leaves.iter().map(hash));
+        let mut proof = Vec::new();
         while let [_, .., last] = level[..] {
-            let is_short = self.0 == "short-proof" && index ^ 1 == level.len();
-            level.push(if self.0 == "repeated-leaf" { last } else { 0 });
-            proof.extend((!is_short).then_some(level[index ^ 1]));
+            let is_short = self.bug == "short-proof" && index ^ 1 == level.len();
+            level.push(if self.bug == "repeated-leaf" { last } else { 0 });
+            if !is_short {
+                proof.push(level[index ^ 1]);
+            }
             let pairs = level.chunks_exact(2);
             level = pairs.map(|pair| self.parent(pair[0], pair[1])).collect();
             index /= 2;
@@ -229,11 +245,13 @@ impl Tree {
 
 impl Merkle for Tree {
     fn root(&self, leaves: &[u8]) -> u64 {
-        self.climb(leaves, 0).0
+        let (root, _) = self.climb(leaves, 0);
+        root
     }
 
     fn prove(&self, leaves: &[u8], index: usize) -> Vec<u64> {
-        self.climb(leaves, index).1
+        let (_, proof) = self.climb(leaves, index);
+        proof
     }
 
     fn verify(&self, root: u64, mut index: usize, leaf: u8, proof: &[u64]) -> bool {
@@ -245,6 +263,6 @@ impl Merkle for Tree {
             };
             index /= 2;
         }
-        node == root && (index == 0 || self.0 == "large-index")
+        node == root && (index == 0 || self.bug == "large-index")
     }
 }

@@ -9,7 +9,7 @@ use super::Learner;
 use super::given::field::{F, PRIME};
 use super::given::polynomial::Polynomial;
 use super::given::weak::{Evaluation, FEW_ROUNDS, MANY_ROUNDS, Square};
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "fiat-shamir",
@@ -50,7 +50,7 @@ pub(super) const LESSON: Lesson = Lesson {
     ],
 };
 
-fn statement(trial: &Trial) -> Outcome {
+fn statement(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for length in 3..8 {
         let given = false_claim(&mut learner, length);
@@ -71,7 +71,7 @@ fn statement(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn commitment(trial: &Trial) -> Outcome {
+fn commitment(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for length in 3..8 {
         let mut claim = false_claim(&mut learner, length);
@@ -87,7 +87,7 @@ fn commitment(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn grinding(trial: &Trial) -> Outcome {
+fn grinding(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for _ in 0..3 {
         let y = F::GENERATOR * learner.element().pow(2);
@@ -105,14 +105,16 @@ fn grinding(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn ambiguity(trial: &Trial) -> Outcome {
+fn ambiguity(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     let proof: Square = learner.ask(json!({"forge_digits": []}))?;
+
     // Euler's criterion
     if proof.y.pow(PRIME / 2) + F::ONE != F::ZERO {
         let got = format!("y = {:?}, which is a square", proof.y);
         return Err(learner.fail("a false claim", &got, &AMBIGUITY));
     }
+
     check_square(
         &learner,
         &proof,
@@ -122,7 +124,7 @@ fn ambiguity(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn transcript(trial: &Trial) -> Outcome {
+fn transcript(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     let mut seen = HashMap::new();
     for mut steps in histories() {
@@ -131,6 +133,7 @@ fn transcript(trial: &Trial) -> Outcome {
         let challenges: Vec<F> = learner.ask(request.clone())?;
         // A prover and a verifier must compute the same challenges.
         learner.expect(request.clone(), &challenges, &REPEATABLE)?;
+
         let last = challenges.last().copied().unwrap_or(F::ZERO);
         if let Some(other) = seen.insert(last, request) {
             let expected = format!("another last challenge than for {other}");
@@ -143,7 +146,9 @@ fn transcript(trial: &Trial) -> Outcome {
 /// Returns different lists of steps that a careless encoding confuses.
 fn histories() -> Vec<Vec<Value>> {
     let append = |label: &str, values: &[u32]| json!({"append": [label, values]});
-    let (one, two, challenge) = (append("a", &[1]), append("a", &[2]), json!("challenge"));
+    let one = append("a", &[1]);
+    let two = append("a", &[2]);
+    let challenge = json!("challenge");
     let mut histories = vec![
         vec![],
         vec![one.clone()],
@@ -162,6 +167,7 @@ fn histories() -> Vec<Vec<Value>> {
         vec![append("a", &[]), append("", &[])],
         vec![append("a", &[]), append("b", &[])],
     ];
+
     // The bytes of this number are the text "AAAA".
     let letters = u32::from_be_bytes(*b"AAAA");
     let lists: [&[u32]; 10] = [
@@ -177,10 +183,12 @@ fn histories() -> Vec<Vec<Value>> {
         &[letters],
     ];
     histories.extend(lists.map(|values| vec![append("a", values)]));
+
     // A message can imitate the record of a challenge.
     let labels = ["", "b", "a1", "aAAAA", "challenge", "Challenge"];
     histories.extend(labels.map(|label| vec![append(label, &[])]));
     histories.extend([vec![append("b", &[1])], vec![append("a1", &[2])]]);
+
     // A label can imitate what lies between two labels: the length of an empty list, and a
     // separator or a tag.
     let mut separators = Vec::from(["[]", ":;", "=;"].map(String::from));
@@ -195,12 +203,16 @@ fn histories() -> Vec<Vec<Value>> {
 }
 
 /// Changes each number of a claim after the challenge is known, so that the equation holds.
-fn repair(trial: &Trial) -> Outcome {
+fn repair(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     let start = false_claim(&mut learner, 4);
     let x = learner.ask(json!({"challenge": start}))?;
     learner.expect(json!({"challenge": start}), x, &REPEATABLE)?;
-    let error = |claim: &Evaluation| sides(claim, x)[0] - sides(claim, x)[1];
+
+    let error = |claim: &Evaluation| {
+        let [left, right] = sides(claim, x);
+        left - right
+    };
     for index in 0..numbers(&mut start.clone()).len() {
         // The error is linear in each number, so two of its values give its zero.
         let with = |number| {
@@ -208,19 +220,22 @@ fn repair(trial: &Trial) -> Outcome {
             *numbers(&mut claim)[index].1 = number;
             claim
         };
-        let (at_zero, at_one) = (error(&with(F::ZERO)), error(&with(F::ONE)));
+        let at_zero = error(&with(F::ZERO));
+        let at_one = error(&with(F::ONE));
         if at_zero == at_one {
             continue;
         }
+
         let mut forged = with(at_zero / (at_zero - at_one));
         if forged.passes(learner.ask(json!({"challenge": forged}))?) {
-            let name = numbers(&mut forged)[index].0;
+            let (name, _) = numbers(&mut forged)[index];
             let got = format!(
                 "Eve chose a number of `{name}` after she knew the challenge {x:?}, and her false claim passes"
             );
             return Err(learner.fail("a challenge that changes with each number", &got, &REPAIR));
         }
     }
+
     let mut seen = HashMap::from([(x, json!(start))]);
     for claim in similar_claims(&start) {
         let x: F = learner.ask(json!({"challenge": claim}))?;
@@ -238,12 +253,15 @@ fn similar_claims(start: &Evaluation) -> Vec<Evaluation> {
     // The same numbers in the same order, but the first of the quotient moves to the statement.
     let mut moved = start.clone();
     moved.polynomial.0.push(start.point);
-    (moved.point, moved.value) = (start.value, moved.quotient.0.remove(0));
+    moved.point = start.value;
+    moved.value = moved.quotient.0.remove(0);
+
     // Other polynomials with the same values at the point.
     let divisor = Polynomial(vec![F::ZERO - start.point, F::ONE]);
     let mut claims = vec![moved, start.clone(), start.clone()];
     claims[1].polynomial = start.polynomial.clone() + divisor.clone();
     claims[2].quotient = start.quotient.clone() + divisor;
+
     // Two numbers change, but keep their sum.
     for second in 0..numbers(&mut start.clone()).len() {
         for first in 0..second {
@@ -284,7 +302,7 @@ fn sides(claim: &Evaluation, x: F) -> [F; 2] {
     ]
 }
 
-fn check_forgery(learner: &Learner, claim: &Evaluation, x: F, rule: &Rule) -> Outcome<()> {
+fn check_forgery(learner: &Learner, claim: &Evaluation, x: F, rule: &Rule) -> StageResult<()> {
     let got = if claim.polynomial.evaluate(claim.point) == claim.value {
         format!("the value {:?}, which is true", claim.value)
     } else if claim.passes(x) {
@@ -302,10 +320,11 @@ fn check_square(
     proof: &Square,
     (rounds, challenge): (usize, F),
     rule: &Rule,
-) -> Outcome<()> {
+) -> StageResult<()> {
     if proof.passes(rounds, challenge) {
         return Ok(());
     }
+
     let expected = format!(
         "{rounds} rounds with a != 0, and s * s = a for the bit 0 or s * s = a * y for the bit 1"
     );

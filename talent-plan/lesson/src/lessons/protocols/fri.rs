@@ -8,7 +8,7 @@ use super::given::fri as ours;
 use super::given::hash::leaf;
 use super::given::messages::{Challenges, Proof};
 use super::given::polynomial::Polynomial;
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "fri",
@@ -52,20 +52,20 @@ pub(super) const LESSON: Lesson = Lesson {
 /// The size of the first layer and the number of rounds, for each run.
 const RUNS: [(usize, usize); 3] = [(8, 1), (16, 2), (64, 3)];
 
-fn fold(trial: &Trial) -> Outcome {
+fn fold(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for size in [2, 4, 8, 64] {
         // The expected layer comes from the coefficients, not from the learner's formula.
         let coefficients = Vec::from_iter((0..size).map(|_| F::new(learner.random.below(10))));
         let beta = F::new(learner.random.between(2, 9));
-        let folded = Vec::from_iter(coefficients.chunks(2).map(|it| it[0] + beta * it[1]));
+        let folded = Vec::from_iter(coefficients.chunks(2).map(|pair| pair[0] + beta * pair[1]));
         let request = json!({"fold": [evaluate(coefficients, size), beta]});
         learner.expect(request, evaluate(folded, size / 2), &FOLD)?;
     }
     Ok(None)
 }
 
-fn merkle(trial: &Trial) -> Outcome {
+fn merkle(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for size in [2, 1, 4, 16] {
         let layer = learner.elements(size);
@@ -77,7 +77,7 @@ fn merkle(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn prove(trial: &Trial) -> Outcome {
+fn prove(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for sizes in RUNS {
         let run = Run::new(&mut learner, sizes);
@@ -87,7 +87,7 @@ fn prove(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn paths(trial: &Trial) -> Outcome {
+fn paths(trial: &Trial) -> StageResult {
     for_each_run(trial, |learner, run| {
         for (round, query) in run.checks() {
             let half = run.layers[round].len() / 2;
@@ -97,6 +97,7 @@ fn paths(trial: &Trial) -> Outcome {
                 layers[round][index] = learner.element();
                 let mut proof = run.answer(&layers);
                 proof.queries[query][round][side].value = run.layers[round][index];
+
                 let forgery = format!(
                     "queries[{query}][{round}][{side}].value is not leaf {index} of roots[{round}]"
                 );
@@ -107,13 +108,14 @@ fn paths(trial: &Trial) -> Outcome {
     })
 }
 
-fn degree(trial: &Trial) -> Outcome {
+fn degree(trial: &Trial) -> StageResult {
     for_each_run(trial, |learner, run| {
         let Challenges {
             size,
             betas,
             positions,
         } = &run.challenges;
+
         for (round, query) in run.checks() {
             let mut values = run.layers[0].clone();
             values[positions[query]] = learner.element();
@@ -125,10 +127,12 @@ fn degree(trial: &Trial) -> Outcome {
             );
             learner.refuses(run.request(&run.answer(&layers)), &forgery, &FOLDS)?;
         }
+
         let values = evaluate(learner.elements((1 << betas.len()) + 1), *size);
         let proof = ours::prove(&values, &run.challenges);
         let forgery = "the degree is too high by one, so `last` is not constant";
         learner.refuses(run.request(&proof), forgery, &LAST)?;
+
         for index in 0..size >> betas.len() {
             let mut proof = run.answer(&run.layers);
             proof.last[index] = learner.element();
@@ -139,36 +143,45 @@ fn degree(trial: &Trial) -> Outcome {
     })
 }
 
-fn shape(trial: &Trial) -> Outcome {
+fn shape(trial: &Trial) -> StageResult {
     type Change = fn(&mut Proof);
     let changes: [(&str, Change); 9] = [
-        ("the proof has no queries", |it| it.queries.clear()),
-        ("the last query is missing", |it| drop(it.queries.pop())),
-        ("a query has no rounds", |it| it.queries[1].clear()),
-        ("a query lacks its last round", |it| {
-            drop(it.queries[1].pop());
+        ("the proof has no queries", |proof| proof.queries.clear()),
+        ("the last query is missing", |proof| {
+            drop(proof.queries.pop());
         }),
-        ("the first root is missing", |it| _ = it.roots.remove(0)),
-        ("the proof has an extra root", |it| it.roots.push(F::ONE)),
-        ("`last` has only one value", |it| it.last.truncate(1)),
-        ("`last` is empty", |it| it.last.clear()),
+        ("a query has no rounds", |proof| proof.queries[1].clear()),
+        ("a query lacks its last round", |proof| {
+            drop(proof.queries[1].pop());
+        }),
+        ("the first root is missing", |proof| {
+            _ = proof.roots.remove(0);
+        }),
+        ("the proof has an extra root", |proof| {
+            proof.roots.push(F::ONE);
+        }),
+        ("`last` has only one value", |proof| proof.last.truncate(1)),
+        ("`last` is empty", |proof| proof.last.clear()),
         (
             "all paths are empty, so each tree has only one leaf",
-            |it| {
-                let value = it.last[0];
-                it.roots.fill(leaf(value));
-                for opening in it.queries.iter_mut().flatten().flatten() {
-                    (opening.value, opening.path) = (value, Vec::new());
+            |proof| {
+                let value = proof.last[0];
+                proof.roots.fill(leaf(value));
+                for opening in proof.queries.iter_mut().flatten().flatten() {
+                    opening.value = value;
+                    opening.path = Vec::new();
                 }
             },
         ),
     ];
+
     for_each_run(trial, |learner, run| {
-        changes.iter().try_for_each(|(forgery, change)| {
+        for (forgery, change) in changes {
             let mut proof = run.answer(&run.layers);
             change(&mut proof);
-            learner.refuses(run.request(&proof), forgery, &SHAPE)
-        })
+            learner.refuses(run.request(&proof), forgery, &SHAPE)?;
+        }
+        Ok(())
     })
 }
 
@@ -185,6 +198,7 @@ impl Run {
         let positions = vec![1, size - 2, learner.index(1 << rounds) * last];
         let betas = learner.elements(rounds);
         let values = evaluate(learner.elements(1 << rounds), size);
+
         Self {
             layers: ours::layers(&values, &betas),
             challenges: Challenges {
@@ -211,7 +225,10 @@ impl Run {
 }
 
 /// Checks for each run that the verifier accepts the honest proof, and then calls `attack`.
-fn for_each_run(trial: &Trial, attack: impl Fn(&mut Learner, &Run) -> Outcome<()>) -> Outcome {
+fn for_each_run(
+    trial: &Trial,
+    attack: impl Fn(&mut Learner, &Run) -> StageResult<()>,
+) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for sizes in RUNS {
         let run = Run::new(&mut learner, sizes);
@@ -223,7 +240,8 @@ fn for_each_run(trial: &Trial, attack: impl Fn(&mut Learner, &Run) -> Outcome<()
 
 /// Returns the layer of this size for the polynomial with these coefficients.
 fn evaluate(coefficients: Vec<F>, size: usize) -> Vec<F> {
-    let (polynomial, omega) = (Polynomial(coefficients), F::root_of_unity(size));
+    let polynomial = Polynomial(coefficients);
+    let omega = F::root_of_unity(size);
     Vec::from_iter((0..size as u64).map(|i| polynomial.evaluate(omega.pow(i))))
 }
 

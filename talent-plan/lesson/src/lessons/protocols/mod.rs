@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use simulation::Random;
 
 use self::given::field::{F, PRIME};
-use crate::{Failure, JsonLines, Lesson, Outcome, Rule, Stop, Trial};
+use crate::{Failure, JsonLines, Lesson, Rule, StageResult, Stop, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[fiat_shamir::LESSON, plonk::LESSON, fri::LESSON];
 
@@ -25,7 +25,7 @@ struct Learner {
 }
 
 impl Learner {
-    fn start(trial: &Trial) -> Outcome<Self> {
+    fn start(trial: &Trial) -> StageResult<Self> {
         Ok(Self {
             program: JsonLines::start(trial, "requests")?,
             random: Random::new(1),
@@ -46,18 +46,20 @@ impl Learner {
         self.random.below(length as u64) as usize
     }
 
-    fn ask<T: DeserializeOwned>(&mut self, request: Value) -> Outcome<T> {
+    fn ask<T: DeserializeOwned>(&mut self, request: Value) -> StageResult<T> {
         #[derive(Deserialize)]
         struct Line<T> {
             answer: T,
         }
+
         self.request = request;
         Ok(self.program.ask::<Line<T>>(&self.request)?.answer)
     }
 
     /// Checks the answer to a request. A failure shows the first part that differs.
-    fn expect(&mut self, request: Value, expected: impl Serialize, rule: &Rule) -> Outcome<()> {
-        let (expected, got) = (json!(expected), self.ask(request)?);
+    fn expect(&mut self, request: Value, expected: impl Serialize, rule: &Rule) -> StageResult<()> {
+        let expected = json!(expected);
+        let got = self.ask(request)?;
         match difference("answer", &expected, &got) {
             Some((place, expected, got)) => Err(self.fail(
                 &format!("{place} = {expected}"),
@@ -69,7 +71,7 @@ impl Learner {
     }
 
     /// Checks that the learner's verifier accepts the proof in `request`.
-    fn accepts(&mut self, request: Value, rule: &Rule) -> Outcome<()> {
+    fn accepts(&mut self, request: Value, rule: &Rule) -> StageResult<()> {
         if self.ask(request)? {
             return Ok(());
         }
@@ -77,7 +79,7 @@ impl Learner {
     }
 
     /// Checks that the learner's verifier refuses the proof in `request`.
-    fn refuses(&mut self, request: Value, forgery: &str, rule: &Rule) -> Outcome<()> {
+    fn refuses(&mut self, request: Value, forgery: &str, rule: &Rule) -> StageResult<()> {
         if self.ask(request)? {
             return Err(self.fail(&format!("false: {forgery}"), "true", rule));
         }
@@ -90,6 +92,7 @@ impl Learner {
         if request.len() > 400 {
             request = format!("{request:.300} ... (the last line of requests.jsonl)");
         }
+
         Stop::from(Failure {
             timeline: vec![request],
             commands: vec![self.program.replay()],

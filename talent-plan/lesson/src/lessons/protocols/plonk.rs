@@ -7,7 +7,7 @@ use super::given::field::F;
 use super::given::messages::{Openings, Quotients, Wiring};
 use super::given::plonk as ours;
 use super::given::polynomial::Polynomial;
-use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "plonk",
@@ -51,7 +51,7 @@ pub(super) const LESSON: Lesson = Lesson {
 /// The numbers of rows of the tables. The small table comes first, so that a failure is short.
 const ROWS: [usize; 4] = [2, 4, 8, 16];
 
-fn cycles(trial: &Trial) -> Outcome {
+fn cycles(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     let mut cases = vec![
         (6, vec![[1, 4]]),
@@ -64,6 +64,7 @@ fn cycles(trial: &Trial) -> Outcome {
     for rows in ROWS.repeat(5) {
         cases.push((3 * rows, copies(&mut learner, rows)));
     }
+
     for (cells, copies) in cases {
         let sigma: Vec<usize> = learner.ask(json!({"permutation": [cells, copies]}))?;
         let mut sorted = sigma.clone();
@@ -72,8 +73,10 @@ fn cycles(trial: &Trial) -> Outcome {
             let expected = format!("each number from 0 to {} once", cells - 1);
             return Err(learner.fail(&expected, &format!("{sigma:?}"), &CYCLES));
         }
+
         let edges = Vec::from_iter((0..cells).map(|cell| [cell, sigma[cell]]));
-        let (expected, got) = (groups(cells, &copies), groups(cells, &edges));
+        let expected = groups(cells, &copies);
+        let got = groups(cells, &edges);
         if expected != got {
             let expected = format!("one cycle for each of the groups {expected:?}");
             let got = format!("{sigma:?}, whose cycles are the groups {got:?}");
@@ -83,7 +86,7 @@ fn cycles(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn labels(trial: &Trial) -> Outcome {
+fn labels(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for rows in ROWS {
         let sigma = ours::permutation(3 * rows, &copies(&mut learner, rows));
@@ -92,7 +95,7 @@ fn labels(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn product(trial: &Trial) -> Outcome {
+fn product(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for rows in ROWS {
         let honest = table(&mut learner, rows);
@@ -104,23 +107,21 @@ fn product(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn quotients(trial: &Trial) -> Outcome {
+fn quotients(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for rows in ROWS {
         let table = table(&mut learner, rows);
         let z = z(&table);
         let got: Quotients = learner.ask(json!({"quotients": [table, z]}))?;
+
         let expected = ours::quotients(&table, &z);
         for (name, expected, got) in [
             ("start", expected.start, got.start),
             ("step", expected.step, got.step),
         ] {
             // Zeros at the end of the coefficients do not count.
-            if (expected.clone() - got.clone())
-                .0
-                .iter()
-                .any(|&c| c != F::ZERO)
-            {
+            let Polynomial(difference) = expected.clone() - got.clone();
+            if difference.iter().any(|&c| c != F::ZERO) {
                 let [expected, got] = [expected, got].map(|it| format!("{name} = {:?}", it.0));
                 return Err(learner.fail(&expected, &got, &QUOTIENTS));
             }
@@ -129,13 +130,16 @@ fn quotients(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn wiring(trial: &Trial) -> Outcome {
+fn wiring(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for rows in ROWS {
-        let (honest, x) = (table(&mut learner, rows), learner.element());
+        let honest = table(&mut learner, rows);
+        let x = learner.element();
         learner.accepts(proof(&honest, &z(&honest), x), &STEP)?;
+
         for column in 0..3 {
-            let (broken, x) = (changed(&honest, column), learner.element());
+            let broken = changed(&honest, column);
+            let x = learner.element();
             let forgery = format!("the prover changed row 0 of column {column}, but not its copy");
             learner.refuses(proof(&broken, &z(&broken), x), &forgery, &STEP)?;
             let forgery = format!("{forgery}, and claims that Z is 1 in all rows");
@@ -145,11 +149,13 @@ fn wiring(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn zeros(trial: &Trial) -> Outcome {
+fn zeros(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for rows in ROWS {
-        let (honest, x) = (table(&mut learner, rows), learner.element());
+        let honest = table(&mut learner, rows);
+        let x = learner.element();
         learner.accepts(proof(&honest, &z(&honest), x), &START)?;
+
         let request = proof(&changed(&honest, 1), &Polynomial::default(), x);
         learner.refuses(request, "a copy is broken, and Z is 0 in all rows", &START)?;
         let request = proof(&honest, &(z(&honest) * F::new(2).into()), x);
@@ -169,14 +175,18 @@ fn copies(learner: &mut Learner, rows: usize) -> Vec<[usize; 2]> {
 
 /// Returns the sorted groups of cells that `edges` connect.
 fn groups(cells: usize, edges: &[[usize; 2]]) -> Vec<Vec<usize>> {
+    // The lowest cell of a group is its name.
     let mut first = Vec::from_iter(0..cells);
     for &[left, right] in edges {
-        let (low, high) = (first[left].min(first[right]), first[left].max(first[right]));
-        first
-            .iter_mut()
-            .filter(|it| **it == high)
-            .for_each(|it| *it = low);
+        let low = first[left].min(first[right]);
+        let high = first[left].max(first[right]);
+        for name in &mut first {
+            if *name == high {
+                *name = low;
+            }
+        }
     }
+
     let group = |name| Vec::from_iter((0..cells).filter(|&cell| first[cell] == name));
     (0..cells).map(group).filter(|it| !it.is_empty()).collect()
 }
@@ -191,6 +201,7 @@ fn table(learner: &mut Learner, rows: usize) -> Wiring {
             cells[cell] = value;
         }
     }
+
     Wiring {
         values: [0, 1, 2].map(|column| cells[column * rows..][..rows].to_vec()),
         targets: ours::targets(&ours::permutation(3 * rows, &copies)),
@@ -212,7 +223,8 @@ fn z(table: &Wiring) -> Polynomial {
 
 /// Returns a request to verify a proof. If a division has a remainder, the prover drops it.
 fn proof(table: &Wiring, z: &Polynomial, x: F) -> Value {
-    let (rows, quotients) = (table.values[0].len(), ours::quotients(table, z));
+    let rows = table.values[0].len();
+    let quotients = ours::quotients(table, z);
     let open = |column: &Vec<F>| Polynomial::interpolate(column).evaluate(x);
     json!({"verify_wiring": Openings {
         rows,

@@ -9,7 +9,7 @@ use simulation::history::{Call, Operation, Told, Verdict};
 use super::answer::Reply;
 use super::cluster::{Cluster, Due, Source};
 use super::rules;
-use crate::Outcome;
+use crate::StageResult;
 
 /// A client asks the next server after this many milliseconds without a reply.
 const RETRY_MS: u64 = 100;
@@ -58,7 +58,7 @@ impl Request {
     }
 
     /// Returns the meaning of a result, or `None` if it has the wrong type for this request.
-    fn told(&self, result: &Value) -> Option<Told> {
+    fn parse_result(&self, result: &Value) -> Option<Told> {
         match self.call.operation {
             Operation::Set(_) => (result == "OK").then_some(Told::Done),
             Operation::Increment => result.as_i64().map(Told::Number),
@@ -92,7 +92,7 @@ impl Cluster<'_> {
     }
 
     /// Runs until each client has got the replies to `count` more requests.
-    pub(super) fn expect_replies(&mut self, count: u64) -> Outcome<()> {
+    pub(super) fn expect_replies(&mut self, count: u64) -> StageResult<()> {
         let done = |client: &Client| client.number - u64::from(client.waiting.is_some());
         let before: Vec<_> = self.clients.clients.values().map(done).collect();
         let slow = |cluster: &Self| {
@@ -102,6 +102,7 @@ impl Cluster<'_> {
         };
         let seconds = 5 + count;
         self.run_until(seconds * 1000, |cluster| slow(cluster).is_none())?;
+
         let Some((id, number)) = slow(self) else {
             return Ok(());
         };
@@ -111,8 +112,9 @@ impl Cluster<'_> {
     }
 
     /// Gives a server a copy of the only request of a further client, which ignores all replies.
-    pub(super) fn send_single_request(&mut self, server: u64) -> Outcome<()> {
-        let (client, requests) = (CLIENTS + 1, &mut self.clients.requests);
+    pub(super) fn send_single_request(&mut self, server: u64) -> StageResult<()> {
+        let client = CLIENTS + 1;
+        let requests = &mut self.clients.requests;
         let call = Call {
             operation: Operation::Increment,
             called: self.now,
@@ -124,6 +126,7 @@ impl Cluster<'_> {
             call,
         };
         let event = json!({"event": "request", "client": client, "number": 1, "command": request.command()});
+
         if requests.iter().all(|request| request.client != client) {
             requests.push(request);
         }
@@ -145,6 +148,7 @@ impl Cluster<'_> {
         else {
             return;
         };
+
         if client.waiting.is_some() {
             client.server = client.server % servers + 1;
         }
@@ -171,6 +175,7 @@ impl Cluster<'_> {
             });
             requests.len() - 1
         });
+
         let event = json!({"event": "request", "client": id, "number": client.number, "command": requests[position].command()});
         let server = client.server;
         self.transmit(|| Due::Event(server, event.clone()));
@@ -179,28 +184,32 @@ impl Cluster<'_> {
 
     /// Ends the waiting request of a client, and checks its result. Clients ignore replies to other
     /// requests.
-    pub(super) fn receive_reply(&mut self, source: Source, reply: &Reply) -> Outcome<()> {
+    pub(super) fn receive_reply(&mut self, source: Source, reply: &Reply) -> StageResult<()> {
         let Clients { clients, requests } = &mut self.clients;
         let client = clients
             .get_mut(&reply.client)
             .filter(|client| client.number == reply.number);
-        let Some((position, client)) =
-            client.and_then(|client| Some((client.waiting.take()?, client)))
-        else {
+        let Some(client) = client else {
+            return Ok(());
+        };
+        let Some(position) = client.waiting.take() else {
             return Ok(());
         };
         client.server = source.id;
+
         let request = &mut requests[position];
-        let (key, command) = (request.key, request.command());
+        let key = request.key;
+        let command = request.command();
         let mut got = format!(
             "server {} replies {} to {command} of client {}",
             source.id, reply.result, reply.client
         );
-        let Some(told) = request.told(&reply.result) else {
+        let Some(result) = request.parse_result(&reply.result) else {
             let expected = r#""OK" for put, a number for increment, and a number or null for get"#;
             return Err(self.failure(&[source], expected, &got, &rules::REPLY));
         };
-        request.call.returned = Some((self.now, told));
+        request.call.returned = Some((self.now, result));
+
         let mut of_key: Vec<_> = requests
             .iter()
             .filter(|request| request.key == key)
@@ -219,6 +228,7 @@ impl Cluster<'_> {
                 &rules::LINEARIZABLE,
             ));
         }
+
         let pause = self.random.between(20, 200);
         self.set_timer(reply.client, pause);
         Ok(())

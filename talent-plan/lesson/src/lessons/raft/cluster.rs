@@ -13,7 +13,7 @@ use super::rules;
 use super::state_machine::Committed;
 use super::timeline::Timeline;
 use super::{LIMIT, Lab};
-use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial, diagram};
+use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial, diagram};
 
 /// The number of lines of the timeline that a failure shows.
 const SHOWN_LINES: usize = 14;
@@ -95,13 +95,16 @@ pub(super) struct Cluster<'a> {
     pub timeline: Timeline,
     /// The number of messages that the servers have sent.
     pub messages: u64,
-    /// The current second, and the number of events in it.
-    load: (u64, u64),
+    /// The second of the latest event.
+    second: u64,
+    /// The number of events and sent messages in that second.
+    load: u64,
 }
 
 fn good_network() -> Network {
     let mut network = Network::default();
-    (network.delay_low_us, network.delay_high_us) = (2000, 10_000);
+    network.delay_low_us = 2000;
+    network.delay_high_us = 10_000;
     network
 }
 
@@ -122,7 +125,8 @@ impl<'a> Cluster<'a> {
             clients: Clients::default(),
             timeline: Timeline::default(),
             messages: 0,
-            load: (0, 0),
+            second: 0,
+            load: 0,
         }
     }
 
@@ -154,17 +158,20 @@ impl<'a> Cluster<'a> {
     }
 
     /// Starts all servers that are down.
-    pub(super) fn start_all(&mut self) -> Outcome<()> {
+    pub(super) fn start_all(&mut self) -> StageResult<()> {
         let mut down = self.ids();
         down.retain(|&id| self.server(id).process.is_none());
+
         // All processes are created first, so that they load at the same time.
         for &id in &down {
             let start = self.server(id).latest.start + 1;
             let latest = Source { id, start, line: 0 };
             let process = Some(JsonLines::start(self.trial, &latest.name())?);
             let server = self.server_mut(id);
-            (server.process, server.latest) = (process, latest);
+            server.process = process;
+            server.latest = latest;
         }
+
         for id in down {
             let seed = self.random.below(1 << 31);
             let mut event = json!({"event": "start", "id": id, "servers": self.ids(), "seed": seed, "disk": self.server(id).disk});
@@ -202,6 +209,7 @@ impl<'a> Cluster<'a> {
                 group.iter().for_each(|&from| self.network.block(from, to));
             }
         }
+
         let text = match groups.len() {
             1 => "connects all servers".to_owned(),
             _ => format!("splits into the groups {groups:?}"),
@@ -212,11 +220,9 @@ impl<'a> Cluster<'a> {
     /// Lets the network lose, delay and repeat messages.
     pub(super) fn spoil_network(&mut self) {
         self.network = Network::unreliable();
-        (
-            self.network.delay_low_us,
-            self.network.duplicate,
-            self.network.old,
-        ) = (2000, 100, 20);
+        self.network.delay_low_us = 2000;
+        self.network.duplicate = 100;
+        self.network.old = 20;
         self.timeline.note(
             self.now,
             "network",
@@ -225,7 +231,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Repairs the network, and starts all servers.
-    pub(super) fn repair(&mut self) -> Outcome<()> {
+    pub(super) fn repair(&mut self) -> StageResult<()> {
         self.network = good_network();
         self.timeline.note(
             self.now,
@@ -246,12 +252,16 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    pub(super) fn run(&mut self, ms: u64) -> Outcome<()> {
+    pub(super) fn run(&mut self, ms: u64) -> StageResult<()> {
         self.run_until(ms, |_| false).map(drop)
     }
 
     /// Runs until `is_done` holds, but at most for `ms` milliseconds. Returns whether it holds.
-    pub(super) fn run_until(&mut self, ms: u64, is_done: impl Fn(&Self) -> bool) -> Outcome<bool> {
+    pub(super) fn run_until(
+        &mut self,
+        ms: u64,
+        is_done: impl Fn(&Self) -> bool,
+    ) -> StageResult<bool> {
         let end = self.now + ms;
         while !is_done(self) {
             let is_due = self
@@ -262,6 +272,7 @@ impl<'a> Cluster<'a> {
                 self.now = end;
                 return Ok(false);
             };
+
             self.now = at.as_millis() as u64;
             match due {
                 Due::Wake(id) if self.server(id).wake == Some(self.now) => {
@@ -278,29 +289,35 @@ impl<'a> Cluster<'a> {
     }
 
     /// Gives an event to a server, unless the server is down or the sender cannot reach it.
-    pub(super) fn deliver(&mut self, id: u64, mut event: Value) -> Outcome<()> {
-        let (now, from) = (self.now, event["from"].as_u64());
+    pub(super) fn deliver(&mut self, id: u64, mut event: Value) -> StageResult<()> {
+        let now = self.now;
+        let from = event["from"].as_u64();
         let is_blocked = from.is_some_and(|from| self.network.is_blocked(from, id));
         let server = &mut self.servers[id as usize - 1];
         let Some(process) = server.process.as_mut().filter(|_| !is_blocked) else {
             return Ok(());
         };
+
         event["now"] = now.into();
         server.latest.line += 1;
         let source = server.latest;
         let answer: Answer = process
             .ask(&event)
             .map_err(|stop| self.with_timeline(&[source], stop))?;
+
         let server = self.server(id);
         let is_new_state =
             source.line == 1 || (server.role, server.term) != (answer.role, answer.term);
         self.timeline.event(source, &event, &answer, is_new_state);
         self.check_state(source, from, &answer)?;
         self.check_activity(source, &event, &answer)?;
+
         let wake = answer.wake.max(now);
         if self.server_mut(id).wake.replace(wake) != Some(wake) {
             self.plan(wake, Due::Wake(id));
         }
+
+        // The answer takes effect when its write and all earlier writes are on the disk.
         let duration = if answer.write.is_empty() {
             0
         } else {
@@ -313,8 +330,15 @@ impl<'a> Cluster<'a> {
     }
 
     /// Records the role and the term of an answer, and checks the rules of elections.
-    fn check_state(&mut self, source: Source, from: Option<u64>, answer: &Answer) -> Outcome<()> {
-        let (id, term, majority) = (source.id, answer.term, self.servers.len() / 2 + 1);
+    fn check_state(
+        &mut self,
+        source: Source,
+        from: Option<u64>,
+        answer: &Answer,
+    ) -> StageResult<()> {
+        let id = source.id;
+        let term = answer.term;
+        let majority = self.servers.len() / 2 + 1;
         let before = self.server(id).term;
         if term < before {
             let rule = if source.line == 1 {
@@ -325,15 +349,18 @@ impl<'a> Cluster<'a> {
             let got = format!("server {id} is in term {term}");
             return Err(self.failure(&[source], &format!("at least term {before}"), &got, rule));
         }
+
         let server = self.server_mut(id);
         if term > before {
             server.heard.clear();
         }
         server.heard.extend(from);
-        (server.role, server.term) = (answer.role, term);
+        server.role = answer.role;
+        server.term = term;
         if answer.role != Role::Leader {
             return Ok(());
         }
+
         if server.heard.len() + 1 < majority {
             let heard = Vec::from_iter(server.heard.clone());
             let expected =
@@ -343,6 +370,7 @@ impl<'a> Cluster<'a> {
             );
             return Err(self.failure(&[source], &expected, &got, &rules::MAJORITY));
         }
+
         let first = *self.leaders.entry(term).or_insert(id);
         if first != id {
             let got = format!("first server {first}, then server {id}");
@@ -357,7 +385,12 @@ impl<'a> Cluster<'a> {
     }
 
     /// Checks that the simulation can carry out an answer, and that its time advances.
-    fn check_activity(&mut self, source: Source, event: &Value, answer: &Answer) -> Outcome<()> {
+    fn check_activity(
+        &mut self,
+        source: Source,
+        event: &Value,
+        answer: &Answer,
+    ) -> StageResult<()> {
         let peers = self.others(&[source.id]);
         if let Some(sent) = answer.send.iter().find(|sent| !peers.contains(&sent.to)) {
             let got = format!("server {} sends a message to {}", source.id, sent.to);
@@ -368,6 +401,7 @@ impl<'a> Cluster<'a> {
                 &rules::RECEIVER,
             ));
         }
+
         if event["event"] == "wake" && answer.wake <= self.now {
             let got = format!("`wake` is {}", answer.wake);
             return Err(self.failure(
@@ -377,14 +411,14 @@ impl<'a> Cluster<'a> {
                 &rules::WAKE,
             ));
         }
+
         let second = self.now / 1000;
-        let earlier = if self.load.0 == second {
-            self.load.1
-        } else {
-            0
-        };
-        self.load = (second, earlier + 1 + answer.send.len() as u64);
-        if self.load.1 > EVENTS_PER_SECOND {
+        if second != self.second {
+            self.second = second;
+            self.load = 0;
+        }
+        self.load += 1 + answer.send.len() as u64;
+        if self.load > EVENTS_PER_SECOND {
             let expected =
                 format!("at most {EVENTS_PER_SECOND} events and sent messages in one second");
             return Err(self.failure(
@@ -398,15 +432,17 @@ impl<'a> Cluster<'a> {
     }
 
     /// Carries out an answer whose write has finished, unless its process has crashed.
-    fn take_effect(&mut self, source: Source, answer: Answer) -> Outcome<()> {
+    fn take_effect(&mut self, source: Source, answer: Answer) -> StageResult<()> {
         let server = self.server_mut(source.id);
         if server.process.is_none() || server.latest.start != source.start {
             return Ok(());
         }
+
         answer::write(&mut server.disk, &answer.write);
         if !answer.send.is_empty() {
             server.announced_term = answer.term;
         }
+
         for sent in &answer.send {
             self.messages += 1;
             self.transmit(|| {
@@ -416,6 +452,7 @@ impl<'a> Cluster<'a> {
                 )
             });
         }
+
         if self.lab < Lab::Store {
             return self.update_state_machine(source, &answer);
         }
@@ -466,10 +503,12 @@ impl<'a> Cluster<'a> {
         let Stop::Failed(mut failure) = stop else {
             return stop;
         };
+
         let all: String = self.timeline.all().map(|line| line + "\n").collect();
         if let Err(error) = fs::write(self.trial.directory.join("timeline.txt"), all) {
             return error.into();
         }
+
         let mut lines = self.timeline.important();
         lines.drain(..lines.len().saturating_sub(SHOWN_LINES));
         lines.insert(
@@ -480,6 +519,7 @@ impl<'a> Cluster<'a> {
             ),
         );
         failure.timeline = lines;
+
         let steps = self.timeline.steps(sources);
         diagram::write(&self.trial.directory, &steps, &mut failure);
         Stop::Failed(failure)

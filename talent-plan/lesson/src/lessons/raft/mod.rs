@@ -14,7 +14,7 @@ mod script;
 mod state_machine;
 mod timeline;
 
-use crate::{Lesson, Outcome, Stage, Trial};
+use crate::{Lesson, Stage, StageResult, Trial};
 
 /// The field `limit` of lab 3B in bytes.
 const LIMIT: usize = 1000;
@@ -37,7 +37,7 @@ pub(super) fn story(
     lesson: &Lesson,
     trial: &Trial,
     seed: u64,
-) -> Option<(Vec<String>, Outcome<()>)> {
+) -> Option<(Vec<String>, StageResult<()>)> {
     let scenario = match lesson.name {
         "2a" => scenarios::NEW_LEADER,
         "2b" => scenarios::LOST_LEADER,

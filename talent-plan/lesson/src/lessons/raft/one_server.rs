@@ -6,19 +6,20 @@ use serde_json::{Value, json};
 
 use super::answer::{Outgoing, Role, log_size, long_command};
 use super::rules;
+use super::script::Vote::{Granted, Refused};
 use super::script::{Script, acknowledgement, append, last_index, vote};
 use super::{LARGEST_LOG, LIMIT};
-use crate::{Outcome, Rule, Trial};
+use crate::{Rule, StageResult, Trial};
 
 /// The index and the term of the last entry of an empty log.
 const EMPTY: (u64, u64) = (0, 0);
 
-pub(super) fn follower(trial: &Trial) -> Outcome {
+pub(super) fn follower(trial: &Trial) -> StageResult {
     Script::start(trial, 3)?.expect_state(Role::Follower, 0, &rules::START)?;
     Ok(None)
 }
 
-pub(super) fn candidate(trial: &Trial) -> Outcome {
+pub(super) fn candidate(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     for term in [1, 2] {
         server.time_out()?;
@@ -33,30 +34,37 @@ pub(super) fn candidate(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn votes(trial: &Trial) -> Outcome {
+pub(super) fn votes(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
-    server.expect_vote(2, 1, EMPTY, true, &rules::GRANT)?;
-    server.expect_vote(3, 1, EMPTY, false, &rules::ONE_VOTE)?;
-    server.expect_vote(2, 1, EMPTY, true, &rules::GRANT)?;
-    server.expect_vote(3, 5, EMPTY, true, &rules::GRANT)?;
-    server.expect_vote(3, 4, EMPTY, false, &rules::OLDER_TERM)?;
+    server.expect_vote(2, 1, EMPTY, Granted, &rules::GRANT)?;
+    server.expect_vote(3, 1, EMPTY, Refused, &rules::ONE_VOTE)?;
+    server.expect_vote(2, 1, EMPTY, Granted, &rules::GRANT)?;
+    server.expect_vote(3, 5, EMPTY, Granted, &rules::GRANT)?;
+    server.expect_vote(3, 4, EMPTY, Refused, &rules::OLDER_TERM)?;
     server.time_out()?;
-    server.expect_vote(3, 6, EMPTY, false, &rules::ONE_VOTE)?;
+    server.expect_vote(3, 6, EMPTY, Refused, &rules::ONE_VOTE)?;
     Ok(None)
 }
 
-pub(super) fn leader(trial: &Trial) -> Outcome {
+pub(super) fn leader(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 5)?;
     server.time_out()?;
     server.time_out()?;
-    for (from, term, granted) in [(2, 2, true), (2, 2, true), (3, 2, false), (4, 1, true)] {
-        server.receive(from, &vote(term, granted))?;
+    for (from, term, decision) in [
+        (2, 2, Granted),
+        (2, 2, Granted),
+        (3, 2, Refused),
+        (4, 1, Granted),
+    ] {
+        server.receive(from, &vote(term, decision))?;
         server.expect_state(Role::Candidate, 2, &rules::MAJORITY)?;
     }
+
     let is_reply = |sent: &&Outgoing| sent.message["type"] != "RequestVote";
     let replies = json!(Vec::from_iter(server.sent.iter().filter(is_reply)));
     server.expect_field("send", &json!([]), &replies, &rules::OLD_REPLY)?;
-    server.receive(5, &vote(2, true))?;
+
+    server.receive(5, &vote(2, Granted))?;
     server.expect_state(Role::Leader, 2, &rules::MAJORITY)?;
     for _ in 0..3 {
         for peer in 2..=5 {
@@ -66,24 +74,27 @@ pub(super) fn leader(trial: &Trial) -> Outcome {
                 &rules::HEARTBEAT,
             )?;
         }
-        let (wake, now) = (server.answer.wake, server.now);
+
+        let wake = server.answer.wake;
+        let now = server.now;
         let expected = format!("`wake` at most 150 ms after {now}");
         let got = format!("`wake` is {wake}");
         server.expect(wake <= now + 150, &expected, &got, &rules::HEARTBEAT)?;
         server.wait(150, |_| false)?;
     }
     drop(server);
+
     // Half of the servers are not a majority.
     let mut server = Script::start(trial, 4)?;
     server.time_out()?;
     for (from, role) in [(2, Role::Candidate), (3, Role::Leader)] {
-        server.receive(from, &vote(1, true))?;
+        server.receive(from, &vote(1, Granted))?;
         server.expect_state(role, 1, &rules::MAJORITY)?;
     }
     Ok(None)
 }
 
-pub(super) fn step_down(trial: &Trial) -> Outcome {
+pub(super) fn step_down(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     let reply = |term: u64, success| json!({"type": "AppendEntriesReply", "term": term, "success": success});
     server.time_out()?;
@@ -94,22 +105,25 @@ pub(super) fn step_down(trial: &Trial) -> Outcome {
         server.wait(100, |_| false)?;
         server.expect_state(Role::Follower, 1, &rules::FOLLOW)?;
     }
-    server.expect_vote(3, 1, EMPTY, false, &rules::ONE_VOTE)?;
+    server.expect_vote(3, 1, EMPTY, Refused, &rules::ONE_VOTE)?;
+
     server.elect()?;
     server.receive(2, &append(1, EMPTY, &[], 0))?;
     server.expect_state(Role::Leader, 2, &rules::OLDER_TERM)?;
     server.expect_sent(2, &reply(2, false), &rules::OLDER_TERM)?;
+
     let mut refusal = reply(3, false);
     refusal["matchIndex"] = 0.into();
     server.receive(3, &refusal)?;
     server.expect_state(Role::Follower, 3, &rules::NEWER_TERM)?;
+
     server.elect()?;
-    server.receive(3, &vote(5, false))?;
+    server.receive(3, &vote(5, Refused))?;
     server.expect_state(Role::Follower, 5, &rules::NEWER_TERM)?;
     Ok(None)
 }
 
-pub(super) fn timer(trial: &Trial) -> Outcome {
+pub(super) fn timer(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     let mut timeouts = BTreeSet::new();
     for _ in 0..10 {
@@ -124,11 +138,12 @@ pub(super) fn timer(trial: &Trial) -> Outcome {
         &got,
         &rules::TIMER,
     )?;
+
     // The server has voted for itself, so it refuses both requests.
     let term = server.answer.term;
     for _ in 0..11 {
         server.receive(2, &append(1, EMPTY, &[], 0))?;
-        server.expect_vote(3, server.answer.term, EMPTY, false, &rules::ONE_VOTE)?;
+        server.expect_vote(3, server.answer.term, EMPTY, Refused, &rules::ONE_VOTE)?;
         server.wait(100, |_| false)?;
     }
     let has_timed_out = server.answer.term > term;
@@ -138,26 +153,29 @@ pub(super) fn timer(trial: &Trial) -> Outcome {
         "none",
         &rules::TIMER,
     )?;
+
     server.elect()?;
     let term = server.answer.term + 1;
-    server.receive(2, &vote(term, false))?;
-    let (now, wake) = (server.now, server.answer.wake);
+    server.receive(2, &vote(term, Refused))?;
+    let now = server.now;
+    let wake = server.answer.wake;
     server.wait(100, |_| false)?;
     let expected = format!(
         "a new election timeout of more than 100 ms when it stops being the leader at {now}"
     );
     let got = format!("`wake` was {wake}, and it started an election");
     server.expect(server.answer.term == term, &expected, &got, &rules::TIMER)?;
+
     // Each vote postpones the server's own election. Its log may have an entry by now.
     for term in term + 1..=term + 11 {
-        server.expect_vote(3, term, (1, term - 1), true, &rules::GRANT)?;
+        server.expect_vote(3, term, (1, term - 1), Granted, &rules::GRANT)?;
         server.wait(100, |_| false)?;
         server.expect_state(Role::Follower, term, &rules::TIMER)?;
     }
     Ok(None)
 }
 
-pub(super) fn entries(trial: &Trial) -> Outcome {
+pub(super) fn entries(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     server.expect_accepted(
         &append(1, EMPTY, &[(1, "a"), (1, "b")], 0),
@@ -171,6 +189,7 @@ pub(super) fn entries(trial: &Trial) -> Outcome {
         server.expect_accepted(&append(1, (3, 1), &[], 3), 3, &rules::APPEND)?;
         server.expect_applied(2, applied, &rules::APPLY)?;
     }
+
     // The messages are still heartbeats.
     for _ in 0..12 {
         server.wait(100, |_| false)?;
@@ -181,7 +200,7 @@ pub(super) fn entries(trial: &Trial) -> Outcome {
 }
 
 /// Starts a follower whose log has three entries of term 1 that are not committed.
-fn with_three_entries(trial: &Trial) -> Outcome<Script<'_>> {
+fn with_three_entries(trial: &Trial) -> StageResult<Script<'_>> {
     let mut server = Script::start(trial, 3)?;
     server.expect_accepted(
         &append(1, EMPTY, &[(1, "a"), (1, "b"), (1, "c")], 0),
@@ -191,51 +210,58 @@ fn with_three_entries(trial: &Trial) -> Outcome<Script<'_>> {
     Ok(server)
 }
 
-pub(super) fn conflicts(trial: &Trial) -> Outcome {
+pub(super) fn conflicts(trial: &Trial) -> StageResult {
     let mut server = with_three_entries(trial)?;
     server.expect_refused(&append(1, (4, 1), &[(1, "e")], 0), &rules::PREVIOUS)?;
+
     // An earlier, shorter message arrives late.
     server.expect_accepted(&append(1, EMPTY, &[(1, "a")], 0), 1, &rules::APPEND)?;
     server.expect_accepted(&append(1, (3, 1), &[], 0), 3, &rules::CONFLICT)?;
+
     server.expect_refused(&append(2, (3, 2), &[], 0), &rules::PREVIOUS)?;
     // A follower may remove the conflicting entry 3 when it refuses. Entry 2 is still there.
     server.expect_accepted(&append(2, (1, 1), &[], 2), 1, &rules::APPEND)?;
     server.expect_applied(1, &["a"], &rules::LEADER_COMMIT)?;
+
     server.expect_accepted(&append(2, (1, 1), &[(2, "x")], 2), 2, &rules::CONFLICT)?;
     server.expect_applied(2, &["x"], &rules::CONFLICT)?;
     server.expect_refused(&append(2, (3, 1), &[], 2), &rules::CONFLICT)?;
     Ok(None)
 }
 
-pub(super) fn up_to_date(trial: &Trial) -> Outcome {
+pub(super) fn up_to_date(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     server.expect_accepted(
         &append(2, EMPTY, &[(1, "a"), (2, "b"), (2, "c")], 0),
         3,
         &rules::APPEND,
     )?;
+
     let candidates = [
-        ((2, 2), false),
-        ((9, 1), false),
-        ((3, 2), true),
-        ((2, 3), true),
+        ((2, 2), Refused),
+        ((9, 1), Refused),
+        ((3, 2), Granted),
+        ((2, 3), Granted),
     ];
-    for (term, (last, granted)) in (3..).zip(candidates) {
-        server.expect_vote(3, term, last, granted, &rules::UP_TO_DATE)?;
+    for (term, (last, decision)) in (3..).zip(candidates) {
+        server.expect_vote(3, term, last, decision, &rules::UP_TO_DATE)?;
     }
+
     // A good log does not earn a second vote in the same term.
-    server.expect_vote(2, 6, (9, 5), false, &rules::ONE_VOTE)?;
+    server.expect_vote(2, 6, (9, 5), Refused, &rules::ONE_VOTE)?;
+
     server.time_out()?;
     let request = json!({"type": "RequestVote", "lastLogIndex": 3, "lastLogTerm": 2});
     server.expect_sent(2, &request, &rules::UP_TO_DATE)?;
     Ok(None)
 }
 
-pub(super) fn commit(trial: &Trial) -> Outcome {
+pub(super) fn commit(trial: &Trial) -> StageResult {
     let mut server = with_three_entries(trial)?;
     server.elect()?;
     server.event(json!({"event": "propose", "command": "d"}))?;
     server.expect_applied(1, &[], &rules::COMMIT)?;
+
     let has_command = |sent: &Outgoing| {
         let last = sent.message["entries"]
             .as_array()
@@ -253,8 +279,10 @@ pub(super) fn commit(trial: &Trial) -> Outcome {
         &json!(server.sent).to_string(),
         &rules::REPLICATE,
     )?;
+
     server.receive(3, &acknowledgement(&json!(2), 3))?;
     server.expect_applied(1, &[], &rules::FIGURE_8)?;
+
     server.receive(2, &acknowledgement(&json!(2), index))?;
     let mut commands = vec![json!("a"), json!("b"), json!("c"), json!("d")];
     if index == 5 {
@@ -268,22 +296,25 @@ pub(super) fn commit(trial: &Trial) -> Outcome {
         &json!(server.answer.apply),
         &rules::COMMIT,
     )?;
+
     // An earlier reply arrives late.
     server.receive(2, &acknowledgement(&json!(2), 3))?;
     server.next_message(|sent| sent.to == 2)?;
     let heartbeat = json!({"type": "AppendEntries", "prevLogIndex": index});
     server.expect_sent(2, &heartbeat, &rules::CONFIRMED)?;
     drop(server);
+
     fills_empty_log(trial)?;
     leads_twice(trial)
 }
 
 /// Checks that a leader goes back to the first entry for a follower that has none.
-fn fills_empty_log(trial: &Trial) -> Outcome<()> {
+fn fills_empty_log(trial: &Trial) -> StageResult<()> {
     let mut server = with_three_entries(trial)?;
     server.elect()?;
     let refusal =
         json!({"type": "AppendEntriesReply", "term": 2, "success": false, "matchIndex": 0});
+
     // A leader may go back by only one entry for each refusal.
     for _ in 0..6 {
         let message = server.next_message(|sent| sent.to == 3)?;
@@ -292,6 +323,7 @@ fn fills_empty_log(trial: &Trial) -> Outcome<()> {
         }
         server.receive(3, &refusal)?;
     }
+
     server.next_message(|sent| sent.to == 3)?;
     let from_the_start = json!({"type": "AppendEntries", "prevLogIndex": 0});
     server.expect_sent(3, &from_the_start, &rules::GO_BACK)
@@ -299,7 +331,7 @@ fn fills_empty_log(trial: &Trial) -> Outcome<()> {
 
 /// Checks that a leader of five servers does not count the copies that it has heard of in an
 /// earlier term.
-fn leads_twice(trial: &Trial) -> Outcome {
+fn leads_twice(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 5)?;
     server.elect()?;
     for command in ["a", "b"] {
@@ -307,6 +339,7 @@ fn leads_twice(trial: &Trial) -> Outcome {
     }
     server.receive(2, &acknowledgement(&json!(1), 2))?;
     server.expect_applied(1, &[], &rules::COMMIT)?;
+
     server.expect_accepted(&append(2, EMPTY, &[(2, "x")], 0), 1, &rules::CONFLICT)?;
     server.elect()?;
     server.event(json!({"event": "propose", "command": "c"}))?;
@@ -317,28 +350,31 @@ fn leads_twice(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn saved_vote(trial: &Trial) -> Outcome {
+pub(super) fn saved_vote(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     // The term rises first, so that the vote is the only change of its answer.
     server.receive(3, &append(4, EMPTY, &[], 0))?;
     server.restart()?;
     server.expect_state(Role::Follower, 4, &rules::SAVE_VOTE)?;
-    server.expect_vote(3, 4, EMPTY, true, &rules::GRANT)?;
+
+    server.expect_vote(3, 4, EMPTY, Granted, &rules::GRANT)?;
     server.restart()?;
     server.expect_state(Role::Follower, 4, &rules::SAVE_VOTE)?;
-    server.expect_vote(2, 4, EMPTY, false, &rules::SAVE_VOTE)?;
+    server.expect_vote(2, 4, EMPTY, Refused, &rules::SAVE_VOTE)?;
+
     server.time_out()?;
     server.restart()?;
     server.expect_state(Role::Follower, 5, &rules::SAVE_VOTE)?;
-    server.expect_vote(2, 5, EMPTY, false, &rules::SAVE_VOTE)?;
+    server.expect_vote(2, 5, EMPTY, Refused, &rules::SAVE_VOTE)?;
     Ok(None)
 }
 
-pub(super) fn saved_log(trial: &Trial) -> Outcome {
+pub(super) fn saved_log(trial: &Trial) -> StageResult {
     let mut server = with_three_entries(trial)?;
     server.restart()?;
     server.expect_accepted(&append(1, (3, 1), &[], 1), 3, &rules::SAVE_LOG)?;
     server.expect_applied(1, &["a"], &rules::SAVE_LOG)?;
+
     server.expect_accepted(&append(2, (1, 1), &[(2, "x")], 1), 2, &rules::CONFLICT)?;
     server.restart()?;
     let applied_at_start = server.answer.apply.len();
@@ -347,6 +383,7 @@ pub(super) fn saved_log(trial: &Trial) -> Outcome {
     // A server that stores its commit index may apply the first entry at once.
     let skipped = applied_at_start.min(1);
     server.expect_applied(1 + skipped as u64, &["a", "x"][skipped..], &rules::SAVE_LOG)?;
+
     // The server leads and crashes. Then the replies to its messages arrive.
     server.elect()?;
     server.event(json!({"event": "propose", "command": "y"}))?;
@@ -356,11 +393,11 @@ pub(super) fn saved_log(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-fn expect_installed(server: &Script<'_>, wanted: &Value, rule: &Rule) -> Outcome<()> {
+fn expect_installed(server: &Script<'_>, wanted: &Value, rule: &Rule) -> StageResult<()> {
     server.expect_field("install", wanted, &json!(server.answer.install), rule)
 }
 
-pub(super) fn compact(trial: &Trial) -> Outcome {
+pub(super) fn compact(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     let command = long_command("a");
     server.expect_accepted(
@@ -369,6 +406,7 @@ pub(super) fn compact(trial: &Trial) -> Outcome {
         &rules::APPEND,
     )?;
     server.expect_accepted(&append(1, (10, 1), &[(1, "b")], 10), 11, &rules::APPEND)?;
+
     server.event(json!({"event": "snapshot", "index": 10, "state": "ten"}))?;
     let size = log_size(&server.disk);
     let got = format!(
@@ -381,10 +419,12 @@ pub(super) fn compact(trial: &Trial) -> Outcome {
         &got,
         &rules::COMPACT,
     )?;
+
     server.expect_accepted(&append(1, (10, 1), &[], 10), 10, &rules::AFTER_SNAPSHOT)?;
     // A late message begins inside the snapshot. The server may accept or refuse it.
     server.receive(2, &append(1, (8, 1), &[(1, &command)], 9))?;
     server.expect_applied(1, &[], &rules::APPLY)?;
+
     server.restart()?;
     expect_installed(
         &server,
@@ -398,29 +438,33 @@ pub(super) fn compact(trial: &Trial) -> Outcome {
 
 /// Returns an `InstallSnapshot`. `last` is the index and the term of its last entry.
 fn snapshot(term: u64, last: (u64, u64), data: &str) -> Value {
-    json!({"type": "InstallSnapshot", "term": term, "lastIncludedIndex": last.0, "lastIncludedTerm": last.1, "data": data})
+    let (last_index, last_term) = last;
+    json!({"type": "InstallSnapshot", "term": term, "lastIncludedIndex": last_index, "lastIncludedTerm": last_term, "data": data})
 }
 
-pub(super) fn install(trial: &Trial) -> Outcome {
+pub(super) fn install(trial: &Trial) -> StageResult {
     snapshot_beyond_the_log(trial)?;
     snapshot_inside_the_log(trial)
 }
 
-fn snapshot_inside_the_log(trial: &Trial) -> Outcome {
+fn snapshot_inside_the_log(trial: &Trial) -> StageResult {
     let mut server = with_three_entries(trial)?;
     server.expect_accepted(&snapshot(1, (1, 1), "one"), 1, &rules::INSTALL)?;
     server.expect_accepted(&append(1, (3, 1), &[], 0), 3, &rules::LATER_ENTRIES)?;
+
     server.expect_accepted(&snapshot(2, (2, 2), "two"), 2, &rules::INSTALL)?;
-    server.expect_vote(3, 3, (3, 1), false, &rules::LATER_ENTRIES)?;
+    server.expect_vote(3, 3, (3, 1), Refused, &rules::LATER_ENTRIES)?;
+
     server.receive(2, &snapshot(2, (9, 2), "nine"))?;
     expect_installed(&server, &Value::Null, &rules::OLDER_TERM)?;
+
     server.time_out()?;
     server.expect_accepted(&snapshot(4, (9, 2), "nine"), 9, &rules::INSTALL)?;
     server.expect_state(Role::Follower, 4, &rules::SNAPSHOT_AS_HEARTBEAT)?;
     Ok(None)
 }
 
-fn snapshot_beyond_the_log(trial: &Trial) -> Outcome {
+fn snapshot_beyond_the_log(trial: &Trial) -> StageResult {
     let mut server = with_three_entries(trial)?;
     server.expect_accepted(&append(1, (3, 1), &[], 1), 3, &rules::APPEND)?;
     let snapshot = snapshot(2, (20, 2), "twenty");
@@ -430,6 +474,7 @@ fn snapshot_beyond_the_log(trial: &Trial) -> Outcome {
         &json!({"index": 20, "state": "twenty"}),
         &rules::INSTALL,
     )?;
+
     // The state machine has taken this snapshot before it got the leader's.
     server.event(json!({"event": "snapshot", "index": 1, "state": "one"}))?;
     server.expect_accepted(
@@ -438,6 +483,7 @@ fn snapshot_beyond_the_log(trial: &Trial) -> Outcome {
         &rules::AFTER_SNAPSHOT,
     )?;
     server.expect_applied(21, &["x"], &rules::APPLY)?;
+
     server.receive(2, &snapshot)?;
     expect_installed(&server, &Value::Null, &rules::INSTALL)?;
     server.expect_accepted(&append(2, (21, 2), &[], 21), 21, &rules::INSTALL)?;
@@ -451,16 +497,18 @@ fn expect_result(
     command: &Value,
     result: &Value,
     rule: &Rule,
-) -> Outcome<()> {
+) -> StageResult<()> {
     server.event(
         json!({"event": "request", "client": client, "number": number, "command": command}),
     )?;
+
     let wanted = json!({"client": client, "number": number, "result": result});
     // After a restart, the leader may also reply to earlier requests.
     let reply = |server: &Script<'_>| {
         let mut replies = server.answer.reply.iter();
         json!(replies.rfind(|reply| (reply.client, reply.number) == (client, number)))
     };
+
     for _ in 0..10 {
         if !reply(server).is_null() {
             break;
@@ -478,7 +526,7 @@ fn expect_result(
     server.expect_field("reply", &wanted, &reply(server), rule)
 }
 
-pub(super) fn requests(trial: &Trial) -> Outcome {
+pub(super) fn requests(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     server.elect()?;
     expect_result(
@@ -502,6 +550,7 @@ pub(super) fn requests(trial: &Trial) -> Outcome {
         &json!(1),
         &rules::REPLY,
     )?;
+
     server.event(
         json!({"event": "request", "client": 2, "number": 2, "command": ["put", "y", 20]}),
     )?;
@@ -514,7 +563,7 @@ pub(super) fn requests(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn repeated(trial: &Trial) -> Outcome {
+pub(super) fn repeated(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     server.elect()?;
     for (request, result) in [((1, 1), 1), ((2, 1), 2), ((1, 1), 1), ((1, 2), 3)] {
@@ -526,6 +575,7 @@ pub(super) fn repeated(trial: &Trial) -> Outcome {
             &rules::ONCE,
         )?;
     }
+
     // A copy of an earlier request arrives late.
     server.event(
         json!({"event": "request", "client": 1, "number": 1, "command": ["increment", "x"]}),
@@ -537,6 +587,7 @@ pub(super) fn repeated(trial: &Trial) -> Outcome {
         &json!(4),
         &rules::ONCE,
     )?;
+
     // A second execution of the first `put` would undo the other client's.
     for (request, command, result) in [
         ((1, 3), json!(["put", "y", 10]), json!("OK")),
@@ -551,7 +602,7 @@ pub(super) fn repeated(trial: &Trial) -> Outcome {
 
 /// Starts a leader with a limit for its log. Client 2 increments `x` once, and then client 1 does
 /// so 250 times.
-fn after_many_requests(trial: &Trial) -> Outcome<Script<'_>> {
+fn after_many_requests(trial: &Trial) -> StageResult<Script<'_>> {
     let mut server = Script::start_with(trial, json!({"servers": [1, 2, 3], "limit": LIMIT}))?;
     server.elect()?;
     let increment = json!(["increment", "x"]);
@@ -564,6 +615,7 @@ fn after_many_requests(trial: &Trial) -> Outcome<Script<'_>> {
             &json!(number + 1),
             &rules::REPLY,
         )?;
+
         let size = log_size(&server.disk);
         let expected =
             format!("at most {LARGEST_LOG} bytes on the disk besides the key `snapshot`");
@@ -577,11 +629,11 @@ fn after_many_requests(trial: &Trial) -> Outcome<Script<'_>> {
     Ok(server)
 }
 
-pub(super) fn limit(trial: &Trial) -> Outcome {
+pub(super) fn limit(trial: &Trial) -> StageResult {
     after_many_requests(trial).map(|_| None)
 }
 
-pub(super) fn restored_store(trial: &Trial) -> Outcome {
+pub(super) fn restored_store(trial: &Trial) -> StageResult {
     let mut server = after_many_requests(trial)?;
     server.restart()?;
     server.elect()?;

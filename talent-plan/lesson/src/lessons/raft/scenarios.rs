@@ -5,25 +5,25 @@ use super::answer::{Role, log_size};
 use super::cluster::Cluster;
 use super::rules;
 use super::{LARGEST_LOG, Lab};
-use crate::{Outcome, Rule, Trial};
+use crate::{Rule, StageResult, Trial};
 
-/// What happens to a cluster in a run.
+/// The size of a cluster, and the events that happen to it in a run.
 pub(super) struct Scenario {
     lab: Lab,
     servers: u64,
-    play: fn(&mut Cluster<'_>) -> Outcome<()>,
+    play: fn(&mut Cluster<'_>) -> StageResult<()>,
 }
 
 /// A stage runs its scenario with the seeds from 1 to this number.
 const SEEDS: u64 = 2;
 
 impl Scenario {
-    const fn new(lab: Lab, servers: u64, play: fn(&mut Cluster<'_>) -> Outcome<()>) -> Self {
+    const fn new(lab: Lab, servers: u64, play: fn(&mut Cluster<'_>) -> StageResult<()>) -> Self {
         Self { lab, servers, play }
     }
 
     /// Returns the cluster after one run, and the result of the run.
-    pub(super) fn run<'a>(&self, trial: &'a Trial, seed: u64) -> (Cluster<'a>, Outcome<()>) {
+    pub(super) fn run<'a>(&self, trial: &'a Trial, seed: u64) -> (Cluster<'a>, StageResult<()>) {
         let mut cluster = Cluster::new(trial, self.lab, self.servers, seed);
         if self.lab >= Lab::Store {
             cluster.start_clients();
@@ -32,14 +32,17 @@ impl Scenario {
         (cluster, outcome)
     }
 
-    pub(super) fn judge(&self, trial: &Trial) -> Outcome {
-        (1..=SEEDS).try_for_each(|seed| self.run(trial, seed).1)?;
+    pub(super) fn judge(&self, trial: &Trial) -> StageResult {
+        for seed in 1..=SEEDS {
+            let (_, result) = self.run(trial, seed);
+            result?;
+        }
         Ok(None)
     }
 }
 
 /// Runs until all servers of `group` follow one of them in the same term. Returns this leader.
-fn expect_leader(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<u64> {
+fn expect_leader(cluster: &mut Cluster<'_>, group: &[u64]) -> StageResult<u64> {
     let accepted = |cluster: &Cluster<'_>| {
         let leader = cluster.leader(group)?;
         let follows = |&id: &u64| {
@@ -49,6 +52,7 @@ fn expect_leader(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<u64> {
         group.iter().all(follows).then_some(leader)
     };
     cluster.run_until(5000, |cluster| accepted(cluster).is_some())?;
+
     accepted(cluster).ok_or_else(|| {
         let state = |&id: &u64| {
             format!(
@@ -65,7 +69,7 @@ fn expect_leader(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<u64> {
 
 /// Proposes a command, and runs until all servers of `group` have applied it. Tries again if it is
 /// lost, for example with its leader.
-fn expect_agreement(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<()> {
+fn expect_agreement(cluster: &mut Cluster<'_>, group: &[u64]) -> StageResult<()> {
     for _ in 0..3 {
         let leader = expect_leader(cluster, group)?;
         let command = cluster.propose(leader)?;
@@ -77,6 +81,7 @@ fn expect_agreement(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<()> {
             return Ok(());
         }
     }
+
     let state = |&id: &u64| {
         format!(
             "server {id} has applied {} entries",
@@ -95,7 +100,7 @@ fn expect_agreement(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<()> {
 }
 
 /// Proposes `count` commands to a server, without waiting for the result.
-fn propose_many(cluster: &mut Cluster<'_>, id: u64, count: u64) -> Outcome<()> {
+fn propose_many(cluster: &mut Cluster<'_>, id: u64, count: u64) -> StageResult<()> {
     for _ in 0..count {
         cluster.propose(id)?;
         cluster.run(20)?;
@@ -104,7 +109,7 @@ fn propose_many(cluster: &mut Cluster<'_>, id: u64, count: u64) -> Outcome<()> {
 }
 
 /// Ends all faults, and checks that the cluster does all that its lab asks for.
-fn expect_recovery(cluster: &mut Cluster<'_>) -> Outcome<()> {
+fn expect_recovery(cluster: &mut Cluster<'_>) -> StageResult<()> {
     cluster.repair()?;
     let all = cluster.ids();
     expect_leader(cluster, &all)?;
@@ -123,7 +128,7 @@ fn expect_recovery(cluster: &mut Cluster<'_>) -> Outcome<()> {
     }
 }
 
-fn expect_small_logs(cluster: &mut Cluster<'_>, largest: usize, rule: &Rule) -> Outcome<()> {
+fn expect_small_logs(cluster: &mut Cluster<'_>, largest: usize, rule: &Rule) -> StageResult<()> {
     cluster.run(200)?;
     for id in cluster.ids() {
         let size = log_size(&cluster.server(id).disk);
@@ -143,7 +148,7 @@ fn expect_small_logs(cluster: &mut Cluster<'_>, largest: usize, rule: &Rule) -> 
 
 /// Runs on a bad network with random partitions, which often cut off the leader. From lab 2C on,
 /// servers also lose power.
-fn random_faults(cluster: &mut Cluster<'_>) -> Outcome<()> {
+fn random_faults(cluster: &mut Cluster<'_>) -> StageResult<()> {
     cluster.spoil_network();
     let all = cluster.ids();
     for _ in 0..8 {
@@ -155,6 +160,7 @@ fn random_faults(cluster: &mut Cluster<'_>) -> Outcome<()> {
             0..=2 => cluster.partition(&[&[victim]]),
             _ => cluster.partition(&[]),
         }
+
         // The last commands follow each other quickly, so that the next fault finds them on their
         // way.
         for pause in [250, 250, 250, 100, 15, 15, 15] {
@@ -168,11 +174,12 @@ fn random_faults(cluster: &mut Cluster<'_>) -> Outcome<()> {
         }
         cluster.start_all()?;
     }
+
     expect_recovery(cluster)
 }
 
 /// Cuts the power of all servers, and starts them again.
-fn restart_all(cluster: &mut Cluster<'_>) -> Outcome<()> {
+fn restart_all(cluster: &mut Cluster<'_>) -> StageResult<()> {
     cluster.ids().into_iter().for_each(|id| cluster.crash(id));
     expect_recovery(cluster)
 }
@@ -180,33 +187,34 @@ fn restart_all(cluster: &mut Cluster<'_>) -> Outcome<()> {
 pub(super) const ONE_LEADER: Scenario = Scenario::new(Lab::Election, 3, |cluster| {
     let all = cluster.ids();
     expect_leader(cluster, &all)?;
+
     // An election that began at the same time as the first one may still replace the leader.
     cluster.run(1000)?;
     let leader = expect_leader(cluster, &all)?;
     let term = cluster.server(leader).term;
+
     let changed = |cluster: &Cluster<'_>| {
         all.iter()
             .copied()
             .find(|&id| cluster.server(id).term != term)
     };
     cluster.run_until(3000, |cluster| changed(cluster).is_some())?;
-    changed(cluster).map_or(Ok(()), |id| {
-        let expected = format!("server {leader} stays the leader of term {term}");
-        Err(cluster.failure_of(
-            &[id],
-            &expected,
-            &format!("server {id} starts a new term"),
-            &rules::STABLE,
-        ))
-    })
+    let Some(id) = changed(cluster) else {
+        return Ok(());
+    };
+
+    let expected = format!("server {leader} stays the leader of term {term}");
+    let got = format!("server {id} starts a new term");
+    Err(cluster.failure_of(&[id], &expected, &got, &rules::STABLE))
 });
 
 /// Runs a scenario twice with the same seed, and compares the timelines.
-pub(super) fn repeatable(trial: &Trial) -> Outcome {
+pub(super) fn repeatable(trial: &Trial) -> StageResult {
     let (first, outcome) = ONE_LEADER.run(trial, 1);
     outcome?;
     let lines: Vec<_> = first.timeline.all().collect();
     drop(first);
+
     let (second, outcome) = ONE_LEADER.run(trial, 1);
     outcome?;
     let Some((before, after)) = lines
@@ -216,6 +224,7 @@ pub(super) fn repeatable(trial: &Trial) -> Outcome {
     else {
         return Ok(None);
     };
+
     let program = &trial.program;
     Err(crate::Stop::from(crate::Failure {
         timeline: Vec::new(),
@@ -233,11 +242,14 @@ pub(super) const NEW_LEADER: Scenario = Scenario::new(Lab::Election, 5, |cluster
     let all = cluster.ids();
     let first = expect_leader(cluster, &all)?;
     cluster.run(300)?;
+
     cluster.partition(&[&[first]]);
     expect_leader(cluster, &cluster.others(&[first]))?;
     cluster.run(300)?;
+
     cluster.partition(&[]);
     let second = expect_leader(cluster, &all)?;
+
     // No group is a majority now.
     let rest = cluster.others(&[first, second]);
     cluster.partition(&[&[first, rest[0]], &rest[1..3]]);
@@ -258,11 +270,13 @@ pub(super) const AGREEMENT: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
 pub(super) const LOST_LEADER: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
     let all = cluster.ids();
     expect_agreement(cluster, &all)?;
+
     let first = expect_leader(cluster, &all)?;
     cluster.partition(&[&[first]]);
     propose_many(cluster, first, 4)?;
     let rest = cluster.others(&[first]);
     (0..3).try_for_each(|_| expect_agreement(cluster, &rest))?;
+
     // The third leader knows nothing about the log of the first one, and must find out where it
     // differs.
     let second = expect_leader(cluster, &rest)?;
@@ -274,7 +288,9 @@ pub(super) const LOST_LEADER: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
 pub(super) const FEW_MESSAGES: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
     let all = cluster.ids();
     (0..5).try_for_each(|_| expect_agreement(cluster, &all))?;
-    let (leader, before) = (expect_leader(cluster, &all)?, cluster.messages);
+
+    let leader = expect_leader(cluster, &all)?;
+    let before = cluster.messages;
     cluster.run(1000)?;
     match cluster.messages - before {
         0..=100 => Ok(()),
@@ -293,12 +309,14 @@ pub(super) const FEW_MESSAGES: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
 pub(super) const POWER_CUTS: Scenario = Scenario::new(Lab::Disk, 3, |cluster| {
     let all = cluster.ids();
     expect_agreement(cluster, &all)?;
+
     // Only the leader and one follower get the next command. Then only the leader and the other
     // follower can form a majority.
     let leader = expect_leader(cluster, &all)?;
     let followers = cluster.others(&[leader]);
     cluster.crash(followers[0]);
     expect_agreement(cluster, &[leader, followers[1]])?;
+
     cluster.crash(leader);
     cluster.partition(&[&[followers[1]]]);
     cluster.start_all()?;
@@ -326,7 +344,7 @@ pub(super) const CLIENTS: Scenario =
     Scenario::new(Lab::Store, 3, |cluster| cluster.expect_replies(10));
 
 /// Cuts the leader off from the other servers. The clients still reach it.
-fn isolate_leader(cluster: &mut Cluster<'_>) -> Outcome<()> {
+fn isolate_leader(cluster: &mut Cluster<'_>) -> StageResult<()> {
     cluster.expect_replies(2)?;
     let leader = expect_leader(cluster, &cluster.ids())?;
     cluster.partition(&[&[leader]]);
@@ -344,13 +362,14 @@ pub(super) const STORE_FAULTS: Scenario = Scenario::new(Lab::Store, 3, |cluster|
 
 /// Lets a follower miss many entries, get a snapshot instead, and become the leader. Returns this
 /// server.
-fn lead_from_snapshot(cluster: &mut Cluster<'_>) -> Outcome<u64> {
+fn lead_from_snapshot(cluster: &mut Cluster<'_>) -> StageResult<u64> {
     let leader = expect_leader(cluster, &cluster.ids())?;
     let followers = cluster.others(&[leader]);
     cluster.crash(followers[0]);
     cluster.send_single_request(leader)?;
     cluster.expect_replies(8)?;
     cluster.start_all()?;
+
     // The other follower misses the latest entries, so it cannot win the next election.
     cluster.partition(&[&[followers[1]]]);
     cluster.expect_replies(2)?;

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::answer::{self, Answer, Disk, Outgoing, Role, without_padding};
 use super::rules;
-use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
+use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 
 /// The number of events, each with its answer, that a failure shows.
 const SHOWN_EVENTS: usize = 4;
@@ -12,6 +12,13 @@ const SHOWN_EVENTS: usize = 4;
 const HEARTBEAT_MS: u64 = 150;
 /// The longest election timeout in milliseconds.
 const ELECTION_MS: u64 = 1000;
+
+/// The decision in a reply to `RequestVote`.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Vote {
+    Granted,
+    Refused,
+}
 
 /// Server 1 of a cluster. Time passes only when the script waits.
 pub(super) struct Script<'a> {
@@ -30,12 +37,12 @@ pub(super) struct Script<'a> {
 
 impl<'a> Script<'a> {
     /// Starts server 1 of a cluster of this size.
-    pub(super) fn start(trial: &'a Trial, servers: u64) -> Outcome<Self> {
+    pub(super) fn start(trial: &'a Trial, servers: u64) -> StageResult<Self> {
         Self::start_with(trial, json!({"servers": Vec::from_iter(1..=servers)}))
     }
 
     /// Starts server 1 with these fields in the event `start`.
-    pub(super) fn start_with(trial: &'a Trial, start: Value) -> Outcome<Self> {
+    pub(super) fn start_with(trial: &'a Trial, start: Value) -> StageResult<Self> {
         let mut script = Self {
             trial,
             process: JsonLines::start(trial, "server-1")?,
@@ -51,7 +58,7 @@ impl<'a> Script<'a> {
     }
 
     /// Replaces the process by a new one, which gets only the disk.
-    pub(super) fn restart(&mut self) -> Outcome<()> {
+    pub(super) fn restart(&mut self) -> StageResult<()> {
         if let Some(last) = self.timeline.last_mut() {
             *last += "\nThe server crashes, and a new process starts.";
         }
@@ -62,7 +69,7 @@ impl<'a> Script<'a> {
         self.send_start()
     }
 
-    fn send_start(&mut self) -> Outcome<()> {
+    fn send_start(&mut self) -> StageResult<()> {
         let mut event = self.start.clone();
         event["event"] = "start".into();
         event["id"] = 1.into();
@@ -72,7 +79,7 @@ impl<'a> Script<'a> {
     }
 
     /// Gives the server an event.
-    pub(super) fn event(&mut self, mut event: Value) -> Outcome<()> {
+    pub(super) fn event(&mut self, mut event: Value) -> StageResult<()> {
         event["now"] = self.now.into();
         if event["event"] != "wake" {
             self.sent.clear();
@@ -80,26 +87,26 @@ impl<'a> Script<'a> {
         self.answer = self.process.ask(&event)?;
         answer::write(&mut self.disk, &self.answer.write);
         self.sent.extend(self.answer.send.iter().cloned());
+
         let answer = serde_json::to_string(&self.answer).unwrap_or_default();
-        let (event, answer) = (
-            without_padding(&event.to_string()),
-            without_padding(&answer),
-        );
+        let event = without_padding(&event.to_string());
+        let answer = without_padding(&answer);
         self.timeline
             .push(format!("> {event:.400}\n< {answer:.400}"));
+
         let expected = format!("`wake` later than {}", self.now);
         let got = format!("`wake` is {}", self.answer.wake);
         self.expect(self.answer.wake > self.now, &expected, &got, &rules::WAKE)
     }
 
     /// Gives the server a message from another server.
-    pub(super) fn receive(&mut self, from: u64, message: &Value) -> Outcome<()> {
+    pub(super) fn receive(&mut self, from: u64, message: &Value) -> StageResult<()> {
         self.event(json!({"event": "message", "from": from, "message": message}))
     }
 
     /// Lets up to `ms` milliseconds pass, until `is_done` holds. Wakes the server when it has asked
     /// for it.
-    pub(super) fn wait(&mut self, ms: u64, is_done: impl Fn(&Self) -> bool) -> Outcome<()> {
+    pub(super) fn wait(&mut self, ms: u64, is_done: impl Fn(&Self) -> bool) -> StageResult<()> {
         let end = self.now + ms;
         self.sent.clear();
         while self.answer.wake <= end {
@@ -114,8 +121,9 @@ impl<'a> Script<'a> {
     }
 
     /// Waits until the server starts an election.
-    pub(super) fn time_out(&mut self) -> Outcome<()> {
-        let (term, wake) = (self.answer.term, self.answer.wake);
+    pub(super) fn time_out(&mut self) -> StageResult<()> {
+        let term = self.answer.term;
+        let wake = self.answer.wake;
         let expected = format!("`wake` at most {ELECTION_MS} ms after {}", self.now);
         self.expect(
             wake <= self.now + ELECTION_MS,
@@ -123,6 +131,7 @@ impl<'a> Script<'a> {
             &format!("`wake` is {wake}"),
             &rules::WAKE,
         )?;
+
         self.wait(ELECTION_MS, |script| {
             script.answer.term != term || script.answer.role == Role::Leader
         })?;
@@ -130,12 +139,12 @@ impl<'a> Script<'a> {
     }
 
     /// Makes the server the leader, with as few votes as possible.
-    pub(super) fn elect(&mut self) -> Outcome<()> {
+    pub(super) fn elect(&mut self) -> StageResult<()> {
         self.time_out()?;
         let term = self.answer.term;
         let servers = self.start["servers"].as_array().map_or(0, Vec::len) as u64;
         for voter in 2..=servers / 2 + 1 {
-            self.receive(voter, &vote(term, true))?;
+            self.receive(voter, &vote(term, Vote::Granted))?;
         }
         self.expect_state(Role::Leader, term, &rules::MAJORITY)
     }
@@ -145,7 +154,7 @@ impl<'a> Script<'a> {
     pub(super) fn next_message(
         &mut self,
         is_wanted: impl Fn(&Outgoing) -> bool,
-    ) -> Outcome<Option<Value>> {
+    ) -> StageResult<Option<Value>> {
         if !self.sent.iter().any(&is_wanted) {
             self.wait(HEARTBEAT_MS, |script| script.sent.iter().any(&is_wanted))?;
         }
@@ -159,10 +168,11 @@ impl<'a> Script<'a> {
         expected: &str,
         got: &str,
         rule: &Rule,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         if holds {
             return Ok(());
         }
+
         let shown = &self.timeline[self.timeline.len().saturating_sub(SHOWN_EVENTS)..];
         Err(Stop::from(Failure {
             timeline: shown
@@ -178,7 +188,7 @@ impl<'a> Script<'a> {
         }))
     }
 
-    pub(super) fn expect_state(&self, role: Role, term: u64, rule: &Rule) -> Outcome<()> {
+    pub(super) fn expect_state(&self, role: Role, term: u64, rule: &Rule) -> StageResult<()> {
         let expected = format!("{role} in term {term}");
         let got = format!("{} in term {}", self.answer.role, self.answer.term);
         self.expect(expected == got, &expected, &got, rule)
@@ -186,7 +196,7 @@ impl<'a> Script<'a> {
 
     /// Checks that the server has sent a message with the fields of `wanted` to server `to`. The
     /// message may have more fields.
-    pub(super) fn expect_sent(&self, to: u64, wanted: &Value, rule: &Rule) -> Outcome<()> {
+    pub(super) fn expect_sent(&self, to: u64, wanted: &Value, rule: &Rule) -> StageResult<()> {
         let messages = self.sent.iter().filter(|sent| sent.to == to);
         let messages: Vec<_> = messages.map(|sent| &sent.message).collect();
         let mut fields = wanted.as_object().into_iter().flatten();
@@ -198,6 +208,7 @@ impl<'a> Script<'a> {
                 rule,
             );
         };
+
         let holds = fields.all(|(name, value)| last[name] == *value);
         self.expect(
             holds,
@@ -209,7 +220,12 @@ impl<'a> Script<'a> {
 
     /// Checks the field `apply` of the latest answer. The first of `commands` has the index
     /// `first`.
-    pub(super) fn expect_applied(&self, first: u64, commands: &[&str], rule: &Rule) -> Outcome<()> {
+    pub(super) fn expect_applied(
+        &self,
+        first: u64,
+        commands: &[&str],
+        rule: &Rule,
+    ) -> StageResult<()> {
         let entry = |(index, command)| json!({"index": index, "command": command});
         let wanted: Value = (first..).zip(commands).map(entry).collect();
         self.expect_field("apply", &wanted, &json!(self.answer.apply), rule)
@@ -222,7 +238,7 @@ impl<'a> Script<'a> {
         wanted: &Value,
         got: &Value,
         rule: &Rule,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         let describe = |value: &Value| {
             if value.is_null() || *value == json!([]) {
                 format!("nothing in `{name}`")
@@ -240,15 +256,16 @@ impl<'a> Script<'a> {
         from: u64,
         term: u64,
         last: (u64, u64),
-        granted: bool,
+        decision: Vote,
         rule: &Rule,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
+        let (last_index, last_term) = last;
         let newest = term.max(self.answer.term);
-        self.receive(from, &json!({"type": "RequestVote", "term": term, "lastLogIndex": last.0, "lastLogTerm": last.1}))?;
+        self.receive(from, &json!({"type": "RequestVote", "term": term, "lastLogIndex": last_index, "lastLogTerm": last_term}))?;
         if term == newest && self.answer.term != term {
             self.expect_state(Role::Follower, term, &rules::NEWER_TERM)?;
         }
-        self.expect_sent(from, &vote(newest, granted), rule)
+        self.expect_sent(from, &vote(newest, decision), rule)
     }
 
     /// Gives the server a message from server 2 as leader, and checks that the server accepts it up
@@ -258,13 +275,13 @@ impl<'a> Script<'a> {
         message: &Value,
         matched: u64,
         rule: &Rule,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         self.receive(2, message)?;
         self.expect_sent(2, &acknowledgement(&message["term"], matched), rule)
     }
 
     /// Gives the server a message from server 2 as leader, and checks that the server refuses it.
-    pub(super) fn expect_refused(&mut self, message: &Value, rule: &Rule) -> Outcome<()> {
+    pub(super) fn expect_refused(&mut self, message: &Value, rule: &Rule) -> StageResult<()> {
         self.receive(2, message)?;
         self.expect_sent(
             2,
@@ -274,8 +291,8 @@ impl<'a> Script<'a> {
     }
 }
 
-pub(super) fn vote(term: u64, granted: bool) -> Value {
-    json!({"type": "RequestVoteReply", "term": term, "voteGranted": granted})
+pub(super) fn vote(term: u64, decision: Vote) -> Value {
+    json!({"type": "RequestVoteReply", "term": term, "voteGranted": decision == Vote::Granted})
 }
 
 /// Returns an `AppendEntries`. `previous` is an index and a term, and each entry is a term and a
@@ -286,9 +303,10 @@ pub(super) fn append(
     entries: &[(u64, &str)],
     committed: u64,
 ) -> Value {
+    let (previous_index, previous_term) = previous;
     let entry = |(term, command): &(u64, &str)| json!({"term": term, "command": command});
     json!({
-        "type": "AppendEntries", "term": term, "prevLogIndex": previous.0, "prevLogTerm": previous.1,
+        "type": "AppendEntries", "term": term, "prevLogIndex": previous_index, "prevLogTerm": previous_term,
         "entries": Value::from_iter(entries.iter().map(entry)), "leaderCommit": committed,
     })
 }

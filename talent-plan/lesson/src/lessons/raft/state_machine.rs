@@ -7,7 +7,7 @@ use super::Lab;
 use super::answer::{Answer, Apply, Install, long_command};
 use super::cluster::{Cluster, Source};
 use super::rules;
-use crate::Outcome;
+use crate::StageResult;
 
 /// In lab 2D, a state machine takes a snapshot after this many entries.
 const SNAPSHOT_INTERVAL: u64 = 10;
@@ -43,7 +43,7 @@ impl Committed {
 
 impl Cluster<'_> {
     /// Proposes a new command to a server, and returns the command.
-    pub(super) fn propose(&mut self, id: u64) -> Outcome<Value> {
+    pub(super) fn propose(&mut self, id: u64) -> StageResult<Value> {
         let name = format!("c{}", self.committed.proposed.len() + 1);
         let command = json!(if self.lab == Lab::Snapshots {
             long_command(&name)
@@ -57,10 +57,15 @@ impl Cluster<'_> {
 
     /// Carries out the fields `install` and `apply` of an answer, and takes a snapshot if one is
     /// due.
-    pub(super) fn update_state_machine(&mut self, source: Source, answer: &Answer) -> Outcome<()> {
+    pub(super) fn update_state_machine(
+        &mut self,
+        source: Source,
+        answer: &Answer,
+    ) -> StageResult<()> {
         if let Some(install) = &answer.install {
             self.install(source, install)?;
         }
+
         let server = self.server(source.id);
         if server.applied < server.installed {
             let expected = format!(
@@ -70,9 +75,11 @@ impl Cluster<'_> {
             let got = format!("server {} starts after entry {}", source.id, server.applied);
             return Err(self.failure(&[source], &expected, &got, &rules::RESTORE));
         }
+
         for entry in &answer.apply {
             self.apply(source, entry)?;
         }
+
         let server = self.server(source.id);
         let index = server.applied;
         if self.lab == Lab::Snapshots && index >= server.snapshot + SNAPSHOT_INTERVAL {
@@ -86,7 +93,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    fn install(&mut self, source: Source, Install { index, state }: &Install) -> Outcome<()> {
+    fn install(&mut self, source: Source, Install { index, state }: &Install) -> StageResult<()> {
         let applied = self.server(source.id).applied;
         let expected = match self.committed.state(*index) {
             _ if *index < applied => {
@@ -96,10 +103,13 @@ impl Cluster<'_> {
             Some(wanted) if wanted != *state => format!("the state {wanted}"),
             Some(_) => {
                 let server = self.server_mut(source.id);
-                (server.applied, server.snapshot, server.installed) = (*index, *index, *index);
+                server.applied = *index;
+                server.snapshot = *index;
+                server.installed = *index;
                 return Ok(());
             }
         };
+
         let got = format!(
             "server {} installs {state} as the snapshot up to entry {index}",
             source.id
@@ -107,7 +117,7 @@ impl Cluster<'_> {
         Err(self.failure(&[source], &expected, &got, &rules::INSTALL))
     }
 
-    fn apply(&mut self, source: Source, Apply { index, command }: &Apply) -> Outcome<()> {
+    fn apply(&mut self, source: Source, Apply { index, command }: &Apply) -> StageResult<()> {
         let got = format!("server {} applies {command} as entry {index}", source.id);
         let next = self.server(source.id).applied + 1;
         if *index != next {
@@ -119,6 +129,7 @@ impl Cluster<'_> {
             ));
         }
         self.server_mut(source.id).applied = next;
+
         if let Some((first, by)) = self.committed.entries.get(next as usize - 1) {
             if first == command {
                 return Ok(());
@@ -129,6 +140,7 @@ impl Cluster<'_> {
             );
             return Err(self.failure(&[*by, source], &expected, &got, &rules::SAME_COMMAND));
         }
+
         let is_new =
             self.committed.proposed.contains(command) && self.committed.index_of(command).is_none();
         if !is_new && !command.is_null() {

@@ -8,7 +8,9 @@ use crate::diagram::Step;
 
 /// All events, each with the answer that a server gave to it.
 #[derive(Default)]
-pub(super) struct Timeline(Vec<(Step, Option<Source>)>);
+pub(super) struct Timeline {
+    events: Vec<(Step, Option<Source>)>,
+}
 
 impl Timeline {
     /// Adds something that the simulator did.
@@ -18,7 +20,7 @@ impl Timeline {
             event: format!("{actor:9} {}", without_padding(text)),
             ..Step::default()
         };
-        self.0.push((step, None));
+        self.events.push((step, None));
     }
 
     /// Adds an event of a server with its answer. `is_new_state` says that the role or the term
@@ -34,6 +36,7 @@ impl Timeline {
         if is_new_state {
             effects.push(format!("{} in term {}", answer.role, answer.term));
         }
+
         for sent in &answer.send {
             let message = &sent.message;
             match message["type"].as_str() {
@@ -47,6 +50,7 @@ impl Timeline {
                 _ => {}
             }
         }
+
         for (verb, is_null) in [("writes", false), ("removes", true)] {
             let changes = answer
                 .write
@@ -57,6 +61,7 @@ impl Timeline {
                 effects.push(format!("{verb} {keys}"));
             }
         }
+
         if let Some(install) = &answer.install {
             effects.push(format!("installs snapshot {}", install.index));
         }
@@ -74,6 +79,7 @@ impl Timeline {
                 .map(|reply| format!("{} to client {}", reply.result, reply.client));
             effects.push(format!("replies {}", list(replies)));
         }
+
         let sender = event["from"].as_u64().map(|id| format!("server {id}"));
         let client = event["client"].as_u64().map(|_| "clients".to_owned());
         let step = Step {
@@ -85,17 +91,17 @@ impl Timeline {
             is_routine: effects.is_empty() && event["event"] != "propose",
             is_marked: false,
         };
-        self.0.push((step, Some(source)));
+        self.events.push((step, Some(source)));
     }
 
     /// Returns one line for each event.
     pub(super) fn all(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(step, _)| line(step))
+        self.events.iter().map(|(step, _)| line(step))
     }
 
     /// Returns the lines of the events that changed something.
     pub(super) fn important(&self) -> Vec<String> {
-        let important = self.0.iter().filter(|(step, _)| !step.is_routine);
+        let important = self.events.iter().filter(|(step, _)| !step.is_routine);
         important.map(|(step, _)| line(step)).collect()
     }
 
@@ -107,7 +113,7 @@ impl Timeline {
             is_routine: step.is_routine && !step.event.starts_with("RequestVoteReply"),
             ..step.clone()
         };
-        self.0.iter().map(mark).collect()
+        self.events.iter().map(mark).collect()
     }
 }
 
@@ -149,6 +155,7 @@ fn describe_message(from: &Value, message: &Value) -> String {
         "{} from {from}:",
         message["type"].as_str().unwrap_or("message")
     );
+
     for (name, value) in message.as_object().into_iter().flatten() {
         // A program with one type for all messages prints these fields in every message.
         let is_unused = (name == "voteGranted" && message["type"] != "RequestVoteReply")

@@ -8,7 +8,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use super::running::bulk;
 use super::session::{Client, ERROR, NULL, OK, PONG, Session};
 use super::trace::{CALLS, Call, Trace};
-use crate::{Hint, Outcome, Rule, Stop, Trial, quote, strace};
+use crate::{Hint, Rule, StageResult, Stop, Trial, quote, strace};
 
 /// Makes each sync take 200 ms longer. Then requests arrive during a sync, whatever the speed of
 /// the disk.
@@ -29,13 +29,15 @@ const INCR: Rule = Rule {
     },
 };
 
-pub(super) fn incr(trial: &Trial) -> Outcome {
+pub(super) fn incr(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &INCR)?;
     session.call(client, &["INCR", "a"], ":1\r\n")?;
     session.call(client, &["INCR", "a"], ":2\r\n")?;
     session.call(client, &["GET", "a"], &bulk("2"))?;
+
     session.call(client, &["SET", "a", "-10"], OK)?;
     session.call(client, &["INCR", "a"], ":-9\r\n")?;
+
     session.call(client, &["SET", "a", "ten"], OK)?;
     session.call(client, &["INCR", "a"], ERROR)?;
     session.call(client, &["GET", "a"], &bulk("ten"))?;
@@ -60,12 +62,14 @@ const EXACT: Rule = Rule {
     },
 };
 
-pub(super) fn exact_incr(trial: &Trial) -> Outcome {
+pub(super) fn exact_incr(trial: &Trial) -> StageResult {
     const CLIENTS: usize = 64;
     const ROUNDS: usize = 10;
     let (mut session, first) = Session::start(trial, &MANY_CONNECTIONS)?;
     let clients = session.group(first, CLIENTS)?;
-    (session.rule, session.is_race) = (&EXACT, true);
+    session.rule = &EXACT;
+    session.is_race = true;
+
     for round in 0..ROUNDS {
         for &client in &clients {
             session.send(client, &["INCR", "n"]);
@@ -74,13 +78,14 @@ pub(super) fn exact_incr(trial: &Trial) -> Outcome {
         let replies: Vec<_> = (1..=CLIENTS).map(reply).collect();
         session.expect_in_any_order(&clients, &replies)?;
     }
+
     let total = (ROUNDS * CLIENTS).to_string();
     session.call(first, &["GET", "n"], &bulk(&total))?;
     Ok(None)
 }
 
 /// Starts the server, and connects 1,000 clients.
-pub(super) fn start_crowded(trial: &Trial) -> Outcome<(Session<'_>, Vec<Client>)> {
+pub(super) fn start_crowded(trial: &Trial) -> StageResult<(Session<'_>, Vec<Client>)> {
     // The server inherits this limit. It may need several file descriptors for each connection.
     const FILES: u64 = 4096;
     let mut limit = getrlimit(Resource::Nofile);
@@ -89,12 +94,13 @@ pub(super) fn start_crowded(trial: &Trial) -> Outcome<(Session<'_>, Vec<Client>)
         let reason = format!("this stage needs {FILES} open files; raise the limit `ulimit -Hn`");
         return Err(Stop::CannotTest(reason));
     }
+
     let (mut session, first) = Session::start(trial, &MANY_CONNECTIONS)?;
     let clients = session.group(first, 1000)?;
     Ok((session, clients))
 }
 
-pub(super) fn idle_connections(trial: &Trial) -> Outcome {
+pub(super) fn idle_connections(trial: &Trial) -> StageResult {
     let (mut session, idle) = start_crowded(trial)?;
     let active = session.connect()?;
     session.call(active, &["SET", "a", "1"], OK)?;
@@ -113,13 +119,14 @@ const ACKNOWLEDGED: Rule = Rule {
     },
 };
 
-pub(super) fn kill(trial: &Trial) -> Outcome {
+pub(super) fn kill(trial: &Trial) -> StageResult {
     let (mut session, mut first) = Session::start(trial, &ACKNOWLEDGED)?;
     session.is_race = true;
     for round in 1..=3 {
         let clients = session.group(first, 32)?;
         let keys: Vec<_> = clients.iter().map(|id| format!("key{id}")).collect();
         session.call(first, &["SET", "old", "1"], OK)?;
+
         // Each write, its reply, and the reply to a later GET.
         let mut writes = vec![
             (
@@ -136,14 +143,17 @@ pub(super) fn kill(trial: &Trial) -> Outcome {
         for (&client, (words, ..)) in clients.iter().zip(&writes) {
             session.send(client, words);
         }
+
         // The server is killed while it may still be working on the other writes.
         writes.truncate(8 * round);
         for (&client, (_, reply, _)) in clients.iter().zip(&writes) {
             session.expect(client, reply)?;
         }
+
         (session, first) = session.restart()?;
         for (words, reply, value) in &writes {
-            let (request, reply) = (words.join(" "), reply.trim_end());
+            let request = words.join(" ");
+            let reply = reply.trim_end();
             session.note(&format!("before the kill, {request} got the reply {reply}"));
             session.call(first, &["GET", words[1]], value)?;
         }
@@ -156,11 +166,12 @@ pub(super) fn start_traced<'a>(
     trial: &'a Trial,
     rule: &'static Rule,
     count: usize,
-) -> Outcome<(Session<'a>, Vec<Client>)> {
+) -> StageResult<(Session<'a>, Vec<Client>)> {
     let options = ["--seccomp-bpf", "-y", "-s", "256", "-o", "../trace"];
     let filters = ["-e", CALLS, "-e", SLOW_SYNCS];
     let options = [&options[..], &filters, &["-E", ONE_WORKER]].concat();
     strace::check(&options)?;
+
     let quoted: Vec<_> = options.iter().map(|option| quote(option)).collect();
     let prefix = format!("strace -f -qq {} ", quoted.join(" "));
     let command = trial.program.under_strace(&options);
@@ -174,7 +185,7 @@ pub(super) fn read_trace(
     session: &mut Session<'_>,
     first: Client,
     replies: usize,
-) -> Outcome<Trace> {
+) -> StageResult<Trace> {
     // After one more reply, `strace` has printed the earlier ones.
     session.call(first, &["PING"], PONG)?;
     let output = fs::read(session.trial.directory.join("trace"))?;
@@ -197,20 +208,21 @@ fn check_order(
     trace: &Trace,
     request: &Call,
     reply: &Call,
-) -> Outcome<()> {
+) -> StageResult<()> {
     let Some(got) = trace.missing_step(request, reply) else {
         return Ok(());
     };
     if let Some(technique) = trace.hidden_by {
         return Err(cannot_follow(technique));
     }
+
     session.show_trace(trace.story(request, reply));
     let expected = "a write to a file, a sync of this file, and then the reply";
     Err(session.fail(expected, got))
 }
 
 /// Checks the order for each of the first `count` requests after the PINGs.
-fn check_writes(session: &mut Session<'_>, trace: &Trace, count: usize) -> Outcome<()> {
+fn check_writes(session: &mut Session<'_>, trace: &Trace, count: usize) -> StageResult<()> {
     session.rule = &SYNC_FIRST;
     let mut exchanges = trace.exchanges().into_iter().take(count);
     exchanges.try_for_each(|(request, reply)| check_order(session, trace, request, reply))
@@ -225,7 +237,7 @@ const SYNC_FIRST: Rule = Rule {
     },
 };
 
-pub(super) fn sync_before_reply(trial: &Trial) -> Outcome {
+pub(super) fn sync_before_reply(trial: &Trial) -> StageResult {
     let (mut session, clients) = start_traced(trial, &SYNC_FIRST, 1)?;
     session.call(clients[0], &["SET", "a", "6"], OK)?;
     session.call(clients[0], &["INCR", "a"], ":7\r\n")?;
@@ -244,7 +256,7 @@ const SHARED: Rule = Rule {
     },
 };
 
-pub(super) fn shared_syncs(trial: &Trial) -> Outcome {
+pub(super) fn shared_syncs(trial: &Trial) -> StageResult {
     const WRITES: usize = 32;
     let (mut session, clients) = start_traced(trial, &SHARED, WRITES)?;
     for &client in &clients {
@@ -254,8 +266,10 @@ pub(super) fn shared_syncs(trial: &Trial) -> Outcome {
         }
     }
     session.expect_in_any_order(&clients, &[OK; WRITES])?;
+
     let trace = read_trace(&mut session, clients[0], WRITES)?;
     check_writes(&mut session, &trace, WRITES)?;
+
     session.rule = &SHARED;
     let requests = trace
         .exchanges()
@@ -266,6 +280,7 @@ pub(super) fn shared_syncs(trial: &Trial) -> Outcome {
     if syncs <= WRITES / 2 {
         return Ok(Some(got));
     }
+
     if !trace.synchronous.is_empty() {
         return Err(cannot_follow("O_SYNC or O_DSYNC"));
     }
@@ -283,17 +298,22 @@ const DURABLE_READS: Rule = Rule {
     },
 };
 
-pub(super) fn durable_reads(trial: &Trial) -> Outcome {
+pub(super) fn durable_reads(trial: &Trial) -> StageResult {
     const MOST_READS: usize = 100;
     let (mut session, clients) = start_traced(trial, &DURABLE_READS, 3)?;
-    let (other, writer, reader) = (clients[0], clients[1], clients[2]);
+    let other = clients[0];
+    let writer = clients[1];
+    let reader = clients[2];
     let mut replies = 0;
     for round in 1..=3 {
-        let (key, value) = (format!("key{round}"), format!("value{round}"));
+        let key = format!("key{round}");
+        let value = format!("value{round}");
+
         // The first write keeps the disk busy, so the second write and the read wait together.
         session.send(other, &["SET", "other", &round.to_string()]);
         session.pause(PAUSE);
         session.send(writer, &["SET", &key, &value]);
+
         // Read during the whole sync of the second write, however long it takes.
         for _ in 0..MOST_READS {
             session.pause(PAUSE);
@@ -306,6 +326,7 @@ pub(super) fn durable_reads(trial: &Trial) -> Outcome {
         session.expect_in_any_order(&[other, writer], &[OK; 2])?;
         session.call(reader, &["GET", &key], &bulk(&value))?;
         replies += 3;
+
         let trace = read_trace(&mut session, other, replies)?;
         // If the server reads or writes in small pieces, the value is not visible in one call.
         let exchanges = trace.exchanges();

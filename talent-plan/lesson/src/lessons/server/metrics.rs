@@ -14,7 +14,7 @@ use super::commit::{PAUSE, start_traced};
 use super::running::{bulk, reserve_port};
 use super::session::{CLOSED, ERROR, NULL, OK, PONG, Session};
 use crate::process::last_lines;
-use crate::{Failure, Hint, Outcome, Process, Rule, Status, Stop, Trial};
+use crate::{Failure, Hint, Process, Rule, StageResult, Status, Stop, Trial};
 
 const TIME_LIMIT: Duration = Duration::from_secs(20);
 
@@ -27,7 +27,7 @@ const ARGUMENTS: Rule = Rule {
     },
 };
 
-pub(super) fn arguments(trial: &Trial) -> Outcome {
+pub(super) fn arguments(trial: &Trial) -> StageResult {
     for (line, code, named) in [
         ("--help", 0, "--addr"),
         ("--help", 0, "--log-level"),
@@ -38,6 +38,7 @@ pub(super) fn arguments(trial: &Trial) -> Outcome {
         let mut command = trial.program.command();
         command.args(line.split(' ')).current_dir(&trial.directory);
         let output = Process::run(&mut command, TIME_LIMIT)?;
+
         let (stream, text) = match code {
             0 => ("output", &output.stdout),
             _ => ("error", &output.stderr),
@@ -66,21 +67,24 @@ const LOG: Rule = Rule {
     },
 };
 
-pub(super) fn log(trial: &Trial) -> Outcome {
-    for (options, has_server, has_client) in [
-        (&[][..], true, false),
-        (&["--log-level", "debug"], true, true),
-        (&["--log-level", "error"], false, false),
+pub(super) fn log(trial: &Trial) -> StageResult {
+    use InLog::{Absent, Present};
+
+    for (options, server_line, client_line) in [
+        (&[][..], Present, Absent),
+        (&["--log-level", "debug"], Present, Present),
+        (&["--log-level", "error"], Absent, Absent),
     ] {
         let trial = with_options(trial, options);
         let (mut session, client) = Session::start(&trial, &LOG)?;
         session.note(&format!("the options are {options:?}"));
         session.call(client, &["SET", "secret-key", "secret-value"], OK)?;
+
         let server = format!("127.0.0.1:{}", session.server.port);
         let client = session.address(client)?.to_string();
-        expect_in_log(&mut session, "the server's address", &server, has_server)?;
-        expect_in_log(&mut session, "the client's address", &client, has_client)?;
-        expect_in_log(&mut session, "a key or value", "secret-", false)?;
+        expect_in_log(&mut session, "the server's address", &server, server_line)?;
+        expect_in_log(&mut session, "the client's address", &client, client_line)?;
+        expect_in_log(&mut session, "a key or value", "secret-", Absent)?;
         session.server.kill();
     }
     Ok(None)
@@ -95,7 +99,7 @@ const COUNTERS: Rule = Rule {
     },
 };
 
-pub(super) fn counters(trial: &Trial) -> Outcome {
+pub(super) fn counters(trial: &Trial) -> StageResult {
     // A request, its reply, and its label.
     const CALLS: [(&[&str], &str, &str); 5] = [
         (&["SET", "a", "ten"], OK, "set"),
@@ -104,9 +108,11 @@ pub(super) fn counters(trial: &Trial) -> Outcome {
         (&["PING"], PONG, "ping"),
         (&["FLY"], ERROR, "other"),
     ];
+
     let page = Page::new(trial)?;
     let (mut session, client) = Session::start(&page.trial, &COUNTERS)?;
-    let (mut random, mut counts) = (Random::new(1), [0.0; CALLS.len()]);
+    let mut random = Random::new(1);
+    let mut counts = [0.0; CALLS.len()];
     for _ in 0..3 {
         for ((words, reply, label), count) in CALLS.iter().zip(&mut counts) {
             for _ in 0..random.between(1, 5) {
@@ -116,7 +122,11 @@ pub(super) fn counters(trial: &Trial) -> Outcome {
             let name = format!("kvs_requests_total{{command=\"{label}\"}}");
             page.expect(&mut session, &name, *count)?;
         }
-        let errors = CALLS.iter().zip(counts).filter(|(call, _)| call.1 == ERROR);
+
+        let errors = CALLS
+            .iter()
+            .zip(counts)
+            .filter(|((_, reply, _), _)| *reply == ERROR);
         let errors = errors.map(|(_, count)| count).sum();
         page.expect(&mut session, "kvs_errors_total", errors)?;
     }
@@ -132,11 +142,12 @@ const GAUGE: Rule = Rule {
     },
 };
 
-pub(super) fn connections(trial: &Trial) -> Outcome {
+pub(super) fn connections(trial: &Trial) -> StageResult {
     let page = Page::new(trial)?;
     let (mut session, first) = Session::start(&page.trial, &GAUGE)?;
     let clients = session.group(first, 5)?;
     page.expect(&mut session, "kvs_connections", 5.0)?;
+
     // The last client leaves before its replies, so a write of the server fails.
     let unread = "*1\r\n$4\r\nPING\r\n".repeat(1000);
     let last_words = ["", "*2\r\n$3\r\nGE", "*x\r\n", &unread];
@@ -157,7 +168,7 @@ const HISTOGRAM: Rule = Rule {
     },
 };
 
-pub(super) fn histogram(trial: &Trial) -> Outcome {
+pub(super) fn histogram(trial: &Trial) -> StageResult {
     let page = Page::new(trial)?;
     let (mut session, clients) = start_traced(&page.trial, &HISTOGRAM, 1)?;
     let start = Instant::now();
@@ -165,6 +176,7 @@ pub(super) fn histogram(trial: &Trial) -> Outcome {
         session.call(clients[0], &["SET", "a", value], OK)?;
         session.call(clients[0], &["GET", "a"], &bulk(value))?;
     }
+
     let bucket = |bound| format!("kvs_commit_seconds_bucket{{le=\"{bound}\"}}");
     page.expect(&mut session, "kvs_commit_seconds_count", 3.0)?;
     page.expect(&mut session, &bucket("+Inf"), 3.0)?;
@@ -183,26 +195,29 @@ const DISK_ERROR: Rule = Rule {
     },
 };
 
-pub(super) fn disk_error(trial: &Trial) -> Outcome {
+pub(super) fn disk_error(trial: &Trial) -> StageResult {
     const LIMIT: u64 = 100_000;
     // Without this option, a write beyond the limit would kill the server instead of failing.
     const IGNORE: &str = "--ignore-signal=XFSZ";
+
     let trial = with_options(trial, &["--log-level", "error"]);
-    let (mut env, server) = (Command::new("env"), trial.program.command());
+    let mut env = Command::new("env");
+    let server = trial.program.command();
     env.arg(IGNORE).arg(server.get_program());
     env.args(server.get_args());
-    let (env, prefix) = (
-        trial.program.with_environment(env),
-        format!("env {IGNORE} "),
-    );
+    let env = trial.program.with_environment(env);
+    let prefix = format!("env {IGNORE} ");
+
     let (mut session, client) = Session::start_with(&trial, &DISK_ERROR, env, &prefix)?;
     session.call(client, &["SET", "a", "1"], OK)?;
+
     session.note(&format!("from now on, a file can have only {LIMIT} bytes"));
     session.add_command(&format!("prlimit --pid $PID --fsize={LIMIT}"));
     session.server.limit_file_size(LIMIT)?;
     session.send(client, &["SET", "a", &"x".repeat(1_000_000)]);
     session.expect_one_of(client, &[ERROR, CLOSED])?;
-    expect_in_log(&mut session, "the cause", "file too large", true)?;
+    expect_in_log(&mut session, "the cause", "file too large", InLog::Present)?;
+
     let (mut session, client) = session.restart()?;
     session.call(client, &["GET", "a"], &bulk("1"))?;
     Ok(None)
@@ -221,7 +236,7 @@ fn eventually(
     session: &mut Session<'_>,
     expected: &str,
     check: impl Fn() -> Result<(), String>,
-) -> Outcome<()> {
+) -> StageResult<()> {
     for _ in 0..25 {
         session.server.settle();
         if check().is_ok() {
@@ -229,19 +244,32 @@ fn eventually(
         }
         std::thread::sleep(PAUSE);
     }
+
     session.settle();
     check().map_err(|got| session.fail(expected, &got))
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum InLog {
+    Present,
+    Absent,
+}
+
 /// Checks whether the output of the server contains `text`, which must be in lower case.
-fn expect_in_log(session: &mut Session<'_>, name: &str, text: &str, wanted: bool) -> Outcome<()> {
+fn expect_in_log(
+    session: &mut Session<'_>,
+    name: &str,
+    text: &str,
+    wanted: InLog,
+) -> StageResult<()> {
+    let is_wanted = wanted == InLog::Present;
     let path = session.trial.directory.join("output");
-    let article = if wanted { "a" } else { "no" };
+    let article = if is_wanted { "a" } else { "no" };
     let expected = format!("{article} line in the log with {name}, `{text}`");
     eventually(session, &expected, || {
         let log = fs::read(&path).map_err(|error| error.to_string())?;
         let log = String::from_utf8_lossy(&log);
-        if log.to_lowercase().contains(text) == wanted {
+        if log.to_lowercase().contains(text) == is_wanted {
             return Ok(());
         }
         Err(format!(
@@ -271,7 +299,7 @@ impl Page {
         })
     }
 
-    fn expect(&self, session: &mut Session<'_>, name: &str, value: f64) -> Outcome<()> {
+    fn expect(&self, session: &mut Session<'_>, name: &str, value: f64) -> StageResult<()> {
         self.expect_in(session, name, &(value..=value))
     }
 
@@ -280,13 +308,15 @@ impl Page {
         session: &mut Session<'_>,
         name: &str,
         values: &RangeInclusive<f64>,
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         let url = format!("http://{}/metrics", self.address);
-        let (low, high) = (values.start(), values.end());
+        let low = values.start();
+        let high = values.end();
         let mut expected = format!("{name} {low}");
         if low < high {
             expected += &format!(" to {high:.2}");
         }
+
         session.add_command(&format!(
             "sleep 0.1; curl -sS --noproxy '*' {url} | grep -F '{name}'"
         ));
@@ -307,10 +337,12 @@ impl Page {
 
     /// Returns the body of the page. With HTTP/1.0, it ends with the connection.
     fn read(&self) -> io::Result<String> {
-        let (mut stream, mut reply) = (TcpStream::connect(&self.address)?, String::new());
+        let mut stream = TcpStream::connect(&self.address)?;
+        let mut reply = String::new();
         stream.set_read_timeout(Some(Duration::from_secs(2)))?;
         stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
         stream.take(1 << 20).read_to_string(&mut reply)?;
+
         match reply.split_once("\r\n\r\n") {
             Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.into()),
             _ => Err(io::Error::other(format!(

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::running::{bulk, request};
 use super::session::{CLOSED, ERROR, NULL, OK, PONG, Session};
-use crate::{Hint, Outcome, Process, Rule, Stop, Trial};
+use crate::{Hint, Process, Rule, StageResult, Stop, Trial};
 
 const PING: Rule = Rule {
     why: "the reply to PING is the seven bytes +PONG\\r\\n.",
@@ -16,7 +16,7 @@ const PING: Rule = Rule {
     },
 };
 
-pub(super) fn ping(trial: &Trial) -> Outcome {
+pub(super) fn ping(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &PING)?;
     session.call(client, &["PING"], PONG)?;
     Ok(None)
@@ -40,7 +40,7 @@ const NEXT_CLIENT: Rule = Rule {
     },
 };
 
-pub(super) fn connections(trial: &Trial) -> Outcome {
+pub(super) fn connections(trial: &Trial) -> StageResult {
     let (mut session, mut client) = Session::start(trial, &PING)?;
     for _ in 0..2 {
         session.call(client, &["PING"], PONG)?;
@@ -63,7 +63,7 @@ const COMMANDS: Rule = Rule {
     },
 };
 
-pub(super) fn commands(trial: &Trial) -> Outcome {
+pub(super) fn commands(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &COMMANDS)?;
     for value in ["1", "a longer value"] {
         session.call(client, &["SET", "a", value], OK)?;
@@ -85,7 +85,7 @@ const ERRORS: Rule = Rule {
     },
 };
 
-pub(super) fn errors(trial: &Trial) -> Outcome {
+pub(super) fn errors(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &ERRORS)?;
     let wrong: [&[&str]; 6] = [
         &["FLY", "a"],
@@ -111,10 +111,11 @@ const ANY_CASE: Rule = Rule {
     },
 };
 
-pub(super) fn redis_cli(trial: &Trial) -> Outcome {
+pub(super) fn redis_cli(trial: &Trial) -> StageResult {
     if Command::new("redis-cli").arg("--version").output().is_err() {
         return Err(Stop::NotInstalled(crate::tools::missing("redis-cli")));
     }
+
     let (mut session, client) = Session::start(trial, &ANY_CASE)?;
     session.close(client);
     for (words, expected) in [
@@ -125,10 +126,12 @@ pub(super) fn redis_cli(trial: &Trial) -> Outcome {
     ] {
         session.note(&format!("redis-cli {words}"));
         session.add_command(&format!("timeout 10 redis-cli --no-raw -p $PORT {words}"));
+
         let mut command = Command::new("redis-cli");
         command.args(["--no-raw", "-p", &session.server.port.to_string()]);
         command.args(words.split(' ')).env_remove("REDISCLI_AUTH");
         let output = Process::run(&mut command, Duration::from_secs(60))?;
+
         if output.stdout.trim_end() != expected {
             let got = match (output.stdout + &output.stderr).trim_end() {
                 "" => format!("no output, {}", output.status),
@@ -150,13 +153,15 @@ const SURVIVES: Rule = Rule {
     },
 };
 
-pub(super) fn restart(trial: &Trial) -> Outcome {
+pub(super) fn restart(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &SURVIVES)?;
     session.call(client, &["SET", "a", "1"], OK)?;
     session.call(client, &["SET", "b", "2"], OK)?;
+
     let (mut session, client) = session.restart()?;
     session.call(client, &["GET", "b"], &bulk("2"))?;
     session.call(client, &["DEL", "b"], ":1\r\n")?;
+
     let (mut session, client) = session.restart()?;
     session.call(client, &["GET", "b"], NULL)?;
     session.call(client, &["GET", "a"], &bulk("1"))?;
@@ -172,7 +177,7 @@ const PIPELINING: Rule = Rule {
     },
 };
 
-pub(super) fn pipelining(trial: &Trial) -> Outcome {
+pub(super) fn pipelining(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &PIPELINING)?;
     for values in [0..1, 1..10] {
         let pair = |n: u32| request(&["SET", "a", &n.to_string()]) + &request(&["GET", "a"]);
@@ -196,7 +201,7 @@ const PIECES: Rule = Rule {
     },
 };
 
-pub(super) fn split_requests(trial: &Trial) -> Outcome {
+pub(super) fn split_requests(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &PIECES)?;
     session.call(client, &["PING"], PONG)?;
     for (pieces, value) in [
@@ -213,6 +218,7 @@ pub(super) fn split_requests(trial: &Trial) -> Outcome {
         session.expect(client, OK)?;
         session.call(client, &["GET", "a"], &bulk(value))?;
     }
+
     session.rule = &PIPELINING;
     session.note("the next bytes are a whole request and the beginning of another");
     session.send_bytes(client, b"*1\r\n$4\r\nPING\r\n*2\r\n$3\r\nGE");
@@ -241,7 +247,7 @@ const COUNTS_BYTES: Rule = Rule {
     },
 };
 
-pub(super) fn binary_safe(trial: &Trial) -> Outcome {
+pub(super) fn binary_safe(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start(trial, &ANY_TEXT)?;
     let large = "x".repeat(1_000_000);
     let pairs = [
@@ -256,6 +262,7 @@ pub(super) fn binary_safe(trial: &Trial) -> Outcome {
         session.call(client, &["SET", key, value], OK)?;
         session.call(client, &["GET", key], &bulk(value))?;
     }
+
     session.rule = &COUNTS_BYTES;
     session.note("the next request arrives in two pieces, which divide the character \u{e9}");
     session.send_bytes(client, b"*3\r\n$3\r\nSET\r\n$1\r\nd\r\n$5\r\ncaf\xc3");
@@ -263,6 +270,7 @@ pub(super) fn binary_safe(trial: &Trial) -> Outcome {
     session.send_bytes(client, b"\xa9\r\n");
     session.expect(client, OK)?;
     session.call(client, &["GET", "d"], &bulk("caf\u{e9}"))?;
+
     session.rule = &STORED_TEXT;
     let (mut session, client) = session.restart()?;
     for (key, value, _) in pairs {
@@ -289,7 +297,7 @@ const LENGTHS: Rule = Rule {
     },
 };
 
-pub(super) fn hostile_lengths(trial: &Trial) -> Outcome {
+pub(super) fn hostile_lengths(trial: &Trial) -> StageResult {
     let (mut session, mut client) = Session::start(trial, &LENGTHS)?;
     for bytes in [
         "*2\r\n$3\r\nGET\r\n$1000000000000000\r\n",
@@ -304,6 +312,7 @@ pub(super) fn hostile_lengths(trial: &Trial) -> Outcome {
         session.close(client);
         client = session.connect()?;
     }
+
     session.call(client, &["PING"], PONG)?;
     Ok(None)
 }

@@ -42,13 +42,16 @@ impl Server {
     /// Starts `command` with `--addr` in the subdirectory `data` of `directory`. Its output goes to
     /// the file `output` in `directory`.
     pub fn start(mut command: Command, directory: &Path) -> io::Result<Self> {
-        let (data, output) = (directory.join("data"), directory.join("output"));
+        let data = directory.join("data");
+        let output = directory.join("output");
         fs::create_dir_all(&data)?;
         let file = fs::File::create(&output)?;
+
         let (port, _reservation) = reserve_port()?;
         command.args(["--addr", &format!("127.0.0.1:{port}")]);
         command.current_dir(data).stdin(Stdio::null());
         command.stdout(file.try_clone()?).stderr(file);
+
         Ok(Self {
             process: Process::start(&mut command)?,
             port,
@@ -63,14 +66,15 @@ impl Server {
     /// Connects as soon as the server listens. The error says what the server did instead.
     pub fn connect(&mut self) -> Result<Connection, String> {
         let address = ([127, 0, 0, 1], self.port).into();
-        let mut patience = Patience::new(self.id());
+        let mut wait = WaitLimit::new(self.id());
         loop {
             let error = match TcpStream::connect_timeout(&address, Duration::from_secs(10)) {
                 Ok(_) if self.is_loading() => ErrorKind::ResourceBusy.into(),
                 Ok(stream) => return Connection::new(stream, self.id()).map_err(|e| e.to_string()),
                 Err(error) => error,
             };
-            if self.status().is_some() || patience.is_over() {
+
+            if self.status().is_some() || wait.is_over() {
                 let limit = SLEEP_LIMIT.as_secs();
                 return Err(format!(
                     "cannot connect to {address}: {error}. The server has ended, or has been idle for {limit} s"
@@ -97,6 +101,7 @@ impl Server {
         if let Some(status) = self.status() {
             text = format!("\nthe server has ended: {status}");
         }
+
         let output = last_lines(&end_of_file(&self.output).unwrap_or_default(), 6, "  ");
         if !output.is_empty() {
             text += "\nits output ends with:";
@@ -111,16 +116,20 @@ impl Server {
 
     /// Limits the size of each file that the server writes, in bytes.
     pub(super) fn limit_file_size(&self, bytes: u64) -> io::Result<()> {
-        let (current, maximum) = (Some(bytes), Some(bytes));
+        let limit = Rlimit {
+            current: Some(bytes),
+            maximum: Some(bytes),
+        };
         for process in with_descendants(self.id()) {
-            prlimit(Some(process), Resource::Fsize, Rlimit { current, maximum })?;
+            prlimit(Some(process), Resource::Fsize, limit)?;
         }
         Ok(())
     }
 
     /// Kills the server. Returns when all its processes have released their files.
     pub fn kill(self) {
-        let (processes, start) = (with_descendants(self.id()), Instant::now());
+        let processes = with_descendants(self.id());
+        let start = Instant::now();
         drop(self);
         while thread_states(&processes).iter().any(|state| *state != 'Z') && start.elapsed() < LIMIT
         {
@@ -158,6 +167,7 @@ pub(super) fn reserve_port() -> io::Result<(u16, UnixListener)> {
         let lock = UnixListener::bind_addr(&name).ok()?;
         (!used.contains(&format!(":{port:04X} "))).then_some((port, lock))
     };
+
     let error = || io::Error::other("no port from 20000 to 29999 is free; try again in a minute");
     (0..1000).find_map(reserve).ok_or_else(error)
 }
@@ -167,7 +177,8 @@ fn thread_states(processes: &[Pid]) -> Vec<char> {
     let threads = |process: &Pid| fs::read_dir(format!("/proc/{}/task", process.as_raw_nonzero()));
     let state = |thread: fs::DirEntry| {
         let stat = fs::read_to_string(thread.path().join("stat")).ok()?;
-        stat.rsplit_once(") ")?.1.chars().next()
+        let (_, after_name) = stat.rsplit_once(") ")?;
+        after_name.chars().next()
     };
     let threads = processes.iter().flat_map(threads).flatten().flatten();
     threads.filter_map(state).collect()
@@ -180,7 +191,7 @@ fn is_working(server: Pid) -> bool {
 }
 
 /// The time that is left to wait for a server.
-struct Patience {
+struct WaitLimit {
     server: Pid,
     start: Instant,
     checked: Instant,
@@ -188,7 +199,7 @@ struct Patience {
     asleep: Duration,
 }
 
-impl Patience {
+impl WaitLimit {
     fn new(server: Pid) -> Self {
         Self {
             server,
@@ -256,7 +267,7 @@ impl Connection {
 
     /// Returns the bytes of the next reply.
     pub fn receive(&mut self) -> Result<Vec<u8>, Incomplete> {
-        let mut patience = Patience::new(self.server);
+        let mut wait = WaitLimit::new(self.server);
         let mut bytes = Vec::new();
         loop {
             let arrived = match self.stream.fill_buf() {
@@ -265,6 +276,7 @@ impl Connection {
                 Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => &[],
                 Err(_) => break,
             };
+
             let before = bytes.len();
             bytes.extend(arrived);
             let length = reply_length(&bytes).filter(|length| *length <= bytes.len());
@@ -273,11 +285,13 @@ impl Connection {
                 bytes.truncate(length);
                 return Ok(bytes);
             }
-            if patience.is_over() {
+
+            if wait.is_over() {
                 let is_closed = false;
                 return Err(Incomplete { bytes, is_closed });
             }
         }
+
         let is_closed = true;
         Err(Incomplete { bytes, is_closed })
     }
@@ -289,6 +303,7 @@ fn reply_length(bytes: &[u8]) -> Option<usize> {
     if !b"+-:$".contains(bytes.first()?) || bytes.len() > 16 << 20 {
         return Some(bytes.len());
     }
+
     let line = bytes.iter().position(|byte| *byte == b'\n')? + 1;
     let text = String::from_utf8_lossy(&bytes[..line]);
     let declared = text.strip_prefix('$').map(str::trim_end);

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::running::{Connection, Incomplete, Server, request};
-use crate::{Failure, Hint, Outcome, Rule, Stop, Trial};
+use crate::{Failure, Hint, Rule, StageResult, Stop, Trial};
 
 pub(super) const OK: &str = "+OK\r\n";
 pub(super) const PONG: &str = "+PONG\r\n";
@@ -50,7 +50,7 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Starts the server, and connects the first client.
-    pub(super) fn start(trial: &'a Trial, rule: &'static Rule) -> Outcome<(Self, Client)> {
+    pub(super) fn start(trial: &'a Trial, rule: &'static Rule) -> StageResult<(Self, Client)> {
         Self::start_with(trial, rule, trial.program.command(), "")
     }
 
@@ -61,7 +61,7 @@ impl<'a> Session<'a> {
         rule: &'static Rule,
         command: Command,
         prefix: &str,
-    ) -> Outcome<(Self, Client)> {
+    ) -> StageResult<(Self, Client)> {
         let mut session = Self {
             trial,
             rule: &LISTENS,
@@ -72,16 +72,18 @@ impl<'a> Session<'a> {
             timeline: Vec::new(),
             script: vec![start_step(trial, prefix)],
         };
+
         let client = session.connect()?;
         session.rule = rule;
         Ok((session, client))
     }
 
     /// Kills the server with SIGKILL, starts it again in the same directory, and connects a client.
-    pub(super) fn restart(mut self) -> Outcome<(Self, Client)> {
+    pub(super) fn restart(mut self) -> StageResult<(Self, Client)> {
         self.server.kill();
         self.server = Server::start(self.trial.program.command(), &self.trial.directory)?;
         self.connections.clear();
+
         let event = "the server is killed with `kill -9`, and starts again";
         self.record(event, "kill()");
         self.script.push(start_step(self.trial, ""));
@@ -89,11 +91,12 @@ impl<'a> Session<'a> {
         Ok((self, client))
     }
 
-    pub(super) fn connect(&mut self) -> Outcome<Client> {
+    pub(super) fn connect(&mut self) -> StageResult<Client> {
         self.last_client += 1;
         let client = self.last_client;
         let event = format!("client {client} connects");
         self.record(&event, &format!("connect({client})"));
+
         match self.server.connect() {
             Ok(connection) => self.connections.insert(client, connection),
             Err(error) => {
@@ -106,7 +109,7 @@ impl<'a> Session<'a> {
 
     /// Returns `first` and new clients, `count` in all. Each has got a reply, so the server has
     /// accepted them all.
-    pub(super) fn group(&mut self, first: Client, count: usize) -> Outcome<Vec<Client>> {
+    pub(super) fn group(&mut self, first: Client, count: usize) -> StageResult<Vec<Client>> {
         let mut clients = vec![first];
         self.call(first, &["PING"], PONG)?;
         while clients.len() < count {
@@ -122,12 +125,12 @@ impl<'a> Session<'a> {
         self.connections.remove(&client);
     }
 
-    pub(super) fn address(&mut self, client: Client) -> Outcome<SocketAddr> {
+    pub(super) fn address(&mut self, client: Client) -> StageResult<SocketAddr> {
         Ok(self.connection(client).address()?)
     }
 
     /// Sends a request, and checks its reply.
-    pub(super) fn call(&mut self, client: Client, words: &[&str], reply: &str) -> Outcome<()> {
+    pub(super) fn call(&mut self, client: Client, words: &[&str], reply: &str) -> StageResult<()> {
         self.send(client, words);
         self.expect(client, reply)
     }
@@ -151,7 +154,7 @@ impl<'a> Session<'a> {
     }
 
     /// Checks the next reply to `client`.
-    pub(super) fn expect(&mut self, client: Client, reply: &str) -> Outcome<()> {
+    pub(super) fn expect(&mut self, client: Client, reply: &str) -> StageResult<()> {
         self.expect_in_any_order(&[client], &[reply])
     }
 
@@ -160,11 +163,12 @@ impl<'a> Session<'a> {
         &mut self,
         clients: &[Client],
         replies: &[impl AsRef<str>],
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         let mut missing: Vec<_> = replies.iter().map(AsRef::as_ref).collect();
         let literals: Vec<_> = missing.iter().map(|text| python(text.as_bytes())).collect();
         let step = format!("expect({clients:?}, [{}])", literals.join(", "));
         self.script.push(step);
+
         for &client in clients {
             let got = self.receive(client);
             let Some(index) = missing.iter().position(|reply| matches(reply, &got)) else {
@@ -180,7 +184,7 @@ impl<'a> Session<'a> {
         &mut self,
         client: Client,
         replies: &[&'r str],
-    ) -> Outcome<&'r str> {
+    ) -> StageResult<&'r str> {
         self.script.push(format!("receive({client})"));
         let got = self.receive(client);
         let found = replies.iter().copied().find(|reply| matches(reply, &got));
@@ -229,6 +233,7 @@ impl<'a> Session<'a> {
         if let Err(error) = fs::write(self.trial.directory.join("replay.py"), script) {
             return error.into();
         }
+
         let hidden = self.timeline.len().saturating_sub(TIMELINE);
         let first = (hidden > 0).then(|| "... (replay.py has all steps)".to_owned());
         let last = self.timeline[hidden..].iter().cloned();
@@ -266,6 +271,7 @@ impl<'a> Session<'a> {
         if expected.len() > 3 {
             expected.splice(2..expected.len() - 1, ["...".to_owned()]);
         }
+
         let text = match got {
             Ok(reply) => describe_wrong(reply, replies[0].as_bytes()),
             Err(Incomplete { bytes, is_closed }) => {
@@ -281,6 +287,7 @@ impl<'a> Session<'a> {
                 format!("{start}; the connection {end}{}", self.server.last_output())
             }
         };
+
         let expected = format!("{} for client {client}", expected.join(" or "));
         self.fail(&expected, &text)
     }

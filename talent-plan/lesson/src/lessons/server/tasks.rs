@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::commit::{PAUSE, read_trace, start_crowded, start_traced};
 use super::running::{bulk, request};
 use super::session::{OK, PONG, Session};
-use crate::{Hint, Outcome, Rule, Trial};
+use crate::{Hint, Rule, StageResult, Trial};
 
 const FEW_THREADS: Rule = Rule {
     why: "the number of threads must not grow with the number of connections.",
@@ -17,7 +17,7 @@ const FEW_THREADS: Rule = Rule {
     },
 };
 
-pub(super) fn few_threads(trial: &Trial) -> Outcome {
+pub(super) fn few_threads(trial: &Trial) -> StageResult {
     // A runtime starts a thread for each core, and some more for blocking work.
     let limit = available_parallelism()?.get() + 100;
     let (mut session, _) = start_crowded(trial)?;
@@ -26,6 +26,7 @@ pub(super) fn few_threads(trial: &Trial) -> Outcome {
     if threads <= limit {
         return Ok(Some(format!("threads: {threads}")));
     }
+
     session.add_command("grep Threads /proc/$PID/status");
     let expected = format!("at most {limit} threads for 1,000 connections");
     Err(session.fail(&expected, &format!("{threads} threads")))
@@ -49,13 +50,15 @@ const SLOW_REPLY: Rule = Rule {
     },
 };
 
-pub(super) fn slow_clients(trial: &Trial) -> Outcome {
+pub(super) fn slow_clients(trial: &Trial) -> StageResult {
     // Together, the replies exceed the buffers of a socket.
     const READS: usize = 16;
     let (mut session, slow) = Session::start(trial, &SLOW_REQUEST)?;
-    let (active, value) = (session.connect()?, "x".repeat(1_000_000));
+    let active = session.connect()?;
+    let value = "x".repeat(1_000_000);
     let set = request(&["SET", "a", &value]);
     let (start, rest) = set.as_bytes().split_at(15);
+
     session.send_bytes(slow, start);
     session.note("the client pauses for more than a second");
     session.pause(Duration::from_millis(1100));
@@ -82,7 +85,7 @@ const NOT_BLOCKED: Rule = Rule {
     },
 };
 
-pub(super) fn blocking(trial: &Trial) -> Outcome {
+pub(super) fn blocking(trial: &Trial) -> StageResult {
     // On a busy machine, the requests of a round can miss the sync. One hit is enough.
     const ROUNDS: usize = 12;
     let (mut session, clients) = start_traced(trial, &NOT_BLOCKED, 5)?;
@@ -98,6 +101,7 @@ pub(super) fn blocking(trial: &Trial) -> Outcome {
             return Ok(None);
         }
     }
+
     let event = "one client sends SET, and four others send PING during its sync";
     session.show_trace(vec![format!("{ROUNDS} times, {event}")]);
     let expected = "the server reads a request while a sync runs";

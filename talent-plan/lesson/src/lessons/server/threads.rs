@@ -2,7 +2,7 @@
 
 use super::running::{bulk, request};
 use super::session::{NULL, OK, PONG, Session};
-use crate::{Hint, Outcome, Rule, Trial};
+use crate::{Hint, Rule, StageResult, Trial};
 
 /// The number of clients that are connected at the same time. It is small, so that a thread pool
 /// can pass.
@@ -17,7 +17,7 @@ const AT_THE_SAME_TIME: Rule = Rule {
     },
 };
 
-pub(super) fn two_clients(trial: &Trial) -> Outcome {
+pub(super) fn two_clients(trial: &Trial) -> StageResult {
     let (mut session, first) = Session::start(trial, &AT_THE_SAME_TIME)?;
     session.call(first, &["SET", "a", "1"], OK)?;
     let second = session.connect()?;
@@ -36,11 +36,13 @@ const WRITERS: Rule = Rule {
     },
 };
 
-pub(super) fn many_writers(trial: &Trial) -> Outcome {
+pub(super) fn many_writers(trial: &Trial) -> StageResult {
     const ROUNDS: usize = 12;
     let (mut session, first) = Session::start(trial, &AT_THE_SAME_TIME)?;
     let clients = session.group(first, CLIENTS)?;
-    (session.rule, session.is_race) = (&WRITERS, true);
+    session.rule = &WRITERS;
+    session.is_race = true;
+
     let key = |client| format!("key{client}");
     let value = |client, round| format!("{client}-{round}-{}", "x".repeat(50_000));
     for round in 1..=ROUNDS {
@@ -55,6 +57,7 @@ pub(super) fn many_writers(trial: &Trial) -> Outcome {
             session.expect(client, &bulk(&value(client, round)))?;
         }
     }
+
     let (mut session, reader) = session.restart()?;
     for client in clients {
         let last = bulk(&value(client, ROUNDS));
@@ -72,10 +75,12 @@ const ONE_STEP: Rule = Rule {
     },
 };
 
-pub(super) fn atomic_del(trial: &Trial) -> Outcome {
+pub(super) fn atomic_del(trial: &Trial) -> StageResult {
     let (mut session, first) = Session::start(trial, &AT_THE_SAME_TIME)?;
     let clients = session.group(first, CLIENTS)?;
-    (session.rule, session.is_race) = (&ONE_STEP, true);
+    session.rule = &ONE_STEP;
+    session.is_race = true;
+
     let mut replies = [":0\r\n"; CLIENTS];
     replies[0] = ":1\r\n";
     for _ in 0..100 {
@@ -97,7 +102,7 @@ const SILENT: Rule = Rule {
     },
 };
 
-pub(super) fn silent_clients(trial: &Trial) -> Outcome {
+pub(super) fn silent_clients(trial: &Trial) -> StageResult {
     let (mut session, active) = Session::start(trial, &SILENT)?;
     let whole = request(&["SET", "a", "hello"]).into_bytes();
     let mut silent = Vec::new();
@@ -110,6 +115,7 @@ pub(super) fn silent_clients(trial: &Trial) -> Outcome {
         session.settle();
         session.call(active, &["SET", "b", "1"], OK)?;
     }
+
     for (client, rest) in silent {
         session.send_bytes(client, rest);
         session.expect(client, OK)?;
@@ -127,7 +133,7 @@ const SLOW_READER: Rule = Rule {
     },
 };
 
-pub(super) fn slow_reader(trial: &Trial) -> Outcome {
+pub(super) fn slow_reader(trial: &Trial) -> StageResult {
     let (mut session, active) = Session::start(trial, &SLOW_READER)?;
     session.call(active, &["SET", "a", &"x".repeat(1_000_000)], OK)?;
     let slow = session.connect()?;
@@ -158,10 +164,11 @@ const VANISHING: Rule = Rule {
     },
 };
 
-pub(super) fn vanishing_clients(trial: &Trial) -> Outcome {
+pub(super) fn vanishing_clients(trial: &Trial) -> StageResult {
     let (mut session, active) = Session::start(trial, &VANISHING)?;
     session.call(active, &["SET", "b", &"x".repeat(100_000)], OK)?;
     let unread = request(&["GET", "b"]).repeat(4);
+
     // More clients vanish than a usual pool has threads.
     for _ in 0..20 {
         for (bytes, rule) in [
@@ -190,7 +197,7 @@ const PANICS: Rule = Rule {
     },
 };
 
-pub(super) fn panics(trial: &Trial) -> Outcome {
+pub(super) fn panics(trial: &Trial) -> StageResult {
     let (mut session, active) = Session::start(trial, &PANICS)?;
     let strange: [&[u8]; 6] = [
         b"*0\r\n",
@@ -200,6 +207,7 @@ pub(super) fn panics(trial: &Trial) -> Outcome {
         b"*2\r\n$3\r\nGET\r\n:1\r\n",
         b"\x00\xff\r\n\r\n",
     ];
+
     for bytes in strange.repeat(6) {
         let client = session.connect()?;
         session.call(client, &["PING"], PONG)?;
@@ -208,6 +216,7 @@ pub(super) fn panics(trial: &Trial) -> Outcome {
         session.close(client);
         session.call(active, &["SET", "a", "1"], OK)?;
     }
+
     let (mut session, client) = session.restart()?;
     session.call(client, &["GET", "a"], &bulk("1"))?;
     Ok(None)

@@ -36,7 +36,7 @@ pub(super) struct Call {
 impl Call {
     /// Returns the numbers of the keys such as `key07` in the bytes of this call.
     fn keys(&self) -> impl Iterator<Item = &str> {
-        let bytes = self.text.split_once('"').unwrap_or_default().1;
+        let (_, bytes) = self.text.split_once('"').unwrap_or_default();
         let numbers = bytes.split("key").skip(1);
         // Keys have two digits, because a value may follow them without a separator.
         let numbers = numbers.filter_map(|rest| rest.get(..2));
@@ -74,23 +74,30 @@ impl Trace {
     }
 
     fn add(&mut self, text: &str, start: usize, end: usize, data: &str) {
-        let between = |text: &str| Some(text.split_once('<')?.1.split_once('>')?.0.to_owned());
+        // `strace -y` prints a descriptor as `3</path>`.
+        let target_in = |text: &str| {
+            let (_, rest) = text.split_once('<')?;
+            let (target, _) = rest.split_once('>')?;
+            Some(target.to_owned())
+        };
         let name = text.split('(').next().unwrap_or_default();
         let result = text.rsplit_once(" = ").map_or("", |(_, result)| result);
-        let target = between(text).unwrap_or_default();
-        let (is_socket, is_file) = (target.starts_with("socket:"), target.contains(data));
+        let target = target_in(text).unwrap_or_default();
+        let is_socket = target.starts_with("socket:");
+        let is_file = target.contains(data);
         let is_read = name.starts_with("read") || name.starts_with("recv");
         let has_bytes = result.parse().is_ok_and(|bytes: usize| bytes > 0);
+
         let mut push = |kind, target: &str| {
-            let (target, text) = (target.to_owned(), text.to_owned());
             self.calls.push(Call {
                 kind,
-                target,
-                text,
+                target: target.to_owned(),
+                text: text.to_owned(),
                 start,
                 end,
             });
         };
+
         match name {
             _ if result.starts_with('-') => {}
             "mmap" if is_file && text.contains("PROT_WRITE") && text.contains("MAP_SHARED") => {
@@ -98,7 +105,7 @@ impl Trace {
             }
             "io_uring_setup" => self.hidden_by = Some("io_uring"),
             "open" | "openat" if text.contains("O_SYNC") || text.contains("O_DSYNC") => {
-                self.synchronous.extend(between(result));
+                self.synchronous.extend(target_in(result));
             }
             "open" | "openat" | "mmap" => {}
             "sync" | "syncfs" => push(Kind::Sync, ""),
@@ -116,7 +123,7 @@ impl Trace {
         }
     }
 
-    fn of(&self, kind: Kind) -> impl Iterator<Item = &Call> {
+    fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Call> {
         self.calls.iter().filter(move |call| call.kind == kind)
     }
 
@@ -126,16 +133,21 @@ impl Trace {
     /// It leaves out the first request of each connection, which must be a PING. A client must wait
     /// for each reply.
     pub(super) fn exchanges(&self) -> Vec<(&Call, &Call)> {
-        let (mut requests, mut greeted) = (HashMap::new(), HashSet::new());
+        let mut requests = HashMap::new();
+        let mut greeted = HashSet::new();
         let mut exchanges = Vec::new();
         // A read may start long before its bytes arrive.
-        let mut calls: Vec<_> = self.of(Kind::Receive).chain(self.of(Kind::Send)).collect();
+        let mut calls: Vec<_> = self
+            .of_kind(Kind::Receive)
+            .chain(self.of_kind(Kind::Send))
+            .collect();
         calls.sort_by_key(|call| match call.kind {
             Kind::Receive => call.end,
             _ => call.start,
         });
+
         for call in calls {
-            let bytes = call.text.split_once('"').unwrap_or_default().1;
+            let (_, bytes) = call.text.split_once('"').unwrap_or_default();
             if call.kind == Kind::Receive {
                 requests.insert(&call.target, call);
             } else if bytes.starts_with(['+', ':', '$'])
@@ -150,22 +162,25 @@ impl Trace {
 
     /// Returns the first write to a socket that contains `text`.
     pub(super) fn first_send_of(&self, text: &str) -> Option<&Call> {
-        self.of(Kind::Send).find(|call| call.text.contains(text))
+        self.of_kind(Kind::Send)
+            .find(|call| call.text.contains(text))
     }
 
     /// Returns what the server did wrong between a request and a reply, or `None` if it wrote to a
     /// file and then synced this file.
     pub(super) fn missing_step(&self, request: &Call, reply: &Call) -> Option<&'static str> {
-        let (from, to) = (request.end, reply.start);
+        let from = request.end;
+        let to = reply.start;
         let writes = self
-            .of(Kind::Write)
+            .of_kind(Kind::Write)
             .filter(|write| !write.is_for_other_keys(request));
+
         let mut problem = "a reply before a write to a file";
         for write in writes.filter(|write| write.start > from && write.end < to) {
             let covers = |sync: &&Call| {
                 sync.start > write.end && (sync.target.is_empty() || sync.target == write.target)
             };
-            problem = match self.of(Kind::Sync).find(covers) {
+            problem = match self.of_kind(Kind::Sync).find(covers) {
                 _ if self.synchronous.contains(&write.target) => return None,
                 Some(sync) if sync.end < to => return None,
                 Some(sync) if sync.start < to => "a reply while the sync was still running",
@@ -191,10 +206,11 @@ impl Trace {
                 Kind::Receive | Kind::Send => {}
             }
         }
+
         events.push((reply.start, format!("sends {}", bytes(reply))));
         events.retain(|(line, _)| (request.end..=reply.start).contains(line));
         events.sort_by_key(|(line, _)| *line);
-        events.dedup_by(|a, b| a.1 == b.1);
+        events.dedup_by(|(_, later), (_, earlier)| later == earlier);
         let line = |(_, event)| format!("the server {event}");
         events.into_iter().map(line).collect()
     }
@@ -203,7 +219,7 @@ impl Trace {
     pub(super) fn receives_during_sync(&self) -> bool {
         let is_sync = |call: &&Call| self.is_sync(call);
         self.calls.iter().filter(is_sync).any(|sync| {
-            let mut receives = self.of(Kind::Receive);
+            let mut receives = self.of_kind(Kind::Receive);
             receives.any(|receive| (sync.start..sync.end).contains(&receive.end))
         })
     }

@@ -157,14 +157,17 @@ fn insert_or_select(random: &mut Random, columns: u64, email: Option<String>) ->
         let between = between(random, columns, NUMBERS, EMAILS);
         return Statement::Select { table, between };
     }
-    let (id, age) = (pick(random, NUMBERS), pick(random, &NUMBERS[..6]));
+    let id = pick(random, NUMBERS);
+    let age = pick(random, &NUMBERS[..6]);
     let row = Row { id, email, age };
     Statement::Insert { table, row }
 }
 
 /// Returns a statement of any kind. With few values, statements often meet the same keys.
 fn any_statement(random: &mut Random, tables: [i64; 2], ids: &[i64], emails: &[&str]) -> Statement {
-    let (table, id, age) = (pick(random, &tables), pick(random, ids), pick(random, ids));
+    let table = pick(random, &tables);
+    let id = pick(random, ids);
+    let age = pick(random, ids);
     let email = email(random, emails);
     let row = Row { id, email, age };
     match random.below(8) {
@@ -179,8 +182,10 @@ fn any_statement(random: &mut Random, tables: [i64; 2], ids: &[i64], emails: &[&
 }
 
 fn between(random: &mut Random, columns: u64, numbers: &[i64], emails: &[&str]) -> Between {
-    let (a, b) = (pick(random, numbers), pick(random, numbers));
-    let (x, y) = (pick(random, emails), pick(random, emails));
+    let a = pick(random, numbers);
+    let b = pick(random, numbers);
+    let x = pick(random, emails);
+    let y = pick(random, emails);
     match random.below(columns) {
         0 => Between::Id(a.min(b), a.max(b)),
         1 => Between::Age(a.min(b), a.max(b)),

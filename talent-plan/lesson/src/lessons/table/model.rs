@@ -11,6 +11,11 @@ use serde_json::{Value, json};
 pub(super) const BY_EMAIL: i64 = 1;
 pub(super) const BY_AGE: i64 = 2;
 
+/// The flags that give the type of a value in an index key.
+const NULL: &[u8] = &[0];
+const BYTES: &[u8] = &[1];
+const INTEGER: &[u8] = &[3];
+
 /// The content of a key-value store.
 pub(super) type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -47,7 +52,9 @@ impl Statement {
 
 /// All rows, by the id of their table and their own id.
 #[derive(Clone, Default, PartialEq)]
-pub(super) struct Tables(BTreeMap<(i64, i64), Row>);
+pub(super) struct Tables {
+    rows: BTreeMap<(i64, i64), Row>,
+}
 
 impl Tables {
     /// Runs a statement, and returns its result.
@@ -61,10 +68,10 @@ impl Tables {
                 if row.email.is_some() && self.rows(*table).any(has_email) {
                     return json!("duplicate");
                 }
-                self.0.insert((*table, row.id), row.clone());
+                self.rows.insert((*table, row.id), row.clone());
                 "done"
             }
-            Statement::Delete { table, id } => match self.0.remove(&(*table, *id)) {
+            Statement::Delete { table, id } => match self.rows.remove(&(*table, *id)) {
                 Some(_) => "done",
                 None => "not_found",
             },
@@ -74,31 +81,32 @@ impl Tables {
     /// Returns the keys and values of all rows and index entries.
     pub(super) fn pairs(&self) -> Pairs {
         let mut pairs = Pairs::new();
-        for (&(table, id), row) in &self.0 {
+        for (&(table, id), row) in &self.rows {
             let row_key = [&b"t"[..], &integer(table), b"_r", &integer(id)].concat();
             pairs.insert(row_key, json!(row).to_string().into_bytes());
+
             let key =
                 |index, parts: &[&[u8]]| [index_prefix(table, index), parts.concat()].concat();
-            let by_age = key(BY_AGE, &[&[3], &integer(row.age), &[3], &integer(id)]);
+            let by_age = key(BY_AGE, &[INTEGER, &integer(row.age), INTEGER, &integer(id)]);
             pairs.insert(by_age, b"0".into());
             match &row.email {
                 Some(email) => {
-                    let by_email = key(BY_EMAIL, &[&[1], &bytes(email.as_bytes())]);
+                    let by_email = key(BY_EMAIL, &[BYTES, &bytes(email.as_bytes())]);
                     pairs.insert(by_email, id.to_be_bytes().into())
                 }
-                None => pairs.insert(key(BY_EMAIL, &[&[0], &[3], &integer(id)]), b"0".into()),
+                None => pairs.insert(key(BY_EMAIL, &[NULL, INTEGER, &integer(id)]), b"0".into()),
             };
         }
         pairs
     }
 
     fn contains(&self, table: i64, row: &Row) -> bool {
-        self.0.contains_key(&(table, row.id))
+        self.rows.contains_key(&(table, row.id))
     }
 
     fn rows(&self, table: i64) -> impl Iterator<Item = &Row> {
         let range = (table, i64::MIN)..=(table, i64::MAX);
-        self.0.range(range).map(|(_, row)| row)
+        self.rows.range(range).map(|(_, row)| row)
     }
 
     fn select(&self, table: i64, between: &Between) -> Vec<&Row> {

@@ -6,7 +6,7 @@ use simulation::Random;
 use super::model::{Statement, Tables, index_prefix};
 use super::store::{Call, Store, differences, show};
 use super::{NARROW_SCAN, NUMBERS, ONE_TRANSACTION, TABLES, Workload};
-use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
+use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 
 /// The maximum number of calls for one statement.
 const CALLS: usize = 1000;
@@ -30,7 +30,7 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Runs all statements of the workload.
-    pub(super) fn run(trial: &Trial, workload: &'a Workload) -> Outcome {
+    pub(super) fn run(trial: &Trial, workload: &'a Workload) -> StageResult {
         let mut session = Self {
             workload,
             program: JsonLines::start(trial, "table")?,
@@ -40,6 +40,7 @@ impl<'a> Session<'a> {
             store: Store::default(),
             timeline: Vec::new(),
         };
+
         for number in 0..workload.length {
             let statement = (workload.statement)(&mut session.random, number);
             let is_contended = workload.has_rival && number + CONTENDED >= workload.length;
@@ -51,18 +52,24 @@ impl<'a> Session<'a> {
     /// Checks that the statement takes effect at one moment: at its commit if it changes the store,
     /// and otherwise at any moment between its start and its return. Its first `conflicts` commits
     /// fail.
-    fn statement(&mut self, statement: &Statement, mut conflicts: usize) -> Outcome<()> {
+    fn statement(&mut self, statement: &Statement, mut conflicts: usize) -> StageResult<()> {
         let mut event = json!(statement);
         self.timeline = vec![statement.to_line()];
-        let (mut allowed, mut has_written) = (Vec::new(), false);
-        let (mut rivals, mut scan_limit) = (0, 1);
+        let mut allowed = Vec::new();
+        let mut has_written = false;
+        let mut rivals = 0;
+        let mut scan_limit = 1;
+
         for _ in 0..CALLS {
             if !has_written {
                 let mut after = self.tables.clone();
                 let result = after.execute(statement);
                 scan_limit = scan_limit.max(result.as_array().map_or(0, Vec::len) + 1);
-                allowed.extend((after == self.tables).then_some(result));
+                if after == self.tables {
+                    allowed.push(result);
+                }
             }
+
             let call = self.program.ask(&event)?;
             if let Call::Return { result } = call {
                 self.store.roll_back();
@@ -72,6 +79,7 @@ impl<'a> Session<'a> {
                 self.check_result(statement, &result, &allowed)?;
                 return self.check_store();
             }
+
             let is_commit = matches!(call, Call::Commit);
             if is_commit && conflicts > 0 && self.store.contend() {
                 conflicts -= 1;
@@ -80,10 +88,12 @@ impl<'a> Session<'a> {
             } else if is_commit && self.workload.has_rival && self.random.chance(250) {
                 self.take_email(statement);
             }
+
             let before = is_commit.then(|| self.store.committed.clone());
             event = self.serve(call, scan_limit)?;
             if before.is_some_and(|before| before != self.store.committed) {
-                if !std::mem::replace(&mut has_written, true) {
+                if !has_written {
+                    has_written = true;
                     allowed = vec![self.tables.execute(statement)];
                 }
                 self.check_store()?;
@@ -93,16 +103,18 @@ impl<'a> Session<'a> {
                 self.rival(&other);
             }
         }
+
         let got = format!("{CALLS} calls without `return`");
         Err(self.failure("the result of the statement", &got, &ONE_TRANSACTION))
     }
 
-    fn serve(&mut self, call: Call, scan_limit: usize) -> Outcome<Value> {
+    fn serve(&mut self, call: Call, scan_limit: usize) -> StageResult<Value> {
         let Some((reply, line)) = self.store.serve(call) else {
             let got = "another call, but no transaction is open";
             return Err(self.failure("the call `begin`", got, &ONE_TRANSACTION));
         };
         self.timeline.push(format!("  {line}"));
+
         let found = reply["pairs"].as_array().map_or(0, Vec::len);
         if found > scan_limit {
             let expected = format!("a scan whose range has no more keys than {scan_limit}");
@@ -114,9 +126,9 @@ impl<'a> Session<'a> {
     /// Lets another client give the email of `statement` to another row, if it is free.
     fn take_email(&mut self, statement: &Statement) {
         if let Statement::Insert { table, row } | Statement::Update { table, row } = statement {
-            let (table, mut row) = (*table, row.clone());
+            let mut row = row.clone();
             row.id = NUMBERS[usize::from(row.id == NUMBERS[0])];
-            self.rival(&Statement::Update { table, row });
+            self.rival(&Statement::Update { table: *table, row });
         }
     }
 
@@ -129,10 +141,16 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn check_result(&self, statement: &Statement, got: &Value, allowed: &[Value]) -> Outcome<()> {
+    fn check_result(
+        &self,
+        statement: &Statement,
+        got: &Value,
+        allowed: &[Value],
+    ) -> StageResult<()> {
         if allowed.contains(got) {
             return Ok(());
         }
+
         let rule = match statement {
             Statement::Select { .. } => self.workload.select,
             _ => self.workload.outcome,
@@ -141,8 +159,9 @@ impl<'a> Session<'a> {
         Err(self.failure(&expected, &format!("the result {got}"), rule))
     }
 
-    fn check_store(&self) -> Outcome<()> {
-        let (expected, got) = (self.tables.pairs(), &self.store.committed);
+    fn check_store(&self) -> StageResult<()> {
+        let expected = self.tables.pairs();
+        let got = &self.store.committed;
         let mut keys = differences(&expected, got);
         for table in TABLES {
             for index in self.workload.later_indexes {
@@ -152,6 +171,7 @@ impl<'a> Session<'a> {
         if keys.is_empty() {
             return Ok(());
         }
+
         let [expected, got] = [&expected, got].map(|pairs| {
             let lines = keys.iter().take(4).map(|key| show(key, pairs.get(*key)));
             format!("in the store:\n{}", Vec::from_iter(lines).join("\n"))
@@ -164,6 +184,7 @@ impl<'a> Session<'a> {
         if timeline.len() > 30 {
             timeline.splice(1..timeline.len() - 28, ["  ...".to_owned()]);
         }
+
         Stop::from(Failure {
             timeline,
             commands: vec![self.replay.clone()],

@@ -56,29 +56,42 @@ impl Store {
                 open.insert(Transaction::default()).view = self.committed.clone();
                 (json!({}), "begin".into())
             }
-            (Call::Get { key }, Some(open)) => {
-                let value = open.view.get(&key.0);
-                let line = format!("get {}", show(&key.0, value));
+            (Call::Get { key: Hex(key) }, Some(open)) => {
+                let value = open.view.get(&key);
+                let line = format!("get {}", show(&key, value));
                 (json!({"value": value.map(hex::encode)}), line)
             }
-            (Call::Scan { start, end }, Some(open)) => {
-                let (first, limit) = (show_key(&start.0), show_key(&end.0));
-                let pairs = open.view.range(start.0..);
-                let pairs = pairs.take_while(|(key, _)| **key < end.0);
+            (
+                Call::Scan {
+                    start: Hex(start),
+                    end: Hex(end),
+                },
+                Some(open),
+            ) => {
+                let first = show_key(&start);
+                let limit = show_key(&end);
+                let pairs = open.view.range(start..);
+                let pairs = pairs.take_while(|(key, _)| **key < end);
                 let pairs = Vec::from_iter(pairs.map(|(key, value)| [key, value].map(hex::encode)));
                 let line = format!("scan from {first} to {limit}: {} found", pairs.len());
                 (json!({"pairs": pairs}), line)
             }
-            (Call::Put { key, value }, Some(open)) => {
-                let line = format!("put {}", show(&key.0, Some(&value.0)));
-                open.written.insert(key.0.clone());
-                open.view.insert(key.0, value.0);
+            (
+                Call::Put {
+                    key: Hex(key),
+                    value: Hex(value),
+                },
+                Some(open),
+            ) => {
+                let line = format!("put {}", show(&key, Some(&value)));
+                open.written.insert(key.clone());
+                open.view.insert(key, value);
                 (json!({}), line)
             }
-            (Call::Delete { key }, Some(open)) => {
-                let line = format!("delete {}", show_key(&key.0));
-                open.view.remove(&key.0);
-                open.written.insert(key.0);
+            (Call::Delete { key: Hex(key) }, Some(open)) => {
+                let line = format!("delete {}", show_key(&key));
+                open.view.remove(&key);
+                open.written.insert(key);
                 (json!({}), line)
             }
             (Call::Commit, open) => {
@@ -87,6 +100,7 @@ impl Store {
                     let line = format!("commit: conflict on {}", show_key(key));
                     return Some((json!({"committed": false}), line));
                 }
+
                 self.committed.retain(|key, _| !open.written.contains(key));
                 open.view.retain(|key, _| open.written.contains(key));
                 self.committed.append(&mut open.view);
@@ -108,10 +122,11 @@ impl Store {
     /// Makes the open transaction conflict on each key that it has written. Returns false if there
     /// is no such key.
     pub(super) fn contend(&mut self) -> bool {
-        self.open.as_mut().is_some_and(|open| {
-            open.outdated.extend(open.written.iter().cloned());
-            !open.written.is_empty()
-        })
+        let Some(open) = &mut self.open else {
+            return false;
+        };
+        open.outdated.extend(open.written.iter().cloned());
+        !open.written.is_empty()
     }
 
     pub(super) fn roll_back(&mut self) {

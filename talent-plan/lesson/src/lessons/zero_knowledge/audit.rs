@@ -62,11 +62,13 @@ fn declare(example: &mut Example) {
     example.result("left", left, &SELECTOR);
     example.result("right", node + sibling - left, &SELECTOR);
 
-    let (x1, x2) = (example.private("x1", 2), example.private("x2", 5));
+    let x1 = example.private("x1", 2);
+    let x2 = example.private("x2", 5);
     let slope = example.value(Kind::Result, "slope", x1 + x2);
     example.require(&DIVISION, x1 != x2 && slope == x1 + x2);
 
-    let (balance, amount) = (example.private("balance", 9), example.private("amount", 3));
+    let balance = example.private("balance", 9);
+    let amount = example.private("amount", 3);
     example.require(&COMPARISON, amount.fits(16) && (balance - amount).fits(16));
     example.result("remaining", balance - amount, &COMPARISON);
 

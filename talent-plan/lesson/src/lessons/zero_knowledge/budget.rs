@@ -5,7 +5,7 @@ use constraints::Element;
 use super::stages::{Check, audit, enforces, inputs};
 use super::statement::{Code, Example, Rule, Statement, large};
 use super::vote::SPLIT;
-use crate::{Failure, Hint, Lesson, Outcome, Stage, Stop, Trial};
+use crate::{Failure, Hint, Lesson, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "budget",
@@ -55,6 +55,7 @@ fn declare(example: &mut Example) {
     let state: [_; 8] = example.private_array("state", std::array::from_fn(word));
     let input = example.private("word", word(8));
     example.require(&WORDS, state.iter().chain([&input]).all(|it| it.fits(32)));
+
     let [a, b, c, d, e, f, g, h] = state.map(|word| word.low() as u32);
     let sigma =
         |x: u32, [i, j, k]: [u32; 3]| x.rotate_right(i) ^ x.rotate_right(j) ^ x.rotate_right(k);
@@ -67,6 +68,7 @@ fn declare(example: &mut Example) {
     ]);
     let new_e = shared + sum(&[d]);
     let new_a = shared + sum(&[sigma(a, [2, 13, 22]), (a & b) ^ (a & c) ^ (b & c)]);
+
     example.result("new_e", Element::from(new_e % (1 << 32)), &NEW_E);
     example.result("new_a", Element::from(new_a % (1 << 32)), &NEW_A);
 }
@@ -83,13 +85,14 @@ struct Budget {
     code: Code,
 }
 
-fn fits(trial: &Trial, budget: &Budget) -> Outcome {
+fn fits(trial: &Trial, budget: &Budget) -> StageResult {
     let circuit = Check::start(trial, STATEMENT)?.circuit;
     let count = circuit.system.products();
     let got = format!("{count} constraints");
     if count <= budget.limit {
         return Ok(Some(got));
     }
+
     Err(Stop::from(Failure {
         timeline: Vec::new(),
         commands: Vec::new(),

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::statement::{Code, Example};
-use crate::{JsonLines, Outcome, Program, Stop, Trial, quote};
+use crate::{JsonLines, Program, StageResult, Stop, Trial, quote};
 
 const INPUT: &str = "input.json";
 const WITNESS: &str = "witness.wtns";
@@ -42,7 +42,7 @@ struct Answer {
 
 impl Circuit {
     /// Opens the learner's circuit: a `.r1cs` file of Circom, or a witness program.
-    pub(super) fn open(trial: &Trial) -> Outcome<Self> {
+    pub(super) fn open(trial: &Trial) -> StageResult<Self> {
         let directory = trial.directory.clone();
         let mut r1cs = PathBuf::from(trial.program.command().get_program());
         let is_circom = r1cs.extension().is_some_and(|it| it == "r1cs");
@@ -52,10 +52,12 @@ impl Circuit {
             r1cs = directory.join("circuit.r1cs");
             trial.program.clone()
         };
+
         let trial = Trial { program, directory };
         let mut process = JsonLines::start(&trial, "inputs")?;
         // The files exist after the first answer.
         process.ask::<Answer>(&json!({}))?;
+
         let system = System::read(&read(&r1cs)?).ok_or_else(|| damaged(&r1cs))?;
         let mut wires = BTreeMap::new();
         // Each line is `label,wire,template,name`.
@@ -68,6 +70,7 @@ impl Circuit {
                 wires.insert(name.to_owned(), wire);
             }
         }
+
         Ok(Self {
             system,
             wires,
@@ -81,10 +84,11 @@ impl Circuit {
 
     /// Returns a witness that satisfies the constraints, or the reason why the circuit refuses the
     /// example.
-    pub(super) fn run(&mut self, example: &Example) -> Outcome<Result<Witness, String>> {
+    pub(super) fn run(&mut self, example: &Example) -> StageResult<Result<Witness, String>> {
         if let Some(reason) = self.process.ask::<Answer>(&example.to_json())?.refused {
             return Ok(Err(reason));
         }
+
         let path = self.directory.join(WITNESS);
         let witness = constraints::read_witness(&read(&path)?);
         let witness = witness.filter(|witness| self.system.accepts(witness));
@@ -107,7 +111,7 @@ impl Circuit {
     }
 
     /// Saves an example. Returns shell commands that show it, and give it to the witness program.
-    pub(super) fn save_input(&self, example: &Example) -> Outcome<Vec<String>> {
+    pub(super) fn save_input(&self, example: &Example) -> StageResult<Vec<String>> {
         let line = format!("{}\n", example.to_json());
         fs::write(self.directory.join(INPUT), line)?;
         let run = format!("{} < {INPUT}", self.program);
@@ -116,11 +120,12 @@ impl Circuit {
 
     /// Saves a forged witness. Returns shell commands that turn it into a valid proof, if
     /// `zk-prove` is installed. The circuit must have accepted an example before.
-    pub(super) fn save_forgery(&self, witness: &[Element]) -> Outcome<Vec<String>> {
+    pub(super) fn save_forgery(&self, witness: &[Element]) -> StageResult<Vec<String>> {
         let path = self.directory.join(WITNESS);
         let file = constraints::replace_witness(&read(&path)?, witness);
         let file = file.ok_or_else(|| damaged(&path))?;
         fs::write(self.directory.join(FORGED), file)?;
+
         let places = std::env::var_os("PATH").unwrap_or_default();
         if !std::env::split_paths(&places).any(|place| place.join("zk-prove").is_file()) {
             return Ok(Vec::new());
@@ -136,7 +141,7 @@ impl Circuit {
 }
 
 /// Writes `witness.cjs` to `directory`, and returns the witness program for the file `r1cs`.
-fn circom_program(r1cs: &Path, directory: &Path) -> Outcome<Program> {
+fn circom_program(r1cs: &Path, directory: &Path) -> StageResult<Program> {
     let name = r1cs.file_stem().unwrap_or_default().to_string_lossy();
     let wasm = r1cs.with_file_name(format!("{name}_js/{name}.wasm"));
     read(&wasm)?;
@@ -145,7 +150,7 @@ fn circom_program(r1cs: &Path, directory: &Path) -> Outcome<Program> {
     Ok(program.expect("there are words").marked(directory))
 }
 
-fn read(path: &Path) -> Outcome<Vec<u8>> {
+fn read(path: &Path) -> StageResult<Vec<u8>> {
     fs::read(path).map_err(|error| {
         Stop::CannotTest(format!(
             "cannot read {}: {error}; use `build` and `program` of the starter's lesson.toml",

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use simulation::Random;
 
 use super::statement::large;
-use crate::{Failure, Hint, JsonLines, Lesson, Outcome, Stage, Stop, Trial};
+use crate::{Failure, Hint, JsonLines, Lesson, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "forge",
@@ -80,7 +80,7 @@ impl Witness {
     }
 }
 
-fn attack(trial: &Trial, name: &str, target: &Target) -> Outcome {
+fn attack(trial: &Trial, name: &str, target: &Target) -> StageResult {
     let mut program = JsonLines::start(trial, "requests")?;
     let mut random = Random::new(1);
     for _ in 0..20 {
@@ -89,6 +89,7 @@ fn attack(trial: &Trial, name: &str, target: &Target) -> Outcome {
         for (name, value) in &given {
             request[name] = value.to_string().into();
         }
+
         let answer: Value = program.ask(&request)?;
         if let Err((expected, got)) = target.check(given, &answer) {
             return Err(Stop::from(Failure {
@@ -129,6 +130,7 @@ impl Target {
         for name in self.chosen {
             witness.values.insert(name, read(name, &answer[name])?);
         }
+
         let bits = witness.bits.iter();
         let bits = bits.map(|&bit| {
             (
@@ -145,6 +147,7 @@ impl Target {
                 ));
             }
         }
+
         if (self.is_honest)(&witness) {
             return Err((
                 "a false statement".to_owned(),

@@ -62,11 +62,14 @@ fn declare(example: &mut Example) {
     let salt = example.private("salt", large(3));
     let leaf = poseidon(&[poseidon(&[secret]), birth, region, salt]);
     declare_path(example, leaf, &CREDENTIAL);
+
     let limit = example.public("limit", 40_000);
     example.require(&AGE, birth.fits(16) && (limit - birth).fits(16));
+
     let regions = example.public("regions", 0b0100_0110);
     let is_allowed = regions.fits(8) && region.fits(3) && regions.low() >> region.low() & 1 == 1;
     example.require(&REGION, is_allowed);
+
     declare_nullifier(example, secret);
     declare_context(example);
 }

@@ -7,7 +7,7 @@ use super::membership::{BITS, declare_path};
 use super::password::{CONTEXT, declare_context};
 use super::stages::{audit, binds, enforces, inputs};
 use super::statement::{Code, Example, Rule, Statement, large};
-use crate::{Lesson, Outcome, Stage, Trial};
+use crate::{Lesson, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "mixer",
@@ -18,30 +18,30 @@ pub(super) const LESSON: Lesson = Lesson {
         Stage {
             name: "inputs",
             title: "public and private inputs",
-            run: |trial| inputs(trial, form(trial)?.0),
+            run: |trial| inputs(trial, form(trial)?.statement),
         },
         Stage {
             name: "deposit",
             title: "only a deposited note can be withdrawn",
             run: |trial| {
-                let (statement, position) = form(trial)?;
-                enforces(trial, statement, &[&DEPOSIT, position])
+                let form = form(trial)?;
+                enforces(trial, form.statement, &[&DEPOSIT, form.position])
             },
         },
         Stage {
             name: "nullifier",
             title: "a note has one nullifier hash",
-            run: |trial| enforces(trial, form(trial)?.0, &[&NULLIFIER_HASH]),
+            run: |trial| enforces(trial, form(trial)?.statement, &[&NULLIFIER_HASH]),
         },
         Stage {
             name: "recipient",
             title: "a proof is valid for one recipient",
-            run: |trial| binds(trial, form(trial)?.0, "context", &CONTEXT),
+            run: |trial| binds(trial, form(trial)?.statement, "context", &CONTEXT),
         },
         Stage {
             name: "audit",
             title: "a forged witness is refused",
-            run: |trial| audit(trial, form(trial)?.0),
+            run: |trial| audit(trial, form(trial)?.statement),
         },
     ],
 };
@@ -56,20 +56,31 @@ fn declare(example: &mut Example) {
     declare_path(example, leaf, &DEPOSIT);
 }
 
-/// Returns the statement, and its rule for the position in the tree. The stages also accept the
-/// form of `zk-projects/mixer-circom`.
-fn form(trial: &Trial) -> Outcome<(Statement, &'static Rule)> {
+/// A version of the task.
+struct Form {
+    statement: Statement,
+    /// The rule for the position in the tree.
+    position: &'static Rule,
+}
+
+/// Returns the form of the learner's circuit: that of the page, or that of
+/// `zk-projects/mixer-circom`.
+fn form(trial: &Trial) -> StageResult<Form> {
     if !Circuit::open(trial)?.wires.contains_key("path[9][2]") {
-        return Ok((STATEMENT, &BITS));
+        return Ok(Form {
+            statement: STATEMENT,
+            position: &BITS,
+        });
     }
-    let declare = declare_large_tree;
-    Ok((
-        Statement {
-            declare,
-            ..STATEMENT
-        },
-        &POSITION,
-    ))
+
+    let statement = Statement {
+        declare: declare_large_tree,
+        ..STATEMENT
+    };
+    Ok(Form {
+        statement,
+        position: &POSITION,
+    })
 }
 
 /// Declares all inputs that are not about the tree, and returns the leaf.
@@ -86,6 +97,7 @@ fn declare_large_tree(example: &mut Example) {
     let mut node = declare_note(example);
     let position = example.private("position", 111_025);
     example.require(&POSITION, position.fits(20));
+
     for level in 0..10 {
         let siblings = [10, 20, 30].map(|seed| large(seed + level));
         let mut children = example

@@ -60,7 +60,7 @@ mod tests {
                     assert!(example.broken == [*rule], "{}", example.story);
                 }
                 for (name, _) in rule.honest.iter().chain(rule.attacks).flat_map(|it| it.1) {
-                    assert!(ordinary.values.iter().any(|it| it.0 == *name), "{name}");
+                    assert!(ordinary.values.iter().any(|it| it.name == *name), "{name}");
                 }
             }
         }

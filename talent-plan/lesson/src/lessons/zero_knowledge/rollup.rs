@@ -72,7 +72,8 @@ fn declare(example: &mut Example) {
         nonce: example.private("sender_nonce", accounts[index].nonce),
     };
     example.require(&OWNER, path(sender) == old_root);
-    (sender.balance, sender.nonce) = (sender.balance - amount, sender.nonce + Element::ONE);
+    sender.balance = sender.balance - amount;
+    sender.nonce = sender.nonce + Element::ONE;
     example.require(&OVERDRAFT, sender.balance.fits(32));
     let middle_root = path(sender);
     accounts[index] = sender;
@@ -118,9 +119,11 @@ fn declare_path(
 ) -> (usize, impl Fn(Account) -> Element + use<>) {
     let number = example.public(name, default);
     example.require(rule, number.fits(2));
+
     // An attacker may supply the data of another account.
     let source = example.value(Kind::Fact, &format!("source of {name}"), number);
-    let (index, leaves) = (source.low() as usize % 4, accounts.map(Account::leaf));
+    let index = source.low() as usize % 4;
+    let leaves = accounts.map(Account::leaf);
     let siblings = [leaves[index ^ 1], poseidon(&leaves[!index & 2..][..2])];
     let siblings = example.private_array(&format!("{name}_siblings"), siblings);
     let bits = [0, 1].map(|level| Element::from(i128::from(number.low() >> level & 1)));

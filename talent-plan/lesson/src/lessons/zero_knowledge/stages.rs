@@ -6,17 +6,21 @@ use constraints::Element;
 
 use super::circuit::{Circuit, FORGED, Witness};
 use super::statement::{Example, Kind, Rule, Statement};
-use crate::{Failure, Hint, Outcome, Stop, Trial};
+use crate::{Failure, Hint, StageResult, Stop, Trial};
 
 /// Checks that the circuit has the inputs of the statement, and that exactly the right ones are
 /// public.
-pub(super) fn inputs(trial: &Trial, statement: Statement) -> Outcome {
+pub(super) fn inputs(trial: &Trial, statement: Statement) -> StageResult {
     Check::start(trial, statement).map(|_| None)
 }
 
 /// Checks that the witness program accepts the honest examples of `rules`, and refuses those that
 /// break them.
-pub(super) fn enforces(trial: &Trial, statement: Statement, rules: &[&'static Rule]) -> Outcome {
+pub(super) fn enforces(
+    trial: &Trial,
+    statement: Statement,
+    rules: &[&'static Rule],
+) -> StageResult {
     let mut check = Check::start(trial, statement)?;
     for rule in rules {
         check.enforces(rule)?;
@@ -30,12 +34,13 @@ pub(super) fn binds(
     statement: Statement,
     name: &str,
     rule: &'static Rule,
-) -> Outcome {
+) -> StageResult {
     let mut check = Check::start(trial, statement)?;
     check.enforces(rule)?;
     if check.circuit.system.uses(check.circuit.wires[name]) {
         return Ok(None);
     }
+
     Err(Stop::from(Failure {
         timeline: Vec::new(),
         commands: vec![check.circuit.list_command()],
@@ -50,32 +55,39 @@ pub(super) fn binds(
 }
 
 /// Checks that the constraints also stop a prover who does not use the witness program.
-pub(super) fn audit(trial: &Trial, statement: Statement) -> Outcome {
+pub(super) fn audit(trial: &Trial, statement: Statement) -> StageResult {
     audit_rules(trial, statement, &statement.ordinary().rules)
 }
 
 /// Like [`audit`], but ignores forgeries that break none of `rules`.
-pub(super) fn audit_rules(trial: &Trial, statement: Statement, rules: &[&'static Rule]) -> Outcome {
+pub(super) fn audit_rules(
+    trial: &Trial,
+    statement: Statement,
+    rules: &[&'static Rule],
+) -> StageResult {
     let mut check = Check::start(trial, statement)?;
     let ordinary = statement.ordinary();
     let guide = check.accepts(&ordinary, rules[0])?;
     let mut others = statement.neighbours(&ordinary);
     others.retain(|example| example.broken.is_empty());
-    check.solves(&ordinary, &guide, false, rules)?;
+
+    check.solves(&ordinary, &guide, Results::Free, rules)?;
     for example in check.attacks(rules) {
-        check.solves(&example, &guide, true, rules)?;
+        check.solves(&example, &guide, Results::Fixed, rules)?;
     }
+
     for rule in rules {
         // A wrong circuit may compute other results than the statement does.
         for example in statement.cases(rule.attacks) {
-            check.solves(&example, &guide, false, rules)?;
+            check.solves(&example, &guide, Results::Free, rules)?;
         }
         for example in statement.cases(rule.honest) {
             let witness = check.accepts(&example, rule)?;
-            check.solves(&example, &witness, false, rules)?;
+            check.solves(&example, &witness, Results::Free, rules)?;
             check.mixes(&guide, &witness, rules)?;
         }
     }
+
     for example in others {
         // The task may leave open whether the circuit must accept this example.
         if let Ok(witness) = check.circuit.run(&example)? {
@@ -85,6 +97,13 @@ pub(super) fn audit_rules(trial: &Trial, statement: Statement, rules: &[&'static
     Ok(None)
 }
 
+/// The treatment of an example's results in the search for a forged witness.
+#[derive(Clone, Copy, PartialEq)]
+enum Results {
+    Fixed,
+    Free,
+}
+
 /// The learner's circuit, which has the inputs of the statement.
 pub(super) struct Check {
     pub(super) circuit: Circuit,
@@ -92,22 +111,25 @@ pub(super) struct Check {
 }
 
 impl Check {
-    pub(super) fn start(trial: &Trial, statement: Statement) -> Outcome<Self> {
-        let (circuit, example) = (Circuit::open(trial)?, statement.ordinary());
+    pub(super) fn start(trial: &Trial, statement: Statement) -> StageResult<Self> {
+        let circuit = Circuit::open(trial)?;
+        let example = statement.ordinary();
         let is_public = |wire| circuit.system.public.contains(wire);
         let wires = circuit.wires.iter();
         let got = Inputs::from_iter(wires.map(|(name, wire)| (is_public(wire), name)));
         let inputs = example.inputs();
-        let expected = Inputs::from_iter(inputs.map(|it| (it.2 != Kind::Private, &it.0)));
+        let expected =
+            Inputs::from_iter(inputs.map(|input| (input.kind != Kind::Private, &input.name)));
         if got == expected {
             return Ok(Self { circuit, statement });
         }
-        let why = if got
+
+        let mut misplaced = got
             .iter()
-            .any(|it| it.0 && expected.contains(&(false, it.1)))
-        {
+            .filter(|&&(is_public, name)| expected.contains(&(!is_public, name)));
+        let why = if misplaced.clone().any(|&(is_public, _)| is_public) {
             "everyone can read the public inputs of a proof."
-        } else if got.iter().any(|it| expected.contains(&(!it.0, it.1))) {
+        } else if misplaced.next().is_some() {
             "the verifier can check only public inputs. The prover chooses all others."
         } else {
             "the circuit must have exactly the inputs that the page of the lesson lists, and no outputs."
@@ -126,11 +148,12 @@ impl Check {
         }))
     }
 
-    fn enforces(&mut self, rule: &'static Rule) -> Outcome<()> {
+    fn enforces(&mut self, rule: &'static Rule) -> StageResult<()> {
         self.accepts(&self.statement.ordinary(), rule)?;
         for example in self.statement.cases(rule.honest) {
             self.accepts(&example, rule)?;
         }
+
         for example in self.attacks(&[rule]) {
             if self.circuit.run(&example)?.is_ok() {
                 return Err(Stop::from(Failure {
@@ -148,21 +171,24 @@ impl Check {
 
     /// Returns examples that break one of `rules`.
     fn attacks(&self, rules: &[&'static Rule]) -> Vec<Example> {
-        let (statement, ordinary) = (self.statement, self.statement.ordinary());
+        let statement = self.statement;
+        let ordinary = self.statement.ordinary();
         let mut all = Vec::from_iter(rules.iter().flat_map(|rule| statement.cases(rule.attacks)));
         all.extend(statement.alterations(&ordinary, &[Kind::Result, Kind::Public, Kind::Private]));
         all.extend(statement.neighbours(&ordinary));
+
         // For example, a constraint that is multiplied by an input always holds if this input is 0.
         for other in &ordinary.rules {
             for example in statement.cases(other.honest) {
                 all.extend(statement.alterations(&example, &[Kind::Result]));
             }
         }
+
         all.retain(|example| rules.iter().any(|rule| example.broken.contains(rule)));
         all
     }
 
-    fn accepts(&mut self, example: &Example, rule: &Rule) -> Outcome<Witness> {
+    fn accepts(&mut self, example: &Example, rule: &Rule) -> StageResult<Witness> {
         self.circuit.run(example)?.or_else(|reason| {
             Err(Stop::from(Failure {
                 timeline: vec![example.story.clone()],
@@ -180,25 +206,33 @@ impl Check {
         &self,
         example: &Example,
         guide: &[Element],
-        keep_results: bool,
+        results: Results,
         rules: &[&'static Rule],
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         let kept = example
             .inputs()
-            .filter(|it| keep_results || it.2 != Kind::Result);
-        let fixed = Vec::from_iter(kept.map(|(name, value, _)| (self.circuit.wires[name], *value)));
+            .filter(|input| results == Results::Fixed || input.kind != Kind::Result);
+        let fixed =
+            Vec::from_iter(kept.map(|input| (self.circuit.wires[&input.name], input.value)));
+
         let is_forged = |witness: &[Element]| self.broken_rule(witness, rules).is_some();
         // A guess changes the results, so it rarely helps if they are fixed.
-        let effort = if keep_results { 0 } else { 12 };
+        let effort = if results == Results::Fixed { 0 } else { 12 };
         let Some(witness) = self.circuit.system.solve(&fixed, guide, effort, &is_forged) else {
             return Ok(());
         };
+
         let method = format!("Eve computes {FORGED} from the constraints alone.");
         self.judge(&witness, vec![example.story.clone(), method], rules)
     }
 
     /// Tries to forge a witness from parts of two valid ones.
-    fn mixes(&self, first: &[Element], second: &[Element], rules: &[&'static Rule]) -> Outcome<()> {
+    fn mixes(
+        &self,
+        first: &[Element],
+        second: &[Element],
+        rules: &[&'static Rule],
+    ) -> StageResult<()> {
         let wires = self.circuit.wires.iter();
         let mut waiting = Vec::from_iter(wires.filter(|&(_, &wire)| first[wire] != second[wire]));
         while let Some(&(_, &start)) = waiting.first() {
@@ -219,10 +253,11 @@ impl Check {
         witness: &[Element],
         timeline: Vec<String>,
         rules: &[&'static Rule],
-    ) -> Outcome<()> {
+    ) -> StageResult<()> {
         let Some((example, rule)) = self.broken_rule(witness, rules) else {
             return Ok(());
         };
+
         let commands = [
             self.circuit.save_input(&example)?,
             self.circuit.save_forgery(witness)?,
@@ -266,8 +301,10 @@ impl Check {
 type Inputs<'a> = BTreeSet<(bool, &'a String)>;
 
 fn describe(inputs: &Inputs<'_>) -> String {
-    let names = |is_public| list(inputs.iter().filter(|it| it.0 == is_public).map(|it| it.1));
-    format!("public: {}\nprivate: {}", names(true), names(false))
+    let (public, private): (Vec<_>, Vec<_>) = inputs.iter().partition(|(is_public, _)| *is_public);
+    let [public, private] =
+        [public, private].map(|part| list(part.into_iter().map(|&(_, name)| name)));
+    format!("public: {public}\nprivate: {private}")
 }
 
 fn list<'a>(names: impl Iterator<Item = &'a String>) -> String {

@@ -54,6 +54,13 @@ pub(super) enum Kind {
     Fact,
 }
 
+/// A value that a statement declares.
+pub(super) struct Variable {
+    pub(super) name: String,
+    pub(super) value: Element,
+    pub(super) kind: Kind,
+}
+
 /// Values, by name.
 pub(super) type Changes = BTreeMap<String, Element>;
 
@@ -64,7 +71,7 @@ pub(super) struct Example {
     /// The values that differ from their defaults.
     changes: Changes,
     /// All values, in the order of their declaration.
-    pub(super) values: Vec<(String, Element, Kind)>,
+    pub(super) values: Vec<Variable>,
     /// All rules of the statement.
     pub(super) rules: Vec<&'static Rule>,
     /// The rules that the inputs break. The statement is true if there is none.
@@ -95,7 +102,7 @@ impl Statement {
 
     /// Returns examples in which one value of `valid` is 1 higher, and later values follow it.
     pub(super) fn neighbours(&self, valid: &Example) -> Vec<Example> {
-        let example = |(name, value, _): &(String, Element, Kind)| {
+        let example = |Variable { name, value, .. }: &Variable| {
             let mut changes = valid.changes.clone();
             changes.insert(name.clone(), *value + Element::ONE);
             let story = format!("Compared with an ordinary input, `{name}` is 1 higher.");
@@ -107,14 +114,20 @@ impl Statement {
     /// Returns examples that differ from `valid` in exactly one input of these kinds.
     pub(super) fn alterations(&self, valid: &Example, kinds: &[Kind]) -> Vec<Example> {
         let mut all = Vec::new();
-        for (name, value, kind) in valid.inputs().filter(|it| kinds.contains(&it.2)) {
+        for Variable { name, value, kind } in valid.inputs() {
+            if !kinds.contains(kind) {
+                continue;
+            }
+
             // A circuit that compares only squares accepts both signs.
             let negated = (*kind == Kind::Result).then_some(("negates", -*value));
             for (verb, value) in [("adds 1 to", *value + Element::ONE)]
                 .into_iter()
                 .chain(negated)
             {
-                let inputs = valid.inputs().map(|it| (it.0.clone(), it.1));
+                let inputs = valid
+                    .inputs()
+                    .map(|input| (input.name.clone(), input.value));
                 let changes = inputs.chain([(name.clone(), value)]).collect();
                 let story = format!("{} Eve copies the input, and {verb} `{name}`.", valid.story);
                 all.push(self.example(&story, changes));
@@ -128,7 +141,8 @@ impl Example {
     /// Declares a value. Returns `default`, unless the example replaces it.
     pub(super) fn value(&mut self, kind: Kind, name: &str, default: impl Into<Element>) -> Element {
         let value = self.changes.get(name).copied().unwrap_or(default.into());
-        self.values.push((name.to_owned(), value, kind));
+        let name = name.to_owned();
+        self.values.push(Variable { name, value, kind });
         value
     }
 
@@ -163,14 +177,14 @@ impl Example {
         }
     }
 
-    pub(super) fn inputs(&self) -> impl Iterator<Item = &(String, Element, Kind)> {
-        self.values.iter().filter(|it| it.2 != Kind::Fact)
+    pub(super) fn inputs(&self) -> impl Iterator<Item = &Variable> {
+        self.values.iter().filter(|value| value.kind != Kind::Fact)
     }
 
     /// Returns the inputs in the format of Circom.
     pub(super) fn to_json(&self) -> Value {
         let mut json = Value::Null;
-        for (name, value, _) in self.inputs() {
+        for Variable { name, value, .. } in self.inputs() {
             let value = Value::from(value.to_string());
             match name.split_once('[') {
                 None => json[name] = value,

@@ -55,12 +55,15 @@ fn declare(example: &mut Example) {
     let kept = example.private("kept", amount - paid);
     let recipient = example.private("recipient", large(2));
     let blindings: [Element; 3] = example.private_array("blindings", [3, 4, 5].map(large));
+
     let owner = poseidon(&[secret]);
     let spent = note(amount, owner, blindings[0]);
     declare_path(example, spent, &OWNED);
     example.result("nullifier", poseidon(&[secret, spent]), &NULLIFIER);
+
     example.result("payment", note(paid, recipient, blindings[1]), &NOTES);
     example.result("change", note(kept, owner, blindings[2]), &NOTES);
+
     example.require(&BALANCE, paid + kept == amount);
     example.require(&RANGE, paid.fits(32) && kept.fits(32));
 }

@@ -58,6 +58,7 @@ fn declare(example: &mut Example) {
     let randomness = example.private("randomness", 2_718_281_828);
     example.require(&CHOICE, vote.fits(1));
     example.require(&RANGE, randomness.fits(32));
+
     let exponent = randomness.low() % (1 << 32);
     let message = Element::ONE + vote * Element::from(4);
     example.result("ephemeral", Element::from(5).power(exponent), &ENCRYPTION);

@@ -18,6 +18,7 @@ fn check() {
         let threads =
             handles.map(|cache| thread::spawn(move || cache.get_or_compute(key, compute)));
         let values = threads.map(|thread| thread.join().unwrap());
+
         let what = format!("the number of computations when 8 threads ask for {key:?}");
         expect(
             &what,

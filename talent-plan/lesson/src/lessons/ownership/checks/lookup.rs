@@ -1,10 +1,12 @@
 fn check() {
-    let (text, default) = (String::from("port=80\npo=1\npo=2"), String::from("none"));
+    let text = String::from("port=80\npo=1\npo=2");
+    let default = String::from("none");
     for (name, range) in [("port", Some(5..7)), ("po", Some(11..12)), ("p", None)] {
         let key = String::from(name);
         let value: Option<&str> = exercise::lookup(&text, &key);
         let value_or: &str = exercise::lookup_or(&text, &key, &default);
         drop(key);
+
         let part = range.map(|range| &text[range]);
         expect(&format!("lookup({text:?}, {name:?})"), value, part);
         let part = part.unwrap_or(&default);

@@ -4,7 +4,8 @@ fn check() {
         let what = format!("pair(&mut {items:?}, {i}, {j})");
         eprintln!("calling {what}");
         let pair: Option<(&mut Token, &mut Token)> = exercise::pair(&mut items, i, j);
-        let (mut first, mut second) = (Token(i), Token(j));
+        let mut first = Token(i);
+        let mut second = Token(j);
         let is_valid = i != j && i < 3 && j < 3;
         expect(&what, pair, is_valid.then_some((&mut first, &mut second)));
     }

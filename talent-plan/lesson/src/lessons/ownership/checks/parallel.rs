@@ -4,7 +4,8 @@ use std::time::Duration;
 fn check() {
     for count in [4, 0, 1, 7] {
         let items: Vec<_> = (0..count).map(Token).collect();
-        let (started, changed) = (Mutex::new(0), Condvar::new());
+        let started = Mutex::new(0);
+        let changed = Condvar::new();
         let results = exercise::parallel_map(&items, |item: &Token| {
             // Each call waits until all calls have started.
             let mut started = started.lock().unwrap();
@@ -19,6 +20,7 @@ fn check() {
             );
             Token(item.0 * 10)
         });
+
         let products = (0..count).map(|number| Token(number * 10)).collect();
         expect(
             &format!("parallel_map({items:?}, times 10)"),

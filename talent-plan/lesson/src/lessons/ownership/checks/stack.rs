@@ -3,7 +3,8 @@ use std::rc::Rc;
 use exercise::Stack;
 
 fn check() {
-    let (mut stack, mut model) = (Stack::new(), Vec::new());
+    let mut stack = Stack::new();
+    let mut model = Vec::new();
     let steps = "-++-++---+";
     for (number, step) in steps.chars().enumerate() {
         let after = format!("after {:?} (+ is push, - is pop)", &steps[..number]);
@@ -18,7 +19,8 @@ fn check() {
     let what = "the size of a Stack in bytes, which must be that of one pointer,";
     expect(what, size_of::<Stack<[u8; 100]>>(), size_of::<usize>());
 
-    let (mut large, item) = (Stack::new(), Rc::new(()));
+    let mut large = Stack::new();
+    let item = Rc::new(());
     (0..1_000_000).for_each(|_| large.push(Rc::clone(&item)));
     eprintln!("dropping a stack with a million items");
     drop(large);

@@ -18,6 +18,7 @@ fn check() {
         let source = text.parse::<u64>().unwrap_err().to_string();
         Err((format!("line {line} is not a number"), Some(source)))
     };
+
     for (text, result) in [
         ("1\n20\n300\n", Ok(321)),
         ("", Ok(0)),
@@ -36,6 +37,7 @@ fn check() {
             result,
         );
     }
+
     let source = fs::read("missing.txt").unwrap_err().to_string();
     let result = Err(("cannot read the file".into(), Some(source)));
     expect(

@@ -21,6 +21,7 @@ fn check() {
             *after.get_mut(from).unwrap() -= amount;
             *after.get_mut(to).unwrap() += amount;
         }
+
         let what = format!("transfer({before:?}, {from:?}, {to:?}, {amount})");
         eprintln!("calling {what}");
         expect(

@@ -6,6 +6,7 @@ fn check() {
             got.push(words.next_word());
         }
         drop(words);
+
         let mut parts = text.split_whitespace();
         let parts: Vec<_> = (0..4).map(|_| parts.next()).collect();
         expect(
