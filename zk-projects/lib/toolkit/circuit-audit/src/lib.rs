@@ -8,10 +8,10 @@
 //! constraint uses (Z11), ranges that are not enforced, comparisons that are misused.
 //!
 //! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023,
-//! section 4) and [Ecne] (Wang, 2022), without an SMT solver: propagation by rules (`unique`), then
-//! a search for two witnesses (`search`) at the places where the rules stop (`gaps`). The search
-//! solves for inputs that make a divisor zero, and tries the edges of ranges (`goals`). With a
-//! witness program, it also finds inputs on which the program and the constraints disagree.
+//! section 4) and [Ecne] (Wang, 2022), without an SMT solver: propagation by rules (`uniqueness`),
+//! then a search for two witnesses (`search`) at the places where the rules stop (`gaps`). The
+//! search solves for inputs that make a divisor zero, and tries the edges of ranges (`goals`). With
+//! a witness program, it also finds inputs on which the program and the constraints disagree.
 //!
 //! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs,
 //! except for hints that are multiplied by zero (`cases`). [`Verdict::Underconstrained`] needs two
@@ -27,37 +27,18 @@
 //!                    b * i = 1            now b is never zero:              q and i unique
 //! ```
 //!
+//! Read the modules in this order: `system` (the constraints, and facts about all their witnesses),
+//! `uniqueness`, `search`, `lints` and `report`.
+//!
 //! [Picus]: https://eprint.iacr.org/2023/512
 //! [Ecne]: https://github.com/franklynwang/EcneProject
 
-mod algebra;
-mod cases;
 mod clock;
-mod comparisons;
-mod curve;
-mod digits;
-mod facts;
-mod gaps;
-mod goals;
-mod kernel;
-mod linear;
 mod lints;
-mod names;
-mod packing;
-mod part;
-mod polynomial;
-mod quotient;
-mod ranges;
-mod remainder;
 mod report;
-mod residues;
 mod search;
-mod simplify;
-mod solver;
 mod system;
-mod tables;
-mod unique;
-mod wide;
+mod uniqueness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -65,19 +46,21 @@ use std::time::Instant;
 use ark_bn254::Fr;
 use num_bigint::BigUint;
 
-pub use self::names::{NamesError, read_names, read_templates};
+pub use self::report::names::{NamesError, read_names, read_templates};
 pub use self::report::{
     Certainty, Change, Finding, FindingKind, GapGroup, LocalSearch, MissingRule, Report, Verdict,
 };
+pub use self::system::combination::LinearCombination;
 
 use self::clock::Clock;
-use self::comparisons::Comparisons;
-use self::facts::Facts;
-use self::gaps::Gaps;
-use self::search::Search;
-use self::system::{Lc, Relation, System};
-use self::tables::Tables;
-use self::unique::{Spread, Unique};
+use self::lints::comparisons::Comparisons;
+use self::lints::packing;
+use self::search::{Search, WitnessOrigin};
+use self::system::facts::Facts;
+use self::system::tables::Tables;
+use self::system::{Relation, System, simplify};
+use self::uniqueness::gaps::Gaps;
+use self::uniqueness::{Propagation, Unique, curve, wide};
 use proof::r1cs::R1cs;
 use proof::statement::{Range, Statement};
 
@@ -183,10 +166,10 @@ pub enum AuditError {
 /// [`AuditError`].
 pub fn audit(
     r1cs: &R1cs,
-    scope: &AuditOptions,
+    options: &AuditOptions,
     witness: Option<&[Fr]>,
 ) -> Result<Report, AuditError> {
-    audit_in(&Environment::default(), r1cs, scope, witness)
+    audit_in(&Environment::default(), r1cs, options, witness)
 }
 
 /// Like [`audit`], with the tools and the time limit of `environment`.
@@ -197,49 +180,60 @@ pub fn audit(
 pub fn audit_in(
     environment: &Environment<'_>,
     r1cs: &R1cs,
-    scope: &AuditOptions,
+    options: &AuditOptions,
     witness: Option<&[Fr]>,
 ) -> Result<Report, AuditError> {
     let clock = Clock::new(environment);
-    let original = System::new(r1cs, scope)?;
+    let original = System::new(r1cs, options)?;
     if let Some(witness) = witness {
         check_witness(r1cs, witness)?;
     }
-    let analysis = Analysis::new(&original, scope, &clock);
+
+    let analysis = Analysis::new(&original, options, &clock);
     let system = &analysis.system;
     // With incomplete facts, correct circuits would get suspicions.
     let has_all_facts = !clock.has_stopped_work();
-    let program = environment.program.filter(|_| scope.removed_inputs == 0);
-    let mut search = Search::start((r1cs, &analysis), &clock, program, witness);
+
+    let program = environment.program.filter(|_| options.removed_inputs == 0);
+    let mut search = Search::start(r1cs, &analysis, &clock, program, witness);
     let (local_search, mut findings) = match &mut search {
         None => (LocalSearch::NotTried, Vec::new()),
-        Some(search) => search.findings(&scope.templates),
+        Some(search) => search.findings(&options.templates),
     };
+
     let mut notes = Vec::from_iter(lints::idle(&original));
-    if scope.removed_inputs > 0 {
-        notes.push(removed_inputs(scope.removed_inputs, !findings.is_empty()));
+    if options.removed_inputs > 0 {
+        notes.push(removed_inputs(options.removed_inputs, !findings.is_empty()));
         findings = as_suspicions(&original, findings);
     }
-    let unused = lints::unused(&original, system, scope.removed_inputs).into_iter();
+
+    let unused = lints::unused(&original, system, options.removed_inputs).into_iter();
     findings.extend(unused.map(|finding| match &search {
         Some(search) => search.with_free_wires(finding),
         None => finding,
     }));
     findings.extend(lints::unsatisfiable(system));
     if has_all_facts {
-        let search = (search.as_mut(), witness.is_some());
-        let found = suspicions(&original, &analysis, scope, search, &findings, &clock);
+        let origin = match witness {
+            Some(_) => WitnessOrigin::Given,
+            None => WitnessOrigin::Searched,
+        };
+        let search = search.as_mut();
+        let found = suspicions(
+            &original, &analysis, options, search, origin, &findings, &clock,
+        );
         findings.extend(found);
     }
+
     for finding in &mut findings {
-        describe(finding, system, scope, witness);
+        describe(finding, system, options, witness);
     }
     findings.sort_by_key(|finding| finding.kind);
 
     let is_undecided = |wire: &u32| !analysis.unique.is_decided(*wire) && !system.is_fixed(*wire);
     let undecided: BTreeSet<u32> = (1..r1cs.wires).filter(is_undecided).collect();
     let inputs = r1cs.public_inputs + r1cs.private_inputs;
-    let gaps = analysis.gaps.groups(system, scope);
+    let gaps = analysis.gaps.groups(system, options);
     Ok(Report {
         constraints: r1cs.constraints(),
         wires: r1cs.wires,
@@ -249,10 +243,10 @@ pub fn audit_in(
         decided: (r1cs.wires - 1 - inputs) as usize - undecided.len(),
         verdict: verdict(undecided, &findings),
         local_search,
-        compared_with_program: search.is_some_and(|it| it.has_program_answered()),
+        compared_with_program: search.is_some_and(|search| search.has_program_answered()),
         computed: analysis.computed.clone(),
         ignored_hints: analysis.unique.harmless.clone(),
-        names: mentioned_names(system, &scope.names, &findings, &gaps),
+        names: mentioned_names(system, &options.names, &findings, &gaps),
         findings,
         gaps,
         notes,
@@ -273,11 +267,11 @@ struct Analysis {
 }
 
 impl Analysis {
-    fn new(original: &System, scope: &AuditOptions, clock: &Clock<'_>) -> Self {
+    fn new(original: &System, options: &AuditOptions, clock: &Clock<'_>) -> Self {
         clock.report("deriving ranges", 0, 1);
         let system = simplify::simplified(original, clock);
         let mut facts = Facts::new(&system, &[], clock);
-        let given: Vec<(u32, BigUint)> = given(&system, scope, &facts).collect();
+        let given: Vec<(u32, BigUint)> = given(&system, options, &facts).collect();
         if !given.is_empty() {
             facts = Facts::new(&system, &given, clock);
         }
@@ -287,23 +281,26 @@ impl Analysis {
         }
         let chains = wide::chains(&system, &facts, &tables, clock);
 
-        let mut spread = Spread::new(&system, &facts, &tables, &chains, clock);
-        spread.assume(&Vec::from_iter(system.private_inputs()));
+        // Assume the private inputs first, to learn which public inputs they determine.
+        let mut propagation = Propagation::new(&system, &facts, &tables, &chains, clock);
+        propagation.assume(&Vec::from_iter(system.private_inputs()));
         let public = system.public_inputs.clone();
-        let computed = public.filter(|w| spread.unique.is_known(*w)).collect();
-        spread.allow_work();
-        spread.assume(&Vec::from_iter(system.public_inputs.clone()));
+        let computed = public.filter(|w| propagation.unique.is_known(*w)).collect();
+        propagation.allow_work();
+        propagation.assume(&Vec::from_iter(system.public_inputs.clone()));
+
         // A wire that the simplification removed from all its relations is multiplied by zero in
         // each of them.
         let has_vanished = |wire: &u32| {
             system.uses[*wire as usize].is_empty() && !original.uses[*wire as usize].is_empty()
         };
         let vanished = (system.inputs.end..system.own_wires).filter(has_vanished);
-        spread.unique.harmless.extend(vanished);
-        let unique = spread.unique.clone();
+        propagation.unique.harmless.extend(vanished);
+
+        let unique = propagation.unique.clone();
         let is_open = (1..system.wires).any(|wire| !unique.is_decided(wire));
-        let copy = is_open.then(|| spread.clone());
-        let gaps = Gaps::nearest(spread);
+        let copy = is_open.then(|| propagation.clone());
+        let gaps = Gaps::nearest(propagation);
         Self {
             unique,
             other_gaps: copy.filter(|_| !gaps.are_divisions()).map(Gaps::by_number),
@@ -315,38 +312,43 @@ impl Analysis {
     }
 }
 
-/// Searches for the patterns that are often faults. `is_given` says whether the search started from
-/// the user's witness.
+/// Searches for the patterns that are often faults.
 fn suspicions(
     original: &System,
     analysis: &Analysis,
-    scope: &AuditOptions,
-    (mut search, is_given): (Option<&mut Search<'_>>, bool),
+    options: &AuditOptions,
+    mut search: Option<&mut Search<'_>>,
+    origin: WitnessOrigin,
     confirmed: &[Finding],
     clock: &Clock<'_>,
 ) -> Vec<Finding> {
     clock.report("searching for suspicious patterns", 0, 1);
     let Analysis { system, facts, .. } = analysis;
     let mut findings = lints::selectors(system, facts, clock);
-    findings.extend(lints::not_computed(&scope.computed, &analysis.computed));
-    if !scope.ranges.is_empty() {
+    findings.extend(lints::not_computed(&options.computed, &analysis.computed));
+    if !options.ranges.is_empty() {
         let own_facts = Facts::new(system, &[], clock);
         if !clock.has_stopped_work() {
-            findings.extend(lints::ranges(scope.ranges.iter(), &own_facts));
+            findings.extend(lints::ranges(options.ranges.iter(), &own_facts));
         }
     }
+
     let comparisons = Comparisons::new(original, system, facts);
     findings.extend(comparisons.ignored());
-    let reported: BTreeSet<u32> = confirmed.iter().flat_map(|it| it.wires.clone()).collect();
+    let reported: BTreeSet<u32> = confirmed
+        .iter()
+        .flat_map(|finding| finding.wires.clone())
+        .collect();
     let is_open = |wire| !analysis.unique.is_known(wire) && !reported.contains(&wire);
     findings.extend(comparisons.too_wide(is_open));
+
     if let Some(search) = &mut search {
         findings.extend(search.second_secrets());
         findings.extend(packing::unbounded(analysis, &comparisons, search));
     } else {
         findings.extend(packing::without_witness(analysis));
     }
-    findings.extend(comparisons.unbounded(search, is_given));
+    findings.extend(comparisons.unbounded(search, origin));
     findings
 }
 
@@ -356,22 +358,23 @@ fn suspicions(
 /// circuits too. It leaves no linear constraint with a private wire.
 fn as_suspicions(original: &System, findings: Vec<Finding>) -> Vec<Finding> {
     let is_linear = |(index, relation): (u32, &Relation)| {
-        let is_private = |lc: &Lc| lc.iter().any(|(wire, _)| !original.is_public(*wire));
+        let is_private =
+            |lc: &LinearCombination| lc.iter().any(|(wire, _)| !original.is_public(*wire));
         original.constraint(index) == index
             && matches!(relation, Relation::Linear(lc) if is_private(lc))
     };
     let has_linear = (0..).zip(&original.relations).any(is_linear);
+    if !has_linear {
+        return Vec::new();
+    }
+
     let suspicion = |finding: Finding| Finding {
         kind: FindingKind::RemovedInput,
         certainty: Certainty::Suspicion,
         explanation: lints::FREE_OR_REMOVED.to_owned(),
         ..finding
     };
-    findings
-        .into_iter()
-        .filter(|_| has_linear)
-        .map(suspicion)
-        .collect()
+    findings.into_iter().map(suspicion).collect()
 }
 
 fn removed_inputs(count: u32, has_second_witness: bool) -> String {
@@ -397,6 +400,7 @@ fn mentioned_names(
         wires.extend(finding.wires.iter().chain(finding.inputs.keys()));
         wires.extend(finding.changes.iter().take(report::LISTED).map(|c| c.wire));
     }
+
     let named = |wire| Some((wire, names.get(&wire)?.clone()));
     wires.into_iter().filter_map(named).collect()
 }
@@ -419,10 +423,10 @@ fn check_witness(r1cs: &R1cs, witness: &[Fr]) -> Result<(), AuditError> {
 /// was given.
 fn given(
     system: &System,
-    scope: &AuditOptions,
+    options: &AuditOptions,
     own_facts: &Facts,
 ) -> impl Iterator<Item = (u32, BigUint)> {
-    let checked = scope
+    let checked = options
         .ranges
         .iter()
         .filter(|(wire, _)| system.public_inputs.contains(wire));
@@ -433,21 +437,24 @@ fn given(
 
 /// Rewrites a finding without the wires and constraints that the audit added, and adds the names
 /// and the inputs that differ from the given witness.
-fn describe(finding: &mut Finding, system: &System, scope: &AuditOptions, given: Option<&[Fr]>) {
+fn describe(finding: &mut Finding, system: &System, options: &AuditOptions, given: Option<&[Fr]>) {
     finding.wires.retain(|wire| *wire < system.own_wires);
     for constraint in &mut finding.constraints {
         *constraint = system.constraint(*constraint);
     }
     finding.constraints.dedup();
+
     let of_first = |names: &BTreeMap<u32, String>| names.get(finding.wires.first()?).cloned();
-    (finding.signal, finding.template) = (of_first(&scope.names), of_first(&scope.templates));
+    finding.signal = of_first(&options.names);
+    finding.template = of_first(&options.templates);
+
     if let Some(witness) = &finding.witness {
         let inputs = system
             .inputs
             .clone()
             .map(|wire| (wire, witness[wire as usize]));
         let is_chosen =
-            |(wire, value): &(u32, Fr)| given.is_none_or(|it| it[*wire as usize] != *value);
+            |(wire, value): &(u32, Fr)| given.is_none_or(|given| given[*wire as usize] != *value);
         finding.inputs = inputs.filter(is_chosen).collect();
     }
 }
@@ -469,6 +476,7 @@ fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
         .map(|change| change.wire)
         .filter(|wire| undecided.contains(wire))
         .collect();
+
     if !free.is_empty() {
         Verdict::Underconstrained {
             wires: free.into_iter().collect(),

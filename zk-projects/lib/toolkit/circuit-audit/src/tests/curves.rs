@@ -3,7 +3,7 @@
 use ark_ff::MontFp;
 
 use super::*;
-use crate::curve::{A, Point, add};
+use crate::uniqueness::curve::{A, Point, add};
 
 /// Returns circomlib's `BASE8`, a point of prime order, in Montgomery form.
 fn base() -> Point {

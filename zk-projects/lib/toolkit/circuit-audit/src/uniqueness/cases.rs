@@ -9,8 +9,9 @@
 
 use std::collections::BTreeSet;
 
-use super::system::{Lc, Relation, System, coefficient, monic};
-use super::unique::Unique;
+use super::Unique;
+use crate::LinearCombination;
+use crate::system::{Relation, System};
 use ark_ff::Zero;
 
 /// Largest number of products with the same factor that are examined together. The limit keeps the
@@ -19,28 +20,35 @@ const MAX_PRODUCTS: usize = 64;
 
 /// The result of the case analysis for one factor.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(crate) struct DecidedWires {
     /// Wires that have only one possible value in both cases.
-    pub(super) unique: BTreeSet<u32>,
+    pub(crate) unique: BTreeSet<u32>,
     /// Wires that the prover can sometimes choose, but without any effect: in those cases, every
     /// constraint multiplies them by zero.
-    pub(super) harmless: BTreeSet<u32>,
+    pub(crate) harmless: BTreeSet<u32>,
 }
 
 /// Examines the products in `constraints`, which all contain `factor`, and returns the wires that
 /// these products prove to be unique or harmless. All wires of `factor` must be known to be unique.
-pub(super) fn examine(system: &System, unique: &Unique, factor: &Lc, constraints: &[u32]) -> Found {
+pub(crate) fn examine(
+    system: &System,
+    unique: &Unique,
+    factor: &LinearCombination,
+    constraints: &[u32],
+) -> DecidedWires {
     if constraints.len() > MAX_PRODUCTS {
-        return Found::default();
+        return DecidedWires::default();
     }
-    let products: Vec<(&Lc, &Lc)> = constraints
+
+    let products: Vec<(&LinearCombination, &LinearCombination)> = constraints
         .iter()
         .filter_map(|index| match &system.relations[*index as usize] {
-            Relation::Product { a, b, c } if monic(a) == *factor => Some((b, c)),
+            Relation::Product { a, b, c } if a.monic() == *factor => Some((b, c)),
             Relation::Product { a, c, .. } => Some((a, c)),
             Relation::Linear(_) => None,
         })
         .collect();
+
     let if_zero = follow(unique, |found| {
         let sums = products.iter().map(|(_, c)| only_open(unique, found, &[c]));
         sums.flatten().collect()
@@ -48,11 +56,12 @@ pub(super) fn examine(system: &System, unique: &Unique, factor: &Lc, constraints
     let if_not = follow(unique, |found| {
         let open = products.iter().filter_map(|(other, c)| {
             let wire = only_open(unique, found, &[other, c])?;
-            let is_once = coefficient(other, wire).is_zero() || coefficient(c, wire).is_zero();
+            let is_once = other.coefficient(wire).is_zero() || c.coefficient(wire).is_zero();
             is_once.then_some(wire)
         });
         open.collect()
     });
+
     let is_harmless = |wire: &&u32| {
         let uses = &system.uses[**wire as usize];
         let is_hint = **wire >= system.inputs.end;
@@ -61,7 +70,7 @@ pub(super) fn examine(system: &System, unique: &Unique, factor: &Lc, constraints
                 .iter()
                 .all(|(index, places)| constraints.contains(index) && !places.c)
     };
-    Found {
+    DecidedWires {
         unique: if_zero.intersection(&if_not).copied().collect(),
         harmless: if_not
             .difference(&if_zero)
@@ -90,10 +99,12 @@ fn follow(unique: &Unique, step: impl Fn(&BTreeSet<u32>) -> Vec<u32>) -> BTreeSe
 
 /// Returns the only wire in `combinations` that is neither known to be unique nor in `found`.
 /// `None` if there is no such wire or more than one.
-fn only_open(unique: &Unique, found: &BTreeSet<u32>, combinations: &[&Lc]) -> Option<u32> {
-    let wires = combinations
-        .iter()
-        .flat_map(|lc| lc.iter().map(|(wire, _)| *wire));
+fn only_open(
+    unique: &Unique,
+    found: &BTreeSet<u32>,
+    combinations: &[&LinearCombination],
+) -> Option<u32> {
+    let wires = combinations.iter().flat_map(|lc| lc.wires());
     let mut open = wires.filter(|wire| !unique.is_known(*wire) && !found.contains(wire));
     let first = open.next()?;
     open.all(|wire| wire == first).then_some(first)

@@ -1,7 +1,7 @@
 //! Searches for two witnesses with the same inputs. They are reported only after both were checked
 //! with the original constraints.
 //!
-//! The first witness is the given one, or one for inputs that [`super::goals`] chooses. The second
+//! The first witness is the given one, or one for inputs that [`goals`] chooses. The second
 //! comes from one of these changes:
 //!
 //! | change | finds |
@@ -9,9 +9,13 @@
 //! | the digits of `x + r` instead of `x` | a decomposition into 254 bits without a comparison |
 //! | `x - 1`, `x + 1`, `-x`, 0, 1, or the other root of a quadratic constraint | a quotient whose remainder is not limited, a square root without a sign, a free hint |
 //! | a carry from one limb to the next | a limb of a big integer without a range check |
-//! | a vector of the Jacobian's kernel ([`super::kernel`]) | several wires that must change together |
+//! | a vector of the Jacobian's kernel ([`kernel`]) | several wires that must change together |
 //!
 //! The changes are tried at each [`Gap`], and [`Solver`] adapts the other wires.
+
+mod goals;
+mod kernel;
+pub(crate) mod solver;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -20,14 +24,14 @@ use std::sync::Arc;
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
-use super::clock::Clock;
-use super::digits::Digits;
-use super::facts::polynomial;
-use super::gaps::{Gap, Gaps};
-use super::report::{Change, Finding, FindingKind, LocalSearch, MissingRule};
-use super::solver::{Goal, Solver};
-use super::system::{Places, Relation, value};
-use super::{Analysis, Answer, WitnessProgram, goals, kernel};
+use self::solver::{Goal, Solver};
+use crate::clock::Clock;
+use crate::report::{Change, Finding, FindingKind, LocalSearch, MissingRule};
+use crate::system::facts::polynomial;
+use crate::system::{Places, Relation, RelationParts};
+use crate::uniqueness::digits::Digits;
+use crate::uniqueness::gaps::{Gap, Gaps};
+use crate::{Analysis, Answer, WitnessProgram};
 use proof::r1cs::R1cs;
 
 /// Largest number of second witnesses in a report.
@@ -35,15 +39,32 @@ const MAX_FOUND: usize = 8;
 /// Largest number of wires of one gap that are changed, one after the other.
 const MAX_TRIED: usize = 16;
 /// Number of terms that the solver may evaluate near the first witness. They take a few seconds.
-pub(super) const WORK_NEAR: usize = 20_000_000;
+pub(crate) const WORK_NEAR: usize = 20_000_000;
 /// Number of terms that the solver may evaluate in each search for other inputs.
-pub(super) const WORK_FOR_INPUTS: usize = 2_000_000;
+pub(crate) const WORK_FOR_INPUTS: usize = 2_000_000;
 /// Least and greatest number of unusual inputs that are tried.
-const TRIALS: (usize, usize) = (4, 100);
+const MIN_TRIALS: usize = 4;
+const MAX_TRIALS: usize = 100;
 /// Within these limits, the witnesses for unusual inputs have about so many wires together.
 const TRIED_WIRES: usize = 200_000;
 
-pub(super) struct Search<'a> {
+/// The source of the first witness.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WitnessOrigin {
+    Given,
+    Searched,
+}
+
+/// The wires that a second witness must change to be reported.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MustChange {
+    AnyWire,
+    /// An output, if the circuit has one.
+    Output,
+}
+
+/// The state of a search around a first witness.
+pub(crate) struct Search<'a> {
     r1cs: &'a R1cs,
     analysis: &'a Analysis,
     clock: &'a Clock<'a>,
@@ -51,15 +72,16 @@ pub(super) struct Search<'a> {
     /// The first witness, without the wires that the audit added.
     first: Arc<[Fr]>,
     /// `solver.old` is the first witness with these wires.
-    pub(super) solver: Solver<'a>,
-    found: Found,
+    pub(crate) solver: Solver<'a>,
+    found: SecondWitnesses,
     has_program_answered: Cell<bool>,
 }
 
 impl<'a> Search<'a> {
     /// Starts a search from the given witness, or else from one that it finds itself.
-    pub(super) fn start(
-        (r1cs, analysis): (&'a R1cs, &'a Analysis),
+    pub(crate) fn start(
+        r1cs: &'a R1cs,
+        analysis: &'a Analysis,
         clock: &'a Clock<'a>,
         program: Option<&'a WitnessProgram<'a>>,
         given: Option<&[Fr]>,
@@ -71,9 +93,10 @@ impl<'a> Search<'a> {
             program,
             first: Arc::new([]),
             solver: Solver::new(analysis, clock),
-            found: Found::default(),
+            found: SecondWitnesses::default(),
             has_program_answered: Cell::new(false),
         };
+
         let mut orders = [&analysis.gaps].into_iter().chain(&analysis.other_gaps);
         let found = || orders.find_map(|gaps| search.any_witness(gaps));
         let first = given.map(Arc::from).or_else(found)?;
@@ -87,20 +110,25 @@ impl<'a> Search<'a> {
         self.clock.report("searching for valid inputs", 0, 1);
         self.solver.allow_work(WORK_FOR_INPUTS);
         let ordinary = goals::ordinary(self.analysis, 0);
-        [None, Some(Fr::zero()), Some(Fr::ONE)]
-            .into_iter()
-            .find_map(|all| {
-                self.solver.old = vec![Fr::zero(); self.analysis.system.wires as usize];
-                self.solver.old[0] = Fr::ONE;
-                for &(wire, value) in &ordinary {
-                    self.solver.old[wire as usize] = all.unwrap_or(value);
-                }
-                self.reach(&Goal::default())
-                    .or_else(|| match self.run(&self.solver.old) {
-                        Answer::Witness(witness) if self.is_valid(&witness) => Some(witness.into()),
-                        _ => None,
-                    })
-            })
+
+        // Start from ordinary inputs, then from zeros, then from ones.
+        for all in [None, Some(Fr::zero()), Some(Fr::ONE)] {
+            self.solver.old = vec![Fr::zero(); self.analysis.system.wires as usize];
+            self.solver.old[0] = Fr::ONE;
+            for &(wire, value) in &ordinary {
+                self.solver.old[wire as usize] = all.unwrap_or(value);
+            }
+
+            if let Some(witness) = self.reach(&Goal::default()) {
+                return Some(witness);
+            }
+            if let Answer::Witness(witness) = self.run(&self.solver.old)
+                && self.is_valid(&witness)
+            {
+                return Some(witness.into());
+            }
+        }
+        None
     }
 
     /// Makes a valid witness the first one. Returns the one that it replaces.
@@ -110,7 +138,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns a checked witness that satisfies the goal.
-    pub(super) fn reach(&mut self, goal: &Goal) -> Option<Arc<[Fr]>> {
+    pub(crate) fn reach(&mut self, goal: &Goal) -> Option<Arc<[Fr]>> {
         let witness = self.solver.reach(goal)?;
         let own = &witness[..self.r1cs.wires as usize];
         self.is_valid(own).then(|| own.into())
@@ -142,34 +170,33 @@ impl<'a> Search<'a> {
     }
 
     /// Returns whether the witness program has accepted or refused any inputs.
-    pub(super) fn has_program_answered(&self) -> bool {
+    pub(crate) fn has_program_answered(&self) -> bool {
         self.has_program_answered.get()
     }
 
     /// Searches for two witnesses with the same inputs, and for inputs on which the witness program
     /// and the constraints disagree.
-    pub(super) fn findings(
+    pub(crate) fn findings(
         &mut self,
         templates: &BTreeMap<u32, String>,
     ) -> (LocalSearch, Vec<Finding>) {
         self.solver.allow_work(WORK_NEAR);
-        self.at_all_gaps(false);
+        self.at_all_gaps(MustChange::AnyWire);
         let is_complete = self.along_kernel() && !self.solver.is_exhausted();
         self.at_special_inputs(templates);
         self.at_unusual_inputs();
-        if let Some(gaps) = self
-            .analysis
-            .other_gaps
-            .as_ref()
-            .filter(|_| !self.has_free_output())
+
+        if let Some(gaps) = &self.analysis.other_gaps
+            && !self.has_free_output()
         {
             self.solver.gaps = gaps;
             self.solver.allow_work(WORK_FOR_INPUTS);
-            self.at_all_gaps(true);
+            self.at_all_gaps(MustChange::Output);
             self.at_special_inputs(templates);
             self.at_limbs();
             self.solver.gaps = &self.analysis.gaps;
         }
+
         let result = if !self.found.changed.is_empty() {
             LocalSearch::Found
         } else if is_complete {
@@ -180,19 +207,21 @@ impl<'a> Search<'a> {
         (result, std::mem::take(&mut self.found.findings))
     }
 
-    fn at_all_gaps(&mut self, must_change_output: bool) {
-        let (unique, gaps) = (&self.analysis.unique, self.solver.gaps);
+    fn at_all_gaps(&mut self, must_change: MustChange) {
+        let unique = &self.analysis.unique;
+        let gaps = self.solver.gaps;
         self.solver.keep(|wire| unique.is_known(wire));
+
         let mut kept = 0;
         for (done, gap) in gaps.gaps.iter().enumerate() {
-            if !must_change_output {
+            if must_change == MustChange::AnyWire {
                 self.clock
                     .report("searching for a second witness", done, gaps.gaps.len());
             }
             // The earlier wires keep their values, so that a wrong attempt fails at once.
             self.solver.keep_also(&gaps.order[kept..gap.position]);
             kept = gap.position;
-            self.at_gap(gap, must_change_output);
+            self.at_gap(gap, must_change);
         }
     }
 
@@ -208,22 +237,28 @@ impl<'a> Search<'a> {
         let is_limb =
             |wire| wire < system.own_wires && !unique.is_decided(wire) && !facts.is_bit(wire);
         let bases = facts.ranges.usual_bases();
+
         self.solver.allow_work(WORK_FOR_INPUTS);
         self.solver.keep(|wire| unique.is_known(wire));
         for gap in &self.solver.gaps.gaps {
-            let (low, high) = (gap.wires[0], gap.wires[0] + 1);
-            let mut carries = bases
+            let low = gap.wires[0];
+            let high = low + 1;
+            if !is_limb(low) || !is_limb(high) || !self.found.wants(&[low, high]) {
+                continue;
+            }
+
+            let carries = bases
                 .iter()
                 .flat_map(|base| [(*base, Fr::ONE), (-*base, -Fr::ONE)]);
-            if is_limb(low) && is_limb(high) && self.found.wants(&[low, high]) {
-                carries.any(|(base, carry)| {
-                    let changes = [
-                        (low, self.value(low) + base),
-                        (high, self.value(high) - carry),
-                    ];
-                    let other = self.solver.solve(&changes);
-                    other.is_some_and(|other| self.report(&other, Some(gap), true))
-                });
+            for (base, carry) in carries {
+                let changes = [
+                    (low, self.value(low) + base),
+                    (high, self.value(high) - carry),
+                ];
+                let other = self.solver.solve(&changes);
+                if other.is_some_and(|other| self.report(&other, Some(gap), MustChange::Output)) {
+                    break;
+                }
             }
         }
     }
@@ -240,23 +275,25 @@ impl<'a> Search<'a> {
         if gaps.gaps.is_empty() {
             return true;
         }
+
         let inverses: BTreeSet<u32> = facts
             .zero_tests
             .iter()
-            .filter_map(|it| it.inverse)
+            .filter_map(|test| test.inverse)
             .collect();
         let is_open = |wire: u32| {
             let is_used = !system.uses[wire as usize].is_empty();
             is_used && !unique.is_decided(wire) && !inverses.contains(&wire)
         };
         let directions = kernel::directions(system, &self.solver.old, is_open, self.clock);
+
         for direction in directions.iter().flatten() {
             if self.found.wants(&Vec::from_iter(direction.keys().copied())) {
                 let mut other = self.solver.old.clone();
                 for (wire, step) in direction {
                     other[*wire as usize] += step;
                 }
-                self.report(&other, None, false);
+                self.report(&other, None, MustChange::AnyWire);
             }
         }
         directions.is_some()
@@ -288,18 +325,23 @@ impl<'a> Search<'a> {
 
     /// Searches at a witness that satisfies the goal. Returns whether it has reached one.
     fn at_goal(&mut self, gap: &Gap, goal: &Goal) -> bool {
-        let is_wanted = self.found.wants(&gap.wires) && !self.has_free_output();
-        let Some(special) = is_wanted.then(|| self.reach(goal)).flatten() else {
+        if !self.found.wants(&gap.wires) || self.has_free_output() {
+            return false;
+        }
+        let Some(special) = self.reach(goal) else {
             return false;
         };
-        let (usual, gaps) = (self.move_to(special), self.solver.gaps);
+
+        let usual = self.move_to(special);
+        let gaps = self.solver.gaps;
         self.solver.keep(|_| false);
         self.solver.keep_also(&gaps.order[..gap.position]);
-        self.at_gap(gap, true);
+        self.at_gap(gap, MustChange::Output);
         // One 0 / 0 often causes others, which may reach an output if it does not.
         if !goal.zeros.is_empty() && !self.has_free_output() {
-            self.at_all_gaps(true);
+            self.at_all_gaps(MustChange::Output);
         }
+
         self.move_to(usual);
         true
     }
@@ -308,15 +350,17 @@ impl<'a> Search<'a> {
     fn at_unusual_inputs(&mut self) {
         // A division is free only for the inputs that `at_special_inputs` solves for.
         let has_gaps = !self.analysis.gaps.are_divisions();
-        let trials = (TRIED_WIRES / self.first.len()).clamp(TRIALS.0, TRIALS.1);
+        let trials = (TRIED_WIRES / self.first.len()).clamp(MIN_TRIALS, MAX_TRIALS);
         let goals = std::iter::once(Goal::default()).chain(goals::unusual(self.analysis));
         let mut seen = HashSet::new();
+
         self.solver.allow_work(WORK_FOR_INPUTS);
         for (done, goal) in goals.take(trials).enumerate() {
             let is_searching = has_gaps && !self.has_free_output() && !self.solver.is_exhausted();
             if self.clock.is_over() || self.program.is_none() && !is_searching {
                 return;
             }
+
             self.clock.report("trying unusual inputs", done, trials);
             let valid = if done == 0 {
                 Some(self.first.clone())
@@ -330,12 +374,13 @@ impl<'a> Search<'a> {
             if !seen.insert(self.inputs(&wires).to_vec()) {
                 continue;
             }
+
             if let Some(unusual) = self.compare_with_program(&wires, valid)
                 && is_searching
                 && done > 0
             {
                 let usual = self.move_to(unusual);
-                self.at_all_gaps(true);
+                self.at_all_gaps(MustChange::Output);
                 self.move_to(usual);
             }
         }
@@ -348,7 +393,7 @@ impl<'a> Search<'a> {
         wires: &[Fr],
         valid: Option<Arc<[Fr]>>,
     ) -> Option<Arc<[Fr]>> {
-        let is_new = |kind| self.found.findings.iter().all(|it| it.kind != kind);
+        let is_new = |kind| self.found.findings.iter().all(|old| old.kind != kind);
         let finding = match (self.run(wires), valid.clone()) {
             (Answer::Refused(reason), Some(valid)) if is_new(FindingKind::ProgramRefuses) => {
                 let explanation = format!(
@@ -384,7 +429,11 @@ impl<'a> Search<'a> {
                     let computed: Arc<[Fr]> = computed.into();
                     if let Some(valid) = valid.filter(|valid| *valid != computed) {
                         let usual = self.move_to(computed.clone());
-                        self.report(&self.analysis.system.extended(&valid), None, true);
+                        self.report(
+                            &self.analysis.system.extended(&valid),
+                            None,
+                            MustChange::Output,
+                        );
                         self.move_to(usual);
                     }
                     return Some(computed);
@@ -392,6 +441,7 @@ impl<'a> Search<'a> {
             },
             _ => return valid,
         };
+
         self.found.findings.push(finding);
         valid
     }
@@ -407,8 +457,8 @@ impl<'a> Search<'a> {
         };
         let changed = inputs
             .clone()
-            .filter(|it| wires[*it as usize] != self.first[*it as usize]);
-        let cause = changed.take(TRIALS.0).find(is_cause);
+            .filter(|input| wires[*input as usize] != self.first[*input as usize]);
+        let cause = changed.take(MIN_TRIALS).find(is_cause);
         cause.map_or_else(|| inputs.collect(), |input| vec![input])
     }
 
@@ -417,10 +467,11 @@ impl<'a> Search<'a> {
         first.is_some_and(|wire| self.analysis.system.is_public(*wire))
     }
 
-    fn at_gap(&mut self, gap: &Gap, must_change_output: bool) {
+    fn at_gap(&mut self, gap: &Gap, must_change: MustChange) {
         let Some(index) = gap.relation.filter(|_| self.found.wants(&gap.wires)) else {
             return;
         };
+
         let relation = &self.analysis.system.relations[index as usize];
         let attempts = if gap.rule == MissingRule::WideBits {
             self.aliases(gap)
@@ -428,9 +479,10 @@ impl<'a> Search<'a> {
             let wires = gap.wires.iter().take(MAX_TRIED);
             wires.flat_map(|w| self.neighbours(relation, *w)).collect()
         };
+
         for changes in attempts {
             let other = self.solver.solve(&changes);
-            if other.is_some_and(|other| self.report(&other, Some(gap), must_change_output)) {
+            if other.is_some_and(|other| self.report(&other, Some(gap), must_change)) {
                 return;
             }
         }
@@ -439,9 +491,9 @@ impl<'a> Search<'a> {
     /// Returns other digits with the same sum in the field.
     fn aliases(&self, gap: &Gap) -> Vec<Vec<(u32, Fr)>> {
         let digits = Digits::new(&gap.digits, &self.analysis.facts.ranges);
-        let total = value(&gap.digits, &self.solver.old);
-        let all = (0..3).filter_map(|wraps| digits.as_ref()?.spell(total, wraps));
-        all.filter(|it| it.iter().any(|&(w, x)| self.value(w) != x))
+        let total = gap.digits.evaluate(&self.solver.old);
+        let all = (0..3).filter_map(|wraps| digits.as_ref()?.decompose(total, wraps));
+        all.filter(|alias| alias.iter().any(|&(w, x)| self.value(w) != x))
             .collect()
     }
 
@@ -462,23 +514,27 @@ impl<'a> Search<'a> {
     ///
     /// Correct circuits may discard the result of 0 / 0. So for inputs that the audit has chosen,
     /// an output must change if the circuit has one.
-    fn report(&mut self, other: &[Fr], gap: Option<&Gap>, must_change_output: bool) -> bool {
+    fn report(&mut self, other: &[Fr], gap: Option<&Gap>, must_change: MustChange) -> bool {
         let system = &self.analysis.system;
         let Some(changes) = self.checked(other) else {
             return false;
         };
+
         let mut wires: Vec<u32> = changes.iter().map(|change| change.wire).collect();
+        let needs_output = must_change == MustChange::Output && system.inputs.start > 1;
         let has_effect = wires.iter().any(|wire| system.is_public(*wire))
-            || !(must_change_output && system.inputs.start > 1
-                || self.is_switched_off(&changes, other));
+            || (!needs_output && !self.is_switched_off(&changes, other));
         let is_new = gap.is_some() || self.found.wants(&wires);
         if !has_effect || !is_new || wires.iter().any(|wire| system.is_fixed(*wire)) {
             return false;
         }
+
+        // A finding lists the likely cause first.
         let Some(cause) = self.cause(&changes, gap) else {
             return false;
         };
         wires[..=cause].rotate_right(1);
+
         let (kind, explanation) = if gap.is_some_and(|gap| gap.rule == MissingRule::WideBits) {
             let text = "the digits of x + r are accepted as well as the digits of x: use fewer bits, or compare them with r as Num2Bits_strict does";
             (FindingKind::WideDecomposition, text)
@@ -489,7 +545,9 @@ impl<'a> Search<'a> {
         self.found.changed.extend(&wires);
         let constraints = gap.and_then(|gap| gap.relation).into_iter().collect();
         let finding = Finding::new(kind, wires, constraints, explanation);
-        self.found.findings.push(self.shown(finding, changes));
+        self.found
+            .findings
+            .push(self.with_witnesses(finding, changes));
         true
     }
 
@@ -498,17 +556,20 @@ impl<'a> Search<'a> {
     fn cause(&self, changes: &[Change], gap: Option<&Gap>) -> Option<usize> {
         let Analysis { system, unique, .. } = self.analysis;
         let all = changes.iter().enumerate();
-        let open = all.clone().filter(|(_, it)| !unique.is_decided(it.wire));
+        let open = all
+            .clone()
+            .filter(|(_, change)| !unique.is_decided(change.wire));
         let (at, first) =
-            open.min_by_key(|(_, it)| self.solver.gaps.positions[it.wire as usize])?;
+            open.min_by_key(|(_, change)| self.solver.gaps.positions[change.wire as usize])?;
         let Some(relation) = gap.and_then(|gap| gap.relation) else {
             return Some(at);
         };
+
         let rows = [&self.r1cs.a, &self.r1cs.b, &self.r1cs.c];
         let rows = rows.map(|matrix| matrix.row(system.constraint(relation) as usize));
         let is_used = |wire| rows.iter().copied().flatten().any(|term| term.wire == wire);
-        let mut copies = all.filter(|(_, it)| (it.from, it.to) == (first.from, first.to));
-        let copy = copies.find(|(_, it)| is_used(it.wire));
+        let mut copies = all.filter(|(_, copy)| (copy.from, copy.to) == (first.from, first.to));
+        let copy = copies.find(|(_, copy)| is_used(copy.wire));
         Some(copy.map_or(at, |(at, _)| at))
     }
 
@@ -519,16 +580,17 @@ impl<'a> Search<'a> {
         let Analysis { system, unique, .. } = self.analysis;
         let uses = |change: &Change| system.uses[change.wire as usize].iter();
         let zero_factor = |&(index, places): &(u32, Places)| {
-            let (a, b, _) = system.relations[index as usize].parts();
+            let RelationParts { a, b, .. } = system.relations[index as usize].parts();
             let factor = if places.a { b } else { a };
             let is_zero =
-                value(factor, &self.solver.old).is_zero() && value(factor, other).is_zero();
+                factor.evaluate(&self.solver.old).is_zero() && factor.evaluate(other).is_zero();
             (is_zero && !places.c).then_some(factor)
         };
         let is_disabled = |change: &Change| {
             let mut factors = uses(change).filter_map(zero_factor);
             uses(change).any(|(_, places)| places.c) && factors.any(|lc| unique.open(lc).is_empty())
         };
+
         let mut all_uses = changes.iter().flat_map(uses);
         all_uses.all(|place| zero_factor(place).is_some()) || changes.iter().any(is_disabled)
     }
@@ -541,7 +603,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the differences from the first witness.
-    pub(super) fn changes(&self, other: &[Fr]) -> Vec<Change> {
+    pub(crate) fn changes(&self, other: &[Fr]) -> Vec<Change> {
         let pairs = (0..).zip(self.first.iter().zip(other));
         let changed = pairs.filter(|(_, (from, to))| from != to);
         let changes = changed.map(|(wire, (&from, &to))| Change { wire, from, to });
@@ -549,7 +611,7 @@ impl<'a> Search<'a> {
     }
 
     /// Adds the first witness, and the changes that give the second, to a finding.
-    pub(super) fn shown(&self, finding: Finding, changes: Vec<Change>) -> Finding {
+    pub(crate) fn with_witnesses(&self, finding: Finding, changes: Vec<Change>) -> Finding {
         Finding {
             changes,
             ..finding.at(self.first.clone())
@@ -557,7 +619,7 @@ impl<'a> Search<'a> {
     }
 
     /// Adds a second witness to a finding about wires that no constraint uses.
-    pub(super) fn with_free_wires(&self, finding: Finding) -> Finding {
+    pub(crate) fn with_free_wires(&self, finding: Finding) -> Finding {
         let mut other = self.first.to_vec();
         let computed = finding
             .wires
@@ -565,13 +627,13 @@ impl<'a> Search<'a> {
             .filter(|w| !self.analysis.system.is_fixed(**w));
         computed.for_each(|wire| other[*wire as usize] += Fr::ONE);
         match self.checked(&other).filter(|changes| !changes.is_empty()) {
-            Some(changes) => self.shown(finding, changes),
+            Some(changes) => self.with_witnesses(finding, changes),
             None => finding,
         }
     }
 
     /// Searches for a witness in which some inputs have other values, and all other inputs stay.
-    pub(super) fn with_inputs(&mut self, inputs: &[(u32, Fr)]) -> Option<Vec<Change>> {
+    pub(crate) fn with_inputs(&mut self, inputs: &[(u32, Fr)]) -> Option<Vec<Change>> {
         if self.solver.is_exhausted() {
             return None;
         }
@@ -583,17 +645,18 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the value of a wire in the first witness.
-    pub(super) fn value(&self, wire: u32) -> Fr {
+    pub(crate) fn value(&self, wire: u32) -> Fr {
         self.solver.old[wire as usize]
     }
 
     /// Finds private inputs that the public inputs determine only up to their sign, although an
     /// output depends on the sign.
-    pub(super) fn second_secrets(&mut self) -> Vec<Finding> {
+    pub(crate) fn second_secrets(&mut self) -> Vec<Finding> {
         let system = &self.analysis.system;
         if system.inputs.start == 1 || system.public_inputs.is_empty() {
             return Vec::new();
         }
+
         let is_squared = |wire: &u32| {
             let mut uses = system.uses[*wire as usize].iter();
             !self.analysis.facts.is_bit(*wire) && uses.any(|(_, places)| places.a && places.b)
@@ -615,14 +678,16 @@ impl<'a> Search<'a> {
         {
             return None;
         }
+
         // Report it only if a public input is what excludes other secrets. A sign that the prover
         // may choose is not a fault.
         let private = system.private_inputs();
         self.solver.keep(|w| w != secret && private.contains(&w));
         self.solver.solve(&[(secret, next)])?;
+
         let explanation = "this private input and its negative fit the same public inputs, but give different outputs: one commitment can have two nullifiers";
         let kind = FindingKind::SecondSecret;
-        Some(self.shown(
+        Some(self.with_witnesses(
             Finding::new(kind, vec![secret], Vec::new(), explanation),
             changes,
         ))
@@ -631,12 +696,12 @@ impl<'a> Search<'a> {
 
 /// The second witnesses found so far, and the wires that they change.
 #[derive(Default)]
-struct Found {
+struct SecondWitnesses {
     findings: Vec<Finding>,
     changed: BTreeSet<u32>,
 }
 
-impl Found {
+impl SecondWitnesses {
     /// Returns whether the report has room for another second witness, and no earlier one changes
     /// these wires.
     fn wants(&self, wires: &[u32]) -> bool {

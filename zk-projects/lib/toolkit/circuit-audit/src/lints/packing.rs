@@ -11,14 +11,14 @@ use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 use num_bigint::{BigInt, Sign};
 
-use super::Analysis;
 use super::comparisons::Comparisons;
-use super::digits::Digits;
-use super::facts::Facts;
-use super::ranges::{MODULUS, element, signed};
-use super::report::{Change, Finding, FindingKind};
-use super::search::{Search, WORK_FOR_INPUTS};
-use super::system::{Lc, Relation, coefficient, inverse, merged, scaled, value};
+use crate::report::{Change, Finding, FindingKind};
+use crate::search::{Search, WORK_FOR_INPUTS};
+use crate::system::facts::Facts;
+use crate::system::ranges::{MODULUS, element, signed};
+use crate::system::{Relation, RelationParts, inverse};
+use crate::uniqueness::digits::Digits;
+use crate::{Analysis, LinearCombination};
 
 /// Largest number of inputs in a packed number.
 const MAX_DIGITS: usize = 256;
@@ -48,13 +48,14 @@ impl Pair {
 
     fn finding(&self) -> Finding {
         let explanation = "these inputs are packed into one number, but are not limited to their digits: other values give the same number. Check their ranges, for example with Num2Bits";
-        let (kind, wires) = (FindingKind::UnboundedPacking, vec![self.low, self.high]);
+        let kind = FindingKind::UnboundedPacking;
+        let wires = vec![self.low, self.high];
         Finding::new(kind, wires, Vec::new(), explanation)
     }
 }
 
 /// Returns findings for the clear packings of inputs without a range, as if all bits were 1.
-pub(super) fn without_witness(analysis: &Analysis) -> Vec<Finding> {
+pub(crate) fn without_witness(analysis: &Analysis) -> Vec<Finding> {
     let sums = used_sums(analysis, &vec![Fr::ONE; analysis.system.wires as usize]);
     let mut reported = BTreeSet::new();
     let is_suspect = |pair: &&Pair| {
@@ -62,6 +63,7 @@ pub(super) fn without_witness(analysis: &Analysis) -> Vec<Finding> {
             && reported.insert(pair.low)
             && reported.insert(pair.high)
     };
+
     let pairs = pairs(analysis, &sums);
     pairs
         .iter()
@@ -72,20 +74,25 @@ pub(super) fn without_witness(analysis: &Analysis) -> Vec<Finding> {
 }
 
 /// Returns findings for packed inputs that can change while their packed number stays.
-pub(super) fn unbounded(
+pub(crate) fn unbounded(
     analysis: &Analysis,
     comparisons: &Comparisons<'_>,
     search: &mut Search<'_>,
 ) -> Vec<Finding> {
     let sums = used_sums(analysis, &search.solver.old);
     let mut findings = overlapping(analysis, comparisons, &sums, search);
+
     search.solver.allow_work(WORK_FOR_INPUTS);
-    let mut reported: BTreeSet<u32> = findings.iter().flat_map(|it| it.wires.clone()).collect();
+    let mut reported: BTreeSet<u32> = findings
+        .iter()
+        .flat_map(|finding| finding.wires.clone())
+        .collect();
     for sum in &sums {
         if findings.len() >= MAX_FOUND || search.solver.is_exhausted() {
             break;
         }
-        if !reported.contains(&sum[0].0)
+        let (first_wire, _) = sum[0];
+        if !reported.contains(&first_wire)
             && let Some(finding) = too_wide(analysis, sum, search)
         {
             reported.extend(finding.wires.iter().copied());
@@ -99,7 +106,7 @@ pub(super) fn unbounded(
 fn overlapping(
     analysis: &Analysis,
     comparisons: &Comparisons<'_>,
-    sums: &[Lc],
+    sums: &[LinearCombination],
     search: &mut Search<'_>,
 ) -> Vec<Finding> {
     let Analysis { system, facts, .. } = analysis;
@@ -113,18 +120,25 @@ fn overlapping(
         }
         _ => true,
     };
-    let (mut findings, mut reported) = (Vec::new(), BTreeSet::new());
+
+    let mut findings = Vec::new();
+    let mut reported = BTreeSet::new();
     search.solver.allow_work(WORK_FOR_INPUTS);
     for pair in pairs(analysis, sums).into_iter().filter(may_overflow) {
-        let (low, high, base) = (pair.low, pair.high, element(&pair.base));
+        let low = pair.low;
+        let high = pair.high;
+        let base = element(&pair.base);
         if findings.len() == MAX_FOUND || search.solver.is_exhausted() {
             break;
         }
         if reported.contains(&low) || reported.contains(&high) {
             continue;
         }
+
         let is_clear = pair.is_clearly_unbounded(facts);
         let is_hidden = |change: &Change| !system.is_public(change.wire) || change.wire == high;
+
+        // Changes of the low and the high digit that keep `low + base * high`.
         let steps = [[base, -Fr::ONE], [Fr::ONE, -inverse(base)]];
         // The verifier would notice a public input that is not a small number.
         let steps = steps
@@ -138,36 +152,46 @@ fn overlapping(
         });
         if let Some(changes) = changes {
             reported.extend([low, high]);
-            findings.push(search.shown(pair.finding(), changes));
+            findings.push(search.with_witnesses(pair.finding(), changes));
         }
     }
     findings
 }
 
-/// Returns a finding if the terms of the sum are digits that can also spell the sum plus r.
-fn too_wide(analysis: &Analysis, sum: &Lc, search: &mut Search<'_>) -> Option<Finding> {
+/// Returns a finding if the terms of the sum are digits that can also represent the sum plus r.
+fn too_wide(
+    analysis: &Analysis,
+    sum: &LinearCombination,
+    search: &mut Search<'_>,
+) -> Option<Finding> {
     let Analysis { system, facts, .. } = analysis;
     let sizes = sum
         .iter()
         .map(|(wire, _)| Some(facts.ranges.get(*wire)?.width() + 1));
-    let combinations = sizes.take(MAX_DIGITS).product::<Option<BigInt>>();
-    combinations.filter(|count| *count > *MODULUS)?;
-    let digits = Digits::new(sum, &facts.ranges).filter(|it| !it.are_unique())?;
-    let total = value(sum, &search.solver.old);
+    let combinations = sizes.take(MAX_DIGITS).product::<Option<BigInt>>()?;
+    if combinations <= *MODULUS {
+        return None;
+    }
+
+    let digits = Digits::new(sum, &facts.ranges).filter(|digits| !digits.are_unique())?;
+    let total = sum.evaluate(&search.solver.old);
     let changes = (0..2).find_map(|wraps| {
-        let changes = search.with_inputs(&digits.spell(total, wraps)?)?;
+        let changes = search.with_inputs(&digits.decompose(total, wraps)?)?;
         let is_hidden = changes.iter().all(|change| !system.is_public(change.wire));
         (is_hidden && !changes.is_empty()).then_some(changes)
     })?;
+
     let explanation = "these inputs are packed into a number that can exceed the field: the digits of x + r give the same number as those of x. Pack at most 253 bits, or compare the digits with r";
-    let (kind, wires) = (FindingKind::UnboundedPacking, digits.wires().collect());
-    Some(search.shown(Finding::new(kind, wires, Vec::new(), explanation), changes))
+    let kind = FindingKind::UnboundedPacking;
+    let wires = digits.wires().collect();
+    Some(search.with_witnesses(Finding::new(kind, wires, Vec::new(), explanation), changes))
 }
 
 /// Returns the pairs of inputs that are digits of a sum, the most likely first. The lower digit is
 /// private: the verifier can check the range of a public input.
-fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[Lc]) -> Vec<Pair> {
-    let (mut pairs, mut seen) = (Vec::new(), HashSet::new());
+fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[LinearCombination]) -> Vec<Pair> {
+    let mut pairs = Vec::new();
+    let mut seen = HashSet::new();
     for sum in sums {
         let reach = if sum.len() <= MAX_UNORDERED {
             sum.len()
@@ -177,9 +201,11 @@ fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[Lc]) -> Vec<Pair> {
         let with_next = |at: usize| sum[at + 1..].iter().take(reach).map(move |next| (at, next));
         for (at, &second) in (0..sum.len()).flat_map(with_next) {
             let first = sum[at];
-            let are_bits = [first, second].iter().all(|it| facts.is_bit(it.0));
+            let (first_wire, first_weight) = first;
+            let (second_wire, second_weight) = second;
+            let are_bits = facts.is_bit(first_wire) && facts.is_bit(second_wire);
             let is_new = !are_bits
-                && first.1.square() != second.1.square()
+                && first_weight.square() != second_weight.square()
                 && seen.len() < MAX_PAIRS
                 && seen.insert([first, second]);
             if is_new {
@@ -188,6 +214,7 @@ fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[Lc]) -> Vec<Pair> {
             }
         }
     }
+
     pairs.retain(|pair| !system.is_public(pair.low));
     pairs.sort_by_key(|pair| !pair.is_clear);
     pairs
@@ -197,24 +224,28 @@ fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[Lc]) -> Vec<Pair> {
 /// 8 on. Other ratios are common in other sums, and need a third digit.
 fn digits(sum: &[(u32, Fr)], (low, k): (u32, Fr), (high, l): (u32, Fr)) -> Option<Pair> {
     let unit = inverse(k);
-    let (ratio, base) = (l * unit, signed(l * unit));
+    let ratio = l * unit;
+    let base = signed(l * unit);
     let is_power = |radix: u32| {
         let text = base.to_str_radix(radix);
         text.len() > 1 && text.trim_end_matches('0') == "1"
     };
     let has_third = || {
         sum.iter()
-            .any(|(_, it)| *it == l * ratio || *it * ratio == k)
+            .any(|(_, weight)| *weight == l * ratio || *weight * ratio == k)
     };
+
     let is_small = base.sign() == Sign::Plus && base.bits() <= u32::BITS.into();
     let is_round = is_power(2) || is_power(10);
     let is_base = is_round && base >= BigInt::from(8) || (is_round || is_small) && has_third();
+
     let is_between = |(_, other): &(u32, Fr)| {
         let weight = signed(*other * unit);
         weight > BigInt::from(1) && weight < base
     };
     let is_large = is_power(2) && base > BYTE.into() && has_third();
     let is_clear = (base == BYTE.into() || is_large) && !sum.iter().any(is_between);
+
     is_base.then_some(Pair {
         low,
         high,
@@ -224,8 +255,9 @@ fn digits(sum: &[(u32, Fr)], (low, k): (u32, Fr), (high, l): (u32, Fr)) -> Optio
 }
 
 /// Returns the sums of several inputs that the relations and the outputs contain, each once.
-fn used_sums(analysis: &Analysis, witness: &[Fr]) -> Vec<Lc> {
-    let (system, sums) = (&analysis.system, sums_of_inputs(analysis, witness));
+fn used_sums(analysis: &Analysis, witness: &[Fr]) -> Vec<LinearCombination> {
+    let system = &analysis.system;
+    let sums = sums_of_inputs(analysis, witness);
     let used = system.relations.iter().flat_map(Relation::combinations);
     // A sum cancels in the relation that defines it, which is the only relation of an output.
     let outputs = (1..system.inputs.start).filter_map(|w| sums.get(&w).cloned());
@@ -238,7 +270,7 @@ fn used_sums(analysis: &Analysis, witness: &[Fr]) -> Vec<Lc> {
 
 /// Returns the inputs in each wire that is a sum of inputs. A factor that consists of bits, such as
 /// a mask or a selector, counts as its value in the witness.
-fn sums_of_inputs(analysis: &Analysis, witness: &[Fr]) -> HashMap<u32, Lc> {
+fn sums_of_inputs(analysis: &Analysis, witness: &[Fr]) -> HashMap<u32, LinearCombination> {
     let Analysis {
         system,
         facts,
@@ -246,34 +278,38 @@ fn sums_of_inputs(analysis: &Analysis, witness: &[Fr]) -> HashMap<u32, Lc> {
         ..
     } = analysis;
     let inputs = system.inputs.clone();
-    let mut sums: HashMap<u32, Lc> = inputs.map(|w| (w, vec![(w, Fr::ONE)])).collect();
+    let mut sums: HashMap<u32, LinearCombination> =
+        inputs.map(|w| (w, LinearCombination::wire(w))).collect();
     let position = |wire: u32| gaps.positions[wire as usize];
     let is_number = |wire: &&u32| !system.is_fixed(**wire) && !facts.is_bit(**wire);
-    let has_only_bits = |lc: &Lc| lc.iter().all(|(wire, _)| *wire == 0 || facts.is_bit(*wire));
+    let has_only_bits =
+        |lc: &LinearCombination| lc.iter().all(|(wire, _)| *wire == 0 || facts.is_bit(*wire));
+
     for &wire in gaps.order.iter().filter(is_number) {
         let is_earlier = |(other, _): &(u32, Fr)| position(*other) <= position(wire);
         let linear = |(_, relation): (u32, &Relation)| {
-            let (a, b, c) = relation.parts();
+            let RelationParts { a, b, c } = relation.parts();
             let mut factors = [(a, b), (b, a)].into_iter();
             let (mask, other) = factors.find(|(mask, _)| has_only_bits(mask))?;
-            let is_definition = !coefficient(c, wire).is_zero()
-                && coefficient(other, wire).is_zero()
+            let is_definition = !c.coefficient(wire).is_zero()
+                && other.coefficient(wire).is_zero()
                 && c.iter().chain(other).all(is_earlier);
-            is_definition.then(|| super::system::sum(other, value(mask, witness), c))
+            is_definition.then(|| other * mask.evaluate(witness) - c)
         };
         if let Some(lc) = system.relations_of(wire).find_map(linear) {
             let sum = expanded(&lc, &sums);
             if (1..=MAX_DIGITS).contains(&sum.len()) {
-                sums.insert(wire, scaled(&sum, -inverse(coefficient(&lc, wire))));
+                sums.insert(wire, sum * -inverse(lc.coefficient(wire)));
             }
         }
     }
     sums
 }
 
-fn expanded(lc: &Lc, sums: &HashMap<u32, Lc>) -> Lc {
-    let parts = lc
-        .iter()
-        .filter_map(|(wire, k)| Some(scaled(sums.get(wire)?, *k)));
-    merged(parts.flatten().collect())
+/// Replaces each wire by its sum of inputs, and leaves out the wires that have none.
+fn expanded(lc: &LinearCombination, sums: &HashMap<u32, LinearCombination>) -> LinearCombination {
+    LinearCombination::weighted(
+        lc.iter()
+            .filter_map(|(wire, k)| Some((*k, sums.get(wire)?))),
+    )
 }

@@ -7,10 +7,11 @@ use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, Field, Zero};
 use num_bigint::{BigInt, Sign};
 
-use super::facts::Facts;
-use super::ranges::{MODULUS, Ranges, element, reduced, signed};
-use super::system::{Lc, Relation, System, coefficient, inverse, monic};
-use super::unique::Unique;
+use super::Unique;
+use crate::LinearCombination;
+use crate::system::facts::Facts;
+use crate::system::ranges::{MODULUS, Ranges, element, reduced, signed};
+use crate::system::{Relation, System, inverse};
 
 /// Maximum number of candidates to try for the weight of the lowest digit.
 const MAX_UNITS: usize = 8;
@@ -32,17 +33,18 @@ static POWERS: LazyLock<HashMap<Fr, BigInt>> = LazyLock::new(|| {
 /// That is the case if each weight is greater than the span of all terms with smaller weights. The
 /// *digit* of a wire is its distance from the end of its range at which its term is least.
 #[derive(Debug)]
-pub(super) struct Digits {
+pub(crate) struct Digits {
     /// The factor that turns the coefficients into the weights.
     scale: Fr,
     /// Ascending by the magnitude of the weight.
-    places: Vec<Place>,
+    places: Vec<Digit>,
     /// The difference between the greatest and the least sum.
     span: BigInt,
 }
 
+/// One term of [`Digits`].
 #[derive(Debug)]
-struct Place {
+struct Digit {
     wire: u32,
     weight: BigInt,
     /// The value of the wire for the digit 0.
@@ -52,18 +54,22 @@ struct Place {
 
 impl Digits {
     /// Returns the terms as digits, or `None` if they are not.
-    pub(super) fn new(terms: &Lc, ranges: &Ranges) -> Option<Self> {
+    pub(crate) fn new(terms: &LinearCombination, ranges: &Ranges) -> Option<Self> {
         if terms.is_empty() || terms.iter().any(|(wire, _)| ranges.get(*wire).is_none()) {
             return None;
         }
+
+        // Two digits cannot have weights of the same magnitude.
         let weights: HashSet<Fr> = terms.iter().flat_map(|(_, k)| [*k, -*k]).collect();
         if weights.len() < 2 * terms.len() {
             return None;
         }
+
         let mut wide = Self::scaled(terms, ranges, Fr::ONE);
         if wide.as_ref().is_some_and(Self::are_unique) {
             return wide;
         }
+
         // The lowest digit can have any coefficient that is not twice another one.
         let doubled: HashSet<Fr> = weights.iter().map(Fr::double).collect();
         let lowest = terms.iter().filter(|(_, k)| !doubled.contains(k));
@@ -74,27 +80,29 @@ impl Digits {
                     wide = wide
                         .into_iter()
                         .chain(other)
-                        .min_by_key(|it| it.span.bits());
+                        .min_by_key(|digits| digits.span.bits());
                 }
             }
         }
         wide
     }
 
-    fn scaled(terms: &Lc, ranges: &Ranges, scale: Fr) -> Option<Self> {
+    fn scaled(terms: &LinearCombination, ranges: &Ranges, scale: Fr) -> Option<Self> {
         let place = |&(wire, k): &(u32, Fr)| {
-            let (range, k) = (ranges.get(wire)?, k * scale);
+            let range = ranges.get(wire)?;
+            let k = k * scale;
             let weight = POWERS.get(&k).cloned().unwrap_or_else(|| signed(k));
             let is_negative = weight.sign() == Sign::Minus;
-            Some(Place {
+            Some(Digit {
                 wire,
                 start: if is_negative { &range.high } else { &range.low }.clone(),
                 weight,
                 largest_digit: range.width(),
             })
         };
-        let mut places: Vec<Place> = terms.iter().map(place).collect::<Option<_>>()?;
+        let mut places: Vec<Digit> = terms.iter().map(place).collect::<Option<_>>()?;
         places.sort_by(|x, y| x.weight.magnitude().cmp(y.weight.magnitude()));
+
         let mut span = BigInt::zero();
         for place in &places {
             let step = place.step();
@@ -103,6 +111,7 @@ impl Digits {
             }
             span += step * &place.largest_digit;
         }
+
         Some(Self {
             scale,
             places,
@@ -111,20 +120,25 @@ impl Digits {
     }
 
     /// Returns whether the sum in the field determines the value of each wire.
-    pub(super) fn are_unique(&self) -> bool {
+    pub(crate) fn are_unique(&self) -> bool {
         self.span < *MODULUS
     }
 
     /// Returns the wires, the lowest digit first.
-    pub(super) fn wires(&self) -> impl DoubleEndedIterator<Item = u32> {
+    pub(crate) fn wires(&self) -> impl DoubleEndedIterator<Item = u32> {
         self.places.iter().map(|place| place.wire)
     }
 
     /// Returns values of the wires for which the terms add up to `total` in the field. Of all such
     /// integers, it tries only the one that is `wraps` times r above the least.
-    pub(super) fn spell(&self, total: Fr, wraps: u8) -> Option<Vec<(u32, Fr)>> {
-        let least: BigInt = self.places.iter().map(|it| &it.weight * &it.start).sum();
+    pub(crate) fn decompose(&self, total: Fr, wraps: u8) -> Option<Vec<(u32, Fr)>> {
+        let least: BigInt = self
+            .places
+            .iter()
+            .map(|place| &place.weight * &place.start)
+            .sum();
         let mut rest = reduced(&(signed(total * self.scale) - least)) + &*MODULUS * wraps;
+
         let mut values = Vec::with_capacity(self.places.len());
         for place in self.places.iter().rev() {
             let step = place.step();
@@ -143,7 +157,7 @@ impl Digits {
     }
 }
 
-impl Place {
+impl Digit {
     fn step(&self) -> BigInt {
         self.weight.magnitude().clone().into()
     }
@@ -151,12 +165,12 @@ impl Place {
 
 /// Bits of which exactly one is 1: a constraint says that their sum is 1.
 #[derive(Debug)]
-pub(super) struct OneHot {
+pub(crate) struct OneHot {
     bits: Vec<u32>,
 }
 
 /// Returns the groups of at least two bits that add up to one, and contain the wire.
-pub(super) fn one_hot(system: &System, facts: &Facts, wire: u32) -> Vec<OneHot> {
+pub(crate) fn one_hot(system: &System, facts: &Facts, wire: u32) -> Vec<OneHot> {
     let groups = system.linear_relations_of(wire).filter_map(|lc| {
         let bits = sum_to_one(lc)?;
         bits.iter()
@@ -167,7 +181,7 @@ pub(super) fn one_hot(system: &System, facts: &Facts, wire: u32) -> Vec<OneHot> 
 }
 
 /// Returns the wires of `x + y + ... = 1`, if there are at least two.
-pub(super) fn sum_to_one(lc: &Lc) -> Option<Vec<u32>> {
+pub(crate) fn sum_to_one(lc: &LinearCombination) -> Option<Vec<u32>> {
     let (&(first, minus_one), terms) = lc.split_first()?;
     let is_sum = first == 0 && terms.len() > 1 && terms.iter().all(|(_, k)| *k == -minus_one);
     is_sum.then(|| terms.iter().map(|(wire, _)| *wire).collect())
@@ -177,12 +191,12 @@ impl OneHot {
     /// Returns whether a known sum of `terms` determines which of these bits is 1. This holds if
     /// all bits that are not yet known have different weights in the sum. A bit that the sum
     /// does not contain has the weight 0.
-    pub(super) fn decides(&self, terms: &Lc, unique: &Unique) -> bool {
+    pub(crate) fn decides(&self, terms: &LinearCombination, unique: &Unique) -> bool {
         if !terms.iter().all(|(wire, _)| self.bits.contains(wire)) {
             return false;
         }
         let open = self.bits.iter().filter(|bit| !unique.is_known(**bit));
-        let mut weights: Vec<Fr> = open.map(|bit| coefficient(terms, *bit)).collect();
+        let mut weights: Vec<Fr> = open.map(|bit| terms.coefficient(*bit)).collect();
         weights.sort();
         weights.windows(2).all(|pair| pair[0] != pair[1])
     }
@@ -193,13 +207,14 @@ impl OneHot {
 ///
 /// Each wire `x` has a constraint `x (s - k) = 0`. The known sum `s` is the same for all wires, and
 /// the constant `k` is different for each wire, as in the decoder of an index.
-pub(super) fn are_exclusive(terms: &Lc, system: &System, unique: &Unique) -> bool {
+pub(crate) fn are_exclusive(terms: &LinearCombination, system: &System, unique: &Unique) -> bool {
     let mut keys = terms
         .iter()
         .map(|(wire, _)| zero_unless(*wire, system, unique));
     let Some(Some((sum, first))) = keys.next() else {
         return false;
     };
+
     let mut constants = BTreeSet::from([first]);
     terms.len() <= MAX_EXCLUSIVE
         && keys.all(|key| key.is_some_and(|(other, k)| other == sum && constants.insert(k)))
@@ -207,7 +222,7 @@ pub(super) fn are_exclusive(terms: &Lc, system: &System, unique: &Unique) -> boo
 
 /// Finds a constraint `wire * (sum - constant) = 0` with a known sum, and returns the sum and the
 /// constant. The wire is zero unless the sum equals the constant.
-fn zero_unless(wire: u32, system: &System, unique: &Unique) -> Option<(Lc, Fr)> {
+fn zero_unless(wire: u32, system: &System, unique: &Unique) -> Option<(LinearCombination, Fr)> {
     let uses = system.uses[wire as usize].iter();
     let factors = uses.filter_map(|(index, _)| match &system.relations[*index as usize] {
         Relation::Product { a, b, c } if c.is_empty() => match (a.as_slice(), b.as_slice()) {
@@ -218,8 +233,9 @@ fn zero_unless(wire: u32, system: &System, unique: &Unique) -> Option<(Lc, Fr)> 
         _ => None,
     });
     let mut known = factors.filter(|lc| lc.iter().all(|(wire, _)| unique.is_known(*wire)));
-    let mut sum = monic(known.next()?);
-    let constant = coefficient(&sum, 0);
+
+    let mut sum = known.next()?.monic();
+    let constant = sum.coefficient(0);
     sum.retain(|(wire, _)| *wire != 0);
     Some((sum, constant))
 }

@@ -4,7 +4,7 @@
 //! is less, and `2^128 - 2^i` if it is greater. The sum is split into bits, and bit 127 must be 0.
 //! The audit does not rely on these details. It uses this rule:
 //!
-//! Take a linear equation in which each wire has a truth table ([`super::tables`]). If the
+//! Take a linear equation in which each wire has a truth table ([`crate::system::tables`]). If the
 //! magnitudes of its terms add up to less than the field modulus r, the equation holds for
 //! integers, and therefore modulo every number. Replace each term by its residue nearest to zero.
 //! If the interval of the possible sums contains no multiple of that number, the equation has no
@@ -16,31 +16,35 @@ use ark_bn254::Fr;
 use ark_ff::Zero;
 use num_bigint::BigInt;
 
-use super::ranges::{MODULUS, has_multiple, signed};
-use super::system::{Lc, System, eliminated, inverse};
-use super::tables::{Table, Tables};
+use crate::LinearCombination;
+use crate::system::ranges::{MODULUS, has_multiple, signed};
+use crate::system::tables::{Table, Tables};
+use crate::system::{System, inverse};
 
 /// Largest number of moduli that are tried for one equation.
 const MAX_MODULI: usize = 4;
 
 /// An equation that holds in every witness: the sum of the terms is a multiple of `modulus`.
-pub(super) struct Congruence {
+pub(crate) struct Congruence {
     terms: Vec<Table<BigInt>>,
     modulus: BigInt,
 }
 
 impl Congruence {
     /// Returns whether the congruence has no solution in which the bits have the given values.
-    pub(super) fn excludes(&self, values: &HashMap<u32, Fr>) -> bool {
-        let (mut low, mut high) = (BigInt::zero(), BigInt::zero());
+    pub(crate) fn excludes(&self, values: &HashMap<u32, Fr>) -> bool {
+        let mut low = BigInt::zero();
+        let mut high = BigInt::zero();
         for Table { bits, rows } in &self.terms {
-            let (mut given, mut ones) = (0, 0);
+            let mut given = 0;
+            let mut ones = 0;
             for (at, bit) in bits.iter().enumerate() {
                 if let Some(value) = values.get(bit) {
                     given |= 1 << at;
                     ones |= usize::from(!value.is_zero()) << at;
                 }
             }
+
             let possible = rows.iter().enumerate();
             let possible = possible.filter(|(row, _)| row & given == ones);
             let possible = possible.map(|(_, value)| value);
@@ -52,21 +56,23 @@ impl Congruence {
 }
 
 /// A term for each wire of an equation that holds for integers.
-pub(super) struct Equation(Vec<Table<BigInt>>);
+pub(crate) struct Equation(Vec<Table<BigInt>>);
 
 /// Returns the equations with sums of parts that are functions of `bits`.
-pub(super) fn equations(system: &System, tables: &Tables, bits: &[u32]) -> Vec<Equation> {
+pub(crate) fn equations(system: &System, tables: &Tables, bits: &[u32]) -> Vec<Equation> {
     let bits: BTreeSet<u32> = bits.iter().copied().collect();
     let is_part = |wire: u32| {
         let is_of_bits = |table: &Table<Fr>| table.bits.iter().any(|bit| bits.contains(bit));
         !bits.contains(&wire) && tables.get(wire).is_some_and(is_of_bits)
     };
     let relations = bits.iter().flat_map(|bit| system.relations_of(*bit));
-    let neighbours = relations.filter(|(_, relation)| relation.parts().2.len() < bits.len());
-    let neighbours = neighbours.flat_map(|(_, relation)| relation.parts().2);
+    let neighbours = relations.filter(|(_, relation)| relation.parts().c.len() < bits.len());
+    let neighbours = neighbours.flat_map(|(_, relation)| relation.parts().c);
     let parts: BTreeSet<u32> = neighbours.map(|(wire, _)| *wire).collect();
     let parts = parts.into_iter().filter(|wire| is_part(*wire));
-    let sums: BTreeSet<&Lc> = parts.flat_map(|w| system.linear_relations_of(w)).collect();
+    let sums: BTreeSet<&LinearCombination> =
+        parts.flat_map(|w| system.linear_relations_of(w)).collect();
+
     let mut found = Vec::new();
     for sum in sums {
         // The total of the parts may be a wire of its own, which another relation splits into bits.
@@ -74,7 +80,7 @@ pub(super) fn equations(system: &System, tables: &Tables, bits: &[u32]) -> Vec<E
             None => vec![sum.clone()],
             Some(&(total, _)) => {
                 let others = system.linear_relations_of(total);
-                others.map(|lc| eliminated(sum, total, lc)).collect()
+                others.map(|lc| sum.eliminated(total, lc)).collect()
             }
         };
         for equation in equations {
@@ -88,7 +94,11 @@ pub(super) fn equations(system: &System, tables: &Tables, bits: &[u32]) -> Vec<E
 
 /// Returns the terms of the equation, divided by `unit`, as integers. Returns `None` unless their
 /// sum is always between -r and r.
-fn integer_terms(tables: &Tables, equation: &Lc, unit: Fr) -> Option<Vec<Table<BigInt>>> {
+fn integer_terms(
+    tables: &Tables,
+    equation: &LinearCombination,
+    unit: Fr,
+) -> Option<Vec<Table<BigInt>>> {
     let scale = inverse(unit);
     let term = |&(wire, k): &(u32, Fr)| {
         let Table { bits, rows } = tables.get(wire)?;
@@ -97,6 +107,7 @@ fn integer_terms(tables: &Tables, equation: &Lc, unit: Fr) -> Option<Vec<Table<B
         Some(Table { bits, rows })
     };
     let terms: Vec<Table<BigInt>> = equation.iter().map(term).collect::<Option<_>>()?;
+
     let largest = terms
         .iter()
         .filter_map(|term| term.rows.iter().map(BigInt::magnitude).max());
@@ -106,7 +117,7 @@ fn integer_terms(tables: &Tables, equation: &Lc, unit: Fr) -> Option<Vec<Table<B
 impl Equation {
     /// Returns each bit that is a term of its own, with the exponent of the power of two in its
     /// weight.
-    pub(super) fn bits(&self) -> impl Iterator<Item = (u32, u64)> {
+    pub(crate) fn bits(&self) -> impl Iterator<Item = (u32, u64)> {
         self.0.iter().filter_map(|term| match term.rows.as_slice() {
             [zero, weight] if zero.is_zero() => Some((term.bits[0], weight.trailing_zeros()?)),
             _ => None,
@@ -115,7 +126,7 @@ impl Equation {
 
     /// Returns a congruence for each bit that a constraint has fixed: the weight `2^(i - 1)`
     /// occurs, and `2^i` does not.
-    pub(super) fn at_fixed_bits(&self) -> Vec<Congruence> {
+    pub(crate) fn at_fixed_bits(&self) -> Vec<Congruence> {
         let weights: BTreeSet<u64> = self.bits().map(|(_, exponent)| exponent).collect();
         let fixed = weights
             .iter()
@@ -125,7 +136,7 @@ impl Equation {
     }
 
     /// Returns the equation modulo `2^(exponent + 1)`.
-    pub(super) fn up_to(&self, exponent: u64) -> Congruence {
+    pub(crate) fn up_to(&self, exponent: u64) -> Congruence {
         let half = BigInt::from(1) << exponent;
         let modulus: BigInt = &half * 2;
         let mask = &modulus - 1;

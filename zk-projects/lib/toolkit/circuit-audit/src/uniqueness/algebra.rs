@@ -18,23 +18,23 @@ use std::collections::{BTreeSet, BinaryHeap};
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, Field, Zero};
 
-use super::facts::Facts;
+use super::Unique;
 use super::part::{Answers, Part};
-use super::polynomial::Polynomial;
-use super::ranges::{Range, Ranges};
-use super::system::{
-    Lc, Relation, System, coefficient, constant, eliminated, inverse, merged, monic, ratio, scaled,
-    sum,
-};
-use super::unique::Unique;
+use crate::LinearCombination;
+use crate::system::facts::Facts;
+use crate::system::polynomial::Polynomial;
+use crate::system::ranges::{Range, Ranges};
+use crate::system::{Relation, RelationParts, System, inverse};
 
 /// Numbers of relations in the parts that are tried for the uniqueness of a wire.
 const SIZES: [usize; 2] = [10, 40];
 /// Largest number of relations of one wire that are considered for a part.
 const MAX_USES: usize = 256;
-/// Largest number of terms, and of bits, of a relation in a part. The range of a number replaces
-/// its decomposition.
-const MAX_LENGTH: (usize, usize) = (64, 6);
+/// Largest number of terms of a relation in a part.
+const MAX_TERMS: usize = 64;
+/// Largest number of bits of a relation in a part. The range of a number replaces its
+/// decomposition.
+const MAX_BITS: usize = 6;
 /// Largest number of splits that are tried in one case.
 const MAX_SPLITS: usize = 24;
 /// Largest number of terms that one proof may handle for each relation of its part.
@@ -42,17 +42,20 @@ const MAX_WORK: usize = 2000;
 
 /// The prover, with its answers so far.
 #[derive(Clone, Default)]
-pub(super) struct Algebra(pub(super) Answers<bool>);
+pub(crate) struct Algebra {
+    pub(crate) answers: Answers<bool>,
+}
 
 impl Algebra {
     /// Returns whether no witness satisfies the `claims` while the combinations in `nonzero` are
     /// not zero. Both may use new wires, from `system.wires` on. The proof uses at most `size`
     /// relations around the wires of the claims.
-    pub(super) fn refutes(
+    pub(crate) fn refutes(
         &mut self,
-        (system, facts): (&System, &Facts),
+        system: &System,
+        facts: &Facts,
         claims: &[Relation],
-        nonzero: &[Lc],
+        nonzero: &[LinearCombination],
         size: usize,
     ) -> bool {
         let wires = claims.iter().flat_map(Relation::wires).map(|(w, _)| w);
@@ -63,27 +66,33 @@ impl Algebra {
     }
 
     /// Returns whether the wire has the same value in all witnesses that agree in the unique wires.
-    pub(super) fn is_unique(
+    pub(crate) fn is_unique(
         &mut self,
-        (system, facts, unique): (&System, &Facts, &Unique),
+        system: &System,
+        facts: &Facts,
+        unique: &Unique,
         wire: u32,
     ) -> bool {
-        let difference = |lc: &Lc| -> Lc {
+        // The new wire `system.wires + w` is the difference of `w` between the two witnesses.
+        let difference = |lc: &LinearCombination| -> LinearCombination {
             let open = unique.open(lc).into_iter();
             open.map(|(wire, k)| (system.wires + wire, k)).collect()
         };
+
         let mut tried = 0;
         SIZES.into_iter().any(|size| {
             let near = around(system, facts, vec![wire], size);
-            if std::mem::replace(&mut tried, near.len()) == near.len() {
+            if near.len() == tried {
                 return false;
             }
+            tried = near.len();
+
             let mut relations = Vec::new();
             for (new_wire, relation) in (2 * system.wires..).zip(near) {
                 relations.extend(differences(relation, &relation.map(difference), new_wire));
                 relations.push(relation.clone());
             }
-            let differs = difference(&vec![(wire, Fr::ONE)]);
+            let differs = difference(&LinearCombination::wire(wire));
             self.has_no_solution(&relations, vec![differs], facts)
         })
     }
@@ -91,15 +100,16 @@ impl Algebra {
     fn has_no_solution(
         &mut self,
         relations: &[Relation],
-        mut nonzero: Vec<Lc>,
+        mut nonzero: Vec<LinearCombination>,
         facts: &Facts,
     ) -> bool {
         let wires = relations.iter().flat_map(Relation::wires);
         let wires: BTreeSet<u32> = wires.map(|(wire, _)| wire).collect();
-        let wires = wires.into_iter().map(|wire| vec![(wire, Fr::ONE)]);
+        let wires = wires.into_iter().map(LinearCombination::wire);
         nonzero.extend(wires.filter(|wire| facts.nonzero.contains(wire)));
+
         let (part, _) = Part::new(relations, &nonzero, facts);
-        self.0.get(part, |part, work| {
+        self.answers.get(part, |part, work| {
             let mut prover = Prover {
                 ranges: &part.ranges,
                 work: 0,
@@ -123,33 +133,40 @@ fn around<'a>(
     size: usize,
 ) -> Vec<&'a Relation> {
     let is_useful = |relation: &Relation| {
-        let (a, b, c) = relation.parts();
+        let RelationParts { a, b, c } = relation.parts();
         let is_unused = |(wire, _): &(u32, Fr)| {
-            let is_result = coefficient(a, *wire).is_zero() && coefficient(b, *wire).is_zero();
+            let is_result = a.coefficient(*wire).is_zero() && b.coefficient(*wire).is_zero();
             system.uses[*wire as usize].len() == 1 && is_result && !system.is_fixed(*wire)
         };
-        a.len() + b.len() + c.len() <= MAX_LENGTH.0
-            && c.iter().filter(|(wire, _)| facts.is_bit(*wire)).count() <= MAX_LENGTH.1
+        a.len() + b.len() + c.len() <= MAX_TERMS
+            && c.iter().filter(|(wire, _)| facts.is_bit(*wire)).count() <= MAX_BITS
             && !c.iter().any(is_unused)
     };
-    let (mut seen_wires, mut seen, mut found) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-    let (mut nearest, mut distance) = (BinaryHeap::new(), 0);
+
+    let mut seen_wires = BTreeSet::new();
+    let mut seen = BTreeSet::new();
+    let mut found = Vec::new();
+    let mut nearest = BinaryHeap::new();
+    let mut distance = 0;
     while found.len() < size {
         wires.retain(|wire| seen_wires.insert(*wire));
         let users = wires
             .iter()
             .flat_map(|w| system.relations_of(*w).take(MAX_USES));
-        for (index, relation) in users.filter(|(at, it)| !seen.contains(at) && is_useful(it)) {
+        for (index, relation) in users.filter(|(at, user)| !seen.contains(at) && is_useful(user)) {
             let is_new = |wire: &u32| *wire != 0 && !seen_wires.contains(wire);
             let terms = relation.combinations().flatten();
             let new = BTreeSet::from_iter(terms.map(|(wire, _)| *wire).filter(is_new)).len();
             // Assertions and linear relations say more about a wire than the products that use it.
-            let (a, _, c) = relation.parts();
-            let is_use = !a.is_empty() && constant(c).is_none();
+            let RelationParts { a, c, .. } = relation.parts();
+            let is_use = !a.is_empty() && c.as_constant().is_none();
             nearest.push(Reverse((distance + (new * new).min(9), is_use, index)));
         }
+
         let mut next = std::iter::from_fn(|| nearest.pop());
-        let Some(Reverse((reached, _, index))) = next.find(|it| seen.insert(it.0.2)) else {
+        let Some(Reverse((reached, _, index))) =
+            next.find(|Reverse((_, _, index))| seen.insert(*index))
+        else {
             break;
         };
         let relation = &system.relations[index as usize];
@@ -163,19 +180,26 @@ fn around<'a>(
 /// Returns relations that hold for the differences between two witnesses. `changes` contains the
 /// difference of each part of the relation. The result may use the wire `new_wire`.
 fn differences(relation: &Relation, changes: &Relation, new_wire: u32) -> Vec<Relation> {
-    let ((a, b, _), (da, db, dc)) = (relation.parts(), changes.parts());
-    let product = |a: &Lc, b: &Lc, c: &Lc| Relation::new(a.clone(), b.clone(), c.clone());
-    let plus = |x: &Lc, k: Fr, y: &Lc| sum(x, k, &scaled(y, -Fr::ONE));
+    let RelationParts { a, b, .. } = relation.parts();
+    let RelationParts {
+        a: da,
+        b: db,
+        c: dc,
+    } = changes.parts();
+    let product = |a: &LinearCombination, b: &LinearCombination, c: &LinearCombination| {
+        Relation::new(a.clone(), b.clone(), c.clone())
+    };
+
     if da.is_empty() {
         vec![product(a, db, dc)]
     } else if db.is_empty() {
         vec![product(da, b, dc)]
-    } else if ratio(a, b).is_some() {
-        vec![product(da, &plus(b, Fr::ONE.double(), db), dc)]
+    } else if a.ratio_to(b).is_some() {
+        vec![product(da, &(b * Fr::ONE.double() + db), dc)]
     } else {
         // Δ(a b) = a Δb + Δa (b + Δb)
-        let first = vec![(new_wire, Fr::ONE)];
-        let second = product(da, &plus(b, Fr::ONE, db), &sum(dc, Fr::ONE, &first));
+        let first = LinearCombination::wire(new_wire);
+        let second = product(da, &(b + db), &(dc - &first));
         vec![product(a, db, &first), second]
     }
 }
@@ -186,23 +210,23 @@ struct Contradiction;
 /// `a * b = c`, where `a <= b`, and both are monic and have no constant.
 #[derive(Clone)]
 struct Product {
-    a: Lc,
-    b: Lc,
-    c: Lc,
+    a: LinearCombination,
+    b: LinearCombination,
+    c: LinearCombination,
     /// Two linear combinations of which one is zero, if the equation says that.
-    cases: Option<[Lc; 2]>,
+    cases: Option<[LinearCombination; 2]>,
 }
 
 /// The equations of one case, without the wires that were eliminated.
 #[derive(Clone, Default)]
 struct Case {
     /// Linear combinations that are zero, and were not used for an elimination yet.
-    zero: Vec<Lc>,
-    nonzero: Vec<Lc>,
+    zero: Vec<LinearCombination>,
+    nonzero: Vec<LinearCombination>,
     /// The products, the most recently changed last.
     products: Vec<Product>,
     /// The eliminated wires that have ranges, with their values.
-    ranged: Vec<(u32, Lc)>,
+    ranged: Vec<(u32, LinearCombination)>,
 }
 
 impl Case {
@@ -212,37 +236,45 @@ impl Case {
             ..Self::default()
         };
         for relation in part.relations.iter().rev() {
-            let (a, b, c) = relation.parts();
+            let RelationParts { a, b, c } = relation.parts();
             case.add(a, b, c)?;
         }
         Ok(case)
     }
 
-    fn with_zero(mut self, lc: Lc) -> Self {
+    fn with_zero(mut self, lc: LinearCombination) -> Self {
         self.zero.push(lc);
         self
     }
 
     /// Adds the equation `a * b = c`.
-    fn add(&mut self, a: &Lc, b: &Lc, c: &Lc) -> Result<(), Contradiction> {
+    fn add(
+        &mut self,
+        a: &LinearCombination,
+        b: &LinearCombination,
+        c: &LinearCombination,
+    ) -> Result<(), Contradiction> {
         if let Relation::Linear(lc) = Relation::new(a.clone(), b.clone(), c.clone()) {
             self.zero.push(lc);
             return Ok(());
         }
+
         // (a + p) (b + q) = c  gives  a b = c - q a - p b - p q.
         let [(a, p, k), (b, q, l)] = [a, b].map(|lc| {
-            let has_constant = usize::from(lc[0].0 == 0);
-            let k = inverse(lc[has_constant].1);
-            let wires = scaled(&lc[has_constant..].to_vec(), k);
-            (wires, coefficient(lc, 0) * k, k)
+            let mut wires = lc.clone();
+            wires.retain(|(wire, _)| *wire != 0);
+            let k = inverse(wires.leading_coefficient());
+            (wires * k, lc.coefficient(0) * k, k)
         });
-        let terms = [scaled(c, k * l), scaled(&a, -q), scaled(&b, -p)];
-        let c = merged([terms.concat(), vec![(0, -p * q)]].concat());
+        let c = c * (k * l) - &a * q - &b * p - LinearCombination::constant(p * q);
         let (a, b) = if a <= b { (a, b) } else { (b, a) };
-        if let Some(same) = self.products.iter().find(|it| it.a == a && it.b == b) {
-            self.zero.push(sum(&same.c, Fr::ONE, &c));
+
+        // Products of the same factors have the same result.
+        if let Some(same) = self.products.iter().find(|old| old.a == a && old.b == b) {
+            self.zero.push(&same.c - c);
             return Ok(());
         }
+
         let cases = match factors(&a, &b, &c).as_deref() {
             None => None,
             Some([]) => return Err(Contradiction),
@@ -259,19 +291,28 @@ impl Case {
 
 /// Returns linear combinations of which one must be zero if `a * b = c`, or `None` if the equation
 /// does not factor. `a` and `b` are as in [`Product`].
-fn factors(a: &Lc, b: &Lc, c: &Lc) -> Option<Vec<Lc>> {
-    let minus = |lc: &Lc, k: Fr| sum(lc, Fr::ONE, &vec![(0, k)]);
-    let without_a = |lc: &Lc| eliminated(lc, a[0].0, a);
-    let (in_b, in_c) = (coefficient(b, a[0].0), coefficient(c, a[0].0));
-    let (other, rest) = (without_a(b), without_a(c));
+fn factors(
+    a: &LinearCombination,
+    b: &LinearCombination,
+    c: &LinearCombination,
+) -> Option<Vec<LinearCombination>> {
+    let minus = |lc: &LinearCombination, k: Fr| lc - LinearCombination::constant(k);
+    let (pivot, _) = a[0];
+    let in_b = b.coefficient(pivot);
+    let in_c = c.coefficient(pivot);
+    let other = b.eliminated(pivot, a);
+    let rest = c.eliminated(pivot, a);
+
     let Some(&(wire, k)) = other.first() else {
-        let roots = Polynomial::new(vec![-constant(&rest)?, -in_c, Fr::ONE]).roots();
+        // Both factors are `a`, so the equation may be a quadratic one in `a`.
+        let roots = Polynomial::new(vec![-rest.as_constant()?, -in_c, Fr::ONE]).roots();
         return Some(roots.into_iter().map(|root| minus(a, root)).collect());
     };
+
     // If c = q a + p b + offset, then (a - p) (b - q) = offset + p q.
-    let p = coefficient(&rest, wire);
+    let p = rest.coefficient(wire);
     let p = if p.is_zero() { p } else { p * inverse(k) };
-    let offset = constant(&sum(&rest, Fr::ONE, &scaled(&other, p)))?;
+    let offset = (rest - other * p).as_constant()?;
     let q = in_c - p * in_b;
     (offset + p * q)
         .is_zero()
@@ -294,11 +335,13 @@ impl Prover<'_> {
             let Some(depth) = depth.checked_sub(1) else {
                 return Ok(());
             };
+
+            // If one factor of a zero product cannot be zero, the other one is.
             let splits = case
                 .products
                 .iter()
                 .rev()
-                .filter_map(|it| it.cases.as_ref());
+                .filter_map(|product| product.cases.as_ref());
             let mut attempts = splits.take(MAX_SPLITS).flat_map(|[x, y]| [(x, y), (y, x)]);
             let forced = attempts.find(|(tried, _)| {
                 self.work += 4 * case.products.len();
@@ -313,39 +356,50 @@ impl Prover<'_> {
     }
 
     /// Removes one wire of the linear combination `zero` from the case.
-    fn eliminate(&mut self, case: &mut Case, zero: &Lc) -> Result<(), Contradiction> {
+    fn eliminate(
+        &mut self,
+        case: &mut Case,
+        zero: &LinearCombination,
+    ) -> Result<(), Contradiction> {
         let ranges = self.ranges;
         if ranges.excludes_zero(zero) {
             return Err(Contradiction);
         }
+
         // The narrowest ranges stay, because they exclude the most.
-        let wires = zero.iter().map(|(wire, _)| *wire).filter(|wire| *wire != 0);
-        let width = |wire: &u32| ranges.get(*wire).map_or(u64::MAX, |it| it.width().bits());
+        let wires = zero.wires().filter(|wire| *wire != 0);
+        let width = |wire: &u32| {
+            ranges
+                .get(*wire)
+                .map_or(u64::MAX, |range| range.width().bits())
+        };
         let Some(wire) = wires.max_by_key(width) else {
             return Ok(());
         };
-        let zero = scaled(zero, inverse(coefficient(zero, wire)));
-        if ranges.excludes_zero(&monic(&zero)) {
+        let zero = zero * inverse(zero.coefficient(wire));
+        if ranges.excludes_zero(&zero.monic()) {
             return Err(Contradiction);
         }
         if ranges.get(wire).is_some() {
-            case.ranged.push((wire, vec![(wire, Fr::ONE)]));
+            case.ranged.push((wire, LinearCombination::wire(wire)));
         }
-        let has_wire = |lc: &Lc| !coefficient(lc, wire).is_zero();
-        let mut replace = |lc: &mut Lc| {
+
+        let has_wire = |lc: &LinearCombination| !lc.coefficient(wire).is_zero();
+        let mut replace = |lc: &mut LinearCombination| {
             let changes = has_wire(lc);
             self.work += 1;
             if changes {
                 self.work += lc.len() + zero.len();
-                *lc = eliminated(lc, wire, &zero);
+                *lc = lc.eliminated(wire, &zero);
             }
             changes
         };
+
         for lc in &mut case.zero {
             replace(lc);
         }
         for (wire, value) in &mut case.ranged {
-            let is_outside = |now: Range| ranges.get(*wire).is_some_and(|own| !own.meets(&now));
+            let is_outside = |now: Range| ranges.get(*wire).is_some_and(|own| !own.overlaps(&now));
             if replace(value) && ranges.interval(value).is_some_and(is_outside) {
                 return Err(Contradiction);
             }
@@ -357,12 +411,15 @@ impl Prover<'_> {
         {
             return Err(Contradiction);
         }
-        let is_changed =
-            |it: &mut Product| replace(&mut it.a) | replace(&mut it.b) | replace(&mut it.c);
+
+        // A changed product is added again, because it may now be linear, or factor.
+        let is_changed = |product: &mut Product| {
+            replace(&mut product.a) | replace(&mut product.b) | replace(&mut product.c)
+        };
         let changed: Vec<Product> = case.products.extract_if(.., is_changed).collect();
         self.work += 20 * changed.len();
         changed
             .iter()
-            .try_for_each(|it| case.add(&it.a, &it.b, &it.c))
+            .try_for_each(|product| case.add(&product.a, &product.b, &product.c))
     }
 }

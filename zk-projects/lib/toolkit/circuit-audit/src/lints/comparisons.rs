@@ -9,13 +9,14 @@ use ark_bn254::Fr;
 use ark_ff::{Field, PrimeField, Zero};
 use num_bigint::BigInt;
 
-use super::facts::Facts;
-use super::ranges::{Range, signed};
-use super::report::{Certainty, Change, Finding, FindingKind};
-use super::search::{Search, WORK_FOR_INPUTS, WORK_NEAR};
-use super::solver::Goal;
-use super::system::{Lc, Relation, System, coefficient, eliminated, equal_wires, inverse, scaled};
-use super::wide::longest_chain;
+use crate::LinearCombination;
+use crate::report::{Certainty, Change, Finding, FindingKind};
+use crate::search::solver::Goal;
+use crate::search::{Search, WORK_FOR_INPUTS, WORK_NEAR, WitnessOrigin};
+use crate::system::facts::Facts;
+use crate::system::ranges::{Range, signed};
+use crate::system::{Relation, RelationParts, System, inverse};
+use crate::uniqueness::wide::longest_chain;
 
 /// Largest number of wires that are followed from the result of a zero test.
 const MAX_FOLLOWED: usize = 64;
@@ -27,11 +28,11 @@ struct Decomposition {
     relation: u32,
     /// The bits, the lowest first.
     bits: Vec<u32>,
-    number: Lc,
+    number: LinearCombination,
 }
 
 /// The comparisons of a circuit, and the wires on which nothing depends.
-pub(super) struct Comparisons<'a> {
+pub(crate) struct Comparisons<'a> {
     original: &'a System,
     system: &'a System,
     facts: &'a Facts,
@@ -43,13 +44,13 @@ pub(super) struct Comparisons<'a> {
 
 impl<'a> Comparisons<'a> {
     /// `system` is the simplified form of `original`.
-    pub(super) fn new(original: &'a System, system: &'a System, facts: &'a Facts) -> Self {
+    pub(crate) fn new(original: &'a System, system: &'a System, facts: &'a Facts) -> Self {
         let decomposition = |(relation, linear): (u32, &Relation)| {
             let Relation::Linear(lc) = linear else {
                 return None;
             };
             let bits = longest_chain(lc, facts, 2)?;
-            let mut number = scaled(lc, -inverse(coefficient(lc, bits[0])));
+            let mut number = lc * -inverse(lc.coefficient(bits[0]));
             number.retain(|(wire, _)| !bits.contains(wire));
             Some(Decomposition {
                 relation,
@@ -57,6 +58,7 @@ impl<'a> Comparisons<'a> {
                 number,
             })
         };
+
         Self {
             original,
             system,
@@ -78,13 +80,13 @@ impl<'a> Comparisons<'a> {
     }
 
     /// Finds comparisons and zero tests on whose result no assertion and no output depends.
-    pub(super) fn ignored(&self) -> Vec<Finding> {
+    pub(crate) fn ignored(&self) -> Vec<Finding> {
         let negated = |found: &Decomposition| {
             let highest = *found.bits.last()?;
             // The highest bit of a range check is unused too, but it is not negated.
-            let is_negated = |lc: &Lc| {
-                let k = coefficient(lc, highest);
-                !k.is_zero() && coefficient(lc, 0) == -k
+            let is_negated = |lc: &LinearCombination| {
+                let k = lc.coefficient(highest);
+                !k.is_zero() && lc.coefficient(0) == -k
             };
             let users = self.system.relations_of(highest);
             let mut users = users.filter(|(_, user)| user.combinations().any(is_negated));
@@ -93,16 +95,19 @@ impl<'a> Comparisons<'a> {
             is_unused.then_some((*result, found.relation))
         };
         let comparisons = self.decompositions.iter();
-        let comparisons = comparisons.filter_map(|it| negated(it).or_else(|| self.singled_out(it)));
+        let comparisons =
+            comparisons.filter_map(|found| negated(found).or_else(|| self.singled_out(found)));
+
         let tests = self.facts.zero_tests.iter();
         let tests: Vec<_> = tests
-            .filter(|it| self.is_unused(it.result, &it.relations))
+            .filter(|test| self.is_unused(test.result, &test.relations))
             .collect();
         let mut unused: BTreeSet<u32> = self.unused.values().copied().collect();
         unused.extend(tests.iter().map(|test| test.result));
         let tests = tests
             .iter()
             .filter(|test| !self.is_left_over(test.result, &unused));
+
         let finding = |(result, relation)| {
             let explanation = "no assertion and no output depends on the result of this comparison, so it may be false: assert it, for example with `=== 1`";
             let kind = FindingKind::IgnoredComparison;
@@ -123,12 +128,14 @@ impl<'a> Comparisons<'a> {
         {
             return None;
         }
+
         let followers = Vec::from_iter(found.bits.iter().map(|bit| self.followers(*bit)));
         let usual = followers[0].len();
-        let mut others = followers.iter().filter(|it| it.len() != usual);
-        let only = others
-            .next()
-            .filter(|it| it.len() > usual && others.next().is_none())?;
+        let mut others = followers.iter().filter(|wires| wires.len() != usual);
+        let only = others.next()?;
+        if only.len() <= usual || others.next().is_some() {
+            return None;
+        }
         Some((*only.iter().min()?, found.relation))
     }
 
@@ -140,7 +147,7 @@ impl<'a> Comparisons<'a> {
             let defined = self
                 .system
                 .relations_of(wire)
-                .filter_map(|it| self.unused.get(&it.0));
+                .filter_map(|(index, _)| self.unused.get(&index));
             wires.extend(defined.filter(|next| **next != wire));
         }
         wires
@@ -152,6 +159,7 @@ impl<'a> Comparisons<'a> {
         let is_used_bit = |(wire, _): &(u32, _)| {
             self.facts.is_bit(*wire) && !self.system.is_fixed(*wire) && !unused.contains(wire)
         };
+
         let mut wires = vec![result];
         for at in 0..MAX_FOLLOWED {
             let Some(&wire) = wires.get(at) else { break };
@@ -177,28 +185,29 @@ impl<'a> Comparisons<'a> {
         let wires = |system: &System| system.relations[found.relation as usize].wires().len();
         let is_unused = |bit: &u32| self.is_unused(*bit, &[found.relation]);
         let is_signed = || {
-            let (number, half) = (
-                self.operands(found),
-                BigInt::from(1) << (found.bits.len() - 1),
-            );
-            number.len() == 2 && signed(coefficient(&number, 0)) == half
+            let number = self.operands(found);
+            let half = BigInt::from(1) << (found.bits.len() - 1);
+            number.len() == 2 && signed(number.coefficient(0)) == half
         };
+
         let has_all_bits = wires(self.original) == wires(self.system);
         has_all_bits && (is_original && found.bits.last().is_some_and(is_unused) || is_signed())
     }
 
     /// Finds decompositions into 254 or more bits whose highest bit is unused, so that nothing can
     /// compare them with r. `is_open` says which bits are neither unique nor in another finding.
-    pub(super) fn too_wide(&self, is_open: impl Fn(u32) -> bool) -> Vec<Finding> {
+    pub(crate) fn too_wide(&self, is_open: impl Fn(u32) -> bool) -> Vec<Finding> {
         let is_suspect = |found: &&Decomposition| {
             let highest = found.bits.last();
             found.bits.len() >= Fr::MODULUS_BIT_SIZE as usize
                 && found.bits.iter().all(|bit| is_open(*bit))
                 && highest.is_some_and(|bit| self.is_unused(*bit, &[found.relation]))
         };
+
         let finding = |found: &Decomposition| {
             let explanation = "nothing compares these bits with r, so they may represent x + r instead of x: use fewer bits, or Num2Bits_strict";
-            let (kind, bits) = (FindingKind::WideDecomposition, found.bits.clone());
+            let kind = FindingKind::WideDecomposition;
+            let bits = found.bits.clone();
             Finding {
                 certainty: Certainty::Suspicion,
                 ..Finding::new(kind, bits, vec![found.relation], explanation)
@@ -212,11 +221,11 @@ impl<'a> Comparisons<'a> {
     }
 
     /// Returns the inputs that have a range check of their own.
-    pub(super) fn checked_inputs(&self) -> BTreeSet<u32> {
+    pub(crate) fn checked_inputs(&self) -> BTreeSet<u32> {
         let checks = self
             .decompositions
             .iter()
-            .filter(|it| self.is_range_check(it));
+            .filter(|found| self.is_range_check(found));
         let only_wire = |found| match *self.operands(found).as_slice() {
             [(wire, _)] | [(0, _), (wire, _)] => Some(wire),
             _ => None,
@@ -227,10 +236,10 @@ impl<'a> Comparisons<'a> {
     /// Finds private inputs, and products of them, that are compared although no constraint limits
     /// their range. If the user has given a witness, reports only inputs that can be -1 while all
     /// other inputs stay. A product needs a witness in which it is -1.
-    pub(super) fn unbounded(
+    pub(crate) fn unbounded(
         &self,
         mut search: Option<&mut Search<'_>>,
-        is_given: bool,
+        origin: WitnessOrigin,
     ) -> Vec<Finding> {
         if !self
             .system
@@ -239,8 +248,9 @@ impl<'a> Comparisons<'a> {
         {
             return Vec::new();
         }
+
         let operands = self.compared();
-        let finding = |&(wire, relation): &(u32, u32)| {
+        let finding = |wire: u32, relation: u32| {
             let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
             Finding::new(
                 FindingKind::UnboundedComparison,
@@ -252,26 +262,40 @@ impl<'a> Comparisons<'a> {
         if let Some(search) = &mut search {
             search.solver.allow_work(WORK_NEAR);
         }
+
+        let is_given = origin == WitnessOrigin::Given;
         let mut findings = Vec::new();
-        for operand in operands.iter().filter(|it| self.is_unbounded_input(it.0)) {
-            let (input, finding) = (operand.0, finding(operand));
+        for &(input, relation) in &operands {
+            if !self.is_unbounded_input(input) {
+                continue;
+            }
+            let finding = finding(input, relation);
             findings.extend(match &mut search {
                 Some(search) if signed(search.value(input)) >= BigInt::zero() => {
                     let range = self.facts.ranges.get(input);
-                    let may_be_negative = range.is_none_or(|it| it.contains(-Fr::ONE));
-                    match with_negative(search, input, is_given) {
-                        Some(changes) => Some(search.shown(finding, changes)),
+                    let may_be_negative = range.is_none_or(|range| range.contains(-Fr::ONE));
+                    let changes = if is_given {
+                        search.with_inputs(&[(input, -Fr::ONE)])
+                    } else {
+                        with_negative(search, input)
+                    };
+                    match changes {
+                        Some(changes) => Some(search.with_witnesses(finding, changes)),
                         None => (!is_given && may_be_negative).then_some(finding),
                     }
                 }
                 _ => Some(finding),
             });
         }
+
         if let Some(search) = search {
             search.solver.allow_work(WORK_FOR_INPUTS);
-            for operand in operands.iter().filter(|it| self.is_unbounded_product(it.0)) {
-                let changes = with_negative(search, operand.0, false);
-                findings.extend(changes.map(|changes| search.shown(finding(operand), changes)));
+            for &(wire, relation) in &operands {
+                if self.is_unbounded_product(wire)
+                    && let Some(changes) = with_negative(search, wire)
+                {
+                    findings.push(search.with_witnesses(finding(wire, relation), changes));
+                }
             }
         }
         findings
@@ -279,14 +303,15 @@ impl<'a> Comparisons<'a> {
 
     /// Returns each wire that is compared and has no range check of its own, with the relation.
     fn compared(&self) -> Vec<(u32, u32)> {
-        let (mut seen, mut compared) = (self.checked_inputs(), Vec::new());
+        let mut seen = self.checked_inputs();
+        let mut compared = Vec::new();
         for found in self
             .decompositions
             .iter()
-            .filter(|it| !self.is_range_check(it))
+            .filter(|found| !self.is_range_check(found))
         {
             let number = self.operands(found);
-            if signed(coefficient(&number, 0)) > BigInt::zero() {
+            if signed(number.coefficient(0)) > BigInt::zero() {
                 let wires = number.into_iter().filter(|(wire, _)| seen.insert(*wire));
                 compared.extend(wires.map(|(wire, _)| (wire, found.relation)));
             }
@@ -301,20 +326,21 @@ impl<'a> Comparisons<'a> {
     /// Returns whether a wire can be negative, and is a multiple of a private input without a
     /// range.
     fn is_unbounded_product(&self, wire: u32) -> bool {
-        let is_suspect = |&(it, _): &(u32, Fr)| {
-            self.is_unbounded_input(it) && self.facts.ranges.get(it).is_none()
+        let is_suspect = |&(factor, _): &(u32, Fr)| {
+            self.is_unbounded_input(factor) && self.facts.ranges.get(factor).is_none()
         };
-        let mut products = self.system.relations_of(wire).map(|(_, it)| it.parts());
+        let mut products = self.system.relations_of(wire).map(|(_, user)| user.parts());
         !self.system.is_fixed(wire)
             && self.facts.bound(wire).is_none()
-            && products.any(|(a, b, c)| {
-                !coefficient(c, wire).is_zero() && a.iter().chain(b).any(is_suspect)
+            && products.any(|RelationParts { a, b, c }| {
+                !c.coefficient(wire).is_zero() && a.iter().chain(b).any(is_suspect)
             })
     }
 
     /// Returns the number of a decomposition in terms of the wires from which it is computed.
-    fn operands(&self, found: &Decomposition) -> Lc {
-        let (system, mut number) = (self.system, found.number.clone());
+    fn operands(&self, found: &Decomposition) -> LinearCombination {
+        let system = self.system;
+        let mut number = found.number.clone();
         let mut used = Vec::new();
         for _ in 0..MAX_STEPS {
             let computed = number.iter().filter(|(wire, _)| !system.is_fixed(*wire));
@@ -322,8 +348,9 @@ impl<'a> Comparisons<'a> {
                 let relations = system.linear_relations_of(wire);
                 relations.map(move |lc| (wire, lc))
             });
+
             // Skip copies, decompositions, and wires that nothing else uses.
-            let definitions = definitions.filter(|(_, lc)| equal_wires(lc).is_none());
+            let definitions = definitions.filter(|(_, lc)| lc.equal_wires().is_none());
             let is_operand = |(wire, _): &(u32, Fr)| {
                 system.is_fixed(*wire)
                     || !self.facts.is_bit(*wire) && system.uses[*wire as usize].len() > 1
@@ -332,21 +359,18 @@ impl<'a> Comparisons<'a> {
             let Some((wire, lc)) = definitions.find(|(_, lc)| !used.contains(lc)) else {
                 break;
             };
+
             used.push(lc);
-            number = eliminated(&number, wire, lc);
+            number = number.eliminated(wire, lc);
         }
         number
     }
 }
 
-/// Searches for a witness in which the wire is -1.
-fn with_negative(search: &mut Search<'_>, wire: u32, keeps_inputs: bool) -> Option<Vec<Change>> {
-    let values = vec![(wire, -Fr::ONE)];
-    if keeps_inputs {
-        return search.with_inputs(&values);
-    }
+/// Searches for a witness in which the wire is -1. All inputs may change.
+fn with_negative(search: &mut Search<'_>, wire: u32) -> Option<Vec<Change>> {
     let other = search.reach(&Goal {
-        values,
+        values: vec![(wire, -Fr::ONE)],
         ..Goal::default()
     })?;
     Some(search.changes(&other))
@@ -354,28 +378,34 @@ fn with_negative(search: &mut Search<'_>, wire: u32, keeps_inputs: bool) -> Opti
 
 /// Returns whether a relation is a product with only one wire, such as `x (x - 1) = 0`.
 fn is_range(relation: &Relation) -> bool {
-    !relation.parts().0.is_empty() && relation.wires().len() == 1
+    !relation.parts().a.is_empty() && relation.wires().len() == 1
 }
 
 /// Repeatedly removes a relation that is the only one of a private wire, and has a solution for it.
 /// A check that the wire is a bit does not count if the relation computes a bit from bits.
 fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
-    let mut unused = HashMap::new();
     // For each wire, the number of relations that only say that it is a bit.
     let mut checks = vec![0; system.wires as usize];
-    for relation in system.relations.iter().filter(|it| is_range(it)) {
-        let wire = relation.wires()[0].0;
-        let bit = Range::of(&[Fr::zero(), Fr::ONE]);
+    for relation in system
+        .relations
+        .iter()
+        .filter(|relation| is_range(relation))
+    {
+        let (wire, _) = relation.wires()[0];
+        let bit = Range::covering(&[Fr::zero(), Fr::ONE]);
         checks[wire as usize] += usize::from(facts.range_from(relation, wire) == bit);
     }
-    let results: BTreeSet<u32> = facts.zero_tests.iter().map(|it| it.result).collect();
+
+    let results: BTreeSet<u32> = facts.zero_tests.iter().map(|test| test.result).collect();
     let computes_bit = |relation: &Relation, wire: u32| {
-        let is_bit = |(it, _): &(u32, _)| checks[*it as usize] > 0 || results.contains(it);
+        let is_bit = |(other, _): &(u32, _)| checks[*other as usize] > 0 || results.contains(other);
         relation.wires().iter().all(is_bit)
             && facts
                 .range_from(relation, wire)
-                .is_some_and(|it| it.is_bit())
+                .is_some_and(|range| range.is_bit())
     };
+
+    let mut unused = HashMap::new();
     let mut left: Vec<usize> = system.uses.iter().map(Vec::len).collect();
     let mut queue: Vec<u32> = (system.inputs.end..system.wires).collect();
     while let Some(wire) = queue.pop() {

@@ -12,10 +12,11 @@ use ark_bn254::Fr;
 use ark_ff::{One, Zero};
 use num_bigint::{BigInt, BigUint, Sign};
 
-use super::clock::Clock;
 use super::polynomial::Polynomial;
 use super::ranges::{MODULUS, Range, Ranges};
-use super::system::{Lc, Relation, System, coefficient, constant, inverse, monic, scaled};
+use super::{Relation, RelationParts, System, inverse};
+use crate::LinearCombination;
+use crate::clock::Clock;
 
 /// Maximum number of bits in a constraint for a brute-force search for a wire's range.
 const TRIED_BITS: usize = 4;
@@ -25,11 +26,11 @@ const MAX_NARROWED: usize = 4;
 
 /// The known ranges of wires, and the linear combinations that are known to be nonzero.
 #[derive(Debug)]
-pub(super) struct Facts {
-    pub(super) ranges: Ranges,
+pub(crate) struct Facts {
+    pub(crate) ranges: Ranges,
     /// Monic linear combinations that are never zero.
-    pub(super) nonzero: HashSet<Lc>,
-    pub(super) zero_tests: Vec<ZeroTest>,
+    pub(crate) nonzero: HashSet<LinearCombination>,
+    pub(crate) zero_tests: Vec<ZeroTest>,
 }
 
 /// Two products with a common factor, such as `x * result = 0` and `x * inverse = 1 - result`.
@@ -37,44 +38,49 @@ pub(super) struct Facts {
 /// If `x` is not zero, the first product allows one value for the result. If `x` is zero, the
 /// second allows one. So the result has one of two values, whatever is known about `x`.
 #[derive(Debug)]
-pub(super) struct ZeroTest {
-    pub(super) result: u32,
-    pub(super) inverse: Option<u32>,
-    pub(super) relations: [u32; 2],
+pub(crate) struct ZeroTest {
+    pub(crate) result: u32,
+    pub(crate) inverse: Option<u32>,
+    pub(crate) relations: [u32; 2],
     /// The result's two values.
     values: [Fr; 2],
 }
 
 fn zero_tests(system: &System) -> Vec<ZeroTest> {
-    let root = |lc: &Lc| match *lc.as_slice() {
+    // Solves `lc = 0` if it has only one wire. Returns this wire and its value.
+    let root = |lc: &LinearCombination| match *lc.as_slice() {
         [(wire, _)] if wire != 0 => Some((wire, Fr::zero())),
         [(0, offset), (wire, k)] => Some((wire, -offset * inverse(k))),
         _ => None,
     };
+
     let zero_products = system
         .relations
         .iter()
         .map(Relation::parts)
-        .filter(|it| it.2.is_empty());
-    let factors = zero_products.flat_map(|(a, b, _)| [a, b]);
+        .filter(|parts| parts.c.is_empty());
+    let factors = zero_products.flat_map(|parts| [parts.a, parts.b]);
     let in_zero_products: HashSet<u32> = factors.filter_map(|lc| Some(root(lc)?.0)).collect();
+
     // The products `x * inverse = 1 - result` by `x` and `result`. To keep this map small, it has
     // only results that are a factor of zero.
     let mut seconds = HashMap::new();
     for (index, relation) in (0..).zip(&system.relations) {
         if let Relation::Product { a, b, c } = relation
-            && let Some((result, if_zero)) = root(c).filter(|it| in_zero_products.contains(&it.0))
+            && let Some((result, if_zero)) = root(c)
+            && in_zero_products.contains(&result)
         {
             for (x, hint) in [(a, b), (b, a)] {
                 seconds
-                    .entry((monic(x), result))
+                    .entry((x.monic(), result))
                     .or_insert((index, hint, if_zero));
             }
         }
     }
-    let test = |first: u32, x: &Lc, other: &Lc| {
+
+    let test = |first: u32, x: &LinearCombination, other: &LinearCombination| {
         let (result, if_not_zero) = root(other)?;
-        let &(second, hint, if_zero) = seconds.get(&(monic(x), result))?;
+        let &(second, hint, if_zero) = seconds.get(&(x.monic(), result))?;
         Some(ZeroTest {
             result,
             inverse: root(hint).map(|(wire, _)| wire),
@@ -95,26 +101,31 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
 impl Facts {
     /// Derives ranges and nonzero linear combinations from the constraints and from `given`.
     /// `given` contains the upper bounds of wires that the verifier enforces.
-    pub(super) fn new(system: &System, given: &[(u32, BigUint)], clock: &Clock<'_>) -> Self {
+    pub(crate) fn new(system: &System, given: &[(u32, BigUint)], clock: &Clock<'_>) -> Self {
         let mut facts = Self {
             ranges: Ranges(vec![None; system.wires as usize]),
             nonzero: HashSet::new(),
             zero_tests: zero_tests(system),
         };
+
         for test in &facts.zero_tests {
-            facts.ranges.0[test.result as usize] = Range::of(&test.values);
+            facts.ranges.set(test.result, Range::covering(&test.values));
         }
         for (wire, bound) in given {
-            let (low, high) = (BigInt::zero(), bound.clone().into());
-            facts.ranges.0[*wire as usize] = Range { low, high }.normalised();
+            let low = BigInt::zero();
+            let high = bound.clone().into();
+            facts.ranges.set(*wire, Range { low, high }.normalised());
         }
+
+        // If a product is a constant other than zero, neither factor is zero.
         for relation in &system.relations {
             if let Relation::Product { a, b, c } = relation
-                && constant(c).is_some_and(|c| !c.is_zero())
+                && c.as_constant().is_some_and(|c| !c.is_zero())
             {
-                facts.nonzero.extend([monic(a), monic(b)]);
+                facts.nonzero.extend([a.monic(), b.monic()]);
             }
         }
+
         facts.derive_ranges(system, clock);
         facts
     }
@@ -126,10 +137,13 @@ impl Facts {
                 without_range[*index as usize] += 1;
             }
         }
+
         let mut queue: VecDeque<u32> = (0..).take(system.relations.len()).collect();
         let mut is_queued = vec![true; system.relations.len()];
         let mut narrowed = vec![0; system.wires as usize];
-        while let Some(index) = queue.pop_front().filter(|_| !clock.is_over()) {
+        while let Some(index) = queue.pop_front()
+            && !clock.is_over()
+        {
             is_queued[index as usize] = false;
             let relation = &system.relations[index as usize];
             let found = match without_range[index as usize] {
@@ -140,7 +154,9 @@ impl Facts {
             let Some((wire, range)) = found else {
                 continue;
             };
-            let is_new = self.ranges.0[wire as usize].replace(range).is_none();
+
+            let is_new = self.ranges.get(wire).is_none();
+            self.ranges.set(wire, Some(range));
             narrowed[wire as usize] += usize::from(!is_new);
             for &(user, _) in &system.uses[wire as usize] {
                 without_range[user as usize] -= usize::from(is_new);
@@ -161,6 +177,7 @@ impl Facts {
         let numbers = wires.filter(|wire| *wire != 0 && !self.is_bit(*wire) && may_change(*wire));
         let mut numbers: Vec<u32> = numbers.collect();
         numbers.sort_by_key(|wire| self.bound(*wire).is_some());
+
         numbers.into_iter().take(MAX_NARROWED).find_map(|wire| {
             let new = self.range_from(relation, wire)?;
             Some((wire, self.ranges.get(wire)?.narrowed(new)?))
@@ -168,24 +185,25 @@ impl Facts {
     }
 
     /// Records linear combinations that are not zero in any witness.
-    pub(super) fn add_nonzero(&mut self, combinations: &[Lc]) {
-        self.nonzero.extend(combinations.iter().map(monic));
+    pub(crate) fn add_nonzero(&mut self, combinations: &[LinearCombination]) {
+        self.nonzero
+            .extend(combinations.iter().map(LinearCombination::monic));
     }
 
     /// Returns the upper bound of the wire as an integer in `0..r`, if its range gives one.
-    pub(super) fn bound(&self, wire: u32) -> Option<&BigUint> {
+    pub(crate) fn bound(&self, wire: u32) -> Option<&BigUint> {
         let Range { low, high } = self.ranges.get(wire)?;
         (low.sign() != Sign::Minus && *high < *MODULUS).then(|| high.magnitude())
     }
 
     /// Returns whether the wire is known to be 0 or 1.
-    pub(super) fn is_bit(&self, wire: u32) -> bool {
+    pub(crate) fn is_bit(&self, wire: u32) -> bool {
         self.ranges.is_bit(wire)
     }
 
     /// Returns whether the linear combination is known to be nonzero.
-    pub(super) fn is_nonzero(&self, lc: &Lc) -> bool {
-        self.ranges.excludes_zero(lc) || self.nonzero.contains(&monic(lc))
+    pub(crate) fn is_nonzero(&self, lc: &LinearCombination) -> bool {
+        self.ranges.excludes_zero(lc) || self.nonzero.contains(&lc.monic())
     }
 
     fn range_of_last(&self, relation: &Relation) -> Option<(u32, Range)> {
@@ -195,7 +213,7 @@ impl Facts {
     }
 
     /// Computes a range of a wire from the ranges of the relation's other wires.
-    pub(super) fn range_from(&self, relation: &Relation, wire: u32) -> Option<Range> {
+    pub(crate) fn range_from(&self, relation: &Relation, wire: u32) -> Option<Range> {
         if let Relation::Product { .. } = relation {
             let wires = relation.wires().into_iter().map(|(wire, _)| wire);
             let others: Vec<u32> = wires.filter(|other| *other != wire).collect();
@@ -210,18 +228,18 @@ impl Facts {
     /// and `rest` is the sum of the other terms. Returns the interval of `wire = (a * b - rest) /
     /// k`, evaluated over the integers.
     fn range_by_interval(&self, relation: &Relation, wire: u32) -> Option<Range> {
-        let (a, b, c) = relation.parts();
-        if !coefficient(a, wire).is_zero() || !coefficient(b, wire).is_zero() {
+        let RelationParts { a, b, c } = relation.parts();
+        if !a.coefficient(wire).is_zero() || !b.coefficient(wire).is_zero() {
             return None;
         }
-        let k = inverse(coefficient(c, wire));
-        let mut rest = scaled(c, -k);
+
+        let k = inverse(c.coefficient(wire));
+        let mut rest = c * -k;
         rest.retain(|(other, _)| *other != wire);
         let rest = self.ranges.interval(&rest)?;
-        let (a, b) = (
-            self.ranges.interval(&scaled(a, k))?,
-            self.ranges.interval(b)?,
-        );
+
+        let a = self.ranges.interval(&(a * k))?;
+        let b = self.ranges.interval(b)?;
         let products = [
             &a.low * &b.low,
             &a.low * &b.high,
@@ -236,16 +254,19 @@ impl Facts {
 }
 
 /// Returns the relation as a polynomial in one wire. `at` gives the values of the other wires.
-pub(super) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> Polynomial {
-    let split = |lc: &Lc| {
+pub(crate) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> Polynomial {
+    let split = |lc: &LinearCombination| {
         let rest = lc.iter().filter(|(w, _)| *w != wire);
         let rest: Fr = rest
             .map(|&(w, x)| x * if w == 0 { Fr::one() } else { at(w) })
             .sum();
-        (rest, coefficient(lc, wire))
+        (rest, lc.coefficient(wire))
     };
-    let (a, b, c) = relation.parts();
-    let ((a0, a1), (b0, b1), (c0, c1)) = (split(a), split(b), split(c));
+
+    let RelationParts { a, b, c } = relation.parts();
+    let (a0, a1) = split(a);
+    let (b0, b1) = split(b);
+    let (c0, c1) = split(c);
     Polynomial::new(vec![a0 * b0 - c0, a0 * b1 + a1 * b0 - c1, a1 * b1])
 }
 
@@ -264,6 +285,7 @@ fn range_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<Range
         }
         values.extend(polynomial.roots());
     }
+
     values.dedup();
-    Range::of(&values)
+    Range::covering(&values)
 }

@@ -19,8 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ark_bn254::Fr;
 use ark_ff::{Field, One, Zero};
 
-use super::clock::Clock;
-use super::system::{Lc, Relation, System, coefficient, sum};
+use crate::LinearCombination;
+use crate::clock::Clock;
+use crate::system::{Relation, System};
 
 /// Largest number of vectors of the Jacobian's kernel that are computed. More vectors would not
 /// help a reader of the report.
@@ -29,11 +30,11 @@ const MAX_VECTORS: usize = 16;
 const MAX_WORK: usize = 100_000_000;
 
 /// A vector of the Jacobian's kernel: the change of each wire that changes.
-pub(super) type Direction = BTreeMap<u32, Fr>;
+pub(crate) type Direction = BTreeMap<u32, Fr>;
 
 /// Returns up to [`MAX_VECTORS`] basis vectors of the Jacobian's kernel, in which only the wires
 /// that `is_open` accepts can change. Returns `None` if this takes too much work.
-pub(super) fn directions(
+pub(crate) fn directions(
     system: &System,
     witness: &[Fr],
     is_open: impl Fn(u32) -> bool,
@@ -42,6 +43,7 @@ pub(super) fn directions(
     if clock.is_over() {
         return None;
     }
+
     let rows = system
         .relations
         .iter()
@@ -49,26 +51,31 @@ pub(super) fn directions(
     let open: BTreeSet<u32> = (1..system.wires).filter(|wire| is_open(*wire)).collect();
     let (rows, open) = settle_single(rows.collect(), open);
     let pivots = eliminate(rows, clock)?;
-    let pivot_wires: BTreeSet<u32> = pivots.iter().map(|(wire, _)| *wire).collect();
+
+    let pivot_wires: BTreeSet<u32> = pivots.iter().map(|pivot| pivot.wire).collect();
     let free = open.difference(&pivot_wires).take(MAX_VECTORS);
     Some(free.map(|wire| direction(*wire, &pivots)).collect())
 }
 
 /// Returns the derivatives of a relation at the witness with respect to each wire that `is_open`
 /// accepts, ascending by wire.
-fn gradient(relation: &Relation, witness: &[Fr], is_open: &impl Fn(u32) -> bool) -> Lc {
-    let value = |lc: &Lc| -> Fr { lc.iter().map(|&(wire, k)| k * witness[wire as usize]).sum() };
+fn gradient(
+    relation: &Relation,
+    witness: &[Fr],
+    is_open: &impl Fn(u32) -> bool,
+) -> LinearCombination {
     let mut row: BTreeMap<u32, Fr> = BTreeMap::new();
-    let mut add = |lc: &Lc, factor: Fr| {
+    let mut add = |lc: &LinearCombination, factor: Fr| {
         for &(wire, k) in lc.iter().filter(|(wire, _)| is_open(*wire)) {
             *row.entry(wire).or_insert(Fr::zero()) += k * factor;
         }
     };
+
     match relation {
         Relation::Linear(lc) => add(lc, Fr::one()),
         Relation::Product { a, b, c } => {
-            add(b, value(a));
-            add(a, value(b));
+            add(b, a.evaluate(witness));
+            add(a, b.evaluate(witness));
             add(c, -Fr::one());
         }
     }
@@ -77,14 +84,18 @@ fn gradient(relation: &Relation, witness: &[Fr], is_open: &impl Fn(u32) -> bool)
 
 /// Repeatedly removes each wire that is the only unknown of a row, because the row fixes its value.
 /// Returns the remaining rows and wires.
-fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u32>) {
+fn settle_single(
+    rows: Vec<LinearCombination>,
+    mut open: BTreeSet<u32>,
+) -> (Vec<LinearCombination>, BTreeSet<u32>) {
     let mut uses: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {
         for (wire, _) in row {
             uses.entry(*wire).or_default().push(index);
         }
     }
-    let mut left: Vec<usize> = rows.iter().map(Vec::len).collect();
+
+    let mut left: Vec<usize> = rows.iter().map(|row| row.len()).collect();
     let mut ready: Vec<usize> = (0..rows.len()).filter(|index| left[*index] == 1).collect();
     while let Some(index) = ready.pop() {
         let Some((wire, _)) = rows[index].iter().find(|(wire, _)| open.contains(wire)) else {
@@ -98,7 +109,8 @@ fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u
             }
         }
     }
-    let rows = rows.into_iter().map(|row| -> Lc {
+
+    let rows = rows.into_iter().map(|row| -> LinearCombination {
         row.into_iter()
             .filter(|(wire, _)| open.contains(wire))
             .collect()
@@ -107,12 +119,14 @@ fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u
 }
 
 /// The wire that Gaussian elimination chose as the pivot of a row, and this row.
-type Pivot = (u32, Lc);
+struct Pivot {
+    wire: u32,
+    row: LinearCombination,
+}
 
 /// Brings the rows into echelon form. Returns the pivots in order (no row contains an earlier
-/// pivot). Returns `None` if this takes too much
-/// work.
-fn eliminate(rows: Vec<Lc>, clock: &Clock<'_>) -> Option<Vec<Pivot>> {
+/// pivot). Returns `None` if this takes too much work.
+fn eliminate(mut rows: Vec<LinearCombination>, clock: &Clock<'_>) -> Option<Vec<Pivot>> {
     let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
     let mut uses: BTreeMap<u32, BTreeSet<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {
@@ -121,7 +135,7 @@ fn eliminate(rows: Vec<Lc>, clock: &Clock<'_>) -> Option<Vec<Pivot>> {
             uses.entry(*wire).or_default().insert(index);
         }
     }
-    let mut rows = rows;
+
     let mut pivots = Vec::new();
     let mut work = 0;
     while let Some((_, index)) = queue.pop_first() {
@@ -136,12 +150,14 @@ fn eliminate(rows: Vec<Lc>, clock: &Clock<'_>) -> Option<Vec<Pivot>> {
                 .expect("every wire is in the table")
                 .remove(&index);
         }
+
         let inverse = k.inverse().expect("no coefficient is zero");
         for user in uses[&wire].clone() {
             let old = std::mem::take(&mut rows[user]);
             work += old.len() + row.len();
-            let factor = coefficient(&old, wire) * inverse;
-            let new = sum(&row, -factor, &old.iter().map(|&(w, k)| (w, -k)).collect());
+            let factor = old.coefficient(wire) * inverse;
+            let new = &old - &row * factor;
+
             queue.remove(&(old.len(), user));
             for (wire, _) in &old {
                 uses.get_mut(wire)
@@ -156,24 +172,25 @@ fn eliminate(rows: Vec<Lc>, clock: &Clock<'_>) -> Option<Vec<Pivot>> {
             queue.insert((new.len(), user));
             rows[user] = new;
         }
+
         if work > MAX_WORK || clock.is_over() {
             return None;
         }
-        pivots.push((wire, row));
+        pivots.push(Pivot { wire, row });
     }
     Some(pivots)
 }
 
 /// Returns the vector of the kernel in which the wire `free` changes by one, and all other wires
 /// that are not pivots stay the same.
-fn direction(free: u32, pivots: &[(u32, Lc)]) -> Direction {
+fn direction(free: u32, pivots: &[Pivot]) -> Direction {
     let mut vector = BTreeMap::from([(free, Fr::one())]);
     let at = |vector: &BTreeMap<u32, Fr>, wire: u32| vector.get(&wire).copied().unwrap_or_default();
-    for (pivot, row) in pivots.iter().rev() {
+    for Pivot { wire: pivot, row } in pivots.iter().rev() {
         let others = row.iter().filter(|(wire, _)| wire != pivot);
         let rest: Fr = others.map(|&(wire, k)| k * at(&vector, wire)).sum();
         if !rest.is_zero() {
-            let k = coefficient(row, *pivot);
+            let k = row.coefficient(*pivot);
             vector.insert(*pivot, -rest / k);
         }
     }

@@ -19,30 +19,31 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, BigInt, BigInteger, Field, PrimeField, Zero};
 
-use super::clock::Clock;
-use super::facts::Facts;
 use super::residues::{Congruence, Equation, equations};
-use super::system::{Lc, Relation, System, inverse, sum};
-use super::tables::Tables;
+use crate::LinearCombination;
+use crate::clock::Clock;
+use crate::system::facts::Facts;
+use crate::system::tables::Tables;
+use crate::system::{Relation, System, inverse};
 
 /// Largest number of bits of one equation that are tried as a sign.
 const MAX_SIGNS: usize = 4;
 
 /// A decomposition into at least as many bits as the field modulus r has.
 #[derive(Debug)]
-pub(super) struct Chain {
+pub(crate) struct Chain {
     /// The wires of the bits, the lowest first.
-    pub(super) bits: Vec<u32>,
+    pub(crate) bits: Vec<u32>,
     /// True if the bits can only represent numbers below r.
-    pub(super) is_strict: bool,
+    pub(crate) is_strict: bool,
     /// If the bits are strict and represent a wire that is squared, the wire of its sign.
-    pub(super) sign: Option<u32>,
+    pub(crate) sign: Option<u32>,
 }
 
 impl Chain {
     /// Returns whether this bit decomposition allows only one value for each wire of `terms`.
     /// `terms` are those terms of its constraint whose values are not known yet.
-    pub(super) fn decides(&self, terms: &Lc) -> bool {
+    pub(crate) fn decides(&self, terms: &LinearCombination) -> bool {
         if !self.is_strict {
             return false;
         }
@@ -53,14 +54,14 @@ impl Chain {
 
 /// Returns all bit decompositions with at least as many bits as r, the order of the field, by
 /// the index of their relation.
-pub(super) fn chains(
+pub(crate) fn chains(
     system: &System,
     facts: &Facts,
     tables: &Tables,
     clock: &Clock<'_>,
 ) -> HashMap<u32, Chain> {
     let chain = |(index, relation): (u32, &Relation)| {
-        let bits = longest_chain(relation.parts().2, facts, Fr::MODULUS_BIT_SIZE as usize)?;
+        let bits = longest_chain(relation.parts().c, facts, Fr::MODULUS_BIT_SIZE as usize)?;
         clock.report(
             "examining decompositions",
             index as usize,
@@ -69,10 +70,13 @@ pub(super) fn chains(
         if clock.is_over() {
             return None;
         }
+
         let equations = equations(system, tables, &bits);
         let congruences: Vec<_> = equations.iter().flat_map(Equation::at_fixed_bits).collect();
         let largest = (-Fr::ONE).into_bigint();
-        let is_strict = Assumed::new(system).excludes_beyond(largest, true, &bits, &congruences);
+        let is_strict =
+            Assumptions::new(system).excludes_beyond(largest, Side::Above, &bits, &congruences);
+
         let is_root = is_strict && is_squared(system, relation, &bits);
         let sign = is_root.then(|| sign(system, &equations, &bits)).flatten();
         Some((
@@ -89,14 +93,20 @@ pub(super) fn chains(
 
 /// Returns the longest list of at least `least` bits in which each has twice the weight of the one
 /// before.
-pub(super) fn longest_chain(lc: &Lc, facts: &Facts, least: usize) -> Option<Vec<u32>> {
+pub(crate) fn longest_chain(
+    lc: &LinearCombination,
+    facts: &Facts,
+    least: usize,
+) -> Option<Vec<u32>> {
     if lc.len() < least {
         return None;
     }
+
     let bits = lc
         .iter()
         .filter(|(wire, _)| *wire != 0 && facts.is_bit(*wire));
     let by_weight: HashMap<Fr, u32> = bits.map(|&(wire, k)| (k, wire)).collect();
+
     let doubled: HashSet<Fr> = by_weight.keys().map(Fr::double).collect();
     let starts = by_weight.keys().filter(|k| !doubled.contains(k));
     let chain = |start: &Fr| -> Vec<u32> {
@@ -128,19 +138,26 @@ fn sign(system: &System, equations: &[Equation], bits: &[u32]) -> Option<u32> {
         let mut candidates = equation.bits().filter(is_used).take(MAX_SIGNS);
         let found = candidates.find(|&(bit, exponent)| {
             let congruence = [equation.up_to(exponent)];
-            let cases = [(Fr::ZERO, half, true), (Fr::ONE, above, false)];
-            cases.into_iter().all(|(value, limit, is_above)| {
-                let mut assumed = Assumed::new(system);
+            let cases = [(Fr::ZERO, half, Side::Above), (Fr::ONE, above, Side::Below)];
+            cases.into_iter().all(|(value, limit, side)| {
+                let mut assumed = Assumptions::new(system);
                 assumed.assume(bit, value).is_err()
-                    || assumed.excludes_beyond(limit, is_above, bits, &congruence)
+                    || assumed.excludes_beyond(limit, side, bits, &congruence)
             })
         });
         found.map(|(bit, _)| bit)
     })
 }
 
+/// The numbers on one side of a limit, without the limit itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Above,
+    Below,
+}
+
 /// Values of wires that were assumed, or derived from assumed values.
-struct Assumed<'a> {
+struct Assumptions<'a> {
     system: &'a System,
     values: HashMap<u32, Fr>,
     order: Vec<u32>,
@@ -151,12 +168,12 @@ struct Contradiction;
 
 /// A linear combination, split into the sum of the terms whose wires have known values, and the
 /// list of the other terms.
-struct Known {
+struct PartialSum {
     value: Fr,
-    open: Vec<(u32, Fr)>,
+    open: LinearCombination,
 }
 
-impl<'a> Assumed<'a> {
+impl<'a> Assumptions<'a> {
     fn new(system: &'a System) -> Self {
         Self {
             system,
@@ -165,15 +182,16 @@ impl<'a> Assumed<'a> {
         }
     }
 
-    /// Returns whether the constraints exclude that the bits represent a number above `limit`, or
-    /// else below it.
+    /// Returns whether the constraints exclude that the bits represent a number on this side of
+    /// `limit`.
     fn excludes_beyond(
         mut self,
         limit: BigInt<4>,
-        is_above: bool,
+        side: Side,
         bits: &[u32],
         congruences: &[Congruence],
     ) -> bool {
+        let is_above = side == Side::Above;
         for (index, bit) in bits.iter().enumerate().rev() {
             if limit.get_bit(index) != is_above {
                 let before = self.order.len();
@@ -223,10 +241,10 @@ impl<'a> Assumed<'a> {
         Ok(())
     }
 
-    fn known(&self, lc: &Lc) -> Known {
-        let mut known = Known {
+    fn known(&self, lc: &LinearCombination) -> PartialSum {
+        let mut known = PartialSum {
             value: Fr::zero(),
-            open: Vec::new(),
+            open: LinearCombination::new(),
         };
         for &(wire, k) in lc {
             match self.values.get(&wire) {
@@ -243,9 +261,14 @@ impl<'a> Assumed<'a> {
         if matches!(relation, Relation::Linear(lc) if lc.iter().filter(is_open).nth(1).is_some()) {
             return Ok(());
         }
+
         let (a, b, c) = match relation {
             Relation::Linear(lc) => {
-                return self.solve(Fr::ZERO, &self.known(&Lc::new()), &self.known(lc));
+                return self.solve(
+                    Fr::ZERO,
+                    &self.known(&LinearCombination::new()),
+                    &self.known(lc),
+                );
             }
             Relation::Product { a, b, c } => (self.known(a), self.known(b), self.known(c)),
         };
@@ -258,13 +281,13 @@ impl<'a> Assumed<'a> {
 
     /// Solves `factor * other = product` if exactly one wire has no value yet. If all wires have
     /// values, checks the equation.
-    fn solve(&mut self, factor: Fr, other: &Known, product: &Known) -> Result<(), Contradiction> {
-        let scaled = other
-            .open
-            .iter()
-            .map(|&(wire, k)| (wire, k * factor))
-            .collect();
-        let open = sum(&product.open, Fr::ONE, &scaled);
+    fn solve(
+        &mut self,
+        factor: Fr,
+        other: &PartialSum,
+        product: &PartialSum,
+    ) -> Result<(), Contradiction> {
+        let open = &product.open - &other.open * factor;
         let rest = factor * other.value - product.value;
         match open.as_slice() {
             [] if rest.is_zero() => Ok(()),

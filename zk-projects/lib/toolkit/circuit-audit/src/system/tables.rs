@@ -9,22 +9,23 @@ use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
 use super::facts::Facts;
-use super::system::{Lc, Relation, System, coefficient, inverse};
+use super::{Relation, RelationParts, System, inverse};
+use crate::LinearCombination;
 
 /// Largest number of bits of a table. A window of a Pedersen hash has four.
 const MAX_BITS: usize = 4;
 
 /// A truth table: one row for each combination of the values of some bits.
 #[derive(Debug, Clone)]
-pub(super) struct Table<T> {
+pub(crate) struct Table<T> {
     /// The wires of the bits, ascending. Bit `i` of a row's index is the value of `bits[i]`.
-    pub(super) bits: Vec<u32>,
-    pub(super) rows: Vec<T>,
+    pub(crate) bits: Vec<u32>,
+    pub(crate) rows: Vec<T>,
 }
 
 impl<T> Table<T> {
     /// Returns the entry for a row of a table over `bits`, which must include this table's bits.
-    pub(super) fn at(&self, bits: &[u32], row: usize) -> &T {
+    pub(crate) fn at(&self, bits: &[u32], row: usize) -> &T {
         let own = bits.iter().enumerate();
         let own = own.filter(|(_, bit)| self.bits.contains(bit)).enumerate();
         let index: usize = own.map(|(to, (from, _))| (row >> from & 1) << to).sum();
@@ -34,15 +35,16 @@ impl<T> Table<T> {
 
 /// The table of each wire that has one.
 #[derive(Debug)]
-pub(super) struct Tables(Vec<Option<Table<Fr>>>);
+pub(crate) struct Tables(Vec<Option<Table<Fr>>>);
 
 impl Tables {
-    pub(super) fn new(system: &System, facts: &Facts) -> Self {
+    pub(crate) fn new(system: &System, facts: &Facts) -> Self {
         let mut tables = Self(vec![None; system.wires as usize]);
         tables.0[0] = Some(Table {
             bits: Vec::new(),
             rows: vec![Fr::ONE],
         });
+
         let mut left = Vec::new();
         let mut found = Vec::new();
         for relation in &system.relations {
@@ -50,13 +52,15 @@ impl Tables {
             left.push(wires.len());
             match (relation, wires.as_slice()) {
                 (Relation::Product { .. }, &[(bit, _)]) if facts.is_bit(bit) => {
-                    let (bits, rows) = (vec![bit], vec![Fr::zero(), Fr::ONE]);
+                    let bits = vec![bit];
+                    let rows = vec![Fr::zero(), Fr::ONE];
                     found.push((bit, Table { bits, rows }));
                 }
-                (_, [_]) => found.extend(tables.of_last(relation)),
+                (_, [_]) => found.extend(tables.derive_last(relation)),
                 _ => {}
             }
         }
+
         // Work in rounds, so that each of the bits above gets its own table.
         while !found.is_empty() {
             let mut ready = Vec::new();
@@ -72,19 +76,22 @@ impl Tables {
                     }
                 }
             }
-            let last = |relation| tables.of_last(relation);
+            let last = |relation| tables.derive_last(relation);
             found = ready.into_iter().filter_map(last).collect();
         }
         tables
     }
 
-    pub(super) fn get(&self, wire: u32) -> Option<&Table<Fr>> {
+    pub(crate) fn get(&self, wire: u32) -> Option<&Table<Fr>> {
         self.0[wire as usize].as_ref()
     }
 
     /// Returns the common table of several linear combinations, or `None` if a wire has no table or
     /// there are too many bits.
-    pub(super) fn of<const N: usize>(&self, combinations: [&Lc; N]) -> Option<Table<[Fr; N]>> {
+    pub(crate) fn joint<const N: usize>(
+        &self,
+        combinations: [&LinearCombination; N],
+    ) -> Option<Table<[Fr; N]>> {
         let mut bits = Vec::new();
         for (wire, _) in combinations.into_iter().flatten() {
             bits.extend(&self.get(*wire)?.bits);
@@ -94,7 +101,8 @@ impl Tables {
                 return None;
             }
         }
-        let value = |lc: &Lc, row| -> Fr {
+
+        let value = |lc: &LinearCombination, row| -> Fr {
             let term = |&(wire, k): &(u32, Fr)| Some(k * self.get(wire)?.at(&bits, row));
             lc.iter().filter_map(term).sum()
         };
@@ -104,12 +112,12 @@ impl Tables {
     }
 
     /// Returns the table of the only wire of the relation that has none yet.
-    fn of_last(&self, relation: &Relation) -> Option<(u32, Table<Fr>)> {
-        let (a, b, c) = relation.parts();
+    fn derive_last(&self, relation: &Relation) -> Option<(u32, Table<Fr>)> {
+        let RelationParts { a, b, c } = relation.parts();
         let &(wire, _) = c.iter().find(|(wire, _)| self.get(*wire).is_none())?;
         let rest = c.iter().filter(|(other, _)| *other != wire).copied();
-        let Table { bits, rows } = self.of([a, b, &rest.collect()])?;
-        let k = inverse(coefficient(c, wire));
+        let Table { bits, rows } = self.joint([a, b, &rest.collect()])?;
+        let k = inverse(c.coefficient(wire));
         let rows = rows.iter().map(|[a, b, rest]| (*a * b - rest) * k);
         let rows = rows.collect();
         Some((wire, Table { bits, rows }))

@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
-use super::clock::Clock;
-use super::system::{Relation, System, equal_wires, inverse, merged};
+use super::{Relation, RelationParts, System, inverse};
+use crate::clock::Clock;
 
 /// A term that replaces a wire: another wire with the coefficient 1, or a multiple of the constant
 /// wire.
@@ -18,7 +18,7 @@ type Replacement = (u32, Fr);
 
 /// Returns an equivalent system in which each constant wire and each copy of a wire occurs only in
 /// the relations that replace wires.
-pub(super) fn simplified(system: &System, clock: &Clock<'_>) -> System {
+pub(crate) fn simplified(system: &System, clock: &Clock<'_>) -> System {
     let mut relations = system.relations.clone();
     let mut replaced: Vec<Option<Replacement>> = vec![None; system.wires as usize];
     // For each wire, the relations that may contain it.
@@ -27,7 +27,10 @@ pub(super) fn simplified(system: &System, clock: &Clock<'_>) -> System {
     let mut queue: VecDeque<u32> = (0..).take(relations.len()).collect();
     // A relation that defines a replacement stays marked, so that it never changes again.
     let mut is_marked = vec![true; relations.len()];
-    while let Some(index) = queue.pop_front().filter(|_| !clock.is_over()) {
+
+    while let Some(index) = queue.pop_front()
+        && !clock.is_over()
+    {
         let relation = &mut relations[index as usize];
         let mut follow = |&(wire, k): &(u32, Fr)| {
             let (last, factor) = last_replacement(wire, &mut replaced);
@@ -36,12 +39,13 @@ pub(super) fn simplified(system: &System, clock: &Clock<'_>) -> System {
             }
             (last, k * factor)
         };
-        let (a, b, c) = relation.parts();
-        let [a, b, c] = [a, b, c].map(|lc| merged(lc.iter().map(&mut follow).collect()));
+        let RelationParts { a, b, c } = relation.parts();
+        let [a, b, c] = [a, b, c].map(|lc| lc.iter().map(&mut follow).collect());
         *relation = match relation {
             Relation::Linear(_) => Relation::Linear(c),
             Relation::Product { .. } => Relation::new(a, b, c),
         };
+
         if let Some((wire, by)) = replacement(system, relation) {
             replaced[wire as usize] = Some(by);
             for user in std::mem::take(&mut users[wire as usize]) {
@@ -58,14 +62,15 @@ pub(super) fn simplified(system: &System, clock: &Clock<'_>) -> System {
 
 /// Follows the replacements of a wire to their end.
 fn last_replacement(wire: u32, replaced: &mut [Option<Replacement>]) -> Replacement {
-    let mut last = (wire, Fr::ONE);
-    while let Some((next, factor)) = replaced[last.0 as usize] {
-        // Halve the path, as in union-find. If `next` is replaced too, the factor is 1.
-        let step = replaced[next as usize].unwrap_or((next, factor));
-        replaced[last.0 as usize] = Some(step);
-        last = step;
+    let mut last = wire;
+    let mut factor = Fr::ONE;
+    while let Some((next, next_factor)) = replaced[last as usize] {
+        // Halve the path, as in union-find. If `next` is replaced too, its factor is 1.
+        let step = replaced[next as usize].unwrap_or((next, next_factor));
+        replaced[last as usize] = Some(step);
+        (last, factor) = step;
     }
-    last
+    (last, factor)
 }
 
 /// Returns the wire that the relation makes a constant or a copy. Of two equal wires, an input or
@@ -78,7 +83,7 @@ fn replacement(system: &System, relation: &Relation) -> Option<(u32, Replacement
         [(wire, _)] if wire != 0 => Some((wire, (0, Fr::zero()))),
         [(0, offset), (wire, k)] => Some((wire, (0, -offset * inverse(k)))),
         _ => {
-            let [low, high] = equal_wires(lc)?;
+            let [low, high] = lc.equal_wires()?;
             Some(if system.is_fixed(high) && !system.is_fixed(low) {
                 (low, (high, Fr::ONE))
             } else {

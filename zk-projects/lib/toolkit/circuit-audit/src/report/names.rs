@@ -32,9 +32,10 @@ pub fn read_names(sym: &str, labels: &Labels) -> Result<BTreeMap<u32, String>, N
         if wire == "-1" {
             continue;
         }
-        let (Ok(label), Ok(wire)) = (label.parse::<u64>(), wire.parse::<u32>()) else {
-            return Err(NamesError::Malformed(number));
-        };
+
+        let malformed = |_| NamesError::Malformed(number);
+        let label: u64 = label.parse().map_err(malformed)?;
+        let wire: u32 = wire.parse().map_err(malformed)?;
         if labels.of_wire.get(wire as usize) != Some(&label) {
             return Err(NamesError::OtherCircuit(number));
         }
@@ -52,6 +53,7 @@ pub fn read_templates(sym: &str, templates: &BTreeMap<u32, String>) -> BTreeMap<
         let mut numbers = line.split(',').skip(1).map(str::parse::<u32>);
         Some((numbers.next()?.ok(), numbers.next()?.ok()?))
     });
+
     // The main component comes first in the file, and its template has the highest number.
     if lines.clone().next().map(|(_, main)| main).as_ref() != templates.keys().next_back() {
         return BTreeMap::new();
@@ -63,7 +65,7 @@ pub fn read_templates(sym: &str, templates: &BTreeMap<u32, String>) -> BTreeMap<
 
 /// Returns the component of a signal without indexes: `main.adders[].sum` for
 /// `main.adders[3].sum.out[0]`.
-pub(super) fn component(name: &str) -> String {
+pub(crate) fn component(name: &str) -> String {
     let path = name.rsplit_once('.').map_or(name, |(path, _)| path);
     let parts = path.split('[');
     let parts = parts.map(|part| part.find(']').map_or(part, |end| &part[end..]));

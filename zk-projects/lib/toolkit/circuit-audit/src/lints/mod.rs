@@ -3,30 +3,34 @@
 //! Uniqueness does not restrict the inputs themselves: a selector that is an input is unique, even
 //! if it is neither 0 nor 1. These rules check how a wire is used.
 
+pub(crate) mod comparisons;
+pub(crate) mod packing;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 use num_bigint::BigUint;
 
-use super::clock::Clock;
-use super::digits::sum_to_one;
-use super::facts::Facts;
-use super::report::{Finding, FindingKind, list};
-use super::system::{Lc, Relation, System, coefficient, constant, equal_wires, scaled, sum};
+use crate::LinearCombination;
+use crate::clock::Clock;
+use crate::report::{Finding, FindingKind, list};
+use crate::system::facts::Facts;
+use crate::system::{Relation, RelationParts, System};
+use crate::uniqueness::digits::sum_to_one;
 
 /// Maximum number of wires that are examined in the search for a polynomial of a selector.
 const MAX_POLYNOMIAL_WIRES: usize = 32;
 
 /// The explanation of [`FindingKind::RemovedInput`].
-pub(super) const FREE_OR_REMOVED: &str = "the remaining inputs do not determine it. That is a fault, unless it stands for an input that the compiler removed";
+pub(crate) const FREE_OR_REMOVED: &str = "the remaining inputs do not determine it. That is a fault, unless it stands for an input that the compiler removed";
 
 /// Finds public inputs and other wires that no constraint depends on. A public input also counts if
 /// it is only copied or multiplied by a constant zero, which `simplified` shows.
 ///
 /// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs
 /// no constraint.
-pub(super) fn unused(system: &System, simplified: &System, removed_inputs: u32) -> Vec<Finding> {
+pub(crate) fn unused(system: &System, simplified: &System, removed_inputs: u32) -> Vec<Finding> {
     let public = system
         .public_inputs
         .clone()
@@ -36,12 +40,14 @@ pub(super) fn unused(system: &System, simplified: &System, removed_inputs: u32) 
     let mut other: Vec<u32> = other
         .filter(|wire| system.uses[*wire as usize].is_empty())
         .collect();
+
     let computed = other.iter().filter(|wire| !system.is_fixed(**wire));
     let mut outputs = Vec::new();
     if computed.count() <= removed_inputs as usize {
         outputs.extend(other.iter().filter(|wire| system.is_public(**wire)));
         other.retain(|wire| system.is_fixed(*wire));
     }
+
     let if_public = "no constraint depends on it: a prover who can prove one value can also prove every other value";
     let if_other =
         "no constraint depends on it: it was assigned but not constrained, or is not needed";
@@ -68,18 +74,22 @@ pub(super) fn unused(system: &System, simplified: &System, removed_inputs: u32) 
 
 /// Returns whether all relations of the input only copy it to private wires, and so on for these.
 fn is_only_copied(system: &System, input: u32) -> bool {
-    let (mut seen, mut wires) = (HashSet::from([input]), vec![input]);
+    let mut seen = HashSet::from([input]);
+    let mut wires = vec![input];
     while let Some(wire) = wires.pop() {
         for (_, relation) in system.relations_of(wire) {
-            let (a, _, c) = relation.parts();
-            let Some([x, y]) = equal_wires(c).filter(|_| a.is_empty()) else {
+            let RelationParts { a, c, .. } = relation.parts();
+            let Some([x, y]) = c.equal_wires().filter(|_| a.is_empty()) else {
                 return false;
             };
+
             let other = if x == wire { y } else { x };
             if other != input && other < system.inputs.end {
                 return false;
             }
-            wires.extend(seen.insert(other).then_some(other));
+            if seen.insert(other) {
+                wires.push(other);
+            }
         }
     }
     true
@@ -87,7 +97,7 @@ fn is_only_copied(system: &System, input: u32) -> bool {
 
 /// Finds declared ranges that the constraints do not enforce. `facts` must not be derived from the
 /// declared ranges.
-pub(super) fn ranges<'a>(
+pub(crate) fn ranges<'a>(
     declared: impl Iterator<Item = (&'a u32, &'a u32)>,
     facts: &Facts,
 ) -> Vec<Finding> {
@@ -95,6 +105,7 @@ pub(super) fn ranges<'a>(
         let limit = BigUint::from(1_u8) << **bits;
         facts.bound(**wire).is_none_or(|bound| *bound >= limit)
     });
+
     let finding = |(wire, bits): (&u32, &u32)| {
         let explanation = format!(
             "declared below 2^{bits}, but the constraints also allow larger values: the verifier must check the range"
@@ -110,7 +121,7 @@ pub(super) fn ranges<'a>(
 }
 
 /// Finds public inputs that should follow from the private inputs but do not.
-pub(super) fn not_computed(expected: &BTreeSet<u32>, computed: &BTreeSet<u32>) -> Vec<Finding> {
+pub(crate) fn not_computed(expected: &BTreeSet<u32>, computed: &BTreeSet<u32>) -> Vec<Finding> {
     let explanation = "the private inputs do not determine it: a prover can choose any value and adapt an unconstrained wire to it";
     let kind = FindingKind::NotComputed;
     let finding = |wire: &u32| Finding::new(kind, vec![*wire], Vec::new(), explanation);
@@ -118,10 +129,10 @@ pub(super) fn not_computed(expected: &BTreeSet<u32>, computed: &BTreeSet<u32>) -
 }
 
 /// Finds constraints that never hold.
-pub(super) fn unsatisfiable(system: &System) -> Vec<Finding> {
+pub(crate) fn unsatisfiable(system: &System) -> Vec<Finding> {
     let relations = (0..).zip(&system.relations);
     let never = relations.filter(|(_, relation)| {
-        matches!(relation, Relation::Linear(lc) if constant(lc).is_some_and(|k| !k.is_zero()))
+        matches!(relation, Relation::Linear(lc) if lc.as_constant().is_some_and(|k| !k.is_zero()))
     });
     let finding = |(index, _)| {
         let explanation = "no values satisfy it, so that no proof is possible";
@@ -133,7 +144,7 @@ pub(super) fn unsatisfiable(system: &System) -> Vec<Finding> {
 
 /// Returns a note about constraints that always hold or repeat an earlier one. They cost time, but
 /// are not a fault.
-pub(super) fn idle(system: &System) -> Option<String> {
+pub(crate) fn idle(system: &System) -> Option<String> {
     let mut seen = HashSet::from([Default::default()]);
     let relations = (0..).zip(&system.relations);
     let idle = relations.filter(|(_, relation)| !seen.insert(relation.normalised()));
@@ -148,46 +159,50 @@ pub(super) fn idle(system: &System) -> Option<String> {
 /// must be 1.
 ///
 /// Considers only inputs. If the prover can choose another wire, that wire is not unique.
-pub(super) fn selectors(system: &System, facts: &Facts, clock: &Clock<'_>) -> Vec<Finding> {
+pub(crate) fn selectors(system: &System, facts: &Facts, clock: &Clock<'_>) -> Vec<Finding> {
     let is_suspect = |wire: u32| system.inputs.contains(&wire) && !facts.is_bit(wire);
     let relations = || {
         (0..)
             .zip(&system.relations)
             .take_while(|_| !clock.is_over())
     };
+
+    // out = (1 - s) left + s right
     let mut uses: HashMap<u32, Vec<u32>> = HashMap::new();
     for wire in system
         .inputs
         .clone()
-        .filter(|it| is_suspect(*it) && !clock.is_over())
+        .filter(|wire| is_suspect(*wire) && !clock.is_over())
     {
         uses.extend(weighted_choice(system, wire).map(|index| (wire, vec![index])));
     }
+
+    // out = left + s (right - left)
     for (index, relation) in relations() {
         let Relation::Product { a, b, c } = relation else {
             continue;
         };
         for (left, right) in [(a, b), (b, a)] {
-            if let Some((wire, slope, offset)) = single(left)
+            if let Some(SingleWire {
+                wire,
+                slope,
+                offset,
+            }) = single(left)
                 && is_suspect(wire)
-                && is_choice(
-                    system,
-                    index,
-                    wire,
-                    &scaled(right, slope),
-                    &sum(right, -offset, &scaled(c, -Fr::ONE)),
-                )
+                && is_choice(system, index, wire, &(right * slope), &(c - right * offset))
             {
                 uses.entry(wire).or_default().push(index);
             }
         }
     }
+
+    // s + t + ... = 1
     for (index, relation) in relations() {
         if let Relation::Linear(lc) = relation {
             for wire in sum_to_one(lc)
                 .unwrap_or_default()
                 .into_iter()
-                .filter(|it| is_suspect(*it))
+                .filter(|wire| is_suspect(*wire))
             {
                 // With `wire (index - i) = 0` for each i, only one of the wires can differ from 0.
                 let products = Vec::from_iter(products_with_factor(system, wire));
@@ -197,6 +212,7 @@ pub(super) fn selectors(system: &System, facts: &Facts, clock: &Clock<'_>) -> Ve
             }
         }
     }
+
     let mut findings: Vec<Finding> = uses
         .into_iter()
         .filter(|(wire, _)| !clock.is_over() && !is_in_polynomial(system, *wire))
@@ -212,32 +228,36 @@ pub(super) fn selectors(system: &System, facts: &Facts, clock: &Clock<'_>) -> Ve
 /// Returns the index of a relation that adds a product of `selector` to one of `1 - selector`.
 fn weighted_choice(system: &System, selector: u32) -> Option<u32> {
     // The products with a factor that is zero if the selector is `root`, and their results.
-    let products = |root: Fr| -> BTreeMap<u32, &Lc> {
-        let has_factor = |(left, right): (&Lc, &Lc)| {
-            single(left).is_some_and(|(wire, k, offset)| wire == selector && k * root == -offset)
-                && coefficient(right, selector).is_zero()
+    let products = |root: Fr| -> BTreeMap<u32, &LinearCombination> {
+        let has_factor = |(left, right): (&LinearCombination, &LinearCombination)| {
+            single(left)
+                .is_some_and(|left| left.wire == selector && left.slope * root == -left.offset)
+                && right.coefficient(selector).is_zero()
         };
         let all = system
             .relations_of(selector)
-            .map(|(index, it)| (index, it.parts()));
-        let found = all.filter(|(_, (a, b, _))| has_factor((a, b)) || has_factor((b, a)));
-        found.map(|(index, (_, _, c))| (index, c)).collect()
+            .map(|(index, user)| (index, user.parts()));
+        let found =
+            all.filter(|(_, RelationParts { a, b, .. })| has_factor((a, b)) || has_factor((b, a)));
+        found.map(|(index, parts)| (index, parts.c)).collect()
     };
-    let result = |c: &&Lc| match *c.as_slice() {
+    let result = |c: &&LinearCombination| match *c.as_slice() {
         [(wire, _)] if !system.is_fixed(wire) => Some(wire),
         _ => None,
     };
+
     let both = [Fr::zero(), Fr::ONE].map(products);
     [[0, 1], [1, 0]].into_iter().find_map(|[one, other]| {
         let others: HashSet<u32> = both[other].values().filter_map(result).collect();
         both[one].values().filter_map(result).find_map(|first| {
-            let adds_other = |index: &u32, lc: &Lc| {
-                !coefficient(lc, first).is_zero()
+            let adds_other = |index: &u32, lc: &LinearCombination| {
+                !lc.coefficient(first).is_zero()
                     && (both[other].get(index) == Some(&lc)
-                        || lc.iter().any(|it| others.contains(&it.0)))
+                        || lc.wires().any(|wire| others.contains(&wire)))
             };
             let mut users = system.relations_of(first);
-            let found = users.find(|(index, it)| it.combinations().any(|lc| adds_other(index, lc)));
+            let found =
+                users.find(|(index, user)| user.combinations().any(|lc| adds_other(index, lc)));
             found.map(|(index, _)| index)
         })
     })
@@ -248,38 +268,46 @@ fn weighted_choice(system: &System, selector: u32) -> Option<u32> {
 ///
 /// With `difference = right - left`, the selection is `left + selector * (right - left)`: it
 /// contains some of the terms of `difference` with the opposite sign.
-fn is_choice(system: &System, index: u32, selector: u32, difference: &Lc, result: &Lc) -> bool {
-    if !coefficient(difference, selector).is_zero() {
+fn is_choice(
+    system: &System,
+    index: u32,
+    selector: u32,
+    difference: &LinearCombination,
+    result: &LinearCombination,
+) -> bool {
+    if !difference.coefficient(selector).is_zero() {
         return false;
     }
+
     let outside = result
         .iter()
-        .filter(|(wire, _)| *wire != 0 && coefficient(difference, *wire).is_zero());
+        .filter(|(wire, _)| *wire != 0 && difference.coefficient(*wire).is_zero());
     // Let `out` be a wire of `result`, `k` its coefficient, and `rest` the other terms. Then `out`
     // is `(selector * difference - rest) / k`. Search for a wire `out` that is a selection
     // between two values.
     let here = outside.clone().any(|&(_, k)| {
         k.inverse()
-            .is_some_and(|k| is_mixed(&scaled(difference, k), &scaled(result, -k)))
+            .is_some_and(|k| is_mixed(&(difference * k), &(result * -k)))
     });
-    let (1, Some(&(product, k))) = (result.len(), result.first()) else {
+
+    let [(product, k)] = *result.as_slice() else {
         return here;
     };
-    let difference = scaled(difference, k.inverse().expect("no coefficient is zero"));
+    let difference = difference * k.inverse().expect("no coefficient is zero");
     let mut users = system.uses[product as usize]
         .iter()
         .filter(|(user, _)| *user != index);
     here || users.any(|(user, _)| {
         system.relations[*user as usize].combinations().any(|lc| {
-            let k = coefficient(lc, product).inverse();
-            k.is_some_and(|k| is_mixed(&difference, &scaled(lc, k)))
+            let k = lc.coefficient(product).inverse();
+            k.is_some_and(|k| is_mixed(&difference, &(lc * k)))
         })
     })
 }
 
 /// Returns whether `rest` cancels at least one but not all terms of `difference`.
-fn is_mixed(difference: &Lc, rest: &Lc) -> bool {
-    let taken_back = |(wire, k): &&(u32, Fr)| coefficient(rest, *wire) == -*k;
+fn is_mixed(difference: &LinearCombination, rest: &LinearCombination) -> bool {
+    let taken_back = |(wire, k): &&(u32, Fr)| rest.coefficient(*wire) == -*k;
     let wires = difference
         .iter()
         .filter(taken_back)
@@ -288,23 +316,34 @@ fn is_mixed(difference: &Lc, rest: &Lc) -> bool {
     wires > 0 && difference.iter().any(|term| !taken_back(&term))
 }
 
-/// Returns the only wire of a linear combination, its coefficient and the constant. Returns `None`
-/// if there is not exactly one wire.
-fn single(lc: &Lc) -> Option<(u32, Fr, Fr)> {
-    match lc.as_slice() {
-        [(0, offset), (wire, slope)] => Some((*wire, *slope, *offset)),
-        [(wire, slope)] if *wire != 0 => Some((*wire, *slope, Fr::zero())),
-        _ => None,
-    }
+/// The linear combination `slope * wire + offset`.
+struct SingleWire {
+    wire: u32,
+    slope: Fr,
+    offset: Fr,
+}
+
+/// Returns `None` unless the linear combination has exactly one wire.
+fn single(lc: &LinearCombination) -> Option<SingleWire> {
+    let (&(wire, slope), offset) = match lc.as_slice() {
+        [(0, offset), term] => (term, *offset),
+        [term @ (1.., _)] => (term, Fr::zero()),
+        _ => return None,
+    };
+    Some(SingleWire {
+        wire,
+        slope,
+        offset,
+    })
 }
 
 /// Returns the result of each product in which one factor contains only `wire`, and the other
 /// factor does not contain `wire`.
-fn products_with_factor(system: &System, wire: u32) -> impl Iterator<Item = &Lc> {
+fn products_with_factor(system: &System, wire: u32) -> impl Iterator<Item = &LinearCombination> {
     system.relations_of(wire).filter_map(move |(_, relation)| {
-        let (a, b, c) = relation.parts();
-        let has_factor = |(left, right): (&Lc, &Lc)| {
-            single(left).is_some_and(|(w, ..)| w == wire) && coefficient(right, wire).is_zero()
+        let RelationParts { a, b, c } = relation.parts();
+        let has_factor = |(left, right): (&LinearCombination, &LinearCombination)| {
+            single(left).is_some_and(|left| left.wire == wire) && right.coefficient(wire).is_zero()
         };
         (has_factor((a, b)) || has_factor((b, a))).then_some(c)
     })

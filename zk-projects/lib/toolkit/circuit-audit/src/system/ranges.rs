@@ -10,40 +10,40 @@ use ark_ff::{One, PrimeField, Zero};
 use num_bigint::{BigInt, BigUint, Sign};
 
 /// The order r of the scalar field.
-pub(super) static MODULUS: LazyLock<BigInt> = LazyLock::new(|| BigUint::from(Fr::MODULUS).into());
+pub(crate) static MODULUS: LazyLock<BigInt> = LazyLock::new(|| BigUint::from(Fr::MODULUS).into());
 
 /// Largest number of results of [`Ranges::usual_bases`].
 const MAX_BASES: usize = 3;
 
 /// The field elements that equal an integer in `low..=high` modulo r.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Range {
-    pub(super) low: BigInt,
-    pub(super) high: BigInt,
+pub(crate) struct Range {
+    pub(crate) low: BigInt,
+    pub(crate) high: BigInt,
 }
 
 impl Range {
     /// Returns a range that contains the values, or `None` if there are none.
-    pub(super) fn of(values: &[Fr]) -> Option<Self> {
+    pub(crate) fn covering(values: &[Fr]) -> Option<Self> {
         Some(Self {
             low: values.iter().copied().map(signed).min()?,
             high: values.iter().copied().map(signed).max()?,
         })
     }
 
-    pub(super) fn width(&self) -> BigInt {
+    pub(crate) fn width(&self) -> BigInt {
         &self.high - &self.low
     }
 
-    pub(super) fn is_bit(&self) -> bool {
+    pub(crate) fn is_bit(&self) -> bool {
         self.low.sign() != Sign::Minus && (self.high.is_one() || self.high.is_zero())
     }
 
-    pub(super) fn ends(&self) -> [Fr; 2] {
+    pub(crate) fn ends(&self) -> [Fr; 2] {
         [element(&self.low), element(&self.high)]
     }
 
-    pub(super) fn contains(&self, value: Fr) -> bool {
+    pub(crate) fn contains(&self, value: Fr) -> bool {
         if self.low.is_zero() && self.high.is_one() {
             return value.is_zero() || value.is_one();
         }
@@ -51,13 +51,14 @@ impl Range {
     }
 
     /// Returns whether the two ranges have a common element.
-    pub(super) fn meets(&self, other: &Self) -> bool {
-        let (low, high) = (&self.low - &other.high, &self.high - &other.low);
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        let low = &self.low - &other.high;
+        let high = &self.high - &other.low;
         has_multiple(&low, &high, &MODULUS)
     }
 
     /// Returns the same elements with `low` nearest to zero, or `None` for the whole field.
-    pub(super) fn normalised(self) -> Option<Self> {
+    pub(crate) fn normalised(self) -> Option<Self> {
         let width = self.width();
         let low = match self.low.bits() {
             ..=250 => self.low,
@@ -68,11 +69,12 @@ impl Range {
     }
 
     /// Returns a smaller range that contains all elements that are also in `other`.
-    pub(super) fn narrowed(&self, other: Self) -> Option<Self> {
+    pub(crate) fn narrowed(&self, other: Self) -> Option<Self> {
         // Of all copies of `other` that are shifted by a multiple of r, this is the last one that
         // begins in or before `self`.
         let low = &self.high - reduced(&(&self.high - &other.low));
         let high = &low + other.width();
+
         let is_only_overlap = high >= self.low && &high - &*MODULUS < self.low;
         let new = if is_only_overlap {
             Self {
@@ -88,25 +90,31 @@ impl Range {
 
 /// The range of each wire that has one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Ranges(pub(super) Vec<Option<Range>>);
+pub(crate) struct Ranges(pub(crate) Vec<Option<Range>>);
 
 impl Ranges {
-    pub(super) fn get(&self, wire: u32) -> Option<&Range> {
+    pub(crate) fn get(&self, wire: u32) -> Option<&Range> {
         self.0.get(wire as usize)?.as_ref()
     }
 
+    pub(crate) fn set(&mut self, wire: u32, range: Option<Range>) {
+        self.0[wire as usize] = range;
+    }
+
     /// Returns whether the wire is known to be 0 or 1.
-    pub(super) fn is_bit(&self, wire: u32) -> bool {
+    pub(crate) fn is_bit(&self, wire: u32) -> bool {
         self.get(wire).is_some_and(Range::is_bit)
     }
 
     /// Returns the least and the greatest sum of the terms as integers, or `None` if a wire has no
     /// range.
-    pub(super) fn interval(&self, terms: &[(u32, Fr)]) -> Option<Range> {
+    pub(crate) fn interval(&self, terms: &[(u32, Fr)]) -> Option<Range> {
         if terms.iter().any(|(w, _)| *w != 0 && self.get(*w).is_none()) {
             return None;
         }
-        let (mut low, mut high) = (BigInt::zero(), BigInt::zero());
+
+        let mut low = BigInt::zero();
+        let mut high = BigInt::zero();
         for &(wire, coefficient) in terms {
             let weight = signed(coefficient);
             let (least, most) = match self.get(wire).filter(|_| wire != 0) {
@@ -123,18 +131,17 @@ impl Ranges {
     }
 
     /// Returns the most frequent powers of two from 4 on that are the size of a range from 0.
-    pub(super) fn usual_bases(&self) -> Vec<Fr> {
+    pub(crate) fn usual_bases(&self) -> Vec<Fr> {
         let mut counts: BTreeMap<BigInt, usize> = BTreeMap::new();
-        for range in self
-            .0
-            .iter()
-            .flatten()
-            .filter(|it| it.low.is_zero() && !it.is_bit())
-        {
-            if range.high.magnitude().count_ones() == range.high.bits() {
+        for range in self.0.iter().flatten() {
+            if range.low.is_zero()
+                && !range.is_bit()
+                && range.high.magnitude().count_ones() == range.high.bits()
+            {
                 *counts.entry(&range.high + 1).or_default() += 1;
             }
         }
+
         let mut counts = Vec::from_iter(counts);
         counts.sort_by_key(|(_, count)| Reverse(*count));
         counts
@@ -145,8 +152,8 @@ impl Ranges {
     }
 
     /// If `total` is the least or the greatest sum of the terms, returns the values of their wires.
-    pub(super) fn at_extreme(&self, terms: &[(u32, Fr)], total: Fr) -> Option<Vec<(u32, Fr)>> {
-        let interval = self.interval(terms).filter(|it| it.width() < *MODULUS)?;
+    pub(crate) fn at_extreme(&self, terms: &[(u32, Fr)], total: Fr) -> Option<Vec<(u32, Fr)>> {
+        let interval = self.interval(terms).filter(|sum| sum.width() < *MODULUS)?;
         let end = interval.ends().iter().position(|end| *end == total)?;
         let value = |&(wire, k): &(u32, Fr)| {
             let is_negative = signed(k).sign() == Sign::Minus;
@@ -156,19 +163,19 @@ impl Ranges {
     }
 
     /// Returns whether the ranges show that the sum of the terms is never zero.
-    pub(super) fn excludes_zero(&self, terms: &[(u32, Fr)]) -> bool {
+    pub(crate) fn excludes_zero(&self, terms: &[(u32, Fr)]) -> bool {
         let interval = self.interval(terms);
         interval.is_some_and(|range| !range.contains(Fr::zero()))
     }
 }
 
-/// Returns whether `low..=high` contains a multiple of the positive number `of`.
-pub(super) fn has_multiple(low: &BigInt, high: &BigInt, of: &BigInt) -> bool {
-    high - (high % of + of) % of >= *low
+/// Returns whether `low..=high` contains a multiple of the positive number `step`.
+pub(crate) fn has_multiple(low: &BigInt, high: &BigInt, step: &BigInt) -> bool {
+    high - (high % step + step) % step >= *low
 }
 
 /// Returns the integer nearest to zero that is equal to the number modulo r.
-pub(super) fn signed(number: Fr) -> BigInt {
+pub(crate) fn signed(number: Fr) -> BigInt {
     let plain = number.into_bigint();
     if plain > Fr::MODULUS_MINUS_ONE_DIV_TWO {
         -BigInt::from(BigUint::from(-number))
@@ -178,7 +185,7 @@ pub(super) fn signed(number: Fr) -> BigInt {
 }
 
 /// Returns the integer in `0..r` that is equal to the number modulo r.
-pub(super) fn reduced(number: &BigInt) -> BigInt {
+pub(crate) fn reduced(number: &BigInt) -> BigInt {
     let rest = number % &*MODULUS;
     match rest.sign() {
         Sign::Minus => rest + &*MODULUS,
@@ -187,13 +194,15 @@ pub(super) fn reduced(number: &BigInt) -> BigInt {
 }
 
 /// Returns the integer modulo r.
-pub(super) fn element(number: &BigInt) -> Fr {
-    if number.is_zero() || number.is_one() {
-        return if number.is_one() {
-            Fr::one()
-        } else {
-            Fr::zero()
-        };
+pub(crate) fn element(number: &BigInt) -> Fr {
+    // Most numbers are bits, and need no division.
+    if number.is_zero() {
+        return Fr::zero();
     }
-    Fr::from(reduced(number).into_parts().1)
+    if number.is_one() {
+        return Fr::one();
+    }
+
+    let (_, magnitude) = reduced(number).into_parts();
+    Fr::from(magnitude)
 }

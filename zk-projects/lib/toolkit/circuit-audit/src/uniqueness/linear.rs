@@ -6,15 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ark_bn254::Fr;
-use ark_ff::{Field, Zero};
+use ark_ff::Zero;
 
+use super::Unique;
 use super::digits::Digits;
-use super::facts::Facts;
 use super::part::{Answers, Part};
-use super::ranges::{Range, Ranges};
-use super::system::{Lc, Relation, System, coefficient, inverse, scaled, sum};
-use super::unique::Unique;
+use crate::LinearCombination;
+use crate::system::facts::Facts;
+use crate::system::ranges::Ranges;
+use crate::system::{Relation, RelationParts, System, inverse};
 
 /// Largest number of wires that a system may have beside those of its first relation.
 const MAX_MORE_WIRES: usize = 700;
@@ -23,37 +23,54 @@ const MAX_USES: usize = 512;
 
 /// The result of an elimination.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Solution {
+pub(crate) struct Solution {
     /// The wires that the system determines.
-    pub(super) unique: Vec<u32>,
+    pub(crate) unique: Vec<u32>,
     /// A known sum of digits that can reach the field modulus r.
-    pub(super) wide: Option<Lc>,
+    pub(crate) wide: Option<LinearCombination>,
 }
 
-/// Solves linear systems.
+/// A [`Solution`], and the indexes of the relations from which it follows.
+#[derive(Default)]
+pub(crate) struct SolvedSystem {
+    pub(crate) solution: Solution,
+    pub(crate) relations: Vec<u32>,
+}
+
+/// The solver of linear systems, with its answers so far.
 #[derive(Clone, Default)]
-pub(super) struct Systems(pub(super) Answers<Solution>);
+pub(crate) struct Systems {
+    pub(crate) answers: Answers<Solution>,
+}
 
 impl Systems {
-    /// Solves the system around a relation. Returns the solution, and the relations that it uses.
-    pub(super) fn solve(
+    /// Solves the system around a relation.
+    pub(crate) fn solve(
         &mut self,
-        (system, facts, unique): (&System, &Facts, &Unique),
+        system: &System,
+        facts: &Facts,
+        unique: &Unique,
         relation: u32,
-    ) -> (Solution, Vec<u32>) {
-        let mut result = (Solution::default(), Vec::new());
+    ) -> SolvedSystem {
+        let mut result = SolvedSystem::default();
         for more_wires in [0, MAX_MORE_WIRES] {
-            let rows = around(system, unique, relation, more_wires, &mut self.0.work);
+            let rows = around(system, unique, relation, more_wires, &mut self.answers.work);
             let (relations, rows): (Vec<u32>, Vec<Relation>) = useful(rows, &facts.ranges).unzip();
             let (part, wires) = Part::new(&rows, &[], facts);
-            let Solution { unique, wide } = self.0.get(part, solution);
-            let renamed = |lc: Lc| lc.iter().map(|&(w, k)| (wires[w as usize], k)).collect();
+            let Solution { unique, wide } = self.answers.get(part, solution);
+
+            // The answer uses the part's own numbers for the wires.
+            let renamed =
+                |lc: LinearCombination| lc.iter().map(|&(w, k)| (wires[w as usize], k)).collect();
             let solution = Solution {
                 unique: unique.iter().map(|w| wires[*w as usize]).collect(),
-                wide: result.0.wide.or(wide.map(renamed)),
+                wide: result.solution.wide.or(wide.map(renamed)),
             };
-            result = (solution, relations);
-            if !result.0.unique.is_empty() {
+            result = SolvedSystem {
+                solution,
+                relations,
+            };
+            if !result.solution.unique.is_empty() {
                 break;
             }
         }
@@ -68,27 +85,36 @@ fn around(
     first: u32,
     more_wires: usize,
     work: &mut usize,
-) -> BTreeMap<u32, Lc> {
-    let (mut rows, mut seen) = (BTreeMap::new(), BTreeSet::from([first]));
-    let (mut wires, mut limit) = (BTreeSet::new(), None);
+) -> BTreeMap<u32, LinearCombination> {
+    let mut rows = BTreeMap::new();
+    let mut seen = BTreeSet::from([first]);
+    let mut wires = BTreeSet::new();
+    let mut limit = None;
     let mut queue = std::collections::VecDeque::from([first]);
+
     while let Some(index) = queue.pop_front() {
-        let (a, b, c) = system.relations[index as usize].parts();
+        let RelationParts { a, b, c } = system.relations[index as usize].parts();
         *work += 1 + c.len();
         if a.iter().chain(b).any(|(wire, _)| !unique.is_known(*wire)) {
             continue;
         }
+
         let row = unique.open(c);
-        let new = row.iter().map(|(wire, _)| *wire);
+        let new = row.wires();
         let new: Vec<u32> = new.filter(|wire| !wires.contains(wire)).collect();
         if wires.len() + new.len() > *limit.get_or_insert(new.len() + more_wires) {
             continue;
         }
+
         for wire in new {
             wires.insert(wire);
             let users = system.uses[wire as usize].iter().take(MAX_USES);
             let users = users.filter(|(_, places)| !places.a && !places.b);
-            queue.extend(users.map(|(user, _)| *user).filter(|it| seen.insert(*it)));
+            queue.extend(
+                users
+                    .map(|(user, _)| *user)
+                    .filter(|user| seen.insert(*user)),
+            );
         }
         rows.insert(index, row);
     }
@@ -97,13 +123,17 @@ fn around(
 
 /// Removes each row with a wire that has neither a range nor another row: any values of its other
 /// wires satisfy such a row.
-fn useful(mut rows: BTreeMap<u32, Lc>, ranges: &Ranges) -> impl Iterator<Item = (u32, Relation)> {
+fn useful(
+    mut rows: BTreeMap<u32, LinearCombination>,
+    ranges: &Ranges,
+) -> impl Iterator<Item = (u32, Relation)> {
     let mut users: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
     for (index, row) in &rows {
         for (wire, _) in row.iter().filter(|(wire, _)| ranges.get(*wire).is_none()) {
             users.entry(*wire).or_default().insert(*index);
         }
     }
+
     let mut queue: Vec<u32> = users.keys().copied().collect();
     while let Some(wire) = queue.pop() {
         let only = users.get(&wire).filter(|users| users.len() == 1);
@@ -115,18 +145,19 @@ fn useful(mut rows: BTreeMap<u32, Lc>, ranges: &Ranges) -> impl Iterator<Item = 
             queue.push(wire);
         }
     }
+
     rows.into_iter()
         .map(|(at, row)| (at, Relation::Linear(row)))
 }
 
 fn solution(part: &Part, work: &mut usize) -> Solution {
-    let rows = part.relations.iter().map(|row| row.parts().2.clone());
+    let rows = part.relations.iter().map(|row| row.parts().c.clone());
     let mut found = Solution::default();
     for row in consequences(rows.collect(), &part.ranges, work) {
         *work += row.len();
         let digits = Digits::new(&row, &part.ranges);
         if row.len() == 1 || digits.as_ref().is_some_and(Digits::are_unique) {
-            found.unique.extend(row.iter().map(|(wire, _)| *wire));
+            found.unique.extend(row.wires());
         } else if digits.is_some() {
             found.wide.get_or_insert(row);
         }
@@ -138,11 +169,27 @@ fn solution(part: &Part, work: &mut usize) -> Solution {
 /// ranges.
 ///
 /// Gauss-Jordan elimination removes first the wires without ranges, then numbers, then bits.
-pub(super) fn consequences(mut rows: Vec<Lc>, ranges: &Ranges, work: &mut usize) -> Vec<Lc> {
-    let class = |wire: u32| ranges.get(wire).map(Range::is_bit);
-    let (mut solved, mut found) = (Vec::<Lc>::new(), Vec::new());
-    for removed in [None, Some(false), Some(true)] {
-        let pivot = |row: &Lc| {
+pub(crate) fn consequences(
+    mut rows: Vec<LinearCombination>,
+    ranges: &Ranges,
+    work: &mut usize,
+) -> Vec<LinearCombination> {
+    #[derive(PartialEq)]
+    enum Class {
+        Unbounded,
+        Number,
+        Bit,
+    }
+    let class = |wire: u32| match ranges.get(wire) {
+        None => Class::Unbounded,
+        Some(range) if range.is_bit() => Class::Bit,
+        Some(_) => Class::Number,
+    };
+
+    let mut solved = Vec::<LinearCombination>::new();
+    let mut found = Vec::new();
+    for removed in [Class::Unbounded, Class::Number, Class::Bit] {
+        let pivot = |row: &LinearCombination| {
             let mut terms = row.iter().copied();
             terms.find(|(wire, _)| *wire != 0 && class(*wire) == removed)
         };
@@ -150,15 +197,18 @@ pub(super) fn consequences(mut rows: Vec<Lc>, ranges: &Ranges, work: &mut usize)
         rows.sort_by_key(|row| std::cmp::Reverse(row.len()));
         while let Some(row) = rows.pop() {
             let Some((wire, k)) = pivot(&row) else {
-                waiting.extend((!row.is_empty()).then_some(row));
+                if !row.is_empty() {
+                    waiting.push(row);
+                }
                 continue;
             };
-            let row = scaled(&row, inverse(k));
+
+            let row = row * inverse(k);
             for other in rows.iter_mut().chain(&mut solved) {
-                let k = coefficient(other, wire);
+                let k = other.coefficient(wire);
                 if !k.is_zero() {
                     *work += other.len() + row.len();
-                    *other = sum(other, Fr::ONE, &scaled(&row, k));
+                    *other = &*other - &row * k;
                 }
             }
             solved.push(row);
@@ -166,6 +216,7 @@ pub(super) fn consequences(mut rows: Vec<Lc>, ranges: &Ranges, work: &mut usize)
         found.extend(waiting.iter().cloned());
         rows = waiting;
     }
+
     solved.retain(|row| row.iter().filter(|(wire, _)| *wire != 0).count() == 1);
     found.extend(solved);
     found

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
-use super::system::{Lc, Relation, coefficient, eliminated, inverse, scaled};
+use crate::LinearCombination;
+use crate::system::{Relation, RelationParts, inverse};
 
 /// Number of times that wires are replaced by their definitions.
 const DEPTH: usize = 3;
@@ -27,9 +28,9 @@ type Polynomial = BTreeMap<Monomial, Fr>;
 /// Returns whether no witness makes both linear combinations zero. `definition` returns a relation
 /// that contains the wire only outside its factors. Every relation holds in every witness, so
 /// replacing a wire by its definition does not change the value of a polynomial.
-pub(super) fn are_never_both_zero<'a>(
-    divisor: &Lc,
-    dividend: &Lc,
+pub(crate) fn are_never_both_zero<'a>(
+    divisor: &LinearCombination,
+    dividend: &LinearCombination,
     definition: &impl Fn(u32) -> Option<&'a Relation>,
 ) -> bool {
     have_no_common_root(divisor, dividend, definition)
@@ -40,23 +41,30 @@ pub(super) fn are_never_both_zero<'a>(
 /// Returns the definitions behind a divisor `c + k (s t) (u v)` and its dividend, in which each of
 /// the linear combinations `s`, `t`, `u` and `v` is a new wire. The products are then monomials.
 fn with_named_operands<'a>(
-    divisor: &Lc,
-    dividend: &Lc,
+    divisor: &LinearCombination,
+    dividend: &LinearCombination,
     definition: &impl Fn(u32) -> Option<&'a Relation>,
 ) -> Option<BTreeMap<u32, Relation>> {
     const FIRST_NEW: u32 = u32::MAX - 4;
     let [(0, _), (all, _)] = *divisor.as_slice() else {
         return None;
     };
-    let (left, right, _) = definition(all)?.parts();
-    let (&[(left, _)], &[(right, _)]) = (left.as_slice(), right.as_slice()) else {
+    let outer = definition(all)?.parts();
+    let [(left, _)] = *outer.a.as_slice() else {
         return None;
     };
-    let ((s, t, _), (u, v, _)) = (definition(left)?.parts(), definition(right)?.parts());
+    let [(right, _)] = *outer.b.as_slice() else {
+        return None;
+    };
+    let RelationParts { a: s, b: t, .. } = definition(left)?.parts();
+    let RelationParts { a: u, b: v, .. } = definition(right)?.parts();
+
     // Each entry replaces an old wire, with the equation `operand - new wire = 0`.
-    let mut equations: Vec<(u32, Lc)> = Vec::new();
-    let renamed = |lc: &Lc, equations: &[(u32, Lc)]| {
-        let replace = |lc: Lc, (wire, equation): &(u32, Lc)| eliminated(&lc, *wire, equation);
+    let mut equations: Vec<(u32, LinearCombination)> = Vec::new();
+    let renamed = |lc: &LinearCombination, equations: &[(u32, LinearCombination)]| {
+        let replace = |lc: LinearCombination, (wire, equation): &(u32, LinearCombination)| {
+            lc.eliminated(*wire, equation)
+        };
         equations.iter().fold(lc.clone(), replace)
     };
     for (new, operand) in (FIRST_NEW..u32::MAX).zip([s, t, u, v]) {
@@ -66,10 +74,13 @@ fn with_named_operands<'a>(
             equations.push((old, equation));
         }
     }
-    let wires = dividend.iter().map(|(wire, _)| *wire).chain([left, right]);
+
+    let wires = dividend.wires().chain([left, right]);
     let named = wires.filter_map(|wire| {
-        let (a, b, c) = definition(wire)?.parts();
-        let (a, b, c) = (renamed(a, &equations), renamed(b, &equations), c.clone());
+        let RelationParts { a, b, c } = definition(wire)?.parts();
+        let a = renamed(a, &equations);
+        let b = renamed(b, &equations);
+        let c = c.clone();
         let is_definition = a.iter().chain(&b).all(|(other, _)| *other != wire);
         is_definition.then_some((wire, Relation::Product { a, b, c }))
     });
@@ -77,11 +88,11 @@ fn with_named_operands<'a>(
 }
 
 fn have_no_common_root<'a>(
-    divisor: &Lc,
-    dividend: &Lc,
+    divisor: &LinearCombination,
+    dividend: &LinearCombination,
     definition: &impl Fn(u32) -> Option<&'a Relation>,
 ) -> bool {
-    let forms = |lc: &Lc| -> Vec<Polynomial> {
+    let forms = |lc: &LinearCombination| -> Vec<Polynomial> {
         let forms = std::iter::successors(Some(polynomial(lc)), |p| expanded(p, definition));
         forms.take(DEPTH + 1).collect()
     };
@@ -111,7 +122,7 @@ fn differs_by_a_constant(p: &Polynomial, q: &Polynomial) -> bool {
 /// Returns whether `q` is a monomial, and `p` is a constant other than zero plus terms that contain
 /// all wires of `q`. If `q` is zero, one of these wires is zero, and `p` is that constant.
 fn is_constant_at_roots(p: &Polynomial, q: &Polynomial) -> bool {
-    let (1, Some(wires)) = (q.len(), q.keys().next()) else {
+    let Some(wires) = q.keys().next().filter(|_| q.len() == 1) else {
         return false;
     };
     let vanishes = |monomial: &Monomial| wires.iter().all(|wire| monomial.contains(wire));
@@ -123,15 +134,18 @@ fn is_constant_at_roots(p: &Polynomial, q: &Polynomial) -> bool {
 ///
 /// `q = 0` gives `v = -a u / b`. Then `p = 0` gives `u^2 = b c / (a d)`.
 fn needs_missing_root(p: &Polynomial, q: &Polynomial) -> bool {
-    let (p, q): (Vec<_>, Vec<_>) = (p.iter().collect(), q.iter().collect());
-    let (&[(one, c), (uv, d)], &[(u, a), (v, b)]) = (p.as_slice(), q.as_slice()) else {
+    let [(one, c), (uv, d)] = Vec::from_iter(p)[..] else {
         return false;
     };
+    let [(u, a), (v, b)] = Vec::from_iter(q)[..] else {
+        return false;
+    };
+
     // `a b c d` is `b c / (a d)` times a square.
     one.is_empty() && *uv == times(u, v) && (*a * b * c * d).legendre().is_qnr()
 }
 
-fn polynomial(lc: &Lc) -> Polynomial {
+fn polynomial(lc: &LinearCombination) -> Polynomial {
     let monomial = |wire: u32| if wire == 0 { Vec::new() } else { vec![wire] };
     lc.iter().map(|&(wire, k)| (monomial(wire), k)).collect()
 }
@@ -142,20 +156,21 @@ fn expanded<'a>(
     definition: &impl Fn(u32) -> Option<&'a Relation>,
 ) -> Option<Polynomial> {
     let of_wire = |wire: u32| {
-        let Some((a, b, c)) = definition(wire).map(Relation::parts) else {
-            return Some(polynomial(&vec![(wire, Fr::ONE)]));
+        let Some(RelationParts { a, b, c }) = definition(wire).map(Relation::parts) else {
+            return Some(polynomial(&LinearCombination::wire(wire)));
         };
-        let k = inverse(coefficient(c, wire));
-        let mut value = product(&polynomial(&scaled(a, k)), &polynomial(b))?;
-        for (monomial, coefficient) in polynomial(&scaled(c, -k)) {
+        let k = inverse(c.coefficient(wire));
+        let mut value = product(&polynomial(&(a * k)), &polynomial(b))?;
+        for (monomial, coefficient) in polynomial(&(c * -k)) {
             add(&mut value, monomial, coefficient);
         }
         value.remove([wire].as_slice());
         Some(value)
     };
+
     let mut result = Polynomial::new();
     for (monomial, k) in p {
-        let mut term = polynomial(&vec![(0, *k)]);
+        let mut term = polynomial(&LinearCombination::constant(*k));
         for wire in monomial {
             term = product(&term, &of_wire(*wire)?)?;
         }

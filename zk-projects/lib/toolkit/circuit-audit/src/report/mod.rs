@@ -1,5 +1,7 @@
 //! The report of an audit, as JSON and as text. Some names in JSON differ from those in the code.
 
+pub(crate) mod names;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -8,10 +10,10 @@ use ark_bn254::Fr;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
-use super::ranges::signed;
+use crate::system::ranges::signed;
 
 /// Maximum number of wires or constraints that a line of text lists.
-pub(super) const LISTED: usize = 8;
+pub(crate) const LISTED: usize = 8;
 
 /// The kind of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -356,7 +358,8 @@ impl Report {
             None => gap.component.as_deref().unwrap_or("the circuit"),
         };
         writeln!(out, "\nnot proved in {part}: {}", gap.rule)?;
-        let (places, signals) = (gap.places, gap.signals);
+        let places = gap.places;
+        let signals = gap.signals;
         writeln!(out, "  places: {places}, undecided signals: {signals}")?;
         if let (Some(wire), Some(constraint)) = (gap.wire, gap.constraint) {
             let wire = self.named(wire);
@@ -378,7 +381,8 @@ impl Report {
                 )
             }
             Verdict::Undecided { wires } => {
-                let (open, all) = (wires.len(), wires.len() + self.decided);
+                let open = wires.len();
+                let all = wires.len() + self.decided;
                 writeln!(
                     out,
                     "undecided: {open} of the {all} other signals were not proved to be unique"
@@ -405,7 +409,9 @@ impl Report {
             let numbers = alike.iter().flat_map(numbers).copied();
             Vec::from_iter(numbers.filter(|number| seen.insert(*number)))
         };
-        let (wires, constraints) = (all(|it| &it.wires), all(|it| &it.constraints));
+        let wires = all(|it| &it.wires);
+        let constraints = all(|it| &it.constraints);
+
         let label = match finding.certainty {
             Certainty::Confirmed => "",
             Certainty::Suspicion => "suspicion, ",
@@ -421,6 +427,7 @@ impl Report {
         if !wires.is_empty() && (alike.len() > 1 || finding.changes.is_empty()) {
             writeln!(out, "  signal numbers: {}", self.listed(&wires))?;
         }
+
         for (wire, value) in finding.inputs.iter().take(LISTED) {
             writeln!(
                 out,
@@ -432,13 +439,17 @@ impl Report {
         if finding.inputs.len() > LISTED {
             writeln!(out, "  and {} more inputs", finding.inputs.len() - LISTED)?;
         }
+
         for Change { wire, from, to } in finding.changes.iter().take(LISTED) {
-            let (wire, from, to) = (self.named(*wire), number(*from), number(*to));
+            let wire = self.named(*wire);
+            let from = number(*from);
+            let to = number(*to);
             writeln!(out, "  signal {wire}: {to} is accepted instead of {from}")?;
         }
         if finding.changes.len() > LISTED {
             writeln!(out, "  and {} more", finding.changes.len() - LISTED)?;
         }
+
         if !constraints.is_empty() {
             let constraints = list(&constraints, u32::to_string);
             writeln!(out, "  constraint numbers: {constraints}")?;
@@ -459,11 +470,13 @@ impl fmt::Display for Report {
         if self.timed_out {
             writeln!(out, "INCOMPLETE: the time limit stopped the audit")?;
         }
+
         let computed: Vec<u32> = self.computed.iter().copied().collect();
         if !computed.is_empty() {
             let computed = self.listed(&computed);
             writeln!(out, "computed from private inputs: {computed}")?;
         }
+
         if let Verdict::Undecided { .. } = self.verdict {
             let search = match self.local_search {
                 LocalSearch::NotTried => "not searched, because the audit has no valid inputs",
@@ -476,11 +489,13 @@ impl fmt::Display for Report {
                 self.write_gap(out, gap)?;
             }
         }
+
         let are_alike =
             |a: &Finding, b: &Finding| a.explanation == b.explanation && a.template == b.template;
         for alike in self.findings.chunk_by(are_alike) {
             self.write_findings(out, alike)?;
         }
+
         for note in &self.notes {
             writeln!(out, "\nnote: {note}")?;
         }
@@ -519,7 +534,7 @@ impl fmt::Display for FindingKind {
 }
 
 /// Returns the first items, and the number of the others.
-pub(super) fn list<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+pub(crate) fn list<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
     let shown: Vec<String> = items.iter().take(LISTED).map(show).collect();
     match items.len().checked_sub(LISTED) {
         None | Some(0) => shown.join(", "),

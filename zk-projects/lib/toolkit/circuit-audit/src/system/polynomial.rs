@@ -3,25 +3,31 @@
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, BitIteratorBE, Field, PrimeField, Zero};
 
-use super::system::inverse;
+use super::inverse;
 
 /// The coefficients, the constant first. The last is not zero.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Polynomial(Vec<Fr>);
+pub(crate) struct Polynomial(Vec<Fr>);
+
+/// The result of a division of polynomials.
+struct Division {
+    quotient: Polynomial,
+    remainder: Polynomial,
+}
 
 impl Polynomial {
-    pub(super) fn new(mut coefficients: Vec<Fr>) -> Self {
+    pub(crate) fn new(mut coefficients: Vec<Fr>) -> Self {
         while coefficients.last().is_some_and(Fr::is_zero) {
             coefficients.pop();
         }
         Self(coefficients)
     }
 
-    pub(super) fn degree(&self) -> usize {
+    pub(crate) fn degree(&self) -> usize {
         self.0.len().saturating_sub(1)
     }
 
-    pub(super) fn is_zero(&self) -> bool {
+    pub(crate) fn is_zero(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -31,7 +37,7 @@ impl Polynomial {
     /// polynomial keeps only the roots. `(x + k)^((r - 1) / 2) - 1` has half of all roots, and
     /// splits that divisor (Cantor and Zassenhaus, *A new algorithm for factoring polynomials over
     /// finite fields*, 1981).
-    pub(super) fn roots(&self) -> Vec<Fr> {
+    pub(crate) fn roots(&self) -> Vec<Fr> {
         let monic = self.monic();
         match *monic.0.as_slice() {
             [] | [_] => Vec::new(),
@@ -52,7 +58,7 @@ impl Polynomial {
         }
         let half = Self(vec![shift, Fr::ONE]).power(Fr::MODULUS_MINUS_ONE_DIV_TWO, self);
         let factor = half.plus(-Fr::ONE, &Self(vec![Fr::ONE])).gcd(self);
-        let parts = [self.divided(&factor).0, factor];
+        let parts = [self.divided(&factor).quotient, factor];
         let roots = parts.iter().flat_map(|part| part.split(shift + Fr::ONE));
         roots.collect()
     }
@@ -79,8 +85,8 @@ impl Polynomial {
         Self::new(product)
     }
 
-    /// Returns the quotient and the remainder of a division by a monic polynomial.
-    fn divided(&self, monic: &Self) -> (Self, Self) {
+    /// Divides by a monic polynomial.
+    fn divided(&self, monic: &Self) -> Division {
         let mut rest = self.0.clone();
         let mut quotient = vec![Fr::ZERO; rest.len().saturating_sub(monic.degree())];
         for (at, k) in quotient.iter_mut().enumerate().rev() {
@@ -88,7 +94,10 @@ impl Polynomial {
             let terms = rest[at..].iter_mut().zip(&monic.0);
             terms.for_each(|(x, y)| *x -= *k * y);
         }
-        (Self::new(quotient), Self::new(rest))
+        Division {
+            quotient: Self::new(quotient),
+            remainder: Self::new(rest),
+        }
     }
 
     /// Returns the monic greatest common divisor.
@@ -97,7 +106,7 @@ impl Polynomial {
             return self.monic();
         }
         let other = other.monic();
-        other.gcd(&self.divided(&other).1)
+        other.gcd(&self.divided(&other).remainder)
     }
 
     /// Returns `self^exponent` modulo a monic polynomial.
@@ -105,7 +114,7 @@ impl Polynomial {
         BitIteratorBE::without_leading_zeros(exponent).fold(Self(vec![Fr::ONE]), |power, bit| {
             let square = power.times(&power);
             let next = if bit { square.times(self) } else { square };
-            next.divided(monic).1
+            next.divided(monic).remainder
         })
     }
 }
@@ -129,14 +138,14 @@ fn quadratic_roots(linear: Fr, constant: Fr) -> Vec<Fr> {
 
 /// A quotient of two polynomials without a common factor.
 #[derive(Debug, Clone)]
-pub(super) struct Fraction {
-    pub(super) numerator: Polynomial,
+pub(crate) struct Fraction {
+    pub(crate) numerator: Polynomial,
     denominator: Polynomial,
 }
 
 impl Fraction {
     /// Returns the polynomial with these coefficients, the constant first.
-    pub(super) fn polynomial(coefficients: &[Fr]) -> Self {
+    pub(crate) fn polynomial(coefficients: &[Fr]) -> Self {
         Self {
             numerator: Polynomial::new(coefficients.to_vec()),
             denominator: Polynomial(vec![Fr::ONE]),
@@ -146,8 +155,8 @@ impl Fraction {
     fn new(mut numerator: Polynomial, mut denominator: Polynomial) -> Self {
         if denominator.degree() > 0 {
             let common = numerator.gcd(&denominator);
-            numerator = numerator.divided(&common).0;
-            denominator = denominator.divided(&common).0;
+            numerator = numerator.divided(&common).quotient;
+            denominator = denominator.divided(&common).quotient;
         }
         Self {
             numerator,
@@ -155,24 +164,24 @@ impl Fraction {
         }
     }
 
-    pub(super) fn degree(&self) -> usize {
+    pub(crate) fn degree(&self) -> usize {
         self.numerator.degree().max(self.denominator.degree())
     }
 
     /// Returns `self + k * other`.
-    pub(super) fn plus(&self, k: Fr, other: &Self) -> Self {
+    pub(crate) fn plus(&self, k: Fr, other: &Self) -> Self {
         let own = self.numerator.times(&other.denominator);
         let numerator = own.plus(k, &other.numerator.times(&self.denominator));
         Self::new(numerator, self.denominator.times(&other.denominator))
     }
 
-    pub(super) fn times(&self, other: &Self) -> Self {
+    pub(crate) fn times(&self, other: &Self) -> Self {
         let numerator = self.numerator.times(&other.numerator);
         Self::new(numerator, self.denominator.times(&other.denominator))
     }
 
     /// Returns `self / other`. `other` must not be zero.
-    pub(super) fn divided(&self, other: &Self) -> Self {
+    pub(crate) fn divided(&self, other: &Self) -> Self {
         let numerator = self.numerator.times(&other.denominator);
         Self::new(numerator, self.denominator.times(&other.numerator))
     }

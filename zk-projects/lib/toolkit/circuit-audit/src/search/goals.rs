@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, Field, PrimeField};
 
-use super::Analysis;
-use super::gaps::Gap;
-use super::ranges::{Range, element};
-use super::report::MissingRule;
 use super::solver::Goal;
+use crate::report::MissingRule;
+use crate::system::ranges::{Range, element};
+use crate::uniqueness::gaps::Gap;
+use crate::{Analysis, LinearCombination};
 
 /// Largest number of wires of a gap, and of divisions of a wire, that give goals.
 const MAX_PER_GAP: usize = 3;
@@ -19,7 +19,7 @@ const MAX_FLAGS: usize = 64;
 const EDGES: usize = 8;
 
 /// Returns small values for the inputs, within their ranges. Each seed gives other values.
-pub(super) fn ordinary(analysis: &Analysis, seed: u64) -> Vec<(u32, Fr)> {
+pub(crate) fn ordinary(analysis: &Analysis, seed: u64) -> Vec<(u32, Fr)> {
     let value = |wire: u32| {
         // The constant is 2^64 divided by the golden ratio, as in Fibonacci hashing.
         let mixed = (u64::from(wire) + (seed << 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -31,12 +31,13 @@ pub(super) fn ordinary(analysis: &Analysis, seed: u64) -> Vec<(u32, Fr)> {
             _ => number.into(),
         }
     };
+
     let inputs = analysis.system.inputs.clone();
     inputs.map(|wire| (wire, value(wire))).collect()
 }
 
 /// Returns the gaps in an order in which each template's first gaps come early.
-pub(super) fn promising<'a>(gaps: &'a [Gap], templates: &BTreeMap<u32, String>) -> Vec<&'a Gap> {
+pub(crate) fn promising<'a>(gaps: &'a [Gap], templates: &BTreeMap<u32, String>) -> Vec<&'a Gap> {
     let mut counts = BTreeMap::new();
     let mut gaps: Vec<&Gap> = gaps.iter().collect();
     gaps.sort_by_cached_key(|gap| {
@@ -48,7 +49,7 @@ pub(super) fn promising<'a>(gaps: &'a [Gap], templates: &BTreeMap<u32, String>) 
 
 /// Returns the conditions under which the wires of a gap may be free: a coefficient of a wire is
 /// zero, a wire is at an edge of its range, or a number is small enough to have other digits.
-pub(super) fn at_gap(analysis: &Analysis, gap: &Gap) -> Vec<Goal> {
+pub(crate) fn at_gap(analysis: &Analysis, gap: &Gap) -> Vec<Goal> {
     let ranges = &analysis.facts.ranges;
     let ends = |wire: u32| ranges.get(wire).map_or([Fr::ZERO, Fr::ONE], Range::ends);
     let with_values = |values| Goal {
@@ -56,11 +57,13 @@ pub(super) fn at_gap(analysis: &Analysis, gap: &Gap) -> Vec<Goal> {
         preferred: gap.wires.clone(),
         ..Goal::default()
     };
+
     if gap.rule == MissingRule::WideBits {
         let highest = gap.wires.iter().rev().map(|wire| (*wire, ends(*wire)[0]));
         let counts = [gap.wires.len().div_ceil(32), gap.wires.len()];
         return Vec::from(counts.map(|count| with_values(highest.clone().take(count).collect())));
     }
+
     let wires = gap.wires.iter().copied().take(MAX_PER_GAP);
     let edges = wires
         .clone()
@@ -73,7 +76,7 @@ pub(super) fn at_gap(analysis: &Analysis, gap: &Gap) -> Vec<Goal> {
 
 /// Returns the goal with all inputs that are bits set to 1, and to 0. Returns nothing if there are
 /// no such inputs, or so many that they are rather the bits of a number.
-pub(super) fn with_flags(analysis: &Analysis, goal: &Goal) -> Vec<Goal> {
+pub(crate) fn with_flags(analysis: &Analysis, goal: &Goal) -> Vec<Goal> {
     let inputs = analysis.system.inputs.clone();
     let flags = Vec::from_iter(inputs.filter(|wire| analysis.facts.is_bit(*wire)));
     let with_value = |value: Fr| {
@@ -81,25 +84,33 @@ pub(super) fn with_flags(analysis: &Analysis, goal: &Goal) -> Vec<Goal> {
         goal.values.extend(flags.iter().map(|flag| (*flag, value)));
         goal
     };
-    let values = [Fr::ONE, Fr::ZERO].into_iter();
-    values
-        .filter(|_| (1..=MAX_FLAGS).contains(&flags.len()))
-        .map(with_value)
-        .collect()
+
+    if flags.is_empty() || flags.len() > MAX_FLAGS {
+        return Vec::new();
+    }
+    vec![with_value(Fr::ONE), with_value(Fr::ZERO)]
 }
 
 /// Returns goals that turn a division for the wire into 0 / 0.
 fn zero_by_zero(analysis: &Analysis, wire: u32) -> impl Iterator<Item = Goal> {
     let relations = analysis.system.relations_of(wire);
-    let mut divisions: Vec<_> = relations.filter_map(|(_, it)| it.division(wire)).collect();
+    let mut divisions: Vec<_> = relations
+        .filter_map(|(_, user)| user.division(wire))
+        .collect();
+
     // The other products of a slope use it, and do not define it.
     let position = |wire: u32| analysis.gaps.positions[wire as usize];
-    let latest = |division: &[Vec<(u32, Fr)>; 2]| {
-        division.iter().flatten().map(|term| position(term.0)).max()
+    let latest = |division: &[LinearCombination; 2]| {
+        division
+            .iter()
+            .flat_map(LinearCombination::wires)
+            .map(position)
+            .max()
     };
     divisions.sort_by_cached_key(latest);
     let is_defined = divisions.first().and_then(latest) < Some(position(wire));
     divisions.truncate(if is_defined { 1 } else { MAX_PER_GAP });
+
     divisions.into_iter().map(|division| Goal {
         zeros: division.into(),
         ..Goal::default()
@@ -108,7 +119,7 @@ fn zero_by_zero(analysis: &Analysis, wire: u32) -> impl Iterator<Item = Goal> {
 
 /// Returns goals for unusual inputs, the most promising first: an output that is true, all inputs
 /// at an edge, and then in turn a zero test that succeeds and one input at an edge.
-pub(super) fn unusual(analysis: &Analysis) -> impl Iterator<Item = Goal> {
+pub(crate) fn unusual(analysis: &Analysis) -> impl Iterator<Item = Goal> {
     let Analysis { system, facts, .. } = analysis;
     let with_values = |values| Goal {
         values,
@@ -116,16 +127,19 @@ pub(super) fn unusual(analysis: &Analysis) -> impl Iterator<Item = Goal> {
     };
     let at_edge = |wire: u32, kind| (wire, edge(facts.ranges.get(wire), kind));
     let all = move |kind| system.inputs.clone().map(|w| at_edge(w, kind)).collect();
+
     let flags = (1..system.inputs.start).filter(|output| facts.is_bit(*output));
     let flags = flags.take(2).map(|output| vec![(output, Fr::ONE)]);
     let varied = (1..4).map(|seed| ordinary(analysis, seed));
     let all = flags.chain((0..3).map(all)).chain(varied);
+
     // Each round takes every input, each with another edge.
     let round = move |round: usize| {
         let inputs = system.inputs.clone().enumerate();
         inputs.map(move |(at, wire)| vec![at_edge(wire, (at + round) % EDGES)])
     };
     let mut single = (0..EDGES).flat_map(round).map(with_values);
+
     let hints = facts.zero_tests.iter().filter_map(|test| test.inverse);
     let mut zeros = hints.flat_map(|hint| zero_by_zero(analysis, hint));
     let in_turn = std::iter::from_fn(move || {
@@ -139,10 +153,12 @@ pub(super) fn unusual(analysis: &Analysis) -> impl Iterator<Item = Goal> {
 fn edge(range: Option<&Range>, kind: usize) -> Fr {
     // circom compares the numbers above this one as negative.
     let half = Fr::from(Fr::MODULUS_MINUS_ONE_DIV_TWO);
-    let (one, large) = (Fr::ONE, Fr::from(u128::MAX));
+    let one = Fr::ONE;
+    let large = Fr::from(u128::MAX);
+
     let edges: [Fr; EDGES] = match range.map(Range::ends) {
         Some([low, high]) => {
-            let middle = range.map_or(one, |it| element(&((&it.low + &it.high + 1) / 2)));
+            let middle = range.map_or(one, |range| element(&((&range.low + &range.high + 1) / 2)));
             [
                 low,
                 high,
