@@ -6,7 +6,7 @@
 use wasmi::errors::{HostError, LinkerError};
 use wasmi::{Caller, Extern, Linker, Module, StoreLimits, WasmParams, WasmResults};
 
-use super::{Exception, Log, WORDS, number_of};
+use super::{Exception, Log, WORDS, number_from_words};
 
 /// Largest size in bytes of all error messages together, and of one line of the log.
 const MAX_BYTES: usize = 1000;
@@ -76,6 +76,7 @@ pub(super) fn linker(module: &Module) -> Result<Linker<Host>, LinkerError> {
     let has_strings = module
         .imports()
         .any(|import| import.name() == "writeBufferMessage");
+
     let mut linker = Linker::new(module.engine());
     linker.func_wrap("runtime", "exceptionHandler", throw)?;
     linker.func_wrap(
@@ -127,12 +128,14 @@ fn log_number(mut caller: Caller<'_, Host>, has_strings: bool) -> Result<(), was
     if caller.data().log.is_none() {
         return Ok(());
     }
+
     let mut words = [0; WORDS];
     for (index, word) in (0_u32..).zip(&mut words) {
         *word = call(&mut caller, "readSharedRWMemory", index)?;
     }
+
     let host = caller.data_mut();
-    host.add_to_line(&number_of(words).to_string());
+    host.add_to_line(&number_from_words(words).to_string());
     if !has_strings {
         host.end_line();
     }
@@ -161,6 +164,7 @@ fn call<Params: WasmParams, Results: WasmResults>(
     if std::mem::replace(&mut caller.data_mut().is_calling, true) {
         return Err(wasmi::Error::new("it sent a message within a message"));
     }
+
     let Some(Extern::Func(function)) = caller.get_export(name) else {
         return Err(wasmi::Error::new(format!("it has no function {name}")));
     };

@@ -117,6 +117,7 @@ fn read_fields<'de, A: MapAccess<'de>>(
                 "the signal {signal} occurs twice"
             )));
         }
+
         let indexes = &mut Vec::new();
         map.next_value_seed(Value {
             signal,
@@ -186,6 +187,7 @@ impl<'de> Visitor<'de> for Value<'_> {
             without_zeros => parse_decimal(without_zeros),
         };
         let number = number.map_err(E::custom)?;
+
         self.push(if digits.len() < text.len() {
             -number
         } else {
@@ -200,6 +202,7 @@ impl<'de> Visitor<'de> for Value<'_> {
             indexes,
             inputs,
         } = self;
+
         for index in 0.. {
             indexes.push(index);
             let item = items.next_element_seed(Value {

@@ -7,7 +7,7 @@ use wasmi::{Instance, Module, Store, StoreLimitsBuilder, TypedFunc, WasmParams, 
 use zeroize::Zeroize;
 
 use super::host::{Host, linker};
-use super::{CircomError, Limits, Log, WORDS, failed, native, number_of};
+use super::{CircomError, Limits, Log, WORDS, failed, native, number_from_words};
 
 /// Largest size of a witness program's table of functions. circom needs one element for each
 /// template.
@@ -36,6 +36,7 @@ impl Run {
         let mut store = Store::new(module.engine(), Host::new(store_limits, log));
         store.limiter(|host| &mut host.limits);
         store.set_fuel(limits.steps).map_err(CircomError::Program)?;
+
         let linker = linker(module).map_err(|error| CircomError::Program(error.into()))?;
         let instance = linker.instantiate_and_start(&mut store, module);
         let instance = instance.map_err(|error| match error.kind() {
@@ -45,6 +46,7 @@ impl Run {
             _ => CircomError::Program(error),
         })?;
         native::install(&mut store, instance).map_err(CircomError::Program)?;
+
         Ok(Self {
             store,
             instance,
@@ -85,7 +87,7 @@ impl Run {
             let read: i32 = self.call("readSharedRWMemory", (index,))?;
             *word = read.cast_unsigned();
         }
-        Ok(number_of(words))
+        Ok(number_from_words(words))
     }
 
     /// Writes a number to the witness program's shared memory, through which circom passes field

@@ -187,18 +187,23 @@ impl Calculator {
             let reason = wasmi::Error::new("it is not WebAssembly");
             return Err(CircomError::Program(reason));
         }
+
         let mut config = wasmi::Config::default();
         config.consume_fuel(true).allow_start_fn(false);
         config.set_max_recursion_depth(MAX_CALL_DEPTH);
         config.set_max_stack_height(MAX_STACK_BYTES);
         let engine = Engine::new(&config);
+
         let patched = native::patch(wasm).and_then(|wasm| Module::new(&engine, wasm).ok());
         let module = patched
             .map_or_else(|| Module::new(&engine, wasm), Ok)
             .map_err(|error| CircomError::Damaged(error.to_string()))?;
+
+        // Only the programs of circom 1 have this function.
         if module.get_export("getSignalOffset32").is_some() {
             return Err(CircomError::Version(1));
         }
+
         Ok(Self {
             module,
             limits,
@@ -245,6 +250,7 @@ impl Calculator {
         if words != WORDS as i32 || program.shared_number()? != Fr::MODULUS {
             return Err(CircomError::Field);
         }
+
         program.call::<_, ()>("init", (0_i32,))?;
         check_inputs(program, inputs, &self.signals)?;
         for (signal, values) in inputs.iter() {
@@ -265,6 +271,7 @@ impl Calculator {
         if bytes > self.limits.memory_bytes {
             return Err(CircomError::TooLarge(self.limits.memory_bytes));
         }
+
         // Reserve the full capacity at once: a vector that grows would leave copies of secrets in
         // memory.
         let mut wires = Zeroizing::new(Vec::with_capacity(count as usize));
@@ -290,30 +297,31 @@ fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Resul
     let sizes = InputSizes::read(program)?;
     let mut found = 0;
     for (signal, values) in inputs.iter() {
-        let expected = sizes.of(program, signal)?;
+        let expected = sizes.get(program, signal)?;
         if expected == 0 && !values.is_empty() {
             return Err(CircomError::UnknownSignal {
                 signal: signal.to_owned(),
             });
         }
         if values.len() != expected {
-            let (signal, found) = (signal.to_owned(), values.len());
             return Err(CircomError::Length {
-                signal,
+                signal: signal.to_owned(),
                 expected,
-                found,
+                found: values.len(),
             });
         }
         found += values.len();
     }
+
     let expected = sizes.total;
     if found == expected {
         return Ok(());
     }
+
     let mut missing = Vec::new();
     for signal in signals {
         let is_given = inputs.iter().any(|(given, _)| given == signal);
-        if !is_given && sizes.of(program, signal)? > 0 {
+        if !is_given && sizes.get(program, signal)? > 0 {
             missing.push(signal.clone());
         }
     }
@@ -324,6 +332,8 @@ fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Resul
     }
 }
 
+/// Converts an error of the interpreter. `message` is the text that the program printed before it
+/// stopped.
 fn failed(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
     if let Some(exception) = error.downcast_ref::<host::Thrown>() {
         return CircomError::Refused {
@@ -338,7 +348,7 @@ fn failed(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
     }
 }
 
-fn number_of(words: [u32; WORDS]) -> BigInt<4> {
+fn number_from_words(words: [u32; WORDS]) -> BigInt<4> {
     let limb = |i: usize| u64::from(words[2 * i]) | u64::from(words[2 * i + 1]) << 32;
     BigInt([limb(0), limb(1), limb(2), limb(3)])
 }

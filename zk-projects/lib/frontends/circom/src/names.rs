@@ -25,11 +25,15 @@ pub(super) fn main_signals(sym: &[u8]) -> Vec<String> {
         let mut fields = str::from_utf8(line).ok()?.trim_end().splitn(4, ',');
         Some((fields.nth(2)?, fields.next()?.strip_prefix("main.")?))
     });
+
     let mut main = None;
     let mut names: Vec<String> = Vec::new();
     for (_, mut name) in lines.take_while(|(template, _)| main.get_or_insert(*template) == template)
     {
-        while let Some((array, _)) = name.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
+        while let Some((array, _)) = name
+            .strip_suffix(']')
+            .and_then(|rest| rest.rsplit_once('['))
+        {
             name = array;
         }
         if names.last().is_none_or(|last| last != name) {

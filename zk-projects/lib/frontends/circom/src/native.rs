@@ -38,7 +38,7 @@ const NATIVE: [Native; 7] = [
         parameters: 3,
         steps: 20,
         run: |memory, [a, b, sum, _]| {
-            write(memory, sum, (element(memory, a)? + element(memory, b)?).0)
+            write_element(memory, sum, element(memory, a)? + element(memory, b)?)
         },
     },
     Native {
@@ -46,11 +46,8 @@ const NATIVE: [Native; 7] = [
         parameters: 3,
         steps: 20,
         run: |memory, [a, b, difference, _]| {
-            write(
-                memory,
-                difference,
-                (element(memory, a)? - element(memory, b)?).0,
-            )
+            let value = element(memory, a)? - element(memory, b)?;
+            write_element(memory, difference, value)
         },
     },
     Native {
@@ -58,18 +55,14 @@ const NATIVE: [Native; 7] = [
         parameters: 3,
         steps: 30,
         run: |memory, [a, b, product, _]| {
-            write(
-                memory,
-                product,
-                (element(memory, a)? * element(memory, b)?).0,
-            )
+            write_element(memory, product, element(memory, a)? * element(memory, b)?)
         },
     },
     Native {
         name: "Fr_F1m_square",
         parameters: 2,
         steps: 30,
-        run: |memory, [a, square, ..]| write(memory, square, element(memory, a)?.square().0),
+        run: |memory, [a, square, ..]| write_element(memory, square, element(memory, a)?.square()),
     },
     Native {
         name: "Fr_F1m_fromMontgomery",
@@ -106,10 +99,12 @@ fn invert(memory: &mut [u8], [number, modulus, inverse, _]: [u32; 4]) -> Option<
 
 /// Divides two integers, bit by bit. The address 0 means that the caller does not need that result.
 fn divide(memory: &mut [u8], [dividend, divisor, quotient_at, rest_at]: [u32; 4]) -> Option<()> {
-    let (mut rest, divisor) = (read(memory, dividend)?, read(memory, divisor)?);
+    let mut rest = read(memory, dividend)?;
+    let divisor = read(memory, divisor)?;
     if divisor.is_zero() {
         return None;
     }
+
     let mut quotient = BigInt::<4>::zero();
     for shift in (0..=rest.num_bits().saturating_sub(divisor.num_bits())).rev() {
         let multiple = divisor << shift;
@@ -118,14 +113,13 @@ fn divide(memory: &mut [u8], [dividend, divisor, quotient_at, rest_at]: [u32; 4]
             quotient.0[shift as usize / 64] |= 1 << (shift % 64);
         }
     }
-    let mut results = [(quotient_at, quotient), (rest_at, rest)].into_iter();
-    results.try_for_each(|(at, number)| {
-        if at == 0 {
-            Some(())
-        } else {
-            write(memory, at, number)
+
+    for (address, number) in [(quotient_at, quotient), (rest_at, rest)] {
+        if address != 0 {
+            write(memory, address, number)?;
         }
-    })
+    }
+    Some(())
 }
 
 /// Reads a little-endian integer of 256 bits.
@@ -148,6 +142,11 @@ fn element(memory: &[u8], address: u32) -> Option<Fr> {
     Some(Fr::new_unchecked(number))
 }
 
+/// Writes a field element in the Montgomery form.
+fn write_element(memory: &mut [u8], address: u32, element: Fr) -> Option<()> {
+    write(memory, address, element.0)
+}
+
 fn write(memory: &mut [u8], address: u32, number: BigInt<4>) -> Option<()> {
     let bytes = memory
         .get_mut(address as usize..)?
@@ -161,12 +160,13 @@ pub(super) fn install<T: 'static>(
     store: &mut Store<T>,
     instance: Instance,
 ) -> Result<(), wasmi::Error> {
-    let (Some(table), Some(memory)) = (
-        instance.get_table(&*store, TABLE),
-        instance.get_memory(&*store, "memory"),
-    ) else {
+    let Some(table) = instance.get_table(&*store, TABLE) else {
         return Ok(());
     };
+    let Some(memory) = instance.get_memory(&*store, "memory") else {
+        return Ok(());
+    };
+
     for (slot, Native { steps, run, .. }) in (0..).zip(NATIVE) {
         let call = move |mut caller: Caller<'_, T>,
                          a: u32,
@@ -195,13 +195,17 @@ const NEW_TABLE: [u8; 3] = [0x70, 0, NATIVE.len() as u8];
 /// names. The result is not validated.
 pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
     let slots = slots(wasm)?;
-    let (mut new_type, mut new_table, mut imported) = (None, None, 0);
+    let mut new_type = None;
+    let mut new_table = None;
+    let mut imported = 0;
+
     let mut module = wasm_encoder::Module::new();
     for payload in Parser::new(0).parse_all(wasm) {
         let payload = payload.ok()?;
         let Some((id, range)) = payload.as_section() else {
             continue;
         };
+
         let mut data = wasm.get(range)?.to_vec();
         match payload {
             Payload::CustomSection(_) => continue,
@@ -287,7 +291,8 @@ fn export(name: &str, kind: ExportKind, index: u32) -> Vec<u8> {
 /// Appends an encoded entry to the content of a section, and returns the entry's index.
 fn append(section: &mut Vec<u8>, entry: &[u8]) -> Option<u32> {
     let mut reader = BinaryReader::new(section, 0);
-    let (index, mut count) = (reader.read_var_u32().ok()?, Vec::new());
+    let index = reader.read_var_u32().ok()?;
+    let mut count = Vec::new();
     index.checked_add(1)?.encode(&mut count);
     *section = [&count, &section[reader.current_position()..], entry].concat();
     Some(index)

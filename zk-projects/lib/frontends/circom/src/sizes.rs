@@ -35,6 +35,7 @@ impl InputSizes {
             let total = program.call::<_, u32>("getInputSize", ())? as usize;
             return Ok(Self { total, table: None });
         }
+
         let shared = program.call::<_, u32>("getSharedRWMemoryStart", ())? as usize;
         let sizes = program.memory().get(shared..).and_then(Self::from_memory);
         sizes.ok_or_else(|| CircomError::Damaged("its table of inputs is invalid".to_owned()))
@@ -45,6 +46,7 @@ impl InputSizes {
     fn from_memory(memory: &[u8]) -> Option<Self> {
         let word = |at: usize| Some(u32::from_le_bytes(*memory.get(at..)?.first_chunk()?));
         let total = word(COUNTER_OFFSET)?;
+
         let mut starts = BTreeMap::new();
         for at in (TABLE_OFFSET..).step_by(ENTRY_BYTES).take(ENTRIES) {
             let hash = u64::from_le_bytes(*memory.get(at..)?.first_chunk()?);
@@ -52,6 +54,7 @@ impl InputSizes {
                 starts.insert(hash, word(at + 8)?);
             }
         }
+
         let mut bounds: BTreeSet<u32> = starts.values().copied().collect();
         bounds.insert(bounds.first().unwrap_or(&0).checked_add(total)?);
         let size = |(hash, start): (u64, u32)| {
@@ -66,7 +69,7 @@ impl InputSizes {
 
     /// Returns the number of values of an input. It is 0 for an unknown name and for an empty
     /// array.
-    pub(super) fn of(&self, program: &mut Run, signal: &str) -> Result<usize, CircomError> {
+    pub(super) fn get(&self, program: &mut Run, signal: &str) -> Result<usize, CircomError> {
         if let Some(table) = &self.table {
             return Ok(table.get(&hash(signal)).copied().unwrap_or(0));
         }

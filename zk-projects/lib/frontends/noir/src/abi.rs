@@ -145,6 +145,7 @@ impl Abi {
             }
             declared = declared.saturating_add(declaration.kind.size());
         }
+
         let actual = [
             (Role::Public, &main.public_parameters.0),
             (Role::Private, &main.private_parameters),
@@ -162,6 +163,7 @@ impl Abi {
                 return Ok(());
             }
         }
+
         Err(NoirError::Malformed(
             "`abi` does not match the parameters in `bytecode`".to_owned(),
         ))
@@ -207,6 +209,7 @@ impl Abi {
             let message = format!("the program has no parameter `{name}`: remove it");
             return Err(NoirError::Input(message));
         }
+
         let mut values = Vec::new();
         for (Declaration { name, kind, .. }, role) in self.declarations() {
             if role != Role::Returned || inputs.contains_key(name) {
@@ -229,6 +232,14 @@ fn parse(text: &[u8]) -> Result<Map<String, Value>, String> {
         let line = 1 + before.filter(|byte| **byte == b'\n').count();
         format!("line {line} is not valid TOML; write large numbers in quotes")
     })
+}
+
+/// The numbers that a numeric type can hold.
+struct Bounds {
+    least: BigInt,
+    greatest: BigInt,
+    /// The number that is added to a negative number to encode it.
+    modulus: BigInt,
 }
 
 impl Type {
@@ -301,45 +312,57 @@ impl Type {
         Ok(())
     }
 
-    /// Returns the least and the greatest number of a numeric type, and the modulus of its negative
-    /// numbers.
-    fn bounds(&self) -> Option<(BigInt, BigInt, BigInt)> {
+    /// Returns `None` if the type is not numeric.
+    fn bounds(&self) -> Option<Bounds> {
         let (sign, width) = match self {
             Self::Field => {
                 let r = BigInt::from(BigUint::from(Fr::MODULUS));
-                return Some((1 - &r, &r - 1, r));
+                return Some(Bounds {
+                    least: 1 - &r,
+                    greatest: &r - 1,
+                    modulus: r,
+                });
             }
             Self::Boolean => (Sign::Unsigned, 1),
             Self::Integer { sign, width } => (*sign, *width),
             _ => return None,
         };
+
         let count: BigInt = BigInt::from(1) << width;
         let least: BigInt = match sign {
             Sign::Signed => -&count / 2,
             Sign::Unsigned => BigInt::ZERO,
         };
-        Some((least.clone(), least + &count - 1, count))
+        Some(Bounds {
+            greatest: &least + &count - 1,
+            least,
+            modulus: count,
+        })
     }
 
     /// Parses a number in decimal or with `0x`. `acir` has a parser too, but it reduces large
     /// hexadecimal numbers without an error.
     fn number(&self, value: &Value) -> Option<Fr> {
-        let (least, greatest, modulus) = self.bounds()?;
+        let bounds = self.bounds()?;
         let text = match value {
             Value::Number(number) => number.to_string(),
             Value::String(text) if text.len() <= 100 => text.clone(),
             _ => return None,
         };
+
         let (sign, digits) = text.strip_prefix('-').map_or((1, &*text), |d| (-1, d));
         let (radix, digits) = digits.strip_prefix("0x").map_or((10, digits), |d| (16, d));
         if !digits.chars().all(|digit| digit.is_digit(radix)) {
             return None;
         }
+
         let number: BigInt = BigInt::parse_bytes(digits.as_bytes(), radix)? * sign;
-        if number < least || number > greatest {
+        if number < bounds.least || number > bounds.greatest {
             return None;
         }
-        ((number + &modulus) % modulus).to_biguint().map(Fr::from)
+        ((number + &bounds.modulus) % bounds.modulus)
+            .to_biguint()
+            .map(Fr::from)
     }
 
     fn expected(&self) -> String {
@@ -349,7 +372,10 @@ impl Type {
                     .to_owned()
             }
             (Self::Boolean, _) => "true or false".to_owned(),
-            (_, Some((least, greatest, _))) => format!("a whole number from {least} to {greatest}"),
+            (_, Some(bounds)) => format!(
+                "a whole number from {} to {}",
+                bounds.least, bounds.greatest
+            ),
             (Self::String { length }, _) => format!("a string of {length} bytes"),
             (Self::Struct { fields, .. }, _) => {
                 let names: Vec<_> = fields.iter().map(|field| &*field.name).collect();

@@ -27,6 +27,7 @@ impl Artifact {
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, NoirError> {
         let other = |reason: &str| NoirError::NotAnArtifact(reason.to_owned());
         let json: Value = serde_json::from_slice(bytes).map_err(|_| other("it is not JSON"))?;
+
         // The version comes first: other versions have other formats, and would only be reported as
         // damaged.
         let version = json["noir_version"].as_str();
@@ -35,14 +36,17 @@ impl Artifact {
         if !is_supported(&version) {
             return Err(NoirError::Version(version));
         }
+
         let bytecode = json["bytecode"].as_str();
         let bytecode = bytecode.ok_or_else(|| other("it has no `bytecode`"))?;
         let program = decode(bytecode)
             .ok_or_else(|| NoirError::Malformed("cannot decode `bytecode`".to_owned()))?;
+
         let abi = Abi::deserialize(&json["abi"])
             .map_err(|error| NoirError::Malformed(format!("`abi`: {error}")))?;
         let main = program.functions.first();
         abi.check(main.ok_or_else(|| NoirError::Malformed("no function `main`".to_owned()))?)?;
+
         Ok(Self {
             version,
             abi,

@@ -14,7 +14,7 @@ use crate::abi::Role;
 use crate::artifact::Artifact;
 use crate::noir_program::{Execution, NoirProgram, witnesses};
 use crate::search::{SearchEnd, SecondAnswer, search};
-use crate::source::Place;
+use crate::source::OpcodeId;
 use crate::translate::translate;
 
 /// A call of an unconstrained function.
@@ -79,6 +79,7 @@ impl NoirProgram {
         let r1cs = &mut translation.r1cs;
         r1cs.public_outputs = witnesses(&self.elements, &[Role::Returned]).len() as u32;
         r1cs.public_inputs -= r1cs.public_outputs;
+
         let wires = execution.map(|_| &translation.wires[..]);
         let report = circuit_audit::audit(r1cs, &AuditOptions::default(), wires);
         let report = report.expect("the execution satisfies the constraints");
@@ -90,15 +91,21 @@ impl NoirProgram {
                 (BTreeSet::from_iter(wires), true)
             }
         };
+
         let mut open_hints = Vec::new();
         for (place, wires) in &translation.hints {
-            let is_open = wires.iter().any(|wire| open.contains(wire));
-            let hint = is_open.then(|| self.hint(*place));
-            open_hints.extend(hint.filter(|hint| !open_hints.contains(hint)));
+            if wires.iter().any(|wire| open.contains(wire)) {
+                let hint = self.hint(*place);
+                if !open_hints.contains(&hint) {
+                    open_hints.push(hint);
+                }
+            }
         }
+
         let rows = [&r1cs.a, &r1cs.b, &r1cs.c].map(|matrix| matrix.rows().flatten());
         let used: BTreeSet<u32> = rows.into_iter().flatten().map(|term| term.wire).collect();
-        let (mut open_results, mut unused_inputs) = (Vec::new(), Vec::new());
+        let mut open_results = Vec::new();
+        let mut unused_inputs = Vec::new();
         let order = witnesses(
             &self.elements,
             &[Role::Returned, Role::Public, Role::Private],
@@ -131,7 +138,7 @@ impl NoirProgram {
         }
     }
 
-    pub(crate) fn hint(&self, place: Place) -> Hint {
+    pub(crate) fn hint(&self, place: OpcodeId) -> Hint {
         let Opcode::BrilligCall { id, .. } = self.opcode(place) else {
             unreachable!("the translation lists only calls as hints");
         };

@@ -76,6 +76,7 @@ pub(crate) fn without_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
             }
         }));
     });
+
     let outer = IS_GUARDED.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(work));
     IS_GUARDED.set(outer);

@@ -12,7 +12,7 @@ use bn254_blackbox_solver::Bn254BlackBoxSolver;
 
 use crate::artifact::is_small_gzip;
 use crate::error::{NoirError, without_panic};
-use crate::source::Place;
+use crate::source::OpcodeId;
 use crate::{Opcode, Program, Values};
 
 type Vm<'a> = ACVM<'a, FieldElement, Bn254BlackBoxSolver>;
@@ -33,12 +33,12 @@ pub(crate) enum Stop {
     /// An equation of `main` does not hold. The number is the value of its polynomial.
     Equation(Failure, FieldElement),
     /// The program asks the oracle with this name.
-    Oracle(Place, String),
+    Oracle(OpcodeId, String),
     OutOfSteps,
 }
 
 pub(crate) struct Failure {
-    pub(crate) place: Place,
+    pub(crate) place: OpcodeId,
     /// The key of the assertion's message in the ABI.
     pub(crate) selector: Option<u64>,
     pub(crate) is_out_of_bounds: bool,
@@ -64,7 +64,8 @@ impl Machine<'_> {
     ) -> Result<Run, Stop> {
         let program = self.program;
         let function = &program.functions[index];
-        let (opcodes, hints) = (&function.opcodes, &program.unconstrained_functions);
+        let opcodes = &function.opcodes;
+        let hints = &program.unconstrained_functions;
         let mut vm = Vm::new(
             &Bn254BlackBoxSolver,
             opcodes,
@@ -72,14 +73,16 @@ impl Machine<'_> {
             hints,
             &function.assert_messages,
         );
+
         let mut calls = Vec::new();
         self.spend(function.private_parameters.len() as u64)?;
         while let Some(opcode) = opcodes.get(vm.instruction_pointer()) {
-            let place = Place {
+            let place = OpcodeId {
                 function: index,
                 opcode: vm.instruction_pointer(),
             };
             self.spend(steps(opcode))?;
+
             let status = without_panic(|| self.step(&mut vm, place));
             match status.ok_or_else(|| Stop::Failure(failure(place, None)))?? {
                 ACVMStatus::InProgress | ACVMStatus::Solved => {}
@@ -101,18 +104,20 @@ impl Machine<'_> {
                     calls.push(run);
                 }
             }
+
             if let Some((_, changes)) = forgery.filter(|(after, _)| *after == place.opcode) {
                 for (witness, value) in changes {
                     vm.overwrite_witness(*witness, *value);
                 }
             }
         }
+
         let values = vm.finalize();
         Ok(Run { values, calls })
     }
 
     /// Executes one opcode. Discards the output of `print`, which can contain secrets.
-    fn step(&mut self, vm: &mut Vm<'_>, place: Place) -> Result<ACVMStatus<FieldElement>, Stop> {
+    fn step(&mut self, vm: &mut Vm<'_>, place: OpcodeId) -> Result<ACVMStatus<FieldElement>, Stop> {
         let mut solver = match vm.step_into_brillig() {
             StepResult::Status(status) => return Ok(status),
             StepResult::IntoBrillig(solver) => solver,
@@ -157,7 +162,7 @@ fn steps(opcode: &Opcode) -> u64 {
 }
 
 /// Describes an error of the VM without the values that it contains.
-fn failure(place: Place, error: Option<&OpcodeResolutionError<FieldElement>>) -> Failure {
+fn failure(place: OpcodeId, error: Option<&OpcodeResolutionError<FieldElement>>) -> Failure {
     use OpcodeResolutionError::{BrilligFunctionFailed, IndexOutOfBounds, UnsatisfiedConstrain};
     let payload = match error {
         Some(UnsatisfiedConstrain { payload, .. } | BrilligFunctionFailed { payload, .. }) => {
@@ -165,6 +170,7 @@ fn failure(place: Place, error: Option<&OpcodeResolutionError<FieldElement>>) ->
         }
         _ => None,
     };
+
     Failure {
         place,
         selector: match payload {
@@ -188,12 +194,15 @@ impl Run {
     /// constraints.
     pub(crate) fn read(program: &Program, bytes: &[u8]) -> Result<Self, NoirError> {
         let error = |reason: &str| NoirError::WitnessFile(reason.to_owned());
-        let stack =
-            is_small_gzip(bytes).then(|| without_panic(|| WitnessStack::deserialize(bytes).ok()));
-        let mut stack = stack
-            .flatten()
-            .flatten()
-            .ok_or_else(|| error("cannot decode it"))?;
+        let decoded = if is_small_gzip(bytes) {
+            without_panic(|| WitnessStack::deserialize(bytes))
+        } else {
+            None
+        };
+        let Some(Ok(mut stack)) = decoded else {
+            return Err(error("cannot decode it"));
+        };
+
         let run = Self::pop(program, 0, &mut stack).filter(|_| stack.length() == 0);
         run.ok_or_else(|| error("its functions or parameters differ"))
     }
@@ -209,12 +218,14 @@ impl Run {
             .pop()
             .filter(|item| item.index as usize == index)?
             .witness;
+
         let function = program.functions.get(index)?;
         let mut interface = function.circuit_arguments();
         interface.extend(&function.return_values.0);
         if !interface.iter().all(|witness| values.contains_key(witness)) {
             return None;
         }
+
         let mut calls = Vec::new();
         for opcode in function.opcodes.iter().rev() {
             if let Opcode::Call { id, .. } = opcode {

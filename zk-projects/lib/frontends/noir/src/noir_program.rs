@@ -16,7 +16,7 @@ use crate::abi::{Element, Parameter, Role};
 use crate::artifact::Artifact;
 use crate::error::NoirError;
 use crate::machine::{Failure, Machine, Run, Stop};
-use crate::source::Place;
+use crate::source::OpcodeId;
 use crate::translate::translate;
 
 /// The first bytes of a witness file, which is compressed with gzip. No TOML or JSON document
@@ -33,9 +33,9 @@ pub struct NoirProgram {
     circuit: Circuit,
     /// The opcodes in the order of their constraints, each with the number of constraints up to
     /// its end.
-    origins: Vec<(Place, usize)>,
+    origins: Vec<(OpcodeId, usize)>,
     /// The calls of unconstrained functions.
-    pub(crate) hints: Vec<Place>,
+    pub(crate) hints: Vec<OpcodeId>,
 }
 
 /// A run of a program that satisfies its constraints. It contains the private inputs.
@@ -84,6 +84,7 @@ impl NoirProgram {
         let elements = artifact.abi.elements();
         let public = witnesses(&elements, &[Role::Public, Role::Returned]);
         let translation = translate(&artifact.program, &artifact.sources, &public, None)?;
+
         let input = |witness: &Witness| ManifestInput {
             name: elements[witness.as_usize()].name.clone(),
             // The constraints enforce the ranges of integers.
@@ -134,7 +135,7 @@ impl NoirProgram {
         self.costs(|place| self.artifact.sources.line(place))
     }
 
-    fn costs(&self, group: impl Fn(Place) -> Option<String>) -> Vec<Cost> {
+    fn costs(&self, group: impl Fn(OpcodeId) -> Option<String>) -> Vec<Cost> {
         let mut groups: BTreeMap<String, (usize, usize)> = BTreeMap::new();
         let mut start = 0;
         for (place, end) in &self.origins {
@@ -145,6 +146,7 @@ impl NoirProgram {
             }
             start = *end;
         }
+
         let cost = |(name, (opcodes, constraints))| Cost {
             name,
             opcodes,
@@ -167,6 +169,7 @@ impl NoirProgram {
         if inputs.starts_with(GZIP) {
             return self.read_witness(inputs);
         }
+
         let values = self.artifact.abi.encode(inputs)?;
         let values = values.into_iter().map(FieldElement::from_repr);
         let given = self.elements.iter().zip(values);
@@ -176,12 +179,15 @@ impl NoirProgram {
             .iter()
             .map(|(e, value)| (e.witness, *value))
             .collect();
+
         let mut machine = Machine {
             program: &self.artifact.program,
             steps: u64::MAX,
         };
         let run = machine.run(0, inputs.into(), None);
         let run = run.map_err(|stop| self.explain(stop))?;
+
+        // The inputs may state the returned value too.
         let differs = |(e, value): &&(&Element, _)| run.values.get(&e.witness) != Some(value);
         if let Some((Element { name, .. }, _)) = expected.iter().find(differs) {
             let message =
@@ -204,6 +210,7 @@ impl NoirProgram {
             program, sources, ..
         } = &self.artifact;
         let wires = Zeroizing::new(translate(program, sources, &public, Some(&run))?.wires);
+
         if let Some(constraint) = self.circuit().r1cs.first_unsatisfied(&wires) {
             let origins = &self.origins;
             let (place, _) = origins[origins.partition_point(|(_, end)| *end <= constraint)];
@@ -215,6 +222,7 @@ impl NoirProgram {
                 ),
             });
         }
+
         Ok(Execution {
             run,
             wires,
@@ -222,7 +230,7 @@ impl NoirProgram {
         })
     }
 
-    pub(crate) fn opcode(&self, place: Place) -> &Opcode {
+    pub(crate) fn opcode(&self, place: OpcodeId) -> &Opcode {
         &self.artifact.program.functions[place.function].opcodes[place.opcode]
     }
 

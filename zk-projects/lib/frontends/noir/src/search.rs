@@ -18,7 +18,7 @@ use crate::abi::Role;
 use crate::audit::Hint;
 use crate::machine::{Change, Machine, Run, Stop};
 use crate::noir_program::{Execution, NoirProgram, witnesses};
-use crate::source::Place;
+use crate::source::OpcodeId;
 use crate::translate::hint_witnesses;
 
 /// Maximum work of a search, in the steps of [`Machine`]. It takes a few seconds.
@@ -65,6 +65,7 @@ pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAns
     let hints = noir.hints.iter().copied();
     let mut places: Vec<_> = hints.filter(|place| place.function == 0).collect();
     places.sort_by_cached_key(|place| noir.hint(*place).built_in);
+
     let mut search = Search {
         noir,
         machine: Machine {
@@ -77,6 +78,7 @@ pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAns
         results: Vec::new(),
     };
     search.inputs.sort_unstable();
+
     for place in places {
         match search.forge(place) {
             Ok(None) => {}
@@ -88,7 +90,15 @@ pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAns
     Err(SearchEnd::NoneFound)
 }
 
-type Outcome = Result<Option<SecondAnswer>, SearchEnd>;
+/// A second answer, `None` to continue the search, or the reason why it must stop.
+type SearchResult = Result<Option<SecondAnswer>, SearchEnd>;
+
+/// The source of the results of the current call.
+#[derive(Clone, Copy)]
+enum HintResults {
+    Honest,
+    Forged,
+}
 
 struct Search<'a> {
     noir: &'a NoirProgram,
@@ -102,21 +112,24 @@ struct Search<'a> {
 }
 
 /// The end of a run.
-enum End {
+enum RunEnd {
     Solved(Run),
     /// The equation at this place has this residue.
-    Equation(Place, FieldElement),
+    Equation(OpcodeId, FieldElement),
     Failed,
 }
 
 impl Search<'_> {
-    fn forge(&mut self, place: Place) -> Outcome {
+    /// Tries nearby values for each result of a call.
+    fn forge(&mut self, place: OpcodeId) -> SearchResult {
         let Opcode::BrilligCall { outputs, .. } = self.noir.opcode(place) else {
             return Ok(None);
         };
         self.call = place.opcode;
         self.results = hint_witnesses(outputs).take(MAX_RESULTS).collect();
-        let (zero, one) = (FieldElement::zero(), FieldElement::one());
+
+        let zero = FieldElement::zero();
+        let one = FieldElement::one();
         for witness in self.results.clone() {
             let old = self.value(witness, &[]);
             let mut tried = vec![old];
@@ -134,15 +147,16 @@ impl Search<'_> {
 
     /// Runs the program with the changes, and tries to repair a failed equation: once with a
     /// result, and once with an input.
-    fn explore(&mut self, changes: &[Change]) -> Outcome {
-        let (place, residue) = match self.run(changes, true)? {
-            End::Solved(run) => return self.judge(changes, run),
-            End::Equation(place, residue) => (place, residue),
-            End::Failed => return Ok(None),
+    fn explore(&mut self, changes: &[Change]) -> SearchResult {
+        let (place, residue) = match self.run(changes, HintResults::Forged)? {
+            RunEnd::Solved(run) => return self.judge(changes, run),
+            RunEnd::Equation(place, residue) => (place, residue),
+            RunEnd::Failed => return Ok(None),
         };
         if changes.iter().any(|(witness, _)| self.is_input(*witness)) {
             return Ok(None);
         }
+
         let mut candidates = match changes {
             [(first, _)] => self
                 .results
@@ -157,18 +171,19 @@ impl Search<'_> {
             let factors = equation.mul_terms.iter().flat_map(|(_, a, b)| [*a, *b]);
             candidates.extend(linear.chain(factors).filter(|w| self.is_input(*w)));
         }
+
         for witness in candidates {
             let old = self.value(witness, changes);
             let with = |value| [changes, &[(witness, value)]].concat();
             // One of the two directions can leave the range of the witness.
             for step in [FieldElement::one(), -FieldElement::one()] {
-                let new = match self.run(&with(old + step), true)? {
-                    End::Equation(same, moved) if same == place && moved == residue => break,
-                    End::Equation(same, moved) if same == place => {
+                let new = match self.run(&with(old + step), HintResults::Forged)? {
+                    RunEnd::Equation(same, moved) if same == place && moved == residue => break,
+                    RunEnd::Equation(same, moved) if same == place => {
                         old - step * residue / (moved - residue)
                     }
-                    End::Equation(..) | End::Solved(_) => old + step,
-                    End::Failed => continue,
+                    RunEnd::Equation(..) | RunEnd::Solved(_) => old + step,
+                    RunEnd::Failed => continue,
                 };
                 if let Some(answer) = self.explore(&with(new))? {
                     return Ok(Some(answer));
@@ -180,27 +195,29 @@ impl Search<'_> {
 
     /// Compares a forged run with the honest run for the same inputs. A forged hint that changes no
     /// public input is harmless.
-    fn judge(&mut self, changes: &[Change], forged: Run) -> Outcome {
+    fn judge(&mut self, changes: &[Change], forged: Run) -> SearchResult {
         let public = witnesses(&self.noir.elements, &[Role::Public, Role::Returned]);
         let public = |run: &Run| -> Vec<Fr> {
             let values = public.iter().filter_map(|witness| run.values.get(witness));
             values.map(|value| value.into_repr()).collect()
         };
-        let honest = match self.run(changes, false)? {
-            End::Solved(run) if public(&run) == public(&forged) => return Ok(None),
-            End::Solved(run) => Some(public(&run)),
-            End::Equation(..) | End::Failed => None,
+        let honest = match self.run(changes, HintResults::Honest)? {
+            RunEnd::Solved(run) if public(&run) == public(&forged) => return Ok(None),
+            RunEnd::Solved(run) => Some(public(&run)),
+            RunEnd::Equation(..) | RunEnd::Failed => None,
         };
+
         let Ok(forged) = self.noir.complete(forged) else {
             return Ok(None);
         };
+
         let (inputs, results): (Vec<Change>, _) =
             changes.iter().partition(|(w, _)| self.is_input(*w));
         let name = |(witness, _): &Change| self.noir.elements[witness.as_usize()].name.clone();
         let pair =
             |(witness, new): &Change| (self.value(*witness, &[]).into_repr(), new.into_repr());
         Ok(Some(SecondAnswer {
-            hint: self.noir.hint(Place {
+            hint: self.noir.hint(OpcodeId {
                 function: 0,
                 opcode: self.call,
             }),
@@ -211,17 +228,20 @@ impl Search<'_> {
         }))
     }
 
-    /// Runs the program with the changed inputs. If `is_forged`, also replaces the results of the
-    /// current call.
-    fn run(&mut self, changes: &[Change], is_forged: bool) -> Result<End, SearchEnd> {
+    /// Runs the program with the changed inputs.
+    fn run(&mut self, changes: &[Change], hint: HintResults) -> Result<RunEnd, SearchEnd> {
         let with_value = |witness: &Witness| (*witness, self.value(*witness, changes));
         let inputs: BTreeMap<_, _> = self.inputs.iter().map(with_value).collect();
         let results: Vec<_> = self.results.iter().map(with_value).collect();
-        let forgery = is_forged.then_some((self.call, &results[..]));
+        let forgery = match hint {
+            HintResults::Honest => None,
+            HintResults::Forged => Some((self.call, &results[..])),
+        };
+
         match self.machine.run(0, inputs.into(), forgery) {
-            Ok(run) => Ok(End::Solved(run)),
-            Err(Stop::Equation(failure, residue)) => Ok(End::Equation(failure.place, residue)),
-            Err(Stop::Failure(_)) => Ok(End::Failed),
+            Ok(run) => Ok(RunEnd::Solved(run)),
+            Err(Stop::Equation(failure, residue)) => Ok(RunEnd::Equation(failure.place, residue)),
+            Err(Stop::Failure(_)) => Ok(RunEnd::Failed),
             Err(Stop::Oracle(..) | Stop::OutOfSteps) => Err(SearchEnd::Stopped),
         }
     }

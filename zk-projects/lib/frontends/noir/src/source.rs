@@ -15,7 +15,7 @@ const LIBRARY: &str = "std/";
 
 /// The position of an opcode in a program. Function 0 is `main`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct OpcodeId {
     pub(crate) function: usize,
     pub(crate) opcode: usize,
 }
@@ -71,6 +71,7 @@ impl Sources {
         let compressed = STANDARD.decode(artifact["debug_symbols"].as_str()?).ok()?;
         let json = flate2::read::DeflateDecoder::new(&compressed[..]).take(MAX_INFLATED);
         let mut sources: Self = serde_json::from_reader(BufReader::new(json)).ok()?;
+
         for (id, file) in artifact["file_map"].as_object()? {
             let path = file["path"].as_str()?.to_owned();
             let breaks = file["source"].as_str()?.match_indices('\n');
@@ -84,11 +85,12 @@ impl Sources {
 
     /// Returns the source line of an opcode, such as `src/main.nr:7`. For code of Noir's standard
     /// library, returns the line that calls it.
-    pub(crate) fn line(&self, place: Place) -> Option<String> {
+    pub(crate) fn line(&self, place: OpcodeId) -> Option<String> {
         let symbols = self.functions.get(place.function)?;
         let frames = &symbols.location_tree.locations;
         let innermost = frames.get(*symbols.acir_locations.get(&place.opcode)?);
         let stack = std::iter::successors(innermost, |frame| frames.get(frame.parent?));
+
         // The root of the tree is not a call. `take` ends a cycle in damaged symbols.
         let mut calls = stack
             .take(frames.len())
@@ -101,7 +103,7 @@ impl Sources {
     }
 
     /// Returns whether an opcode comes from Noir's standard library.
-    pub(crate) fn is_in_library(&self, place: Place) -> bool {
+    pub(crate) fn is_in_library(&self, place: OpcodeId) -> bool {
         let path = || {
             let symbols = self.functions.get(place.function)?;
             let frame = *symbols.acir_locations.get(&place.opcode)?;
@@ -112,7 +114,7 @@ impl Sources {
     }
 
     /// Returns the source line of an opcode, or its number if the line is unknown.
-    pub(crate) fn location(&self, place: Place) -> String {
+    pub(crate) fn location(&self, place: OpcodeId) -> String {
         self.line(place).unwrap_or_else(|| match place.function {
             0 => format!("opcode {} of main", place.opcode),
             function => format!("opcode {} of function {function}", place.opcode),

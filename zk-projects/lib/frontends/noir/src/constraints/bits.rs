@@ -29,6 +29,7 @@ pub(crate) fn decompose(builder: &mut Builder, sum: &Sum, count: usize) -> Bits 
         builder.enforce_zero(sum);
         return Vec::new();
     };
+
     let value = builder.value(sum).into_bigint();
     let mut bits: Bits = (0..top)
         .map(|i| match sum.as_constant() {
@@ -36,10 +37,11 @@ pub(crate) fn decompose(builder: &mut Builder, sum: &Sum, count: usize) -> Bits 
             None => builder.wire(Fr::from(value.get_bit(i))),
         })
         .collect();
+
     // The highest bit is the rest of the sum. This saves the constraint that would compare the sum
     // with its bits.
     let half = Fr::from(Fr::MODULUS_MINUS_ONE_DIV_TWO) + Fr::one();
-    bits.push(&(sum - &pack(&bits)) * half.pow([top as u64]));
+    bits.push((sum - pack(&bits)) * half.pow([top as u64]));
     bits.iter().for_each(|bit| builder.enforce_bit(bit));
     bits
 }
@@ -144,17 +146,20 @@ impl Ternary {
     /// Applies the function to each position of three words.
     pub(crate) fn apply(&self, builder: &mut Builder, a: &[Sum], b: &[Sum], c: &[Sum]) -> Bits {
         let [left, right, product] = [self.left, self.right, self.product].map(|k| k.map(Fr::from));
-        let (scale, three) = (Fr::from(self.scale), Sum::constant(3));
+        let scale = Fr::from(self.scale);
+        let three = Sum::constant(3);
+
         let result = |((a, b), c)| {
             let bits: [&Sum; 3] = [a, b, c];
             if bits.iter().any(|bit| bit.as_constant().is_some()) {
                 return (self.gates)(builder, bits);
             }
+
             let values = bits.map(|bit| builder.value(bit).is_one());
             let x = builder.wire(Fr::from((self.value)(values)));
             let dot = |weights: [Fr; 3]| Sum::weighted(weights.into_iter().zip(bits));
-            let first = &dot(left) + &(&x * scale);
-            builder.enforce(&first, &(&dot(right) - &three), &dot(product));
+            let first = dot(left) + &x * scale;
+            builder.enforce(&first, &(dot(right) - &three), &dot(product));
             x
         };
         a.iter().zip(b).zip(c).map(result).collect()

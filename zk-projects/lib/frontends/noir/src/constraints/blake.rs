@@ -37,14 +37,17 @@ const ROOT: u32 = 8;
 pub(crate) fn blake2s(builder: &mut Builder, bytes: &[Bits]) -> Vec<Bits> {
     let iv = gadgets::sha256::initial_state();
     let mut first = iv.clone();
+    // The parameter block: 32 bytes of output, no key, a fanout and a depth of 1.
     first[0] ^= 0x0101_0020;
     let mut state = words(&first);
+
     let mut length = 0;
     for (block, is_last) in blocks(bytes) {
         length += block.len() as u32;
         let mut lower = iv.clone();
         lower[4] ^= length;
         lower[6] ^= if is_last { u32::MAX } else { 0 };
+
         let mut v = [state.clone(), words(&lower)].concat();
         let message = message(block);
         for order in SIGMA {
@@ -73,6 +76,7 @@ fn subtree(builder: &mut Builder, bytes: &[Bits], chunk: u32, root: u32) -> Vec<
         let block = to_bytes(&[left, right].concat());
         return compress3(builder, state, &block, 0, PARENT | root);
     }
+
     let mut start = CHUNK_START;
     for (block, is_last) in blocks(bytes) {
         let end = if is_last { CHUNK_END | root } else { 0 };
@@ -92,6 +96,7 @@ fn compress3(
     let mut v = state;
     v.extend(words(&gadgets::sha256::initial_state()[..4]));
     v.extend(words(&[chunk, 0, block.len() as u32, flags]));
+
     let message = message(block);
     let mut order = SIGMA[0];
     for _ in 0..7 {

@@ -52,14 +52,15 @@ pub(crate) fn enforce_valid(builder: &mut Builder, point: &Point) {
 /// Returns `a + b`, if the line through the points has the slope `rise / run` and `run` is not 0.
 fn along_line(builder: &mut Builder, a: &Point, b: &Point, rise: &Sum, run: &Sum) -> Point {
     let slope = builder.divide(rise, run);
-    let x = builder.multiply_add(&slope, &slope, &(&(&a.x + &b.x) * -Fr::one()));
+    let x = builder.multiply_add(&slope, &slope, &-(&a.x + &b.x));
     let y = builder.multiply_add(&slope, &(&a.x - &x), &(&a.y * -Fr::one()));
     Point { x, y }
 }
 
 /// Returns the sum of any two points, including equal points, opposite points and infinity.
 pub(crate) fn add(builder: &mut Builder, a: &Point, b: &Point) -> Point {
-    let (a_is_infinity, b_is_infinity) = (builder.is_zero(&a.y), builder.is_zero(&b.y));
+    let a_is_infinity = builder.is_zero(&a.y);
+    let b_is_infinity = builder.is_zero(&b.y);
     let same_x = builder.is_zero(&(&b.x - &a.x));
     let tangent_rise = builder.multiply(&(&a.x * Fr::from(3)), &a.x);
     // If both points are infinity, this is 1 instead of 0, so that the slope is determined.
@@ -96,15 +97,16 @@ pub(crate) fn multiply(builder: &mut Builder, point: &Point, bits: &[Sum]) -> Po
     let is_infinity = builder.is_zero(&point.y);
     let (x, y) = ark_grumpkin::Affine::generator().xy().unwrap_or_default();
     let base = Point {
-        x: &point.x + &(&is_infinity * x),
-        y: &point.y + &(&is_infinity * y),
+        x: &point.x + &is_infinity * x,
+        y: &point.y + &is_infinity * y,
     };
+
     let mut power = base.clone();
     let mut total: Option<Point> = None;
     for bit in &bits[1..] {
         let term = Point {
             x: power.x.clone(),
-            y: builder.multiply(&(bit - &bit.complement()), &power.y),
+            y: builder.multiply(&(bit - bit.complement()), &power.y),
         };
         total = Some(match total {
             None => term,
@@ -116,13 +118,16 @@ pub(crate) fn multiply(builder: &mut Builder, point: &Point, bits: &[Sum]) -> Po
                 &(&term.x - &sum.x),
             ),
         });
+
         let rise = builder.multiply(&(&power.x * Fr::from(3)), &power.x);
         power = along_line(builder, &power, &power, &rise, &(&power.y + &power.y));
     }
+
+    // The last two terms of the formula: 2^253, and -(1 - b(0)).
     let odd = add(builder, &total.unwrap_or_default(), &power);
     let negated = Point {
-        y: &base.y * -Fr::one(),
         x: base.x,
+        y: -base.y,
     };
     let correction = negated.only_if(builder, &bits[0].complement());
     add(builder, &odd, &correction).only_if(builder, &is_infinity.complement())

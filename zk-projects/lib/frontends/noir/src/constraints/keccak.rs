@@ -15,6 +15,8 @@ pub(crate) fn permute(builder: &mut Builder, mut lanes: Vec<Bits>) -> Vec<Bits> 
             let [a, b, c] = [0, 1, 2].map(|step| &moved[i / 5 * 5 + (i + step) % 5]);
             *lane = CHI.apply(builder, a, b, c);
         }
+
+        // The step iota adds the round constant.
         for position in (0..7).map(|j| (1 << j) - 1) {
             if register & 1 == 1 {
                 lanes[0][position] = lanes[0][position].complement();
@@ -31,6 +33,7 @@ fn theta(builder: &mut Builder, lanes: &[Bits]) -> Vec<Bits> {
         PARITY.apply(builder, &upper, &lanes[x + 15], &lanes[x + 20])
     };
     let columns: Vec<Bits> = (0..5).map(column).collect();
+
     let lane = |i: usize| {
         let right = rotate_right(&columns[(i + 1) % 5], 63);
         PARITY.apply(builder, &lanes[i], &columns[(i + 4) % 5], &right)
@@ -40,7 +43,8 @@ fn theta(builder: &mut Builder, lanes: &[Bits]) -> Vec<Bits> {
 
 fn rho_and_pi(lanes: &[Bits]) -> Vec<Bits> {
     let mut moved = lanes.to_vec();
-    let (mut x, mut y) = (1, 0);
+    let mut x = 1;
+    let mut y = 0;
     for t in 0..24 {
         let lane = rotate_right(&lanes[x + 5 * y], 64 - (t + 1) * (t + 2) / 2 % 64);
         (x, y) = (y, (2 * x + 3 * y) % 5);

@@ -24,6 +24,7 @@ pub(crate) fn read(builder: &mut Builder, cells: &[Sum], index: &[Sum]) -> Sum {
     let Some((top, rest)) = index.split_last() else {
         return cells.first().cloned().unwrap_or_default();
     };
+
     let (low, high) = cells.split_at(cells.len().min(1 << rest.len()));
     if high.is_empty() || *top == Sum::default() {
         return read(builder, low, rest);
@@ -31,7 +32,9 @@ pub(crate) fn read(builder: &mut Builder, cells: &[Sum], index: &[Sum]) -> Sum {
     if *top == Sum::constant(1) {
         return read(builder, high, rest);
     }
-    let (low, high) = (read(builder, low, rest), read(builder, high, rest));
+
+    let low = read(builder, low, rest);
+    let high = read(builder, high, rest);
     builder.select(top, &low, &high)
 }
 
@@ -49,6 +52,7 @@ fn write_if(builder: &mut Builder, cells: &mut [Sum], index: &[Sum], value: &Sum
         cells[0] = builder.select(is_chosen, &cells[0], value);
         return;
     };
+
     let (low, high) = cells.split_at_mut(cells.len().min(1 << rest.len()));
     let is_high = match high {
         [] => Sum::default(),

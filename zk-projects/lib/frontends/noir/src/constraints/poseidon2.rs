@@ -37,14 +37,16 @@ pub(crate) fn permute(builder: &mut Builder, state: &[Sum; 4]) -> [Sum; 4] {
     let external = |state: &[Sum; 4]| {
         EXTERNAL.map(|row| Sum::weighted(row.map(Fr::from).into_iter().zip(state)))
     };
+
     let mut state = external(state);
     for (round, constants) in CONSTANTS.iter().enumerate() {
         for (word, constant) in state.iter_mut().zip(constants) {
-            let x = &*word + &Sum::constant(*constant);
+            let x = &*word + Sum::constant(*constant);
             let square = builder.multiply(&x, &x);
             let fourth = builder.multiply(&square, &square);
             *word = builder.multiply(&fourth, &x);
         }
+
         state = if PARTIAL.contains(&round) {
             let total = Sum::total(&state);
             std::array::from_fn(|i| Sum::weighted([(DIAGONAL[i], &state[i]), (Fr::one(), &total)]))

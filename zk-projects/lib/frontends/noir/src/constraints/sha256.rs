@@ -14,6 +14,7 @@ pub(crate) fn compress(builder: &mut Builder, block: Vec<Bits>, state: &[Bits]) 
         let parts = [pack(&words[t - 16]), low, pack(&words[t - 7]), high];
         words.push(add32(builder, &parts));
     }
+
     let mut working: [Bits; 8] = std::array::from_fn(|i| state[i].clone());
     for (word, constant) in words.iter().zip(gadgets::sha256::round_constants()) {
         let [a, b, c, d, e, f, g, h] = working;
@@ -31,10 +32,12 @@ pub(crate) fn compress(builder: &mut Builder, block: Vec<Bits>, state: &[Bits]) 
             big_sigma(builder, &a, [2, 13, 22]),
             pack(&MAJORITY.apply(builder, &a, &b, &c)),
         ];
+
         let next_e = add32(builder, &[&t1[..], &[pack(&d)]].concat());
         let next_a = add32(builder, &[&t1[..], &t2].concat());
         working = [next_a, a, b, c, next_e, e, f, g];
     }
+
     let pairs = state.iter().zip(&working);
     let sums = pairs.map(|(old, new)| add32(builder, &[pack(old), pack(new)]));
     sums.collect()

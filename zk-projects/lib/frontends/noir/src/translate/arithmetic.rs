@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use acir::FieldElement;
 use acir::native_types::{Expression, Witness};
 use ark_bn254::Fr;
-use ark_ff::{Field, One, Zero};
+use ark_ff::{Field, Zero};
 
 use super::Frame;
 use crate::builder::Sum;
@@ -17,7 +17,7 @@ impl Frame<'_, '_> {
         // a*x + a*y = a * (x + y)
         let mut groups: BTreeMap<Witness, Sum> = BTreeMap::new();
         for (coefficient, first, second) in &expression.mul_terms {
-            let term = &self.sum(*second) * coefficient.into_repr();
+            let term = self.sum(*second) * coefficient.into_repr();
             let group = groups.entry(*first).or_default();
             *group = &*group + &term;
         }
@@ -41,19 +41,19 @@ impl Frame<'_, '_> {
         let defined = unused.next_back().copied().filter(|_| products.is_empty());
         let defined = defined.and_then(|witness| linear.remove_entry(&witness));
         for (witness, coefficient) in linear {
-            parts.push(&self.sum(witness) * coefficient);
+            parts.push(self.sum(witness) * coefficient);
         }
 
         let last = products.pop();
         for (first, second) in products {
             parts.push(self.builder().multiply(&first, &second));
         }
-        let rest = &Sum::total(&parts) * -Fr::one();
+        let rest = -Sum::total(&parts);
         match (last, defined) {
             (Some((first, second)), _) => self.builder().enforce(&first, &second, &rest),
             (None, Some((witness, coefficient))) => {
                 let inverse = coefficient.inverse().expect("zeros were removed");
-                self.assign(witness, &rest * inverse);
+                self.assign(witness, rest * inverse);
             }
             (None, None) => self.builder().enforce_zero(&rest),
         }

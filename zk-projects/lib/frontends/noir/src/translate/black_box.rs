@@ -105,6 +105,7 @@ impl Frame<'_, '_> {
             let advice = "split the operands into smaller integers";
             return Err(self.unsupported("AND or XOR of 254 bits", advice));
         }
+
         let operands = self.words(&operands, width);
         let result = operation(self.builder(), &operands[0], &operands[1]);
         self.assign_words(&[output], vec![result]);
@@ -112,10 +113,12 @@ impl Frame<'_, '_> {
     }
 
     fn poseidon2(&mut self, inputs: &[Input], outputs: &[Witness]) -> Result<(), NoirError> {
-        let (Ok(inputs), 4) = (<[Input; 4]>::try_from(inputs), outputs.len()) else {
+        let inputs = <[Input; 4]>::try_from(inputs).ok();
+        let Some(inputs) = inputs.filter(|_| outputs.len() == 4) else {
             let advice = "on BN254, its state must have four elements";
             return Err(self.unsupported("poseidon2_permutation", advice));
         };
+
         let state = inputs.map(|input| self.input(input));
         let state = poseidon2::permute(self.builder(), &state);
         for (output, word) in outputs.iter().zip(state) {
@@ -143,7 +146,7 @@ impl Frame<'_, '_> {
         &mut self,
         points: [[Input; 2]; 2],
         predicate: Input,
-        outputs: (Witness, Witness),
+        (x_output, y_output): (Witness, Witness),
     ) {
         let predicate = self.predicate(predicate);
         let [a, b] = points.map(|point| {
@@ -151,9 +154,10 @@ impl Frame<'_, '_> {
             curve::enforce_valid(self.builder(), &point);
             point
         });
+
         let sum = curve::add(self.builder(), &a, &b);
-        self.assign(outputs.0, sum.x);
-        self.assign(outputs.1, sum.y);
+        self.assign(x_output, sum.x);
+        self.assign(y_output, sum.y);
     }
 
     /// If the predicate is 0, each scalar is replaced by 0, and each point that could be invalid by
@@ -163,12 +167,13 @@ impl Frame<'_, '_> {
         points: &[Input],
         scalars: &[Input],
         predicate: Input,
-        outputs: (Witness, Witness),
+        (x_output, y_output): (Witness, Witness),
     ) -> Result<(), NoirError> {
         if points.len() != scalars.len() || !points.len().is_multiple_of(2) {
             return Err(self.malformed("has different numbers of points and scalars"));
         }
         self.reserve((points.len() / 2).saturating_mul(PRODUCT_COST))?;
+
         let predicate = self.predicate(predicate);
         let mut total: Option<Point> = None;
         for (point, scalar) in points.as_chunks().0.iter().zip(scalars.chunks(2)) {
@@ -177,21 +182,24 @@ impl Frame<'_, '_> {
                 point = point.only_if(self.builder(), &predicate);
                 curve::enforce_valid(self.builder(), &point);
             }
+
             let mut bits = Vec::new();
             for (half, width) in scalar.iter().zip(SCALAR_HALVES) {
                 let half = self.input(*half);
                 let half = self.builder().multiply(&predicate, &half);
                 bits.extend(self.bits(&half, width));
             }
+
             let product = curve::multiply(self.builder(), &point, &bits);
             total = Some(match total {
                 None => product,
                 Some(sum) => curve::add(self.builder(), &sum, &product),
             });
         }
+
         let total = total.unwrap_or_default();
-        self.assign(outputs.0, total.x);
-        self.assign(outputs.1, total.y);
+        self.assign(x_output, total.x);
+        self.assign(y_output, total.y);
         Ok(())
     }
 

@@ -22,7 +22,7 @@ use crate::constraints::bits::{self, Bits};
 use crate::constraints::memory;
 use crate::error::NoirError;
 use crate::machine::Run;
-use crate::source::{Place, Sources};
+use crate::source::{OpcodeId, Sources};
 use crate::{Function, Opcode, Program};
 
 /// Maximum number of constraints, of wires and of opcodes. A key of this size has about 10 GB.
@@ -40,9 +40,9 @@ pub(crate) struct Translation {
     pub(crate) wires: Vec<Fr>,
     /// The opcodes in the order of their constraints, each with the number of constraints up to
     /// its end.
-    pub(crate) origins: Vec<(Place, usize)>,
+    pub(crate) origins: Vec<(OpcodeId, usize)>,
     /// The calls of unconstrained functions, each with the wires that its results consist of.
-    pub(crate) hints: Vec<(Place, Vec<u32>)>,
+    pub(crate) hints: Vec<(OpcodeId, Vec<u32>)>,
     /// The definitions of the witnesses of `main`.
     #[cfg(test)]
     pub(crate) witnesses: HashMap<Witness, Sum>,
@@ -64,12 +64,15 @@ pub(crate) fn translate(
         origins: Vec::new(),
         hints: Vec::new(),
     };
+
+    // A witness gets its wire at its first use, so the parameters are used first.
     let mut main = Frame::new(&mut shared, 0, 0, run)?;
     let private = &main.function.private_parameters;
     for witness in public.iter().chain(private) {
         main.sum(*witness);
     }
     main.translate()?;
+
     #[cfg(test)]
     let witnesses = main.witnesses;
     Ok(Translation {
@@ -102,8 +105,8 @@ struct Shared<'a> {
     builder: Builder,
     /// The sums whose range is already enforced, with their bits.
     bits: HashMap<Sum, Bits>,
-    origins: Vec<(Place, usize)>,
-    hints: Vec<(Place, Vec<u32>)>,
+    origins: Vec<(OpcodeId, usize)>,
+    hints: Vec<(OpcodeId, Vec<u32>)>,
 }
 
 /// The state of one call of a function.
@@ -111,7 +114,7 @@ struct Frame<'a, 'b> {
     shared: &'b mut Shared<'a>,
     function: &'a Function,
     /// The current opcode.
-    place: Place,
+    place: OpcodeId,
     depth: usize,
     run: Option<&'a Run>,
     /// Number of calls that this function has made so far.
@@ -133,10 +136,11 @@ impl<'a, 'b> Frame<'a, 'b> {
         let function = function.filter(|_| depth <= MAX_DEPTH).ok_or_else(|| {
             NoirError::Malformed(format!("function {index} is missing or calls itself"))
         })?;
+
         Ok(Self {
             shared,
             function,
-            place: Place {
+            place: OpcodeId {
                 function: index,
                 opcode: 0,
             },
@@ -157,6 +161,8 @@ impl<'a, 'b> Frame<'a, 'b> {
             self.shared.origins.push((self.place, constraints));
             self.reserve(0)?;
         }
+
+        // The results of a hint have wires only after later opcodes have used them.
         for (index, opcode) in self.function.opcodes.iter().enumerate() {
             if let Opcode::BrilligCall { outputs, .. } = opcode {
                 self.place.opcode = index;
@@ -201,11 +207,13 @@ impl<'a, 'b> Frame<'a, 'b> {
     fn access(&mut self, block: BlockId, access: &MemOp) -> Result<(), NoirError> {
         let cells = self.blocks.remove(&block);
         let mut cells = cells.ok_or_else(|| self.malformed("uses an array that does not exist"))?;
+
         let position = self.sum(access.index);
         let index = self.bits(&position, memory::index_width(cells.len()));
         if self.in_bounds.insert((position, cells.len())) {
             memory::enforce_in_bounds(self.builder(), &index, cells.len());
         }
+
         match access.operation {
             MemOpKind::Read => {
                 let value = memory::read(self.builder(), &cells, &index);
@@ -232,6 +240,7 @@ impl<'a, 'b> Frame<'a, 'b> {
             let advice = "remove `#[fold]` from the function that this line calls";
             return Err(self.unsupported("#[fold] under a condition", advice));
         }
+
         let arguments = inputs.iter().map(|witness| self.sum(*witness));
         let arguments = (0..).map(Witness).zip(arguments).collect();
         let run = self.run.and_then(|run| run.calls.get(self.calls));
@@ -239,6 +248,7 @@ impl<'a, 'b> Frame<'a, 'b> {
         let mut callee = Frame::new(self.shared, function, self.depth + 1, run)?;
         callee.witnesses = arguments;
         callee.translate()?;
+
         let returned = callee.function.return_values.0.iter();
         let results: Vec<Sum> = returned.map(|witness| callee.sum(*witness)).collect();
         if results.len() != outputs.len() {
@@ -268,7 +278,7 @@ impl<'a, 'b> Frame<'a, 'b> {
     /// by a constraint otherwise.
     fn assign(&mut self, witness: Witness, sum: Sum) {
         if self.witnesses.contains_key(&witness) || sum.wires().len() > MAX_TERMS {
-            let difference = &self.sum(witness) - &sum;
+            let difference = self.sum(witness) - sum;
             self.builder().enforce_zero(&difference);
         } else {
             self.witnesses.insert(witness, sum);
@@ -284,6 +294,7 @@ impl<'a, 'b> Frame<'a, 'b> {
             // A sum of bits is 0 only if each bit is 0.
             builder.enforce_zero(&Sum::total(&known.split_off(count)));
         }
+
         let mut bits = known.clone();
         bits.resize(count, Sum::default());
         bits
