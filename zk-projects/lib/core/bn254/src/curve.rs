@@ -133,6 +133,7 @@ impl Point for Affine<ark_bn254::g2::Config> {
         if bytes.iter().all(|byte| *byte == 0) {
             return Ok(Self::zero());
         }
+
         let coordinate = |at: usize| {
             let c0 = read_fq(&bytes[at..at + NUMBER_BYTES])?;
             let c1 = read_fq(&bytes[at + NUMBER_BYTES..at + 2 * NUMBER_BYTES])?;

@@ -59,7 +59,8 @@ impl Arithmetic for Fq2 {
 
     /// Karatsuba's method: three products instead of four.
     fn times(&self, other: &Self) -> Self {
-        let (low, high) = (self.c0.times(&other.c0), self.c1.times(&other.c1));
+        let low = self.c0.times(&other.c0);
+        let high = self.c1.times(&other.c1);
         let all = self.c0.plus(&self.c1).times(&other.c0.plus(&other.c1));
         Self::new(low.minus(&high), all.minus(&low).minus(&high))
     }

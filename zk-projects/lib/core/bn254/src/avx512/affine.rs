@@ -43,6 +43,7 @@ impl<K: Packed> AffineX8<K> {
                 finite.map_or(AdditiveGroup::ZERO, |point| choose(point))
             })
         };
+
         // arkworks stores the number 256 as 256 * 2^256 = 2^264. A product in the lanes is divided
         // by 2^260, so a product with this number multiplies by 2^4 = 16.
         let scale = K::Lanes::splat(<K::Lanes as Lanes>::Number::from(256_u64));
@@ -61,7 +62,8 @@ impl<K: Packed> AffineX8<K> {
         let x = self.x.mul(scale).reduce().to_array();
         let y = self.y.mul(scale).reduce().to_array();
         std::array::from_fn(|lane| {
-            let (x, y) = (x[lane], y[lane]);
+            let x = x[lane];
+            let y = y[lane];
             if x.is_zero() && y.is_zero() {
                 return Affine::identity();
             }
@@ -98,7 +100,7 @@ impl<K: Packed> AffineX8<K> {
     /// by 16).
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
-    pub(crate) unsafe fn stretched(self, number: K::Lanes) -> Self {
+    pub(crate) unsafe fn with_scaled_x(self, number: K::Lanes) -> Self {
         Self {
             x: self.x.mul(number).reduce(),
             y: self.y,
@@ -146,11 +148,13 @@ impl<K: Packed> AffineX8<K> {
         special: __mmask8,
     ) -> Self {
         let rise = other.y.minus(self.y, Above::One);
-        let sums = self.third(rise.mul(one_over_denominator), other.x);
+        let sums = self.sum_from_slope(rise.mul(one_over_denominator), other.x);
         if special == 0 {
             return sums;
         }
-        let (left, right) = (self.is_infinity(), other.is_infinity());
+
+        let left = self.is_infinity();
+        let right = other.is_infinity();
         let sums = sums.replaced(right, self).replaced(left, other);
         match special & !(left | right) {
             0 => sums,
@@ -178,14 +182,14 @@ impl<K: Packed> AffineX8<K> {
     unsafe fn doubled(self, one_over_denominator: K::Lanes) -> Self {
         let triple = self.x.plus(self.x).plus(self.x);
         let slope = triple.mul(self.x).mul(one_over_denominator);
-        self.third(slope, self.x)
+        self.sum_from_slope(slope, self.x)
     }
 
     /// Returns the sum of `self` and another point in each lane. `slope` is the slope of the line
     /// through both points, and `other_x` is the x coordinate of the other point.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
-    unsafe fn third(self, slope: K::Lanes, other_x: K::Lanes) -> Self {
+    unsafe fn sum_from_slope(self, slope: K::Lanes, other_x: K::Lanes) -> Self {
         let square = slope.square();
         let x = square.minus(self.x, Above::One).minus(other_x, Above::One);
         let x = x.reduce();
@@ -202,9 +206,9 @@ unsafe fn zero<L: Lanes>() -> L {
 }
 
 /// Points to be doubled in place.
-struct Doubled<'a, K: Packed>(&'a mut [AffineX8<K>]);
+struct Doublings<'a, K: Packed>(&'a mut [AffineX8<K>]);
 
-impl<K: Packed> Blocks for Doubled<'_, K> {
+impl<K: Packed> Blocks for Doublings<'_, K> {
     type Lanes = K::Lanes;
 
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
@@ -223,43 +227,50 @@ impl<K: Packed> Blocks for Doubled<'_, K> {
 }
 
 /// Points to which other points are added in place.
-struct Increased<'a, K: Packed>(&'a mut [AffineX8<K>], &'a [AffineX8<K>]);
+struct Additions<'a, K: Packed> {
+    points: &'a mut [AffineX8<K>],
+    others: &'a [AffineX8<K>],
+}
 
-impl<K: Packed> Blocks for Increased<'_, K> {
+impl<K: Packed> Blocks for Additions<'_, K> {
     type Lanes = K::Lanes;
 
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn denominator(&self, at: usize) -> (K::Lanes, __mmask8) {
-        self.0[at].denominator(self.1[at])
+        self.points[at].denominator(self.others[at])
     }
 
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn finish(&mut self, at: usize, one_over_denominator: K::Lanes, special: __mmask8) {
-        self.0[at] = self.0[at].plus(self.1[at], one_over_denominator, special);
+        self.points[at] = self.points[at].plus(self.others[at], one_over_denominator, special);
     }
 }
 
 /// Pairs of points that are replaced by their sum and their difference.
-struct Crossed<'a, K: Packed>(&'a mut [AffineX8<K>], &'a mut [AffineX8<K>]);
+struct Butterflies<'a, K: Packed> {
+    left: &'a mut [AffineX8<K>],
+    right: &'a mut [AffineX8<K>],
+}
 
-impl<K: Packed> Blocks for Crossed<'_, K> {
+impl<K: Packed> Blocks for Butterflies<'_, K> {
     type Lanes = K::Lanes;
 
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn denominator(&self, at: usize) -> (K::Lanes, __mmask8) {
-        self.0[at].denominator(self.1[at])
+        self.left[at].denominator(self.right[at])
     }
 
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn finish(&mut self, at: usize, one_over_denominator: K::Lanes, special: __mmask8) {
-        let (left, right) = (self.0[at], self.1[at]);
-        self.0[at] = left.plus(right, one_over_denominator, special);
+        let left = self.left[at];
+        let right = self.right[at];
+        self.left[at] = left.plus(right, one_over_denominator, special);
         let opposite = right.negated(__mmask8::MAX);
-        self.1[at] = left.plus(opposite, one_over_denominator, special);
+        self.right[at] = left.plus(opposite, one_over_denominator, special);
     }
 }
 
@@ -267,7 +278,7 @@ impl<K: Packed> Blocks for Crossed<'_, K> {
 /// `points`.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 pub(crate) unsafe fn double<K: Packed>(points: &mut [AffineX8<K>], steps: &mut [Step<K::Lanes>]) {
-    finish_all(&mut Doubled(points), steps);
+    finish_all(&mut Doublings(points), steps);
 }
 
 /// Adds `others` to `points`. `steps` is a buffer for intermediate results, and must have as many
@@ -278,17 +289,17 @@ pub(crate) unsafe fn add<K: Packed>(
     others: &[AffineX8<K>],
     steps: &mut [Step<K::Lanes>],
 ) {
-    finish_all(&mut Increased(points, others), steps);
+    finish_all(&mut Additions { points, others }, steps);
 }
 
 /// Replaces the left point of each pair by the sum of both points, and the right point by their
 /// difference. `steps` is a buffer for intermediate results, and must have as many elements as
 /// `left`.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
-pub(crate) unsafe fn cross<K: Packed>(
+pub(crate) unsafe fn add_and_subtract<K: Packed>(
     left: &mut [AffineX8<K>],
     right: &mut [AffineX8<K>],
     steps: &mut [Step<K::Lanes>],
 ) {
-    finish_all(&mut Crossed(left, right), steps);
+    finish_all(&mut Butterflies { left, right }, steps);
 }

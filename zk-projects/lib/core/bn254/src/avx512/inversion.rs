@@ -59,6 +59,7 @@ pub(crate) unsafe fn finish_all<B: Blocks>(blocks: &mut B, steps: &mut [Step<B::
         };
         product = product.mul(denominator);
     }
+
     let mut inverse = inverted(product);
     for (at, step) in steps.iter().enumerate().rev() {
         let one_over_denominator = step.before.mul(inverse);

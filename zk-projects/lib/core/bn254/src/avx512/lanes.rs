@@ -48,6 +48,7 @@ const fn multiple(shift: u32) -> [u64; LIMBS] {
         words[at] = (q[at] << shift) | below;
         at += 1;
     }
+
     [
         words[0] & MASK,
         ((words[0] >> 52) | (words[1] << 12)) & MASK,
@@ -151,6 +152,7 @@ fn subtract_if_not_below(limbs: [__m512i; LIMBS], multiple: Above) -> [__m512i; 
         less[at] = _mm512_sub_epi64(limbs[at], subtrahend[at]);
     }
     let less = carry(less);
+
     let is_negative = _mm512_movepi64_mask(less[LIMBS - 1]);
     let mut chosen = less;
     for at in 0..LIMBS {
@@ -245,6 +247,7 @@ impl Lanes for Fq8 {
         let q = constant(&MULTIPLES[0]);
         let inverse = _mm512_set1_epi64(NEGATIVE_INVERSE.cast_signed());
         let zero = _mm512_setzero_si512();
+
         // One limb more than an element has, because each round drops the lowest limb.
         let mut sum = [zero; LIMBS + 1];
         for left in self.0 {
@@ -252,11 +255,14 @@ impl Lanes for Fq8 {
                 sum[at] = _mm512_madd52lo_epu64(sum[at], left, other.0[at]);
                 sum[at + 1] = _mm512_madd52hi_epu64(sum[at + 1], left, other.0[at]);
             }
+
+            // Add the multiple of q that makes the lowest limb zero.
             let factor = _mm512_madd52lo_epu64(zero, sum[0], inverse);
             for at in 0..LIMBS {
                 sum[at] = _mm512_madd52lo_epu64(sum[at], factor, q[at]);
                 sum[at + 1] = _mm512_madd52hi_epu64(sum[at + 1], factor, q[at]);
             }
+
             let over = _mm512_srli_epi64::<52>(sum[0]);
             sum = [
                 _mm512_add_epi64(sum[1], over),
@@ -347,7 +353,8 @@ impl Lanes for Fq2x8 {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn pack(self) -> Self::Words {
-        let ([a, b, c, d], [e, f, g, h]) = (self.c0.pack(), self.c1.pack());
+        let [a, b, c, d] = self.c0.pack();
+        let [e, f, g, h] = self.c1.pack();
         [a, b, c, d, e, f, g, h]
     }
 
@@ -363,7 +370,8 @@ impl Lanes for Fq2x8 {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn to_array(self) -> [Fq2; LANES] {
-        let (c0, c1) = (self.c0.to_array(), self.c1.to_array());
+        let c0 = self.c0.to_array();
+        let c1 = self.c1.to_array();
         std::array::from_fn(|lane| Fq2::new(c0[lane], c1[lane]))
     }
 

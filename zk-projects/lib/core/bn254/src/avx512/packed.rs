@@ -71,6 +71,7 @@ fn transposed(rows: [__m512i; LANES]) -> [__m512i; LANES] {
             _mm512_shuffle_i64x2::<0xdd>(high_half, high_other),
         ]
     };
+
     let [c0, c2, c4, c6] = columns([
         _mm512_unpacklo_epi64(r0, r1),
         _mm512_unpacklo_epi64(r2, r3),
@@ -101,11 +102,12 @@ fn store(row: __m512i, line: &mut Line) {
 }
 
 fn joined(first: Fq, second: Fq) -> Line {
-    let ([a, b, c, d], [e, f, g, h]) = (first.0.0, second.0.0);
+    let [a, b, c, d] = first.0.0;
+    let [e, f, g, h] = second.0.0;
     Line([a, b, c, d, e, f, g, h])
 }
 
-fn parted(line: &Line) -> (Fq, Fq) {
+fn halves(line: &Line) -> (Fq, Fq) {
     let [a, b, c, d, e, f, g, h] = line.0;
     let number = |words| Fq::new_unchecked(BigInt(words));
     (number([a, b, c, d]), number([e, f, g, h]))
@@ -127,7 +129,8 @@ impl Packed for PackedG1 {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn store(x: Fq8, y: Fq8, points: &mut [Self], places: [usize; LANES]) {
-        let ([a, b, c, d], [e, f, g, h]) = (x.pack(), y.pack());
+        let [a, b, c, d] = x.pack();
+        let [e, f, g, h] = y.pack();
         let rows = transposed([a, b, c, d, e, f, g, h]);
         for lane in 0..LANES {
             store(rows[lane], &mut points[places[lane]].0);
@@ -139,7 +142,7 @@ impl Packed for PackedG1 {
     }
 
     fn coordinates(&self) -> (Fq, Fq) {
-        parted(&self.0)
+        halves(&self.0)
     }
 }
 
@@ -160,7 +163,8 @@ impl Packed for PackedG2 {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn store(x: Fq2x8, y: Fq2x8, points: &mut [Self], places: [usize; LANES]) {
-        let (x, y) = (transposed(x.pack()), transposed(y.pack()));
+        let x = transposed(x.pack());
+        let y = transposed(y.pack());
         for lane in 0..LANES {
             let point = &mut points[places[lane]];
             store(x[lane], &mut point.0[0]);
@@ -174,7 +178,7 @@ impl Packed for PackedG2 {
 
     fn coordinates(&self) -> (Fq2, Fq2) {
         let number = |line| {
-            let (c0, c1) = parted(line);
+            let (c0, c1) = halves(line);
             Fq2::new(c0, c1)
         };
         (number(&self.0[0]), number(&self.0[1]))

@@ -19,7 +19,7 @@ use ark_ec::short_weierstrass::Affine;
 use zeroize::Zeroizing;
 
 use super::Ifma;
-use super::affine::{AffineX8, add, cross, double};
+use super::affine::{AffineX8, add, add_and_subtract, double};
 use super::inversion::Step;
 use super::lanes::{LANES, Lanes};
 use super::packed::Packed;
@@ -45,9 +45,9 @@ const MULTIPLES: usize = (1 << (WINDOW - 1)) + 1;
 pub(crate) fn products<C: Split>(_: Ifma, pairs: &[&(Factor, Affine<C>)]) -> Vec<Affine<C>> {
     // SAFETY: an `Ifma` is only made where the processor has the instructions.
     unsafe {
-        let mut walk = Walk::<C>::new(pairs);
-        walk.run();
-        leave(&walk.sums, pairs.len())
+        let mut batch = ProductBatch::<C>::new(pairs);
+        batch.run();
+        from_blocks(&batch.sums, pairs.len())
     }
 }
 
@@ -58,18 +58,20 @@ pub(crate) fn sums_and_differences<C: Split>(
 ) -> Vec<(Affine<C>, Affine<C>)> {
     // SAFETY: an `Ifma` is only made where the processor has the instructions.
     unsafe {
-        let mut left = enter::<C>(pairs.iter().map(|(left, _)| left));
-        let mut right = enter::<C>(pairs.iter().map(|(_, right)| right));
+        let mut left = to_blocks::<C>(pairs.iter().map(|(left, _)| left));
+        let mut right = to_blocks::<C>(pairs.iter().map(|(_, right)| right));
         let mut steps = vec![Step::new(); left.len()];
-        cross(&mut left, &mut right, &mut steps);
-        let sums = leave(&left, pairs.len());
-        sums.into_iter().zip(leave(&right, pairs.len())).collect()
+        add_and_subtract(&mut left, &mut right, &mut steps);
+        let sums = from_blocks(&left, pairs.len());
+        sums.into_iter()
+            .zip(from_blocks(&right, pairs.len()))
+            .collect()
     }
 }
 
 /// Converts points to blocks of eight, filled up with infinity.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
-unsafe fn enter<'a, C: Split>(
+unsafe fn to_blocks<'a, C: Split>(
     points: impl Iterator<Item = &'a Affine<C>>,
 ) -> Vec<AffineX8<C::Wide>> {
     let points: Vec<&Affine<C>> = points.collect();
@@ -79,7 +81,7 @@ unsafe fn enter<'a, C: Split>(
 
 /// Returns the first `count` points of `blocks` in arkworks' representation.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
-unsafe fn leave<K: Packed>(blocks: &[AffineX8<K>], count: usize) -> Vec<Affine<K::Curve>> {
+unsafe fn from_blocks<K: Packed>(blocks: &[AffineX8<K>], count: usize) -> Vec<Affine<K::Curve>> {
     let points = blocks.iter().flat_map(|block| block.to_affine());
     points.take(count).collect()
 }
@@ -88,7 +90,7 @@ unsafe fn leave<K: Packed>(blocks: &[AffineX8<K>], count: usize) -> Vec<Affine<K
 ///
 /// Everything that depends on the scalars is wiped, because they may be secret. The sums are wiped
 /// too: intermediate sums reveal digits.
-struct Walk<C: Split> {
+struct ProductBatch<C: Split> {
     /// The multiples 0, 1, 2 and so on of each point, and of lambda times the point.
     tables: [Vec<C::Wide>; 2],
     /// The digits of all scalars, ordered by window (lowest first), then k1 before k2, then by
@@ -100,20 +102,20 @@ struct Walk<C: Split> {
     steps: Zeroizing<Vec<Step<<C::Wide as Packed>::Lanes>>>,
 }
 
-impl<C: Split> Walk<C> {
+impl<C: Split> ProductBatch<C> {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn new(pairs: &[&(Factor, Affine<C>)]) -> Self {
         let blocks = pairs.len().div_ceil(LANES);
         let points = blocks * LANES;
-        let mut walk = Self {
+        let mut batch = Self {
             tables: array::from_fn(|_| vec![C::Wide::ZERO; MULTIPLES * points]),
             digits: digits(pairs, points),
-            sums: Zeroizing::new(enter::<C>(pairs.iter().map(|(_, point)| point))),
+            sums: Zeroizing::new(to_blocks::<C>(pairs.iter().map(|(_, point)| point))),
             chosen: Zeroizing::new(vec![AffineX8::infinity(); blocks]),
             steps: Zeroizing::new(vec![Step::new(); blocks]),
         };
-        walk.tabulate();
-        walk
+        batch.tabulate();
+        batch
     }
 
     /// Fills the tables with multiples of the points, by adding each point repeatedly. `sums` must
@@ -123,18 +125,20 @@ impl<C: Split> Walk<C> {
         self.chosen.clone_from(&self.sums);
         let beta =
             <C::Wide as Packed>::Lanes::splat(C::ENDO_COEFFS[0] * C::BaseField::from(16_u64));
+
         for multiple in 1..MULTIPLES {
             match multiple {
                 1 => {}
                 2 => double(&mut self.sums, &mut self.steps),
                 _ => add(&mut self.sums, &self.chosen, &mut self.steps),
             }
+
             let [plain, by_lambda] = &mut self.tables;
             let first = multiple * self.sums.len() * LANES;
             for (at, sum) in self.sums.iter().enumerate() {
                 let places = array::from_fn(|lane| first + at * LANES + lane);
                 sum.store(plain, places);
-                sum.stretched(beta).store(by_lambda, places);
+                sum.with_scaled_x(beta).store(by_lambda, places);
             }
         }
     }
@@ -162,6 +166,7 @@ impl<C: Split> Walk<C> {
         let points = self.sums.len() * LANES;
         let table = &self.tables[side];
         let digits = &self.digits[(2 * window + side) * points..][..points];
+
         for (at, digits) in digits.chunks_exact(LANES).enumerate() {
             let multiples = array::from_fn(|lane| {
                 let multiple = usize::from(digits[lane].unsigned_abs());

@@ -17,11 +17,10 @@ const EXCESS: usize = LIMBS * BITS - 256;
 /// Returns `a * b`. The modulus must be below 2^254.
 #[inline(always)]
 pub(super) fn product<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> Element<M> {
-    let (a, b, modulus) = (
-        split(&a.0.0, 0),
-        split(&b.0.0, EXCESS),
-        const { split(&M::MODULUS.0, 0) },
-    );
+    let a = split(&a.0.0, 0);
+    let b = split(&b.0.0, EXCESS);
+    let modulus = const { split(&M::MODULUS.0, 0) };
+
     let mut sum = [0; LIMBS];
     for limb in a {
         // Add a multiple of the modulus that makes the lowest limb 0, and drop this limb.
@@ -33,6 +32,7 @@ pub(super) fn product<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> Eleme
         sum[0] += (lowest + factor * modulus[0]) >> BITS;
         sum[LIMBS - 1] = 0;
     }
+
     // The result is below 1.25 times the modulus.
     subtract::<M>(join(sum), M::MODULUS.0)
 }
@@ -53,10 +53,12 @@ pub(super) fn difference<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> El
 /// often predict wrongly.
 #[inline(always)]
 fn subtract<M: MontConfig<4>>(mut a: [u64; 4], b: [u64; 4]) -> Element<M> {
-    let (mut borrow, mut correction) = (false, M::MODULUS.0);
+    let mut borrow = false;
+    let mut correction = M::MODULUS.0;
     for index in 0..4 {
         (a[index], borrow) = a[index].borrowing_sub(b[index], borrow);
     }
+
     for word in &mut correction {
         *word &= u64::from(borrow).wrapping_neg();
     }
@@ -76,9 +78,11 @@ fn add(mut a: [u64; 4], b: [u64; 4]) -> [u64; 4] {
 /// Returns the limbs of `words << shift`.
 #[inline(always)]
 const fn split(words: &[u64; 4], shift: usize) -> [u64; LIMBS] {
-    let (mut limbs, mut index) = ([words[0] << shift & MASK; LIMBS], 1);
+    let mut limbs = [words[0] << shift & MASK; LIMBS];
+    let mut index = 1;
     while index < LIMBS {
-        let (word, bit) = ((index * BITS - shift) / 64, (index * BITS - shift) % 64);
+        let word = (index * BITS - shift) / 64;
+        let bit = (index * BITS - shift) % 64;
         let high = if bit + BITS > 64 && word < 3 {
             words[word + 1] << (64 - bit)
         } else {
@@ -93,9 +97,12 @@ const fn split(words: &[u64; 4], shift: usize) -> [u64; LIMBS] {
 /// Returns the number with these limbs, which may have more than 29 bits.
 #[inline(always)]
 fn join(limbs: [u64; LIMBS]) -> [u64; 4] {
-    let (mut words, mut carry) = ([0; 4], 0);
+    let mut words = [0; 4];
+    let mut carry = 0;
     for (index, limb) in limbs.into_iter().enumerate() {
-        let (word, bit, value) = (index * BITS / 64, index * BITS % 64, (limb + carry) & MASK);
+        let word = index * BITS / 64;
+        let bit = index * BITS % 64;
+        let value = (limb + carry) & MASK;
         carry = (limb + carry) >> BITS;
         words[word] |= value << bit;
         if bit + BITS > 64 && word < 3 {

@@ -14,7 +14,8 @@ type Element<M> = Fp256<MontBackend<M, 4>>;
 impl<M: MontConfig<4>> Arithmetic for Element<M> {
     #[inline(always)]
     fn plus(&self, other: &Self) -> Self {
-        let (mut sum, mut carry) = ([0; 4], false);
+        let mut sum = [0; 4];
+        let mut carry = false;
         for (at, word) in sum.iter_mut().enumerate() {
             (*word, carry) = self.0.0[at].carrying_add(other.0.0[at], carry);
         }

@@ -43,7 +43,8 @@ fn add_together<P: Curve>(
     slopes.clear();
     let mut product = P::BaseField::ONE;
     for &pair in pairs {
-        let (left, right) = (&points[pair.from as usize], &points[pair.from as usize + 1]);
+        let left = &points[pair.from as usize];
+        let right = &points[pair.from as usize + 1];
         let (numerator, denominator) = if left.is_zero() || right.is_zero() {
             sums[pair.to as usize] = if left.is_zero() { *right } else { *left };
             continue;
@@ -56,6 +57,7 @@ fn add_together<P: Curve>(
             sums[pair.to as usize] = Affine::identity();
             continue;
         };
+
         slopes.push(Slope {
             pair,
             numerator: numerator.times(&product),
@@ -63,10 +65,13 @@ fn add_together<P: Curve>(
         });
         product = product.times(&denominator);
     }
+
+    // Going backwards, `inverse` is the inverse of the product of the denominators that remain.
     let mut inverse = product.inverse().expect("no denominator is zero");
     for slope in slopes.iter().rev() {
         let Pair { from, to } = slope.pair;
-        let (left, right) = (&points[from as usize], &points[from as usize + 1]);
+        let left = &points[from as usize];
+        let right = &points[from as usize + 1];
         let lambda = slope.numerator.times(&inverse);
         inverse = inverse.times(&slope.denominator);
         let x = lambda.squared().minus(&left.x).minus(&right.x);

@@ -53,8 +53,12 @@ impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
     fn add(&mut self, points: &[Affine<F::Curve>], digits: &SignedDigits) {
         let points = PreparedPoints::new(points, digits);
         let count = points.places.len();
-        let (processor, bits, windows) = (self.processor, self.bits, digits.windows());
-        let (sums, together) = (&mut self.sums[..windows << bits], together(windows, count));
+        let processor = self.processor;
+        let bits = self.bits;
+        let windows = digits.windows();
+        let sums = &mut self.sums[..windows << bits];
+        let together = together(windows, count);
+
         let tasks = sums.par_chunks_mut(together << bits).enumerate();
         tasks.for_each(|(task, sums)| {
             let mut groups = Groups {
@@ -69,7 +73,8 @@ impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
     }
 
     fn weigh(&self) -> Vec<WindowSum<F::Curve>> {
-        let (processor, bits) = (self.processor, self.bits);
+        let processor = self.processor;
+        let bits = self.bits;
         let together = together(self.sums.len() >> bits, 1 << bits);
         let tasks = self.sums.par_chunks(together << bits);
         let weighed = tasks.map(|sums| weigh(processor, sums.to_vec(), sums.len() >> bits, bits));
@@ -149,10 +154,12 @@ impl<F: PointRepr> Groups<F> {
         let sizes = &mut self.sizes[first..];
         let nonzero = || points.with_digits(index).filter(|(digit, _)| *digit != 0);
         nonzero().for_each(|(digit, _)| sizes[bucket(digit)] += 1);
+
         // Sort references and copy the points afterwards: far more references fit into the cache.
         let infinity = F::infinity();
         let mut sorted = vec![&infinity; points.places.len() + sums.len()];
-        let (mut next, mut total) = (Vec::with_capacity(sums.len()), 0);
+        let mut next = Vec::with_capacity(sums.len());
+        let mut total = 0;
         for (size, sum) in sizes.iter_mut().zip(sums) {
             // If the group does not need the sum, another point replaces it.
             sorted[total] = sum;
@@ -161,6 +168,7 @@ impl<F: PointRepr> Groups<F> {
             *size += earlier;
             total += *size as usize;
         }
+
         nonzero().for_each(|(digit, signed)| {
             let at = &mut next[bucket(digit)];
             sorted[*at] = &signed[usize::from(digit < 0)];
@@ -175,6 +183,7 @@ impl<F: PointRepr> Groups<F> {
         while self.sizes.iter().any(|size| *size > 1) {
             self.halve(processor, &mut spare);
         }
+
         let filled = sums
             .iter_mut()
             .zip(self.sizes)
@@ -190,7 +199,9 @@ impl<F: PointRepr> Groups<F> {
         pairs.clear();
         let sums = self.sizes.iter().map(|size| size.div_ceil(2) as usize);
         points.resize(sums.sum(), F::infinity());
-        let (mut from, mut to) = (0, 0);
+
+        let mut from = 0;
+        let mut to = 0;
         for size in &mut self.sizes {
             let half = *size / 2;
             pairs.extend((0..half).map(|at| Pair {
@@ -206,6 +217,7 @@ impl<F: PointRepr> Groups<F> {
             *size = size.div_ceil(2);
             to += *size;
         }
+
         F::add_pairs(processor, &self.points, pairs, points);
         std::mem::swap(&mut self.points, points);
     }
@@ -243,6 +255,7 @@ fn weigh<F: PointRepr>(
         sizes: vec![1 << bits; count],
     };
     let mut spare = Spare::default();
+
     for bit in 0..bits {
         let half = 1 << (bits - bit - 1);
         for place in (1..2 * half * count).step_by(2) {
@@ -252,6 +265,7 @@ fn weigh<F: PointRepr>(
         groups.sizes.extend(vec![size; count]);
         groups.halve(processor, &mut spare);
     }
+
     let sums: Vec<_> = groups.points.into_iter().map(F::to_affine).collect();
     let weighed = |at: usize| WindowSum {
         total: sums[at],

@@ -30,6 +30,7 @@ impl SignedDigits {
         let numbers = Zeroizing::new(Vec::from_iter(numbers.iter().map(|it| it.into_bigint())));
         let needed = |number: &BigInt<4>| (number.num_bits() as usize + 1).div_ceil(window);
         let windows = numbers.iter().map(needed).max().unwrap_or(1);
+
         let mut rows = Zeroizing::new(vec![0; windows * numbers.len()]);
         for (at, number) in numbers.iter().enumerate() {
             let mut carry = 0;
@@ -42,6 +43,7 @@ impl SignedDigits {
                     i16::try_from(signed).expect("at most half of 2^15");
             }
         }
+
         Self {
             window,
             windows,
@@ -120,7 +122,8 @@ pub fn best_window(points: usize) -> usize {
 /// Returns the `count` bits of a scalar that begin at bit `from`. Bits beyond the highest limb are
 /// zero.
 fn bits(limbs: &[u64; 4], from: usize, count: usize) -> i32 {
-    let (limb, shift) = (from / 64, from % 64);
+    let limb = from / 64;
+    let shift = from % 64;
     let low = limbs.get(limb).map_or(0, |limb| limb >> shift);
     let high = match shift {
         0 => 0,

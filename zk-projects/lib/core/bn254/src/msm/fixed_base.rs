@@ -34,6 +34,7 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
     // An entry of the table takes about twice as long as the weighting of a bucket.
     let window = best_window(numbers.len() / 2).min(MAX_WINDOW);
     let table = table::<F, P>(point, window);
+
     let products = |numbers: &[Fr]| {
         let digits = SignedDigits::new(numbers, window);
         let mut points = Vec::with_capacity(numbers.len() * table.len());
@@ -47,6 +48,7 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
                 }
             }
         }
+
         let mut sums = vec![F::infinity(); numbers.len()];
         Groups { points, sizes }.write_sums(processor, &mut sums);
         sums.into_iter().map(F::to_affine)
@@ -63,6 +65,7 @@ fn table<F: PointRepr<Curve = P>, P: Curve>(point: Affine<P>, window: usize) -> 
     let doubled = std::iter::successors(Some(point.into_group()), |point| Some(point.double()));
     let windows = max_windows(window);
     let bases: Vec<_> = doubled.step_by(window).take(windows).collect();
+
     let row = |base: Affine<P>| {
         let multiples = std::iter::successors(Some(base.into_group()), |sum| Some(*sum + base));
         let multiples: Vec<_> = multiples.take(1 << (window - 1)).collect();

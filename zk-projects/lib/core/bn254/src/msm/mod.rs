@@ -110,6 +110,7 @@ pub fn window_sums<P: Curve>(points: &[Affine<P>], digits: &SignedDigits) -> Vec
     assert_eq!(digits.len(), points.len(), "a number for each point");
     let mut buckets = buckets(Backend::best(), digits.window(), digits.windows());
     buckets.add(points, digits);
+
     let sum = |weighed: &WindowSum<P>| {
         let mut sum = Projective::ZERO;
         weighed.add_to_double(&mut sum);

@@ -74,23 +74,25 @@ pub fn products<C: Split>(pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
 }
 
 fn products_with<C: Split>(backend: Backend, pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
-    let is_left = |(factor, _): &&(Factor, Affine<C>)| !factor.is_one();
-    let left: Vec<&(Factor, Affine<C>)> = pairs.iter().filter(is_left).collect();
+    // A product with 1 needs no work.
+    let needs_work = |(factor, _): &&(Factor, Affine<C>)| !factor.is_one();
+    let rest: Vec<&(Factor, Affine<C>)> = pairs.iter().filter(needs_work).collect();
     let products = match backend {
         #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) if left.len() >= avx512::FEWEST => {
-            in_parts(&left, avx512::TOGETHER, |left| avx512::products(ifma, left))
+        Backend::Ifma(ifma) if rest.len() >= avx512::FEWEST => {
+            in_parts(&rest, avx512::TOGETHER, |rest| avx512::products(ifma, rest))
         }
-        _ => in_parts(&left, portable::TOGETHER, portable::products),
+        _ => in_parts(&rest, portable::TOGETHER, portable::products),
     };
+
     let mut products = products.into_iter();
-    let product = |pair: &(Factor, Affine<C>)| {
-        if is_left(&pair) {
+    let product = |(factor, point): &(Factor, Affine<C>)| {
+        if !factor.is_one() {
             products
                 .next()
                 .expect("one product for each remaining pair")
         } else {
-            pair.1
+            *point
         }
     };
     pairs.iter().map(product).collect()

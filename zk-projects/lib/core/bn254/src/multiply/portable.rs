@@ -33,8 +33,9 @@ pub(super) fn products<C: Split>(pairs: &[&(Factor, Affine<C>)]) -> Vec<Affine<C
         multiples.extend(odd.take(MULTIPLES));
     }
     let multiples = Projective::normalize_batch(&multiples);
+
     let products = pairs.iter().zip(multiples.chunks_exact(MULTIPLES));
-    let products = products.map(|((factor, _), multiples)| walk(factor, multiples));
+    let products = products.map(|((factor, _), multiples)| product(factor, multiples));
     Projective::normalize_batch(&products.collect::<Vec<_>>())
 }
 
@@ -54,12 +55,13 @@ pub(super) fn sums_and_differences<C: Split>(
 }
 
 /// Multiplies a point by `factor`. `multiples` are the first odd multiples of the point.
-fn walk<C: Split>(factor: &Factor, multiples: &[Affine<C>]) -> Projective<C> {
+fn product<C: Split>(factor: &Factor, multiples: &[Affine<C>]) -> Projective<C> {
     let mut by_lambda = [Affine::identity(); MULTIPLES];
     for (other, multiple) in by_lambda.iter_mut().zip(multiples) {
         *other = C::endomorphism_affine(multiple);
     }
     let sides = factor.halves.map(|(_, half)| signed_digits(half));
+
     let mut sum = Projective::<C>::zero();
     for place in (0..DIGITS).rev() {
         if !sum.is_zero() {
@@ -70,8 +72,10 @@ fn walk<C: Split>(factor: &Factor, multiples: &[Affine<C>]) -> Projective<C> {
             if digit == 0 {
                 continue;
             }
+
             let multiple = multiples[usize::from(digit.unsigned_abs()) / 2];
-            if (digit < 0) == factor.halves[side].0 {
+            let (is_negative, _) = factor.halves[side];
+            if (digit < 0) == is_negative {
                 sum += multiple;
             } else {
                 sum -= multiple;
@@ -85,7 +89,8 @@ fn walk<C: Split>(factor: &Factor, multiples: &[Affine<C>]) -> Projective<C> {
 /// in magnitude.
 fn signed_digits(number: u128) -> [i8; DIGITS] {
     let mut digits = [0; DIGITS];
-    let (mut rest, mut carried) = (number, false);
+    let mut rest = number;
+    let mut carried = false;
     for digit in &mut digits {
         if rest & 1 == 1 {
             let low = (rest & ((1 << WINDOW) - 1)) as i8;
