@@ -61,7 +61,10 @@ fn function_length(lines: &[&str]) -> usize {
         if line.trim().is_empty() {
             continue;
         }
-        if indentation(line) <= indentation(lines[0]) {
+
+        // The last line of a long signature has the same indentation as the first one.
+        let ends_signature = line.trim_start().starts_with(')');
+        if indentation(line) <= indentation(lines[0]) && !ends_signature {
             return if line.trim() == "}" {
                 index + 1
             } else {
@@ -71,4 +74,13 @@ fn function_length(lines: &[&str]) -> usize {
         length = index + 1;
     }
     length
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn function_with_a_long_signature_includes_its_body() {
+        let lines = ["fn f(", "    x: u8,", ") -> u8 {", "    x", "}", "fn g() {}"];
+        assert_eq!(super::function_length(&lines), 5);
+    }
 }
