@@ -116,6 +116,7 @@ impl Arguments {
             }
             _ => {}
         }
+
         if let Action::Restore { from, dir } = &self.action
             && is_empty(from)
             && !is_empty(dir)
@@ -125,9 +126,10 @@ impl Arguments {
                 from.display()
             ));
         }
+
         if let Action::Backup { dir: from, to, .. } | Action::Restore { from, dir: to } =
             &self.action
-            && (inside(to, from) || inside(from, to))
+            && (is_inside(to, from) || is_inside(from, to))
         {
             misuse(format!(
                 "{} and {} overlap: choose another target directory",
@@ -151,7 +153,8 @@ fn is_empty(dir: &Path) -> bool {
         .map_or(true, |mut entries| entries.next().is_none())
 }
 
-fn inside(inner: &Path, outer: &Path) -> bool {
+/// Returns true if `inner` is `outer` or lies below it. The paths need not exist.
+fn is_inside(inner: &Path, outer: &Path) -> bool {
     let absolute = |path: &Path| {
         let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         path.canonicalize().unwrap_or(path)

@@ -12,10 +12,10 @@ use storage::{EngineKind, Identity};
 
 use crate::data_dir::{refuse_node_state, require_data};
 use crate::failure::Failure;
-use crate::progress::Line;
+use crate::progress::Progress;
 use crate::report::Copied;
 
-const CHUNK: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// Copies the data directory `from` to `to`. `from` must not be in use; `to` must be empty or not
 /// exist.
@@ -33,10 +33,12 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<Copied, Failure> {
         Err(error @ storage::Error::NoEngine { .. }) => return Err(Failure::Storage(error)),
         _ => {}
     }
+
     refuse_node_state(to)?;
     let partial = PartialDir::create(to)?;
     let _lock = RealFs.lock_dir_to_read(from)?;
-    let (files, bytes) = fill(from, partial.path())?;
+    let (files, bytes) = copy_and_verify(from, partial.path())?;
+
     partial.publish("KEYPROOF")?;
     Ok(Copied::new(from, to, files, bytes))
 }
@@ -49,6 +51,7 @@ pub(crate) fn create_locked(partial: &Path) -> Result<File, Failure> {
         // Some network file systems have no locks.
         _ => Ok(file),
     };
+
     // Do not reuse the old file: other users may have access to it.
     if let Ok(old) = File::open(partial) {
         let _old = lock(old)?;
@@ -76,27 +79,30 @@ pub(crate) fn publish(partial: &Path, to: &Path) -> Result<(), Failure> {
 
 /// Copies the files of a data directory, then verifies and seals the copy. Returns the number of
 /// files and bytes.
-fn fill(from: &Path, to: &Path) -> Result<(usize, u64), Failure> {
+fn copy_and_verify(from: &Path, to: &Path) -> Result<(usize, u64), Failure> {
     let (paths, total) = data_files(from)?;
-    let mut line = Line::new("copy:");
+    let mut progress = Progress::new("copy:");
     let mut done = 0;
     for path in &paths {
         let target = to.join(path.file_name().unwrap_or_default());
         copy_file(path, &target, &mut |bytes| {
             done += bytes;
-            line.show(done, total);
+            progress.show(done, total);
         })?;
     }
+
     RealFs.sync_dir(to)?;
-    drop(line);
-    let mut line = Line::new("verify:");
-    let report = kvs::verify(to, &RealFs, &mut |at| line.show(at.done, at.total))?;
+    drop(progress);
+
+    let mut progress = Progress::new("verify:");
+    let report = kvs::verify(to, &RealFs, &mut |at| progress.show(at.done, at.total))?;
     if !report.is_sound() {
         return Err(Failure::DamagedSource {
             from: from.to_owned(),
             findings: report.findings.len(),
         });
     }
+
     kvs::seal_copy(&report, &RealFs)?;
     data_files(to).map(|(paths, bytes)| (paths.len(), bytes))
 }
@@ -105,6 +111,7 @@ fn fill(from: &Path, to: &Path) -> Result<(usize, u64), Failure> {
 fn data_files(dir: &Path) -> Result<(Vec<PathBuf>, u64), Failure> {
     let mut paths = RealFs.list(dir)?;
     paths.retain(|path| is_data(path));
+
     let mut total = 0;
     for path in &paths {
         let metadata = fs::metadata(path).map_err(Failure::io("inspect", path))?;
@@ -121,7 +128,8 @@ fn is_data(path: &Path) -> bool {
 fn copy_file(from: &Path, to: &Path, advance: &mut dyn FnMut(u64)) -> Result<(), Failure> {
     let mut source = File::open(from).map_err(Failure::io("open", from))?;
     let mut target = create_private(to)?;
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; CHUNK_BYTES];
+
     loop {
         let read = source
             .read(&mut buffer)
@@ -129,9 +137,11 @@ fn copy_file(from: &Path, to: &Path, advance: &mut dyn FnMut(u64)) -> Result<(),
         if read == 0 {
             break;
         }
-        let written = target.write_all(&buffer[..read]);
-        written.map_err(Failure::io("write", to))?;
+        target
+            .write_all(&buffer[..read])
+            .map_err(Failure::io("write", to))?;
         advance(read as u64);
     }
+
     target.sync_all().map_err(Failure::io("sync", to))
 }

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 pub(crate) fn open(dir: &Path) -> Result<LogEngine, Failure> {
     require_data(dir)?;
     require_owner_of_data(dir)?;
-    LogEngine::open(dir, options()).map_err(Failure::of(dir))
+    LogEngine::open(dir, options()).map_err(Failure::in_dir(dir))
 }
 
 /// Returns options with which the engine creates small files, and starts no background work.

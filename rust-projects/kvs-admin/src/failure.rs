@@ -68,13 +68,13 @@ pub(crate) enum Failure {
     #[error("{0}")]
     Node(#[from] kvstore_raft::DataDirError),
     #[error("{} is not a backup of a replicated store: {why}", file.display())]
-    NoBackup { file: PathBuf, why: String },
+    NotABackup { file: PathBuf, why: String },
     #[error("{} exists: choose another name, or move it away", .0.display())]
     Exists(PathBuf),
     #[error("another command is writing {}: wait for it, or choose another name", .0.display())]
     BeingWritten(PathBuf),
     #[error("the backup was interrupted ({0}) and its file removed; try again")]
-    BrokenOff(String),
+    BackupInterrupted(String),
     #[error("the keys cannot be checked: {0}")]
     KeysNotChecked(commands::Error),
     #[error("the repair is incomplete: {0}; run it again before you start the server")]
@@ -121,7 +121,7 @@ impl Failure {
 
     /// Returns a function that converts a storage error to a [`Failure`]. If data in `dir` is
     /// corrupt, the failure recommends the command `repair`.
-    pub(crate) fn of(dir: &Path) -> impl Fn(storage::Error) -> Self {
+    pub(crate) fn in_dir(dir: &Path) -> impl Fn(storage::Error) -> Self {
         move |error| match error {
             storage::Error::Corrupt { .. } => Self::Damaged {
                 dir: dir.to_owned(),

@@ -39,6 +39,8 @@ pub(crate) fn save(
         }
         TryLockError::Error(error) => Failure::io("lock", &identity)(error),
     })?;
+
+    // If `dir` belongs to this server, BGSAVE gives `bgsave` a new inode.
     let backup = dir.join("bgsave");
     let inode = || backup.metadata().ok().map(|found| found.ino());
     let before = inode();
@@ -50,6 +52,7 @@ pub(crate) fn save(
         );
         return Err(failure(why));
     }
+
     Ok((backup, lock))
 }
 

@@ -6,17 +6,19 @@ use std::time::{Duration, Instant};
 /// Delay before the first progress line, and between two progress lines.
 const DELAY: Duration = Duration::from_secs(1);
 
-pub(crate) struct Line {
+/// A line on standard error that shows progress. It is erased when it is dropped.
+pub(crate) struct Progress {
     verb: &'static str,
-    shown: Option<Instant>,
+    /// The time of the start or of the last update; `None` without a terminal.
+    updated_at: Option<Instant>,
     is_visible: bool,
 }
 
-impl Line {
+impl Progress {
     pub(crate) fn new(verb: &'static str) -> Self {
         Self {
             verb,
-            shown: std::io::stderr().is_terminal().then(Instant::now),
+            updated_at: std::io::stderr().is_terminal().then(Instant::now),
             is_visible: false,
         }
     }
@@ -32,18 +34,21 @@ impl Line {
     }
 
     fn print(&mut self, text: impl FnOnce() -> String) {
-        let Some(shown) = &mut self.shown else { return };
-        if shown.elapsed() < DELAY {
+        let Some(updated_at) = &mut self.updated_at else {
+            return;
+        };
+        if updated_at.elapsed() < DELAY {
             return;
         }
-        *shown = Instant::now();
+
+        *updated_at = Instant::now();
         self.is_visible = true;
         // Ignore errors: progress is not essential.
         let _ = write!(std::io::stderr(), "\r{} {}", self.verb, text());
     }
 }
 
-impl Drop for Line {
+impl Drop for Progress {
     fn drop(&mut self) {
         if self.is_visible {
             let _ = write!(std::io::stderr(), "\r\x1b[K");

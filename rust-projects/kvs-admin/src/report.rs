@@ -19,6 +19,7 @@ pub(crate) fn print(report: &(impl Serialize + fmt::Display), json: bool) -> Res
     } else {
         report.to_string()
     };
+
     let mut out = command_line::stdout();
     let written = writeln!(out, "{}", text.trim_end()).and_then(|()| out.flush());
     match written.map_err(Failure::Output) {
@@ -76,6 +77,7 @@ impl fmt::Display for Finding {
             f,
             "{severity:6}  {name} at {offset}, {bytes} bytes, {kind}: {what}"
         )?;
+
         match self.batches_lost {
             Some(1) => write!(f, " (1 batch lost)"),
             Some(lost) if lost > 0 => write!(f, " ({lost} batches lost)"),
@@ -140,7 +142,7 @@ impl From<&kvs::Report> for Verified {
 
 impl fmt::Display for Verified {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let sum = |of: fn(&Segment) -> u64| self.segments.iter().map(of).sum::<u64>();
+        let sum = |field: fn(&Segment) -> u64| self.segments.iter().map(field).sum::<u64>();
         writeln!(
             f,
             "{}: {} segments, {} bytes, {} frames, {} records",
@@ -153,6 +155,7 @@ impl fmt::Display for Verified {
         for finding in &self.findings {
             writeln!(f, "{finding}")?;
         }
+
         if self.sound {
             writeln!(f, "sound")
         } else {
@@ -207,6 +210,7 @@ impl fmt::Display for Checked {
         for finding in &self.key_findings {
             writeln!(f, "{}", finding.what)?;
         }
+
         if self.key_findings.is_empty() {
             writeln!(f, "{}: all keys are consistent", self.dir)
         } else if storage::belongs_to_node(Path::new(&self.dir)) {
@@ -242,6 +246,7 @@ impl From<&Action> for Step {
             records: None,
             len: None,
         };
+
         match action {
             Action::Identity { path } => step("identity-written", path),
             Action::NewSegment { path } => step("segment-added", path),
@@ -318,6 +323,7 @@ impl fmt::Display for Repaired {
         for action in &self.actions {
             writeln!(f, "{action}")?;
         }
+
         let change = if self.dry_run {
             "would change"
         } else {
@@ -326,10 +332,11 @@ impl fmt::Display for Repaired {
         for finding in &self.key_findings {
             writeln!(f, "{change}  {}", finding.what)?;
         }
-        let verb = if self.dry_run { "would be" } else { "was" };
+
         if self.actions.is_empty() && self.key_findings.is_empty() {
             return writeln!(f, "{}: nothing to do", self.dir);
         }
+
         for dropped in &self.dropped {
             let Finding {
                 name,
@@ -346,13 +353,15 @@ impl fmt::Display for Repaired {
                 "keys whose last change was in the dropped bytes have their earlier values again"
             )?;
         }
+
+        let verb = if self.dry_run { "would be" } else { "was" };
         writeln!(f, "{} {verb} repaired", self.dir)
     }
 }
 
 /// The result of `stats`.
 #[derive(Debug, Serialize)]
-pub(crate) struct Figures {
+pub(crate) struct Statistics {
     dir: String,
     keys: u64,
     segments: usize,
@@ -366,7 +375,7 @@ pub(crate) struct Figures {
     open_ms: u128,
 }
 
-impl Figures {
+impl Statistics {
     pub(crate) fn new(dir: &Path, stats: &Stats, recovery: &Recovery) -> Self {
         let garbage = stats.disk_bytes.saturating_sub(stats.live_bytes);
         Self {
@@ -385,7 +394,7 @@ impl Figures {
     }
 }
 
-impl fmt::Display for Figures {
+impl fmt::Display for Statistics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "directory        {}", self.dir)?;
         writeln!(f, "keys             {}", self.keys)?;

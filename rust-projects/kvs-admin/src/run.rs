@@ -11,8 +11,8 @@ use storage::kvs::{self, LogEngine, LostChange, Options};
 use crate::args::{Action, Arguments};
 use crate::data_dir::{open, options, refuse_node_state, require_data, require_owner_of_data};
 use crate::failure::Failure;
-use crate::progress::Line;
-use crate::report::{self, Checked, Figures, Repaired, Verified};
+use crate::progress::Progress;
+use crate::report::{self, Checked, Repaired, Statistics, Verified};
 use crate::{backup, cluster, copy, online};
 
 /// Executes a command. Returns failure if the directory is damaged and was not repaired.
@@ -32,10 +32,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             addr,
             password_file,
         } => {
-            report::print(
-                &backup(dir, to, addr.as_deref(), password_file.as_deref())?,
-                json,
-            )?;
+            let copied = backup(dir, to, addr.as_deref(), password_file.as_deref())?;
+            report::print(&copied, json)?;
         }
         Action::Restore { from, dir: to } => {
             if kvs::has_unusable_list(&RealFs, from)? {
@@ -75,11 +73,13 @@ fn backup(
             ),
         });
     }
+
     match backup::copy(dir, to) {
         Err(Failure::Storage(storage::Error::Locked { .. })) => {
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
             let (saved, _backup_lock) = online::save(dir, addr, password_file)?;
             let copied = backup::copy(&saved, to);
+
             // The server's copy would keep old values on its disk, so remove it even after a
             // failure.
             let _lock = RealFs.lock_dir(&saved)?;
@@ -92,9 +92,10 @@ fn backup(
 
 fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
     require_data(dir)?;
-    let mut line = Line::new("verify:");
-    let found = kvs::verify(dir, &RealFs, &mut |at| line.show(at.done, at.total))?;
-    drop(line);
+    let mut progress = Progress::new("verify:");
+    let found = kvs::verify(dir, &RealFs, &mut |at| progress.show(at.done, at.total))?;
+    drop(progress);
+
     if found.is_sound() && kvs::has_unusable_list(&RealFs, dir)? {
         return Err(Failure::UnusableList(dir.to_owned()));
     }
@@ -120,9 +121,9 @@ fn repair(dir: &Path, dry_run: bool, json: bool) -> Result<ExitCode, Failure> {
         require_owner_of_data(dir)?;
     }
 
-    let mut line = Line::new("repair: checking");
-    let done = kvs::repair(dir, &files, &mut |at| line.show(at.done, at.total))?;
-    drop(line);
+    let mut progress = Progress::new("repair: checking");
+    let done = kvs::repair(dir, &files, &mut |at| progress.show(at.done, at.total))?;
+    drop(progress);
 
     // Also check the keys of a sound directory, because an earlier repair may have been interrupted
     // here.
@@ -164,7 +165,7 @@ fn exit_code(is_sound: bool) -> ExitCode {
 
 fn stats(dir: &Path, json: bool) -> Result<(), Failure> {
     let engine = open(dir)?;
-    let figures = Figures::new(dir, &engine.stats(), engine.recovery());
+    let statistics = Statistics::new(dir, &engine.stats(), engine.recovery());
     engine.close()?;
-    report::print(&figures, json)
+    report::print(&statistics, json)
 }

@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use storage::file::partial_path;
 
 use crate::backup::{create_locked, publish};
-use crate::cluster::report::{Kept, hex};
+use crate::cluster::report::{BackupReport, hex};
 use crate::failure::Failure;
-use crate::progress::Line;
+use crate::progress::Progress;
 
 /// Version of the format of backup files.
 const VERSION: u32 = 2;
@@ -51,28 +51,30 @@ impl From<&pb::BackupHead> for Head {
 }
 
 /// Writes a backup to `file`. The file gets this name once it is complete, checked and durable.
-pub(crate) async fn backup(operator: &Operator, file: &Path) -> Result<Kept, Failure> {
+pub(crate) async fn backup(operator: &Operator, file: &Path) -> Result<BackupReport, Failure> {
     let partial = partial_path(file);
     if fs::exists(file).map_err(Failure::io("access", file))? {
         return Err(Failure::Exists(file.to_owned()));
     }
+
     let locked = create_locked(&partial)?;
     let written = write(operator, &locked, &partial).await;
     let (head, bytes) = written.inspect_err(|_| {
         // The original error is more important.
         let _ = fs::remove_file(&partial);
     })?;
+
     publish(&partial, file)?;
-    Ok(kept(file, bytes, &head, ""))
+    Ok(report(file, bytes, &head, ""))
 }
 
-fn kept(to: &Path, bytes: u64, head: &Head, then: &str) -> Kept {
-    Kept {
+fn report(to: &Path, bytes: u64, head: &Head, remark: &str) -> BackupReport {
+    BackupReport {
         to: to.display().to_string(),
         bytes,
         index: head.index,
         cluster: head.name.clone(),
-        then: then.to_owned(),
+        remark: remark.to_owned(),
     }
 }
 
@@ -84,29 +86,36 @@ async fn write(
     partial: &Path,
 ) -> Result<(Head, u64), Failure> {
     use pb::backup_part::Part;
+
     let (head, mut stream) = operator.backup().await?;
     let head = Head::from(&head);
     let line = serde_json::to_string(&head).expect("numbers and text can be written as JSON");
-    let mut progress = Line::new("backup:");
-    let (mut bytes, mut check) = (0, SnapshotCheck::default());
-    let written = writeln!(file, "{line}");
-    written.map_err(Failure::io("write", partial))?;
+    let mut progress = Progress::new("backup:");
+    writeln!(file, "{line}").map_err(Failure::io("write", partial))?;
+
+    let mut bytes = 0;
+    let mut check = SnapshotCheck::default();
     loop {
         let part = stream.message().await;
-        let part = part.map_err(|status| Failure::BrokenOff(status.message().to_owned()))?;
+        let part =
+            part.map_err(|status| Failure::BackupInterrupted(status.message().to_owned()))?;
         let Some(part) = part else { break };
         let Some(Part::Data(data)) = part.part else {
             continue;
         };
+
         bytes += data.len() as u64;
-        let checked = check.take(&data);
-        checked.map_err(|error| Failure::BrokenOff(error.to_string()))?;
-        let written = file.write_all(&data);
-        written.map_err(Failure::io("write", partial))?;
+        check
+            .take(&data)
+            .map_err(|error| Failure::BackupInterrupted(error.to_string()))?;
+        file.write_all(&data)
+            .map_err(Failure::io("write", partial))?;
         progress.show_bytes(bytes);
     }
-    let whole = check.finish();
-    whole.map_err(|error| Failure::BrokenOff(error.to_string()))?;
+
+    check
+        .finish()
+        .map_err(|error| Failure::BackupInterrupted(error.to_string()))?;
     file.sync_all().map_err(Failure::io("sync", partial))?;
     Ok((head, bytes))
 }
@@ -117,48 +126,53 @@ pub(crate) fn restore(
     node: u64,
     dir: &Path,
     name: Option<&str>,
-) -> Result<Kept, Failure> {
+) -> Result<BackupReport, Failure> {
     let (head, bytes, mut reader) = open(file)?;
     match kvstore_raft::restore(dir, node, name.unwrap_or(&head.name), &mut reader) {
         Ok(_) => {}
         Err(DataDirError::StateMachine(StateMachineError::Snapshot(error))) => {
-            return Err(no_backup(file, error));
+            return Err(not_a_backup(file, error));
         }
         Err(error) => return Err(error.into()),
     }
-    let then = format!(
+
+    let remark = format!(
         "; start it with `kvs-node run --id {node} --data-dir {}`",
         dir.display()
     );
-    Ok(kept(dir, bytes, &head, &then))
+    Ok(report(dir, bytes, &head, &remark))
 }
 
 /// Checks that a backup is complete, and that all its checksums match.
-pub(crate) fn verify(file: &Path) -> Result<Kept, Failure> {
+pub(crate) fn verify(file: &Path) -> Result<BackupReport, Failure> {
     let (head, bytes, mut reader) = open(file)?;
-    let (mut check, mut piece) = (SnapshotCheck::default(), vec![0; 1 << 20]);
+
+    let mut check = SnapshotCheck::default();
+    let mut piece = vec![0; 1 << 20];
     while let len @ 1.. = reader.read(&mut piece).map_err(Failure::io("read", file))? {
         check
             .take(&piece[..len])
-            .map_err(|error| no_backup(file, error))?;
+            .map_err(|error| not_a_backup(file, error))?;
     }
-    check.finish().map_err(|error| no_backup(file, error))?;
-    Ok(kept(file, bytes, &head, "; no damage found"))
+    check.finish().map_err(|error| not_a_backup(file, error))?;
+
+    Ok(report(file, bytes, &head, "; no damage found"))
 }
 
 /// Opens a backup. Returns its first line, the number of bytes after it, and a reader for these
 /// bytes.
 fn open(file: &Path) -> Result<(Head, u64, impl Read), Failure> {
     let opened = File::open(file).map_err(Failure::io("read", file))?;
-    let all = opened.metadata().map_err(Failure::io("read", file))?.len();
+    let file_bytes = opened.metadata().map_err(Failure::io("read", file))?.len();
+
     let mut reader = BufReader::new(opened);
     let line = first_line(&mut reader).map_err(Failure::io("read", file))?;
-    let head = parse(&line).map_err(|why| no_backup(file, why))?;
-    Ok((head, all.saturating_sub(line.len() as u64), reader))
+    let head = parse(&line).map_err(|why| not_a_backup(file, why))?;
+    Ok((head, file_bytes.saturating_sub(line.len() as u64), reader))
 }
 
-fn no_backup(file: &Path, why: impl std::fmt::Display) -> Failure {
-    Failure::NoBackup {
+fn not_a_backup(file: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::NotABackup {
         file: file.to_owned(),
         why: why.to_string(),
     }
@@ -174,6 +188,7 @@ fn parse(line: &[u8]) -> Result<Head, String> {
     if line.last() != Some(&b'\n') {
         return Err("it has no header line".to_owned());
     }
+
     let head: Head = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     if head.version != VERSION || head.format != u32::from(kvstore_raft::FORMAT) {
         return Err("another version of kvs-admin wrote it: restore it with that version, then move the keys with `kvs-admin copy --from redis://OLD_NODE --to redis://NEW_NODE`".to_owned());

@@ -184,18 +184,22 @@ impl Target {
             && let Some(cluster) = kvstore_raft::cluster_id(dir)
             && operator.status().await?.cluster != cluster[..]
         {
-            let (addr, dir) = (self.addr.clone(), dir.to_owned());
-            return Err(Failure::OtherCluster { addr, dir });
+            return Err(Failure::OtherCluster {
+                addr: self.addr.clone(),
+                dir: dir.to_owned(),
+            });
         }
         Ok(operator)
     }
 }
 
+/// Executes a `cluster` command, and prints its result.
 pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build();
-    let runtime = runtime.map_err(Failure::io("start a runtime in", Path::new(".")))?;
+        .build()
+        .map_err(Failure::io("start a runtime in", Path::new(".")))?;
+
     match verb {
         Verb::Restore {
             file,
@@ -249,12 +253,8 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
                 Some(to) => format!("node {to} leads"),
                 None => "another node leads".to_owned(),
             };
-            runtime.block_on(execute(
-                target,
-                AdminCommand::Transfer(to.unwrap_or(0)),
-                done,
-                json,
-            ))
+            let command = AdminCommand::Transfer(to.unwrap_or(0));
+            runtime.block_on(execute(target, command, done, json))
         }
     }
 }
@@ -264,16 +264,13 @@ async fn attest(target: &Target, prefix: Option<&str>, json: bool) -> Result<(),
         Some(prefix) => format!("the nodes sign the values of the keys that begin with `{prefix}`"),
         None => "the nodes sign nothing".to_owned(),
     };
+
     let prefix = prefix.map(|prefix| prefix.to_owned().into());
-    execute(
-        target,
-        AdminCommand::Attest(pb::Attest { prefix }),
-        done,
-        json,
-    )
-    .await
+    let command = AdminCommand::Attest(pb::Attest { prefix });
+    execute(target, command, done, json).await
 }
 
+/// Sends a command to the cluster, and prints the message `done` if it succeeds.
 async fn execute(
     target: &Target,
     admin_command: AdminCommand,
@@ -299,10 +296,12 @@ async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
     if let Some(leader) = leader.filter(|leader| leader.node != view.node) {
         let operator = asked.at(leader.peer_addr.clone());
         // If the leader does not answer, use the view of the node that was asked.
-        if let Some(leaders) = status_of(&operator, leader.node, &view).await {
-            (asked, view) = (operator, leaders);
+        if let Some(leader_view) = status_of(&operator, leader.node, &view).await {
+            asked = operator;
+            view = leader_view;
         }
     }
+
     let mut members = Vec::new();
     for member in &view.members {
         let own = if member.node == view.node {
@@ -312,6 +311,7 @@ async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
         };
         members.push(report::Member::new(&view, member, own.as_ref()));
     }
+
     Ok(report::Status::new(&view, asked.addr(), members))
 }
 

@@ -153,6 +153,7 @@ impl fmt::Display for Status {
             self.committed_index,
             self.cluster_version
         )?;
+
         let number = |number: Option<u64>| number.map_or("-".to_owned(), |n| n.to_string());
         let mut rows = vec![
             [
@@ -168,6 +169,7 @@ impl fmt::Display for Status {
             ]
             .map(str::to_owned),
         ];
+
         rows.extend(self.members.iter().map(|member| {
             let or_dash = |text: &str| match text {
                 "" => "-".to_owned(),
@@ -185,6 +187,7 @@ impl fmt::Display for Status {
                 or_dash(&member.version),
             ]
         }));
+
         table(f, &rows)
     }
 }
@@ -202,29 +205,30 @@ fn table<const N: usize>(f: &mut fmt::Formatter<'_>, rows: &[[String; N]]) -> fm
     Ok(())
 }
 
-/// The result of `backup` or `restore`.
+/// The result of `backup`, `restore` or `verify`.
 #[derive(Debug, Serialize)]
-pub(crate) struct Kept {
+pub(crate) struct BackupReport {
     pub(crate) to: String,
     pub(crate) bytes: u64,
     pub(crate) index: u64,
     pub(crate) cluster: String,
+    /// The end of the message, such as the next step for the operator.
     #[serde(skip)]
-    pub(crate) then: String,
+    pub(crate) remark: String,
 }
 
-impl fmt::Display for Kept {
+impl fmt::Display for BackupReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             to,
             bytes,
             index,
             cluster,
-            then,
+            remark,
         } = self;
         write!(
             f,
-            "{to}: {bytes} bytes, the state of cluster {cluster} after entry {index}{then}"
+            "{to}: {bytes} bytes, the state of cluster {cluster} after entry {index}{remark}"
         )
     }
 }

@@ -8,9 +8,9 @@ use commands::rdb::Value;
 use commands::{Database, Pair};
 use serde::Serialize;
 
-use super::place::{ALL_KEYS, Opened};
+use super::place::{ALL_KEYS, OpenPlace};
 use crate::failure::Failure;
-use crate::progress::Line;
+use crate::progress::Progress;
 
 /// The key in database 0 of the target that marks an unfinished copy.
 pub(super) const MARKER_KEY: &str = "keyproof:copy";
@@ -25,8 +25,11 @@ const TOLERANCE_MS: u64 = CLOCK_TOLERANCE.as_millis() as u64;
 type Name = (Database, Box<[u8]>);
 
 /// The keys of the source, and their state in the target.
-pub(super) struct Inventory(BTreeMap<Name, Summary>);
+pub(super) struct Inventory {
+    keys: BTreeMap<Name, Summary>,
+}
 
+/// The facts about one key that the comparison needs.
 pub(super) struct Summary {
     /// The CRC-64 of the value; `None` if only the target has the key.
     checksum: Option<[u8; 8]>,
@@ -49,44 +52,50 @@ pub(super) struct Range {
 
 impl Inventory {
     /// Reads the keys of `source` that match `pattern`.
-    pub(super) fn read(source: &mut Opened, pattern: &[u8]) -> Result<Self, Failure> {
+    pub(super) fn read(source: &mut OpenPlace, pattern: &[u8]) -> Result<Self, Failure> {
         let mut keys = BTreeMap::new();
         summarise(source, pattern, "read:", |name, summary| {
             keys.insert(name, summary);
         })?;
+
         if keys.contains_key(&marker()) {
             return Err(Failure::Copy(
                 "the source contains an unfinished copy: finish that one first".into(),
             ));
         }
-        Ok(Self(keys))
+        Ok(Self { keys })
     }
 
     pub(super) fn key_count(&self) -> u64 {
-        self.0.len() as u64
+        self.keys.len() as u64
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.0.values().map(|summary| summary.bytes).sum()
+        self.keys.values().map(|summary| summary.bytes).sum()
     }
 
     pub(super) fn get(&self, pair: &Pair) -> Option<&Summary> {
-        self.0.get(&name(pair))
+        self.keys.get(&name(pair))
     }
 
     /// Reads all of `target`, and records which keys it has.
-    pub(super) fn look_up_in(&mut self, target: &mut Opened) -> Result<(), Failure> {
-        self.0.values_mut().for_each(|it| it.is_in_target = false);
+    pub(super) fn look_up_in(&mut self, target: &mut OpenPlace) -> Result<(), Failure> {
+        for summary in self.keys.values_mut() {
+            summary.is_in_target = false;
+        }
+
         summarise(target, ALL_KEYS, "compare:", |name, copy| {
-            let original = self.0.entry(name).or_insert(Summary {
+            let original = self.keys.entry(name).or_insert(Summary {
                 checksum: None,
                 ..copy
             });
-            let [one, other] = [&*original, &copy].map(|it| it.expires_at_ms.unwrap_or(0));
-            original.is_in_target =
-                original.checksum == copy.checksum && one.abs_diff(other) <= TOLERANCE_MS;
+            let original_expiry = original.expires_at_ms.unwrap_or(0);
+            let copy_expiry = copy.expires_at_ms.unwrap_or(0);
+            original.is_in_target = original.checksum == copy.checksum
+                && original_expiry.abs_diff(copy_expiry) <= TOLERANCE_MS;
         })?;
-        self.0.remove(&marker());
+
+        self.keys.remove(&marker());
         Ok(())
     }
 
@@ -94,7 +103,7 @@ impl Inventory {
     /// unless it has expired at `now_ms`.
     pub(super) fn into_ranges(self, now_ms: u64) -> Result<Vec<Range>, Failure> {
         let mut ranges = Vec::<Range>::new();
-        for ((database, key), summary) in self.0 {
+        for ((database, key), summary) in self.keys {
             let name = || format!("\"{}\" in database {database}", key.escape_ascii());
             let Some(checksum) = summary.checksum.filter(|_| summary.is_in_target) else {
                 if summary
@@ -108,6 +117,8 @@ impl Inventory {
                     name()
                 )));
             };
+
+            // Add the key to the last range, or to a new one if that is full.
             let mut range = ranges
                 .pop_if(|last| last.keys < RANGE_KEYS)
                 .unwrap_or_else(|| Range {
@@ -135,14 +146,16 @@ fn name(pair: &Pair) -> Name {
 /// Passes the summary of each matching key of `place` to `take`, and shows the progress after
 /// `verb`.
 fn summarise(
-    place: &mut Opened,
+    place: &mut OpenPlace,
     pattern: &[u8],
     verb: &'static str,
     mut take: impl FnMut(Name, Summary),
 ) -> Result<(), Failure> {
-    let (mut line, mut total) = (Line::new(verb), 0);
+    let mut progress = Progress::new(verb);
+    let mut total = 0;
+
     place.read(pattern, &mut |mut pair| {
-        forget_times(&mut pair.value);
+        clear_times(&mut pair.value);
         let payload = pair.value.to_payload();
         let summary = Summary {
             checksum: payload.last_chunk().copied(),
@@ -150,8 +163,9 @@ fn summarise(
             bytes: (pair.key.len() + payload.len()) as u64,
             is_in_target: false,
         };
+
         total += summary.bytes;
-        line.show_bytes(total);
+        progress.show_bytes(total);
         take(name(&pair), summary);
         Ok(())
     })
@@ -159,12 +173,14 @@ fn summarise(
 
 /// Clears the times in consumer groups. For a large stream, a server reports them only as idle
 /// times, so they are not exact.
-fn forget_times(value: &mut Value) {
+fn clear_times(value: &mut Value) {
     let Value::Stream(stream) = value else { return };
     for group in stream.groups.values_mut() {
-        let deliveries = group.pending.values_mut().map(|it| &mut it.delivered_ms);
-        deliveries
-            .chain(group.consumers.values_mut())
-            .for_each(|ms| *ms = 0);
+        for entry in group.pending.values_mut() {
+            entry.delivered_ms = 0;
+        }
+        for seen_ms in group.consumers.values_mut() {
+            *seen_ms = 0;
+        }
     }
 }

@@ -101,12 +101,14 @@ pub(super) fn line(pair: &Pair) -> String {
         ..Line::default()
     };
     (line.key, line.key_base64) = text_or_base64(&pair.key);
+
     if let Value::String(string) = &pair.value {
         (line.value, line.value_base64) = text_or_base64(string);
     } else {
         line.r#type = Some(pair.value.type_name().to_owned());
         line.dump_base64 = Some(BASE64.encode(pair.value.to_payload()));
     }
+
     serde_json::to_string(&line).expect("strings and numbers are always valid JSON")
 }
 
@@ -117,6 +119,7 @@ fn text_or_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
     }
 }
 
+/// Returns the bytes of the field `name`, which a line has either as text or in base64.
 fn either(
     name: &'static str,
     text: Option<String>,

@@ -31,11 +31,11 @@ use storage_tikv::Location;
 
 use crate::data_dir;
 use crate::failure::Failure;
-use crate::progress::Line;
+use crate::progress::Progress;
 use inventory::{CLOCK_TOLERANCE, Inventory, MARKER_KEY, Range};
 use json_file::STANDARD_STREAM;
 use parts::{PART_WEIGHT, Request, parts};
-use place::{ALL_KEYS, Opened, Place};
+use place::{ALL_KEYS, OpenPlace, Place};
 
 const HELP: &str = "\
 Places:
@@ -120,14 +120,14 @@ impl Options {
             .map_or(ALL_KEYS, |pattern| pattern.as_encoded_bytes())
     }
 
-    fn open_target(&self) -> Result<Opened, Failure> {
+    fn open_target(&self) -> Result<OpenPlace, Failure> {
         let shared = self.credentials.clone();
         let credentials = Credentials {
             user: self.to_user.clone().or(shared.user),
             password_file: self.to_password_file.clone().or(shared.password_file),
             ..shared
         };
-        Opened::target(&self.to, &credentials)
+        OpenPlace::target(&self.to, &credentials)
     }
 }
 
@@ -173,13 +173,14 @@ impl fmt::Display for Report {
         if let Some(at) = self.at {
             writeln!(f, "timestamp of the source: {at}")?;
         }
-        self.ranges.iter().try_for_each(|range| {
+        for range in &self.ranges {
             writeln!(
                 f,
                 "checksum {:016x}, keys {:6}, from {}",
                 range.checksum, range.keys, range.first_key
-            )
-        })
+            )?;
+        }
+        Ok(())
     }
 }
 
@@ -200,14 +201,14 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
         )));
     }
 
-    let mut source = Opened::source(&options.from, &options.credentials)?;
+    let mut source = OpenPlace::source(&options.from, &options.credentials)?;
     let mut report = Report {
         at: source.freeze(options.at)?,
         ..Report::default()
     };
 
     json_file::write(path, |out| {
-        let mut progress = Line::new("copy:");
+        let mut progress = Progress::new("copy:");
         source.read(options.pattern(), &mut |pair| {
             let line = json::line(&pair) + "\n";
             report.keys += 1;
@@ -232,7 +233,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     }
     let from = options.from.identity();
     let pattern = options.pattern();
-    let mut source = Opened::source(&options.from, &options.credentials)?;
+    let mut source = OpenPlace::source(&options.from, &options.credentials)?;
 
     // A new directory is created only after all checks.
     let mut target = None;
@@ -292,7 +293,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
 
 /// Fails if the copy must not write to `target`. Returns the marker if the copy continues an
 /// unfinished one.
-fn check_target(target: &mut Opened, options: &Options) -> Result<Option<Marker>, Failure> {
+fn check_target(target: &mut OpenPlace, options: &Options) -> Result<Option<Marker>, Failure> {
     let to = &options.to;
     let replies = target.execute(&[vec!["GET".into(), MARKER_KEY.into()]])?;
     if let [Reply::Bulk(text)] = &replies[..]
@@ -320,13 +321,13 @@ fn check_target(target: &mut Opened, options: &Options) -> Result<Option<Marker>
 
 /// Fails unless `target` has exactly the matching keys of `source`. Returns their checksums.
 fn compare(
-    source: &mut Opened,
-    target: &mut Opened,
+    source: &mut OpenPlace,
+    target: &mut OpenPlace,
     mut inventory: Inventory,
     pattern: &[u8],
 ) -> Result<Vec<Range>, Failure> {
     // Only a server can have changed since `inventory` was read.
-    if matches!(source, Opened::Server(_)) {
+    if matches!(source, OpenPlace::Server(_)) {
         drop(inventory);
         inventory = Inventory::read(source, pattern)?;
     }
@@ -337,11 +338,12 @@ fn compare(
 
 /// Fails if the clocks differ, because keys would expire at the wrong time or at once. `target` is
 /// `None` for a new directory.
-fn check_clocks(source: &mut Opened, target: Option<&mut Opened>) -> Result<(), Failure> {
+fn check_clocks(source: &mut OpenPlace, target: Option<&mut OpenPlace>) -> Result<(), Failure> {
     // The source is asked twice, so that a slow reply does not look like a difference.
     let before = source.now_ms()?;
-    let other = target.map_or_else(|| Ok(place::wall_ms()), Opened::now_ms)?;
+    let other = target.map_or_else(|| Ok(place::wall_ms()), OpenPlace::now_ms)?;
     let after = source.now_ms()?;
+
     let difference = Duration::from_millis(
         before
             .saturating_sub(other)
@@ -358,7 +360,7 @@ fn check_clocks(source: &mut Opened, target: Option<&mut Opened>) -> Result<(), 
 
 /// Loads the `libraries` that the target does not have yet. The target refuses one whose name it
 /// uses for other code.
-fn load_missing(libraries: &[Bytes], target: &mut Opened) -> Result<(), Failure> {
+fn load_missing(libraries: &[Bytes], target: &mut OpenPlace) -> Result<(), Failure> {
     if libraries.is_empty() {
         return Ok(());
     }
@@ -372,22 +374,26 @@ fn load_missing(libraries: &[Bytes], target: &mut Opened) -> Result<(), Failure>
 
 /// Writes the keys that the target does not have yet.
 fn write_missing(
-    source: &mut Opened,
-    target: &mut Opened,
+    source: &mut OpenPlace,
+    target: &mut OpenPlace,
     inventory: &Inventory,
     pattern: &[u8],
 ) -> Result<(), Failure> {
-    let (mut batch, mut line) = (Batch::default(), Line::new("copy:"));
-    let (mut done, total) = (0, inventory.bytes());
+    let mut batch = Batch::default();
+    let mut progress = Progress::new("copy:");
+    let mut done = 0;
+    let total = inventory.bytes();
+
     source.read(pattern, &mut |pair| {
         let summary = inventory.get(&pair);
         if !summary.is_some_and(|summary| summary.is_in_target) {
             batch.add(&pair, target)?;
         }
         done += summary.map_or(0, |summary| summary.bytes);
-        line.show(done.min(total), total);
+        progress.show(done.min(total), total);
         Ok(())
     })?;
+
     batch.write(target)
 }
 
@@ -402,12 +408,15 @@ struct Batch {
 
 impl Batch {
     /// Adds the requests for `pair`. Writes the batch whenever it is full.
-    fn add(&mut self, pair: &Pair, target: &mut Opened) -> Result<(), Failure> {
+    fn add(&mut self, pair: &Pair, target: &mut OpenPlace) -> Result<(), Failure> {
         for (index, part) in parts(pair).into_iter().enumerate() {
+            // A further part may be sent only after the previous one has succeeded.
             if index > 0 || self.weight + part.weight > PART_WEIGHT {
                 self.write(target)?;
             }
-            if std::mem::replace(&mut self.database, pair.database) != pair.database {
+
+            if self.database != pair.database {
+                self.database = pair.database;
                 let number = pair.database.to_string();
                 self.requests.push(vec!["SELECT".into(), number.into()]);
             }
@@ -417,7 +426,7 @@ impl Batch {
         Ok(())
     }
 
-    fn write(&mut self, target: &mut Opened) -> Result<(), Failure> {
+    fn write(&mut self, target: &mut OpenPlace) -> Result<(), Failure> {
         match &std::mem::take(self).requests[..] {
             [] => Ok(()),
             requests => target.execute(requests).map(drop),

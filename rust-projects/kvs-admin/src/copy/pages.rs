@@ -25,6 +25,7 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
         key,
         count: PAGE_ELEMENTS,
     };
+
     let value = match &pages.call("TYPE", &[])? {
         Reply::Simple(name) => match &**name {
             "none" => return Ok(None),
@@ -40,8 +41,9 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
             "stream" => Value::Stream(Box::new(pages.stream()?)),
             _ => return Err(rdb::Error::Unsupported("values of modules").into()),
         },
-        other => return Err(Error::of(other)),
+        other => return Err(Error::from_reply(other)),
     };
+
     Ok(match pages.call("PEXPIRETIME", &[])? {
         // The key has expired or was deleted meanwhile.
         Reply::Integer(-2) => None,
@@ -53,6 +55,7 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
     })
 }
 
+/// A reader of one key's value, page by page.
 struct Pages<'a> {
     connection: &'a mut Connection,
     key: &'a Bytes,
@@ -110,7 +113,8 @@ impl Pages<'_> {
         command: &str,
         element: impl Fn(&[Reply; N]) -> Result<T>,
     ) -> Result<All> {
-        let (mut all, mut cursor) = (Vec::new(), Bytes::from("0"));
+        let mut all = Vec::new();
+        let mut cursor = Bytes::from("0");
         loop {
             let args = |count| vec![cursor.clone(), "COUNT".into(), text(count)];
             let reply = self.page(command, args)?;
@@ -118,6 +122,7 @@ impl Pages<'_> {
             for replies in items(page)?.as_chunks().0 {
                 all.push(element(replies)?);
             }
+
             cursor = string(next)?;
             if cursor == "0" {
                 return Ok(all.into_iter().collect());
@@ -138,9 +143,11 @@ impl Pages<'_> {
             let last = all.keys().next_back();
             let start = last.map_or("-".into(), |id| text(format!("({id}")));
             let reply = self.page(command, |count| args(start.clone(), text(count)))?;
+
             let page = items(&reply)?;
             for reply in page {
-                all.extend([element(reply)?]);
+                let (id, value) = element(reply)?;
+                all.insert(id, value);
             }
             if page.len() < self.count {
                 return Ok(all);
@@ -154,6 +161,7 @@ impl Pages<'_> {
             let [entry_id, fields] = tuple(entry)?;
             Ok((id(entry_id)?, strings(fields)?))
         })?;
+
         let info = self.call("XINFO STREAM", &[])?;
         let mut stream = Stream {
             entries,
@@ -162,6 +170,7 @@ impl Pages<'_> {
             entries_added: number(field(&info, "entries-added")?)?,
             groups: BTreeMap::new(),
         };
+
         for info in items(&self.call("XINFO GROUPS", &[])?)? {
             let name = string(field(info, "name")?)?;
             let group = self.group(&name, info)?;
@@ -171,8 +180,10 @@ impl Pages<'_> {
     }
 
     fn group(&mut self, name: &Bytes, info: &Reply) -> Result<Group> {
+        // The server reports idle times, but a group stores points in time.
         let now_ms = time_ms(&self.connection.call(&[b"TIME"])?)?;
         let ago = |idle_ms: &Reply| number(idle_ms).map(|ms| now_ms.saturating_sub(ms));
+
         let args = |start, count| vec![name.clone(), start, "+".into(), count];
         let pending = self.by_id("XPENDING", args, |entry| {
             let [entry_id, consumer, idle_ms, deliveries] = tuple(entry)?;
@@ -183,6 +194,7 @@ impl Pages<'_> {
             };
             Ok((id(entry_id)?, pending))
         })?;
+
         let consumers = self.call("XINFO CONSUMERS", std::slice::from_ref(name))?;
         let consumer = |info| Ok((string(field(info, "name")?)?, ago(field(info, "idle")?)?));
         Ok(Group {
@@ -201,7 +213,9 @@ impl Pages<'_> {
 fn field<'a>(info: &'a Reply, name: &'static str) -> Result<&'a Reply> {
     let mut fields = items(info)?.as_chunks().0.iter();
     let found = fields.find(|[other, _]| *other == Reply::Bulk(name.into()));
-    found.map(|[_, value]| value).ok_or_else(|| Error::of(info))
+    found
+        .map(|[_, value]| value)
+        .ok_or_else(|| Error::from_reply(info))
 }
 
 fn number(reply: &Reply) -> Result<u64> {
@@ -211,7 +225,9 @@ fn number(reply: &Reply) -> Result<u64> {
 fn id(reply: &Reply) -> Result<StreamId> {
     parse(reply, |text| {
         let (ms, seq) = text.split_once('-')?;
-        let (ms, seq) = (ms.parse().ok()?, seq.parse().ok()?);
-        Some(StreamId { ms, seq })
+        Some(StreamId {
+            ms: ms.parse().ok()?,
+            seq: seq.parse().ok()?,
+        })
     })
 }

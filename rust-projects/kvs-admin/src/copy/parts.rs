@@ -36,10 +36,11 @@ pub(super) fn parts(pair: &Pair) -> Vec<Part> {
     // RESTORE and SET do not accept the time 0.
     let expiry = pair.expires_at_ms.map(|at| text(at.max(1)));
     let weight = weight(&pair.value);
+
     match &pair.value {
         Value::String(string) if string.len() <= PIECE_BYTES => {
             let options = expiry.into_iter().flat_map(|at| ["PXAT".into(), at]);
-            parts.alone("SET", [string.clone()].into_iter().chain(options), weight);
+            parts.add_part("SET", [string.clone()].into_iter().chain(options), weight);
             return parts.all;
         }
         value if weight <= PART_WEIGHT && is_portable(value) => {
@@ -49,27 +50,29 @@ pub(super) fn parts(pair: &Pair) -> Vec<Part> {
         Value::String(string) => {
             for (index, piece) in string.chunks(PIECE_BYTES).enumerate() {
                 let command = if index == 0 { "SET" } else { "APPEND" };
-                parts.alone(command, [string.slice_ref(piece)], piece.len());
+                parts.add_part(command, [string.slice_ref(piece)], piece.len());
             }
         }
         Value::List(elements) => parts.fill("RPUSH", elements.iter().map(|it| [it.clone()])),
         Value::Set(members) => parts.fill("SADD", members.iter().map(|it| [it.clone()])),
         Value::Hash(fields) => parts.fill("HSET", fields.clone().into_iter().map(Into::into)),
         Value::SortedSet(scores) => {
-            let entries = scores.iter();
-            let entries =
-                entries.map(|(member, score)| [text(format!("{score:e}")), member.clone()]);
+            let entries = scores
+                .iter()
+                .map(|(member, score)| [text(format!("{score:e}")), member.clone()]);
             parts.fill("ZADD", entries);
         }
         Value::Stream(stream) => parts.stream(stream),
     }
+
     // The expiry comes last, because the next part would create an expired key again.
     if let Some(at) = expiry {
-        parts.alone("PEXPIREAT", [at], ELEMENT_WEIGHT);
+        parts.add_part("PEXPIREAT", [at], ELEMENT_WEIGHT);
     }
     parts.all
 }
 
+/// A builder of the parts for one key.
 struct Parts<'a> {
     key: &'a Bytes,
     all: Vec<Part>,
@@ -82,7 +85,7 @@ impl Parts<'_> {
     }
 
     /// Adds a part with one request.
-    fn alone(
+    fn add_part(
         &mut self,
         command: &'static str,
         args: impl IntoIterator<Item = Bytes>,
@@ -110,9 +113,10 @@ impl Parts<'_> {
     }
 
     fn restore(&mut self, value: &Value, expiry: Option<Bytes>) {
-        let (at, payload) = (expiry.unwrap_or("0".into()), value.to_payload().into());
+        let at = expiry.unwrap_or("0".into());
+        let payload = value.to_payload().into();
         let args = [at, payload, "REPLACE".into(), "ABSTTL".into()];
-        self.alone("RESTORE", args, weight(value));
+        self.add_part("RESTORE", args, weight(value));
     }
 
     /// Replaces the key by `elements`. `command` takes any number of them.
@@ -121,7 +125,8 @@ impl Parts<'_> {
         command: &'static str,
         elements: impl Iterator<Item = [Bytes; N]>,
     ) {
-        self.alone("UNLINK", [], ELEMENT_WEIGHT);
+        self.add_part("UNLINK", [], ELEMENT_WEIGHT);
+
         let head = self.request(command, []);
         for element in elements {
             let requests = self.with_room(element_weight(&element));
@@ -132,6 +137,7 @@ impl Parts<'_> {
         }
     }
 
+    /// Replaces the key by `stream`, entry by entry.
     fn stream(&mut self, stream: &Stream) {
         let first_entry = stream.entries.keys().next();
         let is_trimmed = |id: &StreamId| first_entry.is_none_or(|first| id < first);
@@ -139,6 +145,8 @@ impl Parts<'_> {
         let needs_restore = |id: &StreamId| {
             !stream.entries.contains_key(id) && !is_trimmed(id) && *id > stream.max_deleted_id
         };
+
+        // Create the groups, with the pending entries that only RESTORE can write.
         let mut groups = stream.groups.clone();
         for group in groups.values_mut() {
             group.pending.retain(|id, _| needs_restore(id));
@@ -149,6 +157,8 @@ impl Parts<'_> {
             ..Stream::default()
         };
         self.restore(&Value::Stream(Box::new(only_groups)), None);
+
+        // Add the entries and the other pending entries, in the order of their ids.
         let pending = stream.groups.values().flat_map(|it| it.pending.keys());
         let pending = pending.filter(|id| !needs_restore(id));
         for id in BTreeSet::from_iter(stream.entries.keys().chain(pending)) {
@@ -158,15 +168,19 @@ impl Parts<'_> {
             let fields = fields.unwrap_or_else(|| vec![Bytes::new(); 2]);
             self.add("XADD", [text(id)].into_iter().chain(fields));
             self.claim(stream, id);
+
             if is_trimmed(id) {
                 self.add("XTRIM", words("MAXLEN 0"));
             } else if is_deleted {
                 self.add("XDEL", [text(id)]);
             }
         }
-        let (added, deleted) = (stream.entries_added, stream.max_deleted_id);
-        let last_id = stream.last_id;
-        let counters = format!("{last_id} ENTRIESADDED {added} MAXDELETEDID {deleted}");
+
+        // The commands above change the counters, so these come last.
+        let counters = format!(
+            "{} ENTRIESADDED {} MAXDELETEDID {}",
+            stream.last_id, stream.entries_added, stream.max_deleted_id
+        );
         self.add("XSETID", words(&counters));
     }
 
@@ -174,7 +188,8 @@ impl Parts<'_> {
     fn claim(&mut self, stream: &Stream, id: &StreamId) {
         for (name, group) in &stream.groups {
             if let Some(pending) = group.pending.get(id) {
-                let (at, count) = (pending.delivered_ms, pending.deliveries);
+                let at = pending.delivered_ms;
+                let count = pending.deliveries;
                 let options = format!("0 {id} TIME {at} RETRYCOUNT {count} FORCE JUSTID");
                 let names = [name.clone(), pending.consumer.clone()];
                 self.add("XCLAIM", names.into_iter().chain(words(&options)));

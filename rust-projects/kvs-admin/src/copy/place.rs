@@ -127,7 +127,8 @@ impl Place {
     }
 }
 
-pub(super) enum Opened {
+/// A source or target that is ready to be read or written.
+pub(super) enum OpenPlace {
     Server(Server),
     Rdb(PathBuf),
     Json(JsonReader),
@@ -152,7 +153,7 @@ fn no_data(view: &View) -> Failure {
     ))
 }
 
-impl Opened {
+impl OpenPlace {
     pub(super) fn source(place: &Place, credentials: &Credentials) -> Result<Self, Failure> {
         Ok(match place {
             Place::Server(addr) | Place::Socket(addr) => {
@@ -208,12 +209,14 @@ impl Opened {
     /// timestamp; `None` for other places.
     pub(super) fn freeze(&mut self, at: Option<u64>) -> Result<Option<u64>, Failure> {
         let Self::Cluster(engine, _, frozen) = self else {
-            return at.map_or(Ok(None), |_| {
-                Err(Failure::Copy(
+            if at.is_some() {
+                return Err(Failure::Copy(
                     "--at needs a source that begins with tikv://".into(),
-                ))
-            });
+                ));
+            }
+            return Ok(None);
         };
+
         let now = engine.view()?.timestamp();
         let view = engine.view_at(at.map_or(now, Timestamp));
         if view.timestamp() > now || !keep(&view, KEEP_S)? {
@@ -257,19 +260,19 @@ impl Opened {
             Self::Directory(engine, _, dir) => {
                 let now = StoreTime::load(engine)?.resume(wall_ms());
                 commands::stored_pairs(engine, now).try_for_each(|pair| match pair {
-                    Err(commands::Error::Storage(error)) => Err(Failure::of(dir)(error)),
+                    Err(commands::Error::Storage(error)) => Err(Failure::in_dir(dir)(error)),
                     pair => take(pair?),
                 })
             }
             Self::Cluster(engine, _, None) => read_store(engine, time_of(&engine.view()?), take),
             Self::Cluster(_, _, Some(view)) => {
-                let mut kept = None::<Instant>;
+                let mut renewed_at = None::<Instant>;
                 read_store(view, time_of(view), &mut |pair| {
-                    if kept.is_none_or(|kept| kept.elapsed() > KEEP_INTERVAL) {
+                    if renewed_at.is_none_or(|renewed_at| renewed_at.elapsed() > KEEP_INTERVAL) {
                         if !keep(view, KEEP_S)? {
                             return Err(no_data(view));
                         }
-                        kept = Some(Instant::now());
+                        renewed_at = Some(Instant::now());
                     }
                     take(pair)
                 })
@@ -306,8 +309,9 @@ impl Opened {
             }
             Self::Rdb(_) | Self::Json(_) => unreachable!("a file is never opened as a target"),
         };
+
         let Reply::Array(replies) = reply else {
-            let why = reply::Error::of(&reply);
+            let why = reply::Error::from_reply(&reply);
             return Err(Failure::Copy(format!("cannot write to the target: {why}")));
         };
         for (request, reply) in requests.iter().zip(&replies) {
@@ -350,6 +354,7 @@ fn execute(
         Ok(request) => executor::execute(&request, &view, &budget, &mut effects)?,
         Err(refusal) => refusal,
     };
+
     if !effects.batch.is_empty() {
         engine.write(&effects.batch)?;
     }
@@ -394,6 +399,7 @@ fn read_rdb(path: &Path, take: Take<'_>) -> Result<(), Failure> {
     let failure = |error| Failure::Rdb(path.to_owned(), error);
     let mut file = open_rdb(path)?;
     let now_ms = wall_ms();
+
     while let Some(record) = file.read().map_err(failure)? {
         if record.expires_at_ms.is_none_or(|at| at >= now_ms) {
             take(Pair {

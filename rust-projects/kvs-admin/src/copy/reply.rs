@@ -27,7 +27,7 @@ pub(super) enum Error {
 
 impl Error {
     /// Returns the error for a reply that the caller cannot use.
-    pub(super) fn of(reply: &Reply) -> Self {
+    pub(super) fn from_reply(reply: &Reply) -> Self {
         match reply {
             Reply::Error(message) => Self::Refused(message.to_string()),
             other => Self::Unexpected(format!("{other:?}")),
@@ -50,18 +50,20 @@ pub(super) struct Content {
 pub(super) fn items(reply: &Reply) -> Result<&[Reply]> {
     match reply {
         Reply::Array(items) => Ok(items),
-        other => Err(Error::of(other)),
+        other => Err(Error::from_reply(other)),
     }
 }
 
 pub(super) fn tuple<const N: usize>(reply: &Reply) -> Result<&[Reply; N]> {
-    items(reply)?.try_into().map_err(|_| Error::of(reply))
+    items(reply)?
+        .try_into()
+        .map_err(|_| Error::from_reply(reply))
 }
 
 pub(super) fn string(reply: &Reply) -> Result<Bytes> {
     match reply {
         Reply::Bulk(string) => Ok(string.clone()),
-        other => Err(Error::of(other)),
+        other => Err(Error::from_reply(other)),
     }
 }
 
@@ -74,14 +76,14 @@ pub(super) fn optional(reply: &Reply) -> Result<Option<u64>> {
     match reply {
         Reply::Integer(integer) => Ok(u64::try_from(*integer).ok()),
         Reply::Null => Ok(None),
-        other => Err(Error::of(other)),
+        other => Err(Error::from_reply(other)),
     }
 }
 
 /// Converts the text in `reply`.
 pub(super) fn parse<T>(reply: &Reply, convert: impl FnOnce(&str) -> Option<T>) -> Result<T> {
     let converted = str::from_utf8(&string(reply)?).ok().and_then(convert);
-    converted.ok_or_else(|| Error::of(reply))
+    converted.ok_or_else(|| Error::from_reply(reply))
 }
 
 /// Converts the reply of TIME to a Unix time in milliseconds.

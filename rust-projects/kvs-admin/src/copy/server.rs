@@ -49,7 +49,7 @@ impl Server {
                     "{text} Pass --password-file, or --to-password-file for the target"
                 )));
             }
-            other => return Err(server.failure(&Error::of(&other))),
+            other => return Err(server.failure(&Error::from_reply(&other))),
         };
 
         // The line of a database begins like `db3:`.
@@ -73,7 +73,7 @@ impl Server {
             // Redis 5 and 6 do not know the command. Earlier versions of our servers do not know
             // the subcommand.
             Reply::Error(text) if text.starts_with("ERR unknown") => Ok(Vec::new()),
-            other => Err(self.failure(&Error::of(&other))),
+            other => Err(self.failure(&Error::from_reply(&other))),
         }
     }
 
@@ -134,7 +134,9 @@ impl Server {
         mut keys: &[Bytes],
         take: Take<'_>,
     ) -> Result<(), Failure> {
-        let is_old = keys.first().map_or(Ok(false), |key| self.is_old(key))?;
+        let is_before_redis_7 = keys
+            .first()
+            .map_or(Ok(false), |key| self.is_before_redis_7(key))?;
         let mut finish = |key: &Bytes, found: Result<Option<Content>>| match found {
             Ok(None) => Ok(()),
             Ok(Some(Content {
@@ -153,15 +155,17 @@ impl Server {
         };
 
         while !keys.is_empty() {
-            let (group, later) = keys.split_at(self.send_group(keys, is_old)?);
+            let (group, later) = keys.split_at(self.send_group(keys, is_before_redis_7)?);
             keys = later;
+
             let mut refused = Vec::new();
             for key in group {
-                match self.receive_dump(is_old) {
+                match self.receive_dump(is_before_redis_7) {
                     Err(Error::Refused(_)) => refused.push(key),
                     found => finish(key, found)?,
                 }
             }
+
             // Probably, these values are too large for one reply.
             for key in refused {
                 finish(key, pages::read(&mut self.connection, key))?;
@@ -171,21 +175,22 @@ impl Server {
     }
 
     /// Returns true if the server is older than Redis 7, which has added PEXPIRETIME.
-    fn is_old(&mut self, key: &[u8]) -> Result<bool> {
+    fn is_before_redis_7(&mut self, key: &[u8]) -> Result<bool> {
         let reply = self.connection.call(&[b"PEXPIRETIME", key])?;
         Ok(matches!(reply, Reply::Error(text) if text.starts_with("ERR unknown command")))
     }
 
     /// Asks for the expiries and values of the first of `keys`. Returns the number of these keys.
-    fn send_group(&mut self, keys: &[Bytes], is_old: bool) -> Result<usize> {
+    fn send_group(&mut self, keys: &[Bytes], is_before_redis_7: bool) -> Result<usize> {
         let mut bytes = 0;
         for (index, key) in keys.iter().enumerate() {
             bytes += 2 * key.len() + REQUEST_BYTES;
             if bytes > GROUP_BYTES && index > 0 {
                 return Ok(index);
             }
+
             self.connection.send(&[b"MULTI"])?;
-            if is_old {
+            if is_before_redis_7 {
                 self.connection.send(&[b"TIME"])?;
                 self.connection.send(&[b"PTTL", key])?;
             } else {
@@ -199,11 +204,13 @@ impl Server {
     }
 
     /// Reads the replies to the transaction for one key.
-    fn receive_dump(&mut self, is_old: bool) -> Result<Option<Content>> {
-        // If a command is refused, so is EXEC.
-        for _ in 0..3 + usize::from(is_old) {
+    fn receive_dump(&mut self, is_before_redis_7: bool) -> Result<Option<Content>> {
+        // Skip the replies to MULTI and the queued commands. If one is refused, so is EXEC.
+        let queued_commands = if is_before_redis_7 { 3 } else { 2 };
+        for _ in 0..1 + queued_commands {
             self.connection.receive()?;
         }
+
         let reply = self.connection.receive()?;
         let (expires_at_ms, payload) = match items(&reply)? {
             [.., Reply::Null] => return Ok(None),
@@ -212,8 +219,9 @@ impl Server {
                 let now_ms = time_ms(time)?;
                 (optional(ttl)?.map(|ttl| now_ms + ttl), payload)
             }
-            _ => return Err(Error::of(&reply)),
+            _ => return Err(Error::from_reply(&reply)),
         };
+
         let value = Value::from_payload(&string(payload)?, usize::MAX)?;
         Ok(Some(Content {
             value,
