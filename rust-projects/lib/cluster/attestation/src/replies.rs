@@ -53,15 +53,10 @@ impl CommitteeStatus {
     /// handover is pending, else 0.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
-        let Committee {
-            epoch,
-            members: all,
-        } = &self.committee;
-        let cluster = bulk(&self.cluster.to_be_bytes());
         Reply::Array(vec![
-            cluster,
-            integer(*epoch),
-            members(all),
+            bulk(&self.cluster.to_be_bytes()),
+            integer(self.committee.epoch),
+            members(&self.committee.members),
             integer(self.is_changing.into()),
         ])
     }
@@ -72,7 +67,9 @@ impl CommitteeStatus {
         let [cluster, epoch, members, is_changing] = items(reply)? else {
             return None;
         };
-        let (epoch, members) = (read_integer(epoch)?, read_members(members)?);
+
+        let epoch = read_integer(epoch)?;
+        let members = read_members(members)?;
         Some(Self {
             cluster: u128::from_be_bytes(read_bytes(cluster)?),
             committee: Committee { epoch, members },
@@ -99,6 +96,7 @@ impl Handover {
         let [members, signatures] = items(reply)? else {
             return None;
         };
+
         let pair = |pair| match items(pair)? {
             [signer, signature] => Some((read_bytes(signer)?, Signature::from_reply(signature)?)),
             _ => None,

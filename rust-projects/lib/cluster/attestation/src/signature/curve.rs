@@ -25,32 +25,46 @@ const A: Element = Element::new(&U256::from_u32(168_700));
 const D: Element = Element::new(&U256::from_u32(168_696));
 
 /// The generator of the subgroup of prime order.
-pub(super) const G: Point = Point([
-    Element::new(&U256::from_be_hex(
+pub(super) const G: Point = Point {
+    x: Element::new(&U256::from_be_hex(
         "0bb77a6ad63e739b4eacb2e09d6277c12ab8d8010534e0b62893f3f6bb957051",
     )),
-    Element::new(&U256::from_be_hex(
+    y: Element::new(&U256::from_be_hex(
         "25797203f7a0b24925572e1cd16bf9edfce0051fb9e133774b3c257a872d7d8b",
     )),
-    Element::ONE,
-]);
+    z: Element::ONE,
+};
 
-/// A point of the curve in projective coordinates: `[x, y, z]` is the point (x / z, y / z).
+/// A point of the curve in projective coordinates. Its affine coordinates are (x / z, y / z).
 #[derive(Clone, Copy)]
-pub(super) struct Point([Element; 3]);
+pub(super) struct Point {
+    x: Element,
+    y: Element,
+    z: Element,
+}
 
 impl Point {
-    const IDENTITY: Self = Self([Element::ZERO, Element::ONE, Element::ONE]);
+    const IDENTITY: Self = Self {
+        x: Element::ZERO,
+        y: Element::ONE,
+        z: Element::ONE,
+    };
 
+    /// Returns the point with these affine coordinates; `None` if it is not on the curve.
     pub(super) fn on_curve([x, y]: [Element; 2]) -> Option<Self> {
-        let (xx, yy) = (x.square(), y.square());
-        (A * xx + yy == Element::ONE + D * xx * yy).then_some(Self([x, y, Element::ONE]))
+        let xx = x.square();
+        let yy = y.square();
+        let is_on_curve = A * xx + yy == Element::ONE + D * xx * yy;
+        is_on_curve.then_some(Self {
+            x,
+            y,
+            z: Element::ONE,
+        })
     }
 
     pub(super) fn affine(&self) -> [Element; 2] {
-        let [x, y, z] = self.0;
-        let (inverse, _) = z.invert();
-        [x * inverse, y * inverse]
+        let (inverse, _) = self.z.invert();
+        [self.x * inverse, self.y * inverse]
     }
 
     pub(super) fn is_identity(&self) -> bool {
@@ -60,17 +74,23 @@ impl Point {
     /// Adds two points (Bernstein et al., "Twisted Edwards Curves", section 6). The formula is
     /// complete: it also doubles, and z never becomes 0.
     pub(super) fn plus(&self, other: &Self) -> Self {
-        let ([x1, y1, z1], [x2, y2, z2]) = (self.0, other.0);
-        let (xx, yy, zz) = (x1 * x2, y1 * y2, z1 * z2);
-        let (square, product) = (zz.square(), D * xx * yy);
-        let (difference, sum) = (square - product, square + product);
-        Self([
-            zz * difference * (x1 * y2 + y1 * x2),
-            zz * sum * (yy - A * xx),
-            difference * sum,
-        ])
+        let xx = self.x * other.x;
+        let yy = self.y * other.y;
+        let zz = self.z * other.z;
+
+        let square = zz.square();
+        let product = D * xx * yy;
+        let difference = square - product;
+        let sum = square + product;
+
+        Self {
+            x: zz * difference * (self.x * other.y + self.y * other.x),
+            y: zz * sum * (yy - A * xx),
+            z: difference * sum,
+        }
     }
 
+    /// Multiplies the point by 8, with three doublings.
     pub(super) fn times_cofactor(&self) -> Self {
         (0..3).fold(*self, |point, _| point.plus(&point))
     }
@@ -80,10 +100,13 @@ impl Point {
         let mut result = Self::IDENTITY;
         for index in (0..U256::BITS).rev() {
             result = result.plus(&result);
-            let (sum, bit) = (result.plus(self), factor.bit(index).into());
-            for (coordinate, of_sum) in result.0.iter_mut().zip(&sum.0) {
-                coordinate.conditional_assign(of_sum, bit);
-            }
+
+            // Always add, and keep the sum only if the bit is set.
+            let sum = result.plus(self);
+            let bit = factor.bit(index).into();
+            result.x.conditional_assign(&sum.x, bit);
+            result.y.conditional_assign(&sum.y, bit);
+            result.z.conditional_assign(&sum.z, bit);
         }
         result
     }

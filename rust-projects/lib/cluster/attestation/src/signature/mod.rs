@@ -51,6 +51,7 @@ impl SigningKey {
         let r = G.times(&nonce.retrieve()).affine();
         let h = Scalar::new(&challenge(r, self.public, &digest));
         let s = nonce + Scalar::new(&U256::from_u8(8)) * h * derive_scalar(&self.seed, b"key");
+
         let coordinates = self.public.iter().chain(&r).map(Element::retrieve);
         let mut bytes = [0; 160];
         for (word, number) in bytes.chunks_mut(32).zip(coordinates.chain([s.retrieve()])) {
@@ -85,13 +86,20 @@ impl Signature {
         if s >= GroupOrder::MODULUS || coordinates.iter().any(|it| *it >= FieldOrder::MODULUS) {
             return None;
         }
+
         let [ax, ay, rx, ry] = coordinates.each_ref().map(Element::new);
-        let (key, r) = ([ax, ay], [rx, ry]);
+        let key = [ax, ay];
+        let r = [rx, ry];
         let key8 = Point::on_curve(key)?.times_cofactor();
         let h = challenge(r, key, &digest(cluster, message));
         let expected = Point::on_curve(r)?.plus(&key8.times(&h));
+
         // Anyone can sign for a key of small order.
-        (!key8.is_identity() && G.times(&s).affine() == expected.affine()).then(|| address(key))
+        if key8.is_identity() {
+            return None;
+        }
+        let is_valid = G.times(&s).affine() == expected.affine();
+        is_valid.then(|| address(key))
     }
 }
 
@@ -108,7 +116,9 @@ fn derive_scalar(seed: &Hash, purpose: &[u8]) -> Scalar {
     let hash = Sha3_512::new_with_prefix(seed)
         .chain_update(purpose)
         .finalize();
-    let [high, low] = [&hash[..32], &hash[32..]].map(|it| Scalar::new(&U256::from_be_slice(it)));
+    let high = Scalar::new(&U256::from_be_slice(&hash[..32]));
+    let low = Scalar::new(&U256::from_be_slice(&hash[32..]));
+
     let two_to_256 = Scalar::new(&U256::MAX) + Scalar::ONE;
     high * two_to_256 + low
 }

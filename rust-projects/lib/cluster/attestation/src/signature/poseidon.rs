@@ -31,7 +31,10 @@ impl<const WIDTH: usize> Permutation<WIDTH> {
         let mut grain = Grain::new(WIDTH, partial_rounds);
         let rounds = iter::repeat_with(|| array::from_fn(|_| grain.uniform()));
         let round_constants = rounds.take(FULL_ROUNDS + partial_rounds).collect();
-        let [xs, ys] = [[(); WIDTH]; 2].map(|row| row.map(|()| Element::new(&grain.number())));
+
+        // A Cauchy matrix: its entries are 1 / (x + y).
+        let xs: [Element; WIDTH] = array::from_fn(|_| Element::new(&grain.number()));
+        let ys: [Element; WIDTH] = array::from_fn(|_| Element::new(&grain.number()));
         Self {
             round_constants,
             matrix: xs.map(|x| ys.map(|y| (x + y).invert().0)),
@@ -43,10 +46,12 @@ impl<const WIDTH: usize> Permutation<WIDTH> {
         for (round, constants) in self.round_constants.iter().enumerate() {
             for (index, x) in state.iter_mut().enumerate() {
                 *x += constants[index];
+                // The S-box is x^5. A partial round applies it only to the first element.
                 if index == 0 || !partial_rounds.contains(&round) {
                     *x *= x.square().square();
                 }
             }
+
             state = self.matrix.map(|row| {
                 iter::zip(row, state).fold(Element::ZERO, |sum, (factor, x)| sum + factor * x)
             });
@@ -73,6 +78,8 @@ impl Grain {
         ] {
             grain.0 = grain.0 << bits | value as u128;
         }
+
+        // The paper discards the first 160 bits.
         for _ in 0..160 {
             grain.step();
         }
