@@ -99,6 +99,7 @@ impl Address {
 fn node(text: &str) -> Result<String, AddressError> {
     let wrong = || AddressError::Node(text.to_owned());
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
+
     let is_bracketed = host.starts_with('[') && host.ends_with(']') && host.len() > 2;
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
     let is_host = if is_bracketed {
@@ -110,6 +111,7 @@ fn node(text: &str) -> Result<String, AddressError> {
     };
     let is_port = port.bytes().all(|byte| byte.is_ascii_digit())
         && port.parse::<u16>().is_ok_and(|port| port > 0);
+
     if is_host && is_port {
         Ok(text.to_owned())
     } else {
@@ -119,8 +121,8 @@ fn node(text: &str) -> Result<String, AddressError> {
 
 fn namespace(text: &str) -> Result<String, AddressError> {
     let is_part = |part: &str| {
-        let is_fine = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-        !part.is_empty() && part.bytes().all(is_fine)
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+        !part.is_empty() && part.bytes().all(is_allowed)
     };
     if text.len() <= MAX_NAMESPACE_BYTES && text.split('/').all(is_part) {
         Ok(text.to_owned())
@@ -133,13 +135,15 @@ impl FromStr for Address {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
-        let rest = text.strip_prefix(Self::SCHEME);
-        let rest = rest.ok_or_else(|| AddressError::Scheme(text.to_owned()))?;
+        let rest = text
+            .strip_prefix(Self::SCHEME)
+            .ok_or_else(|| AddressError::Scheme(text.to_owned()))?;
         let (rest, tls) = match rest.split_once('?') {
             Some((rest, query)) => (rest, Some(TlsFiles::parse(query)?)),
             None => (rest, None),
         };
         let (nodes_text, name) = rest.split_once('/').unwrap_or((rest, DEFAULT_NAMESPACE));
+
         let mut nodes = Vec::new();
         for text in nodes_text.split(',') {
             let node = node(text)?;
@@ -148,6 +152,7 @@ impl FromStr for Address {
             }
             nodes.push(node);
         }
+
         let namespace = namespace(name)?;
         Ok(Self {
             nodes,
@@ -159,8 +164,8 @@ impl FromStr for Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nodes, namespace) = (self.nodes.join(","), &self.namespace);
-        write!(f, "{}{nodes}/{namespace}", Self::SCHEME)?;
+        let nodes = self.nodes.join(",");
+        write!(f, "{}{nodes}/{}", Self::SCHEME, self.namespace)?;
         match self.tls.as_deref() {
             Some(TlsFiles { ca, cert, key }) => write!(f, "?ca={ca}&cert={cert}&key={key}"),
             None => Ok(()),

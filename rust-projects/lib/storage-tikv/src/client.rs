@@ -25,7 +25,7 @@ pub(crate) struct Client {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) routes: Arc<Routes>,
     version: ApiVersion,
-    pub(crate) space: Space,
+    pub(crate) space: Namespace,
     pub(crate) timeout: Duration,
     worker: Worker,
 }
@@ -36,7 +36,8 @@ impl Client {
     /// # Errors
     /// [`Error::Unreachable`]; [`Error::Backend`] if the cluster refuses transactions.
     pub(crate) fn connect(address: &Address, options: &Options) -> Result<Self> {
-        let (worker, cluster) = (Worker::start()?, Arc::new(Cluster::new(address)));
+        let worker = Worker::start()?;
+        let cluster = Arc::new(Cluster::new(address));
         let routes = Arc::new(Routes::new(Arc::clone(&cluster)));
         let mut session = Session {
             routes: Arc::clone(&routes),
@@ -44,22 +45,27 @@ impl Client {
             version: ApiVersion::V2,
             until: Instant::now() + options.connect_timeout,
         };
+
         let namespace = address.namespace().to_owned();
         let (version, space) = worker.run(async move {
             let cluster = Arc::clone(&session.cluster);
             let found = within(session.until, cluster.find_driver(session.until)).await;
             found.map_err(|failure| cluster.error(failure))?;
             let now = cluster.timestamp(session.until).await?;
-            let mut space = Space::new(KEYSPACE, &namespace);
+
+            // Try a read with API version 2, and fall back to version 1.
+            let mut space = Namespace::new(KEYSPACE, &namespace);
             match session.get(&[space.key(b"")], now, None).await {
                 Err(error) if names_api_version(&error) => {
-                    (session.version, space) = (ApiVersion::V1, Space::new(b"", &namespace));
+                    session.version = ApiVersion::V1;
+                    space = Namespace::new(b"", &namespace);
                     session.get(&[space.key(b"")], now, None).await?
                 }
                 result => result?,
             };
             Ok((session.version, space))
         })?;
+
         Ok(Self {
             cluster,
             routes,
@@ -114,18 +120,25 @@ struct Worker {
 
 impl Worker {
     fn start() -> Result<Self> {
-        let cannot = |source| Error::io("start", "the client's thread".as_ref(), source);
-        let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(cannot)?;
+        let start_error = |source| Error::io("start", "the client's thread".as_ref(), source);
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(start_error)?;
         let handle = runtime.handle().clone();
+
         let (stop, stopped) = oneshot::channel();
         // An error means that the sender was dropped, which is also a request to stop.
         let body = move || drop(runtime.block_on(stopped));
-        let thread = std::thread::Builder::new().name("tikv-client".into());
+        let thread = std::thread::Builder::new()
+            .name("tikv-client".into())
+            .spawn(body)
+            .map_err(start_error)?;
+
         Ok(Self {
             runtime: handle,
             stop: Some(stop),
-            thread: Some(thread.spawn(body).map_err(cannot)?),
+            thread: Some(thread),
         })
     }
 
@@ -160,11 +173,11 @@ impl Drop for Worker {
 /// The cluster's keys that belong to a namespace. They begin with `keyproof/NAMESPACE` and a zero
 /// byte, which no namespace contains.
 #[derive(Debug, Clone)]
-pub(crate) struct Space {
+pub(crate) struct Namespace {
     prefix: Vec<u8>,
 }
 
-impl Space {
+impl Namespace {
     fn new(keyspace: &[u8], namespace: &str) -> Self {
         let prefix = [keyspace, b"keyproof/", namespace.as_bytes(), &[0]].concat();
         Self { prefix }
@@ -184,10 +197,12 @@ impl Space {
     /// the end (excluded); `None` if no key can be in the range.
     pub(crate) fn range(&self, range: &KeyRange) -> Option<(Bytes, Bytes)> {
         use std::ops::Bound::{Excluded, Included, Unbounded};
+
         // The cluster refuses a very long bound. A shortened one is still longer than any key, so
         // it selects the same keys.
         let at = |key: &Bytes| self.key(&key[..key.len().min(crate::engine::MAX_KEY_BYTES + 1)]);
         let after = |key: &Bytes| storage::successor(&at(key)).into();
+
         let from = match &range.start {
             Included(key) => at(key),
             Excluded(key) => after(key),

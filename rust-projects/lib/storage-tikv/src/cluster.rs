@@ -14,12 +14,12 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use tonic::{Code, Response, Status};
 
 use crate::address::{Address, TlsFiles};
-use crate::retry::{ATTEMPT, Attempt, Failure, Pauses, check_header, within};
+use crate::retry::{ATTEMPT_TIMEOUT, Attempt, Backoff, Failure, check_header, within};
 use crate::timestamps::TimestampStream;
 
 /// Time for which a new client waits for the other members after the first answer, to check that
 /// they belong to the same cluster.
-const OTHER_ANSWERS: Duration = Duration::from_secs(1);
+const OTHER_MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time after which a request also updates the list of members. The client needs the new ones when
 /// the known ones have been removed.
 const MEMBERS_LIFETIME: Duration = Duration::from_secs(1);
@@ -94,8 +94,9 @@ impl Cluster {
         if let Some(channel) = state.channels.get(address) {
             return Ok(channel.clone());
         }
+
         let endpoint = endpoint(address, self.address.tls.as_deref())?;
-        let channel = endpoint.connect_timeout(ATTEMPT).connect_lazy();
+        let channel = endpoint.connect_timeout(ATTEMPT_TIMEOUT).connect_lazy();
         state.channels.insert(address.to_owned(), channel.clone());
         Ok(channel)
     }
@@ -113,45 +114,56 @@ impl Cluster {
         };
         addresses.sort();
         addresses.dedup();
-        let mut questions = JoinSet::new();
+
+        let mut answers = JoinSet::new();
         for address in addresses {
             let mut member = PdClient::new(self.channel(&address)?);
-            questions.spawn(async move {
+            answers.spawn(async move {
                 let answer = member.get_members(pd::GetMembersRequest::default()).await;
                 (address, answer)
             });
         }
+
         let mut failure = Failure::Temporary("the placement driver has no leader".into());
-        while let Some(Ok((address, answer))) = questions.join_next().await {
-            match answer.map(Response::into_inner) {
+        while let Some(Ok((address, answer))) = answers.join_next().await {
+            let found = match answer.map(Response::into_inner) {
+                Ok(found) => found,
                 // A cluster that has answered before may have lost a node during the request.
                 Err(status) if is_other_protocol(&status) && self.state().members.is_empty() => {
                     failure = Failure::Permanent(format!(
                         "{address} does not answer in TiKV's protocol: pass the address of the placement driver (for kvs-node its `--tikv-addr` or `--peer-addr`, such as 127.0.0.1:2379), not a port for Redis clients; if the cluster uses TLS, append ?ca=FILE&cert=FILE&key=FILE with a certificate that it trusts"
                     ));
+                    continue;
                 }
-                Err(_) if matches!(failure, Failure::Permanent(_)) => {}
-                Err(status) => failure = status.into(),
-                Ok(found) => {
-                    if let Err(refusal) = check_header(found.header.as_ref()) {
-                        failure = refusal;
-                    } else if let Some(leader) = found.leader.as_ref().and_then(address_of) {
-                        let id = found.header.unwrap_or_default().cluster_id;
-                        if self.state().id.is_none() {
-                            check_same_cluster(&address, id, &mut questions, until).await?;
-                        }
-                        let mut state = self.state();
-                        if *state.id.get_or_insert(id) != id {
-                            failure = Failure::Temporary(format!(
-                                "{address} now belongs to another cluster: if it was restored from a backup, restart this program"
-                            ));
-                            continue;
-                        }
-                        state.members = found.members.iter().filter_map(address_of).collect();
-                        return Ok((state.driver.insert(leader).clone(), id));
-                    }
+                Err(_) if matches!(failure, Failure::Permanent(_)) => continue,
+                Err(status) => {
+                    failure = status.into();
+                    continue;
                 }
+            };
+
+            if let Err(refusal) = check_header(found.header.as_ref()) {
+                failure = refusal;
+                continue;
             }
+            let Some(leader) = found.leader.as_ref().and_then(address_of) else {
+                continue;
+            };
+
+            let id = found.header.unwrap_or_default().cluster_id;
+            if self.state().id.is_none() {
+                check_same_cluster(&address, id, &mut answers, until).await?;
+            }
+            let mut state = self.state();
+            if *state.id.get_or_insert(id) != id {
+                failure = Failure::Temporary(format!(
+                    "{address} now belongs to another cluster: if it was restored from a backup, restart this program"
+                ));
+                continue;
+            }
+
+            state.members = found.members.iter().filter_map(address_of).collect();
+            return Ok((state.driver.insert(leader).clone(), id));
         }
         Err(failure)
     }
@@ -159,12 +171,15 @@ impl Cluster {
     /// Asks the leader for the members, if the list is old. After a failure the list stays.
     async fn update_members(&self, mut driver: PdClient<Channel>, id: u64) {
         {
-            let (asked, now) = (&mut self.state().members_asked, Instant::now());
-            if now < *asked.get_or_insert(now) + MEMBERS_LIFETIME {
+            let mut state = self.state();
+            let now = Instant::now();
+            let asked_at = state.members_asked.get_or_insert(now);
+            if now < *asked_at + MEMBERS_LIFETIME {
                 return;
             }
-            *asked = Some(now);
+            *asked_at = now;
         }
+
         let answer = driver.get_members(pd::GetMembersRequest::default()).await;
         if let Ok(found) = answer.map(Response::into_inner)
             && found.header.is_some_and(|header| header.cluster_id == id)
@@ -180,7 +195,9 @@ impl Cluster {
         until: Instant,
         send: impl Fn(PdClient<Channel>, Option<pd::RequestHeader>) -> F,
     ) -> Result<T> {
-        let (mut pauses, mut earlier) = (Pauses::default(), None);
+        let mut backoff = Backoff::default();
+        let mut earlier_failure = None;
+
         loop {
             let attempt = async {
                 let (address, cluster_id) = self.find_driver(until).await?;
@@ -192,11 +209,13 @@ impl Cluster {
                 self.update_members(driver.clone(), cluster_id).await;
                 send(driver, Some(header)).await
             };
-            let deadline = Instant::now() + ATTEMPT;
+            let deadline = Instant::now() + ATTEMPT_TIMEOUT;
             let failure = match within(until.min(deadline), attempt).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
+
+            // The leader may have changed, so the next attempt looks for it again.
             if !matches!(failure, Failure::Moved(_)) {
                 let mut state = self.state();
                 state.timestamps = None;
@@ -208,12 +227,13 @@ impl Cluster {
                     state.channels.clear();
                 }
             }
-            if !pauses.wait_after(&failure, until).await {
+
+            if !backoff.wait_after(&failure, until).await {
                 // If the time limit has ended this attempt, the one before it shows the cause.
-                let earlier = earlier.filter(|_| Instant::now() >= until);
-                return Err(self.error(earlier.unwrap_or(failure)));
+                let cause = earlier_failure.filter(|_| Instant::now() >= until);
+                return Err(self.error(cause.unwrap_or(failure)));
             }
-            earlier = Some(failure);
+            earlier_failure = Some(failure);
         }
     }
 
@@ -224,9 +244,10 @@ impl Cluster {
             let stream = self.state().timestamps.get_or_insert_with(start).clone();
             async move { stream.next().await }
         };
-        let (timestamp, unix_offset_ms) = self.ask_driver(until, ask).await?;
-        self.state().unix_offset_ms = unix_offset_ms;
-        Ok(timestamp)
+
+        let issued = self.ask_driver(until, ask).await?;
+        self.state().unix_offset_ms = issued.unix_offset_ms;
+        Ok(issued.timestamp)
     }
 
     pub(crate) fn unix_offset_ms(&self) -> i64 {
@@ -241,6 +262,7 @@ fn endpoint(address: &str, tls: Option<&TlsFiles>) -> Attempt<Endpoint> {
     let Some(TlsFiles { ca, cert, key }) = tls else {
         return Ok(endpoint);
     };
+
     let read = |path: &str| {
         std::fs::read(path)
             .map_err(|error| Failure::Permanent(format!("cannot read {path}: {error}")))
@@ -265,7 +287,8 @@ async fn check_same_cluster(
 ) -> Attempt<()> {
     // Leave time for the requests that follow.
     let now = Instant::now();
-    let until = now + OTHER_ANSWERS.min(until.saturating_duration_since(now) / 2);
+    let until = now + OTHER_MEMBERS_TIMEOUT.min(until.saturating_duration_since(now) / 2);
+
     while let Ok(Some(Ok((address, answer)))) = timeout_at(until, answers.join_next()).await {
         let header = answer.ok().and_then(|answer| answer.into_inner().header);
         if header.is_some_and(|header| header.error.is_none() && header.cluster_id != id) {
@@ -307,7 +330,7 @@ mod tests {
         };
         tokio::select! {
             _ = connections => {}
-            result = cluster.timestamp(Instant::now() + 10 * ATTEMPT) => panic!("{result:?}"),
+            result = cluster.timestamp(Instant::now() + 10 * ATTEMPT_TIMEOUT) => panic!("{result:?}"),
         }
     }
 }

@@ -18,9 +18,9 @@ use tokio::time::Instant;
 use crate::Address;
 use crate::client::Client;
 use crate::cluster::backend;
-use crate::retry::Pauses;
-use crate::view::{View, failed};
-use crate::write::{Commit, Outcome};
+use crate::retry::Backoff;
+use crate::view::{Fetch, View, failed};
+use crate::write::{Commit, CommitOutcome};
 
 /// Longest key in bytes. TiKV's limit is 8 KiB for the encoded key, which is longer and includes
 /// the namespace.
@@ -49,33 +49,30 @@ impl Changes {
     /// # Errors
     /// [`Error::TooManyKeys`], [`Error::BatchTooLarge`], and the errors of `reader`.
     pub fn of(batch: &Batch, reader: &dyn Reader) -> Result<Self> {
-        let too_many = || Error::TooManyKeys {
-            max: MAX_BATCH_KEYS,
-        };
         let found = Cell::new(0_usize);
         let keys = |range: &KeyRange| -> Keys<'static> {
             let counted = reader.scan_keys(range, Direction::Forward).map(|key| {
                 found.update(|found| found + 1);
                 if found.get() > MAX_BATCH_KEYS {
-                    Err(too_many())
+                    Err(Error::TooManyKeys {
+                        max: MAX_BATCH_KEYS,
+                    })
                 } else {
                     key
                 }
             });
             // Collect the keys, because the iterator refers to the local variable `found` and
             // cannot be returned.
-            Box::new(
-                counted
-                    .take(MAX_BATCH_KEYS + 1)
-                    .collect::<Vec<_>>()
-                    .into_iter(),
-            )
+            let keys: Vec<_> = counted.take(MAX_BATCH_KEYS + 1).collect();
+            Box::new(keys.into_iter())
         };
+
         let changes = Self {
             writes: flatten(batch, keys)?,
             locks: BTreeSet::new(),
         };
-        changes.check().map(|()| changes)
+        changes.check()?;
+        Ok(changes)
     }
 
     /// Checks that the writes and locks are small enough for one batch.
@@ -92,6 +89,7 @@ impl Changes {
                 max: MAX_BATCH_KEYS,
             });
         }
+
         let sizes = self
             .writes
             .iter()
@@ -233,8 +231,11 @@ impl TikvEngine {
         &self,
         mut decide: impl FnMut(&View, Option<Bytes>) -> std::result::Result<(T, Changes), E>,
     ) -> std::result::Result<T, E> {
-        let (limit, mut pauses, mut attempts) = (self.client.session(), Pauses::default(), 0);
+        let first_session = self.client.session();
+        let mut backoff = Backoff::default();
+        let mut attempts = 0;
         let mut conflict = None;
+
         loop {
             let began = Instant::now();
             let view = self.view()?;
@@ -242,29 +243,32 @@ impl TikvEngine {
             if changes.writes.is_empty() {
                 return Ok(result);
             }
+
             // Below the safe point, TiKV could miss a conflict with a deletion.
             view.check_visible()?;
-            let (start, mutations) = (view.at, self.mutations(changes));
+            let mutations = self.mutations(changes);
             let commit = |session| Commit {
                 session,
-                start,
+                start: view.at,
                 began,
                 timeout: self.client.timeout,
                 mutations,
             };
             conflict = match self.client.run(|session| commit(session).run())? {
-                Outcome::Committed => return Ok(result),
-                Outcome::Aborted(key) => key.map(|key| self.client.space.strip(&key)),
+                CommitOutcome::Committed => return Ok(result),
+                CommitOutcome::Aborted(key) => key.map(|key| self.client.space.strip(&key)),
             };
+
+            // No new attempt begins after the time limit of the first session.
             attempts += 1;
-            std::thread::sleep(
-                pauses
-                    .next(limit.until)
-                    .ok_or_else(|| limit.contended(attempts))?,
-            );
+            let Some(pause) = backoff.next(first_session.until) else {
+                return Err(first_session.contended(attempts).into());
+            };
+            std::thread::sleep(pause);
         }
     }
 
+    /// Returns the mutations of a prewrite, sorted by key. A write replaces a lock on the same key.
     fn mutations(&self, changes: Changes) -> Vec<kv::Mutation> {
         // A key that is too long cannot exist, so it needs no lock.
         let locks = changes
@@ -278,6 +282,7 @@ impl TikvEngine {
             Some(value) => (key, (kv::Op::Put, value)),
             None => (key, (kv::Op::Del, Bytes::new())),
         }));
+
         let mutation = |(key, (op, value)): (Bytes, (kv::Op, _))| kv::Mutation {
             op: op.into(),
             key: self.client.space.key(&key),
@@ -293,11 +298,12 @@ impl TikvEngine {
     /// [`Error::Unreachable`]; [`Error::Backend`] if TiDB uses the cluster. The placement driver
     /// knows only one collector, and only TiDB knows which versions its transactions still need.
     pub fn check_collector(&self) -> Result<()> {
-        for prefix in BTreeSet::from([Bytes::new(), self.client.all_keys().0]) {
-            if self
+        let (keyspace, _) = self.client.all_keys();
+        for prefix in BTreeSet::from([Bytes::new(), keyspace]) {
+            let has_tidb = self
                 .client
-                .run(|session| async move { session.has_tidb(&prefix).await })?
-            {
+                .run(|session| async move { session.has_tidb(&prefix).await })?;
+            if has_tidb {
                 return Err(backend(
                     &"TiDB uses this cluster, and removes old versions itself: start without --store-gc",
                 ));
@@ -318,23 +324,27 @@ impl TikvEngine {
     /// running; [`Error::Backend`] for a lock of an unknown type.
     pub fn collect_garbage(&self, age: Duration) -> Result<()> {
         self.check_collector()?;
+
+        // Other services may keep the safe point below the wanted one.
         let now_ms = self.view()?.at.physical_ms();
         let wanted = Timestamp(now_ms.saturating_sub(age.as_millis() as u64) << LOGICAL_BITS);
         let lowest = self.client.run(|session| async move {
             session.hold(SafePoints::COLLECTOR, wanted, i64::MAX).await
         })?;
         let safe_point = wanted.min(lowest);
+
         let (mut next, end) = self.client.all_keys();
         loop {
             next = self
                 .client
                 .run(|session| async move { session.resolve_old_locks(&next, safe_point).await })?;
             if next.is_empty() || (!end.is_empty() && next >= end) {
-                return self
-                    .client
-                    .run(|session| async move { session.set_safe_point(safe_point).await });
+                break;
             }
         }
+
+        self.client
+            .run(|session| async move { session.set_safe_point(safe_point).await })
     }
 }
 
@@ -353,7 +363,7 @@ impl Reader for TikvEngine {
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         match self.view() {
-            Ok(view) => Box::new(view.walk(range, direction, false)),
+            Ok(view) => Box::new(view.walk(range, direction, Fetch::Pairs)),
             Err(error) => failed(error),
         }
     }
@@ -361,7 +371,7 @@ impl Reader for TikvEngine {
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         match self.view() {
             Ok(view) => Box::new(
-                view.walk(range, direction, true)
+                view.walk(range, direction, Fetch::KeysOnly)
                     .map(|pair| pair.map(|(key, _)| key)),
             ),
             Err(error) => failed(error),
@@ -396,14 +406,16 @@ impl Engine for TikvEngine {
         if batch.is_empty() {
             return Ok(());
         }
+
         let deletes_range = |op: &Op| matches!(op, Op::DeleteRange { .. });
-        let (_alone, _beside) = if batch.ops().iter().any(deletes_range) {
-            let alone = self.ranges.write();
-            (Some(alone.unwrap_or_else(PoisonError::into_inner)), None)
+        let _exclusive;
+        let _shared;
+        if batch.ops().iter().any(deletes_range) {
+            _exclusive = self.ranges.write().unwrap_or_else(PoisonError::into_inner);
         } else {
-            let beside = self.ranges.read();
-            (None, Some(beside.unwrap_or_else(PoisonError::into_inner)))
-        };
+            _shared = self.ranges.read().unwrap_or_else(PoisonError::into_inner);
+        }
+
         self.transact(|view, _| Ok(((), Changes::of(batch, view)?)))
     }
 }

@@ -30,6 +30,7 @@ impl Session {
         if prefix.is_empty() {
             self.version = ApiVersion::V1;
         }
+
         // The counter for the ids of tables (TiDB, `pkg/meta/meta.go` and `pkg/structure/type.go`).
         let name = memcomparable_key(b"NextGlobalID");
         let key = [prefix, b"m", &name, &u64::from(b's').to_be_bytes()].concat();
@@ -66,39 +67,35 @@ impl Session {
         safe_point: Timestamp,
     ) -> Result<Bytes> {
         let send = |route: Route, limit: usize| async move {
-            let (context, start_key, end_key) = (
-                route.context(self.version),
-                start.clone(),
-                route.end.clone(),
-            );
             let request = kv::ScanLockRequest {
-                context,
+                context: route.context(self.version),
                 max_version: safe_point.0,
-                start_key,
-                end_key,
+                start_key: start.clone(),
+                end_key: route.end.clone(),
                 limit: limit as u32,
             };
             route.store().kv_scan_lock(request).await
         };
+
         let mut limit = MAX_KEYS;
         let (reply, route) = loop {
             let send = move |route| send(route, limit);
             match self.routes.try_call(start, self.until, send).await? {
                 Some(answer) => break answer,
-                None => limit = self.fewer(limit)?,
+                None => limit = self.reduced_limit(limit)?,
             }
         };
-        match (reply.error, reply.locks.last()) {
-            (Some(error), _) => Err(refused(&error)),
-            (None, None) => Ok(route.end),
-            (None, Some(last)) => {
-                let next = storage::successor(&last.key).into();
-                self.resolve(reply.locks)
-                    .await?
-                    .is_none()
-                    .then_some(next)
-                    .ok_or_else(|| self.contended(1))
-            }
+        if let Some(error) = reply.error {
+            return Err(refused(&error));
+        }
+
+        let Some(last) = reply.locks.last() else {
+            return Ok(route.end);
+        };
+        let next = storage::successor(&last.key).into();
+        match self.resolve(reply.locks).await? {
+            Some(_running) => Err(self.contended(1)),
+            None => Ok(next),
         }
     }
 

@@ -63,4 +63,4 @@ pub use engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine};
 pub use location::{Location, LocationError};
 pub use percolator::Timestamp;
 pub use read::ValueHash;
-pub use view::View;
+pub use view::{Fetch, View};

@@ -9,12 +9,12 @@ use storage::{Error, Result};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::backend;
-use crate::retry::{ATTEMPT, Pauses};
+use crate::retry::{ATTEMPT_TIMEOUT, Backoff};
 use crate::routes::{Route, in_parallel};
 use crate::session::{MAX_KEYS, Session, refused};
 
 /// Age of a transaction below which its locks will probably go away without help.
-const YOUNG: Duration = Duration::from_millis(500);
+const YOUNG_LOCK_AGE: Duration = Duration::from_millis(500);
 /// Number of times that a read is simply repeated if it meets only young locks.
 const REREADS: u32 = 6;
 /// Maximum size of the keys in a request that resolves locks. TiKV writes each key up to three
@@ -23,18 +23,18 @@ const RESOLVE_BYTES: usize = 1 << 20;
 
 /// The state of a read that waits for locks.
 #[derive(Default)]
-pub(crate) struct Waits {
+pub(crate) struct LockWait {
     /// The timestamp of the read.
     at: Timestamp,
     /// The age of a transaction above which the read does not wait for it.
     max_lock_age: Option<Duration>,
     /// The time at which the read has last met a lock.
     locked_at: Option<Instant>,
-    pauses: Pauses,
+    backoff: Backoff,
     attempts: u32,
 }
 
-impl Waits {
+impl LockWait {
     pub(crate) fn new(at: Timestamp, max_lock_age: Option<Duration>) -> Self {
         Self {
             at,
@@ -51,7 +51,7 @@ fn age(lock: &kv::LockInfo, now: Timestamp) -> Duration {
 
 /// Returns true if the transactions of all `locks` began shortly before `now`, or later.
 pub(crate) fn are_young(locks: &[kv::LockInfo], now: Timestamp) -> bool {
-    locks.iter().all(|lock| age(lock, now) < YOUNG)
+    locks.iter().all(|lock| age(lock, now) < YOUNG_LOCK_AGE)
 }
 
 /// Returns true for a pessimistic lock. Fails for types such as TiDB's shared locks, whose fields
@@ -70,11 +70,16 @@ fn is_pessimistic(lock: &kv::LockInfo) -> Result<bool> {
 impl Session {
     /// Prepares the repetition of a read that has met the locks in `errors`: resolves them, or
     /// pauses.
-    pub(crate) async fn pass(&self, errors: Vec<kv::KeyError>, waits: &mut Waits) -> Result<()> {
+    pub(crate) async fn resolve_or_wait(
+        &self,
+        errors: Vec<kv::KeyError>,
+        waits: &mut LockWait,
+    ) -> Result<()> {
         let locks = errors
             .into_iter()
             .map(|mut error| error.locked.take().ok_or_else(|| refused(&error)));
         let locks = locks.collect::<Result<Vec<_>>>()?;
+
         waits.attempts += 1;
         waits.locked_at = Some(Instant::now());
         if waits.attempts > REREADS || !are_young(&locks, waits.at) {
@@ -86,15 +91,18 @@ impl Session {
                 return Err(Error::KeyLocked { key });
             }
         }
-        let pause = waits.pauses.next(self.until);
+
+        let pause = waits.backoff.next(self.until);
         sleep(pause.ok_or_else(|| self.contended(waits.attempts))?).await;
         Ok(())
     }
 
     /// Returns [`Error::Contended`] if the time limit has ended a request soon after the cluster
     /// reported a lock; otherwise `error`.
-    pub(crate) fn blame_lock(&self, error: Error, waits: &Waits) -> Error {
-        let was_locked = waits.locked_at.is_some_and(|at| at + ATTEMPT > self.until);
+    pub(crate) fn blame_lock(&self, error: Error, waits: &LockWait) -> Error {
+        let was_locked = waits
+            .locked_at
+            .is_some_and(|at| at + ATTEMPT_TIMEOUT > self.until);
         match error {
             Error::Unreachable { .. } if was_locked => self.contended(waits.attempts),
             error => error,
@@ -113,6 +121,7 @@ impl Session {
                 == (b.lock_version, &b.primary_lock, b.lock_type)
                 && a.key < b.key
         };
+
         for locks in locks.chunk_by(is_alike) {
             if !self.resolve_alike(locks, now).await? {
                 return Ok(Some((locks[0].key.clone(), age(&locks[0], now))));
@@ -127,7 +136,8 @@ impl Session {
         let lock = &locks[0];
         let is_pessimistic = is_pessimistic(lock)?;
         let has_expired = age(lock, now) > Duration::from_millis(lock.lock_ttl);
-        let status = self.status(kv::CheckTxnStatusRequest {
+
+        let request = kv::CheckTxnStatusRequest {
             primary_key: lock.primary_lock.clone(),
             lock_ts: lock.lock_version,
             // Only a rollback needs the time, and TiKV may ask the placement driver to verify it.
@@ -135,8 +145,9 @@ impl Session {
             rollback_if_not_exist: has_expired,
             resolving_pessimistic_lock: is_pessimistic,
             ..kv::CheckTxnStatusRequest::default()
-        });
-        let status = status.await?;
+        };
+        let status = self.status(request).await?;
+
         let is_undecided = matches!(
             status.action(),
             Action::LockNotExistDoNothing | Action::TtlExpirePessimisticRollback
@@ -160,29 +171,28 @@ impl Session {
         Ok(true)
     }
 
+    /// Asks the store of the primary key for the status of a transaction.
     pub(crate) async fn status(
         &self,
         request: kv::CheckTxnStatusRequest,
     ) -> Result<kv::CheckTxnStatusResponse> {
         let request = &request;
         let send = |route: Route| async move {
-            let context = route.context(self.version);
-            route
-                .store()
-                .kv_check_txn_status(kv::CheckTxnStatusRequest {
-                    context,
-                    // Without this check, TiKV can roll back a secondary key of a committed
-                    // transaction (TiDB issue 42937).
-                    verify_is_primary: true,
-                    ..request.clone()
-                })
-                .await
+            let request = kv::CheckTxnStatusRequest {
+                context: route.context(self.version),
+                // Without this check, TiKV can roll back a secondary key of a committed
+                // transaction (TiDB issue 42937).
+                verify_is_primary: true,
+                ..request.clone()
+            };
+            route.store().kv_check_txn_status(request).await
         };
-        Ok(self
+
+        let (reply, _) = self
             .routes
             .call(&request.primary_key, self.until, send)
-            .await?
-            .0)
+            .await?;
+        Ok(reply)
     }
 
     /// Commits the locks of a decided transaction on the sorted `keys`, or removes them if
@@ -194,11 +204,12 @@ impl Session {
         commit_version: u64,
     ) -> Result<()> {
         let parts = self.routes.by_region(keys, |key| key, self.until).await?;
-        let finish = |keys| self.finish_in_turn(keys, start_version, commit_version);
+        let finish = |keys| self.finish_sequentially(keys, start_version, commit_version);
         in_parallel(parts, finish).await.map(drop)
     }
 
-    async fn finish_in_turn(
+    /// Works like [`Self::finish`], but sends one request after the other.
+    async fn finish_sequentially(
         &self,
         mut keys: &[Bytes],
         start_version: u64,
@@ -214,16 +225,16 @@ impl Session {
                 keys.iter().take(4 * MAX_KEYS).take_while(fits).count()
             };
             let send = |route: Route| async move {
-                let (context, keys) = (route.context(self.version), keys[..count(&route)].to_vec());
                 let request = kv::ResolveLockRequest {
-                    context,
+                    context: route.context(self.version),
                     start_version,
                     commit_version,
-                    keys,
+                    keys: keys[..count(&route)].to_vec(),
                     txn_infos: Vec::new(),
                 };
                 route.store().kv_resolve_lock(request).await
             };
+
             let (reply, route) = self.routes.call(first, self.until, send).await?;
             if let Some(error) = reply.error {
                 return Err(refused(&error));

@@ -9,7 +9,7 @@ use percolator::Timestamp;
 use proto::tikv::kvrpcpb::{self as kv, IsolationLevel};
 use storage::{Direction, Result};
 
-use crate::locks::Waits;
+use crate::locks::LockWait;
 use crate::routes::{Route, in_parallel};
 use crate::session::{MAX_KEYS, Session};
 
@@ -25,9 +25,9 @@ impl ValueHash {
     }
 }
 
-/// What a read of single keys returns.
+/// The information that a read of single keys asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Read {
+enum ReadMode {
     Values,
     /// Also the timestamp at which each value was committed, if the server supports this.
     CommitTimestamps,
@@ -56,12 +56,25 @@ pub(crate) struct Scan {
     pub(crate) limit: u32,
 }
 
+impl Scan {
+    /// Returns the start and the end of the part of the scan that lies in the region of `route`.
+    fn bounds_in(&self, route: &Route) -> (Bytes, Bytes) {
+        let start = (&self.start).max(&route.start);
+        let end = if route.contains(&self.end) {
+            &self.end
+        } else {
+            &route.end
+        };
+        (start.clone(), end.clone())
+    }
+}
+
 /// Returns the errors in the reply to a read.
 fn errors_in(error: Option<kv::KeyError>, pairs: &mut [kv::KvPair]) -> Vec<kv::KeyError> {
-    let of_pairs = pairs.iter_mut().filter_map(|pair| pair.error.take());
+    let pair_errors = pairs.iter_mut().filter_map(|pair| pair.error.take());
     error
         .into_iter()
-        .chain(of_pairs.map(|error| *error))
+        .chain(pair_errors.map(|error| *error))
         .collect()
 }
 
@@ -72,7 +85,7 @@ impl Session {
         &self,
         keys: &[Bytes],
         at: Timestamp,
-        read: Read,
+        read: ReadMode,
         limit: &mut usize,
     ) -> Result<(kv::BatchGetResponse, usize)> {
         loop {
@@ -85,25 +98,23 @@ impl Session {
             };
             let send = |route: Route| async move {
                 let mut context = route.context(self.version);
-                if read == Read::OnlyLatest {
+                if read == ReadMode::OnlyLatest {
                     context
                         .get_or_insert_default()
                         .set_isolation_level(IsolationLevel::RcCheckTs);
                 }
-                let keys = keys[..count(&route)].to_vec();
-                route
-                    .store()
-                    .kv_batch_get(kv::BatchGetRequest {
-                        context,
-                        keys,
-                        version: at.0,
-                        need_commit_ts: read == Read::CommitTimestamps,
-                    })
-                    .await
+                let request = kv::BatchGetRequest {
+                    context,
+                    keys: keys[..count(&route)].to_vec(),
+                    version: at.0,
+                    need_commit_ts: read == ReadMode::CommitTimestamps,
+                };
+                route.store().kv_batch_get(request).await
             };
+
             match self.routes.try_call(&keys[0], self.until, send).await? {
                 Some((reply, route)) => return Ok((reply, count(&route))),
-                None => *limit = self.fewer(max)?,
+                None => *limit = self.reduced_limit(max)?,
             }
         }
     }
@@ -118,21 +129,25 @@ impl Session {
         max_lock_age: Option<Duration>,
     ) -> Result<HashMap<Bytes, Bytes>> {
         let parts = self.routes.by_region(keys, |key| key, self.until).await?;
-        let found = in_parallel(parts, |keys| self.get_in_turn(keys, at, max_lock_age)).await?;
+        let found =
+            in_parallel(parts, |keys| self.get_sequentially(keys, at, max_lock_age)).await?;
         Ok(found.into_iter().flatten().collect())
     }
 
-    async fn get_in_turn(
+    /// Works like [`Self::get`], but sends one request after the other.
+    async fn get_sequentially(
         &self,
         mut keys: &[Bytes],
         at: Timestamp,
         max_lock_age: Option<Duration>,
     ) -> Result<Vec<(Bytes, Bytes)>> {
-        let (mut found, mut limit) = (Vec::new(), MAX_KEYS);
-        let mut waits = Waits::new(at, max_lock_age);
+        let mut found = Vec::new();
+        let mut limit = MAX_KEYS;
+        let mut waits = LockWait::new(at, max_lock_age);
+
         while !keys.is_empty() {
             let (mut reply, count) = self
-                .get_some(keys, at, Read::Values, &mut limit)
+                .get_some(keys, at, ReadMode::Values, &mut limit)
                 .await
                 .map_err(|error| self.blame_lock(error, &waits))?;
             let errors = errors_in(reply.error, &mut reply.pairs);
@@ -140,7 +155,7 @@ impl Session {
                 found.extend(reply.pairs.into_iter().map(|pair| (pair.key, pair.value)));
                 keys = &keys[count..];
             } else {
-                self.pass(errors, &mut waits).await?;
+                self.resolve_or_wait(errors, &mut waits).await?;
             }
         }
         Ok(found)
@@ -155,20 +170,22 @@ impl Session {
         since: Timestamp,
         now: Timestamp,
     ) -> Result<Option<Timestamp>> {
-        if let found @ (None | Some(Timestamp::ZERO)) =
-            self.record_after(keys, current, since).await?
-        {
+        let found = self.record_after(keys, current, since).await?;
+        if matches!(found, None | Some(Timestamp::ZERO)) {
             return Ok(found);
         }
+
         // TiKV also reports the records of transactions that have only locked a key, or were rolled
         // back. So look at the age of the values. This leaves a doubt about absent keys.
-        let (mut doubtful, mut limit) = (Vec::new(), MAX_KEYS);
+        let mut doubtful = Vec::new();
+        let mut limit = MAX_KEYS;
         while !keys.is_empty() {
             let (reply, count) = self
-                .get_some(keys, now, Read::CommitTimestamps, &mut limit)
+                .get_some(keys, now, ReadMode::CommitTimestamps, &mut limit)
                 .await?;
             let pairs = reply.pairs.into_iter();
             let committed: HashMap<_, _> = pairs.map(|pair| (pair.key, pair.commit_ts)).collect();
+
             for key in &keys[..count] {
                 match committed.get(key) {
                     None | Some(0) => doubtful.push(key.clone()),
@@ -178,6 +195,7 @@ impl Session {
             }
             keys = &keys[count..];
         }
+
         self.record_after(&doubtful, current, since).await
     }
 
@@ -191,12 +209,13 @@ impl Session {
         let mut limit = MAX_KEYS;
         while !keys.is_empty() {
             let (mut reply, count) = self
-                .get_some(keys, since, Read::OnlyLatest, &mut limit)
+                .get_some(keys, since, ReadMode::OnlyLatest, &mut limit)
                 .await?;
             if let Some(error) = errors_in(reply.error, &mut reply.pairs).pop() {
                 let conflict = error.conflict.unwrap_or_default();
                 return Ok(Some(Timestamp(conflict.conflict_commit_ts)));
             }
+
             // TiKV before 6.0 ignores the isolation level, and just returns the
             // earlier values.
             let pairs = reply.pairs.iter().map(|pair| (&pair.key, &pair.value));
@@ -213,10 +232,9 @@ impl Session {
     /// Returns the next page of a scan. A page ends at the end of a region, so it can be empty
     /// although more pages follow.
     pub(crate) async fn scan(&self, mut scan: Scan) -> Result<Page> {
-        let (reverse, mut waits) = (
-            scan.direction == Direction::Reverse,
-            Waits::new(scan.at, scan.max_lock_age),
-        );
+        let reverse = scan.direction == Direction::Reverse;
+        let mut waits = LockWait::new(scan.at, scan.max_lock_age);
+
         loop {
             let first = if reverse {
                 let start = self.routes.start_before(&scan.end, self.until).await?;
@@ -224,27 +242,18 @@ impl Session {
             } else {
                 scan.start.clone()
             };
+
             let asked = &scan;
-            let bounds = move |route: &Route| {
-                let end = if route.contains(&asked.end) {
-                    &asked.end
-                } else {
-                    &route.end
-                };
-                ((&asked.start).max(&route.start).clone(), end.clone())
-            };
             let send = |route: Route| async move {
-                let (low, high) = bounds(&route);
+                let (low, high) = asked.bounds_in(&route);
                 let (start_key, end_key) = if reverse { (high, low) } else { (low, high) };
-                let (context, limit, key_only) =
-                    (route.context(self.version), asked.limit, asked.keys_only);
                 let request = kv::ScanRequest {
-                    context,
+                    context: route.context(self.version),
                     start_key,
                     end_key,
-                    limit,
+                    limit: asked.limit,
                     version: asked.at.0,
-                    key_only,
+                    key_only: asked.keys_only,
                     reverse,
                     sample_step: 0,
                 };
@@ -253,35 +262,38 @@ impl Session {
             let reply = self.routes.try_call(&first, self.until, send).await;
             let Some((mut reply, route)) = reply.map_err(|error| self.blame_lock(error, &waits))?
             else {
-                scan.limit = self.fewer(scan.limit as usize)? as u32;
+                scan.limit = self.reduced_limit(scan.limit as usize)? as u32;
                 continue;
             };
-            let (low, high) = bounds(&route);
+
             let errors = errors_in(reply.error, &mut reply.pairs);
             if !errors.is_empty() {
-                self.pass(errors, &mut waits).await?;
-            } else if !reverse || high == scan.end {
-                // Otherwise the region was split in the meantime, and the reply lacks the highest
-                // keys.
-                let last = reply
-                    .pairs
-                    .last()
-                    .filter(|_| reply.pairs.len() >= scan.limit as usize);
-                let (start, end) = if reverse {
-                    (scan.start, last.map_or(low, |pair| pair.key.clone()))
-                } else {
-                    (
-                        last.map_or(high, |pair| storage::successor(&pair.key).into()),
-                        scan.end,
-                    )
-                };
-                let rest = (start < end).then_some((start, end));
-                return Ok(Page {
-                    pairs: reply.pairs,
-                    rest,
-                    limit: scan.limit,
-                });
+                self.resolve_or_wait(errors, &mut waits).await?;
+                continue;
             }
+
+            // If the region was split in the meantime, the reply lacks the highest keys.
+            let (low, high) = scan.bounds_in(&route);
+            if reverse && high != scan.end {
+                continue;
+            }
+
+            // The scan continues after the last key of a full page, and otherwise in the next
+            // region.
+            let is_full = reply.pairs.len() >= scan.limit as usize;
+            let last = reply.pairs.last().filter(|_| is_full);
+            let (start, end) = if reverse {
+                (scan.start, last.map_or(low, |pair| pair.key.clone()))
+            } else {
+                let next = last.map_or(high, |pair| storage::successor(&pair.key).into());
+                (next, scan.end)
+            };
+            let rest = (start < end).then_some((start, end));
+            return Ok(Page {
+                pairs: reply.pairs,
+                rest,
+                limit: scan.limit,
+            });
         }
     }
 }

@@ -7,11 +7,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Code, Status};
 
 /// Time limit for the first attempt of a request. A node that hangs is given up after this time.
-pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LAST_PAUSE: Duration = Duration::from_millis(128);
-/// The shortest and the longest pause for a store that is overloaded.
-const BUSY_PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
+/// The shortest pause for a store that is overloaded.
+const MIN_BUSY_PAUSE: Duration = Duration::from_millis(250);
+const MAX_BUSY_PAUSE: Duration = Duration::from_secs(5);
 
 pub(crate) type Attempt<T> = Result<T, Failure>;
 
@@ -95,6 +96,7 @@ pub(crate) fn check_header(header: Option<&pd::ResponseHeader>) -> Attempt<()> {
     let Some(error) = error.filter(|error| **error != pd::Error::default()) else {
         return Ok(());
     };
+
     let name = error
         .r#type()
         .as_str_name()
@@ -102,6 +104,7 @@ pub(crate) fn check_header(header: Option<&pd::ResponseHeader>) -> Attempt<()> {
     Err(Failure::Temporary(describe(name, &error.message)))
 }
 
+/// Runs `attempt`, and fails if it has not finished at `until`.
 pub(crate) async fn within<T>(
     until: Instant,
     attempt: impl Future<Output = Attempt<T>>,
@@ -113,16 +116,17 @@ pub(crate) async fn within<T>(
 /// The pauses between the attempts of one operation. They are random, so that clients in conflict
 /// do not meet again, and they grow.
 #[derive(Default)]
-pub(crate) struct Pauses {
+pub(crate) struct Backoff {
     limit: Duration,
     /// Sum of the pauses after failures.
     total: Duration,
 }
 
-impl Pauses {
+impl Backoff {
     /// Returns the pause after a conflict; `None` if it would not end before `until`.
     pub(crate) fn next(&mut self, until: Instant) -> Option<Duration> {
-        Some(self.short()).filter(|&pause| Instant::now() + pause < until)
+        let pause = self.short();
+        (Instant::now() + pause < until).then_some(pause)
     }
 
     fn short(&mut self) -> Duration {
@@ -136,7 +140,7 @@ impl Pauses {
             Failure::TooLong | Failure::Permanent(_) => return None,
             Failure::Temporary(_) | Failure::Moved(_) => self.short().max(self.total / 16),
             Failure::Busy(_, asked) => {
-                let pause = self.total.max(*asked).clamp(BUSY_PAUSES[0], BUSY_PAUSES[1]);
+                let pause = self.total.max(*asked).clamp(MIN_BUSY_PAUSE, MAX_BUSY_PAUSE);
                 pause.mul_f64(rand::random_range(1.0..1.5))
             }
         };
@@ -146,13 +150,13 @@ impl Pauses {
 
     /// Pauses after a failure. Returns false if there is no time or no hope for another attempt.
     pub(crate) async fn wait_after(&mut self, failure: &Failure, until: Instant) -> bool {
-        let pause = self
-            .after(failure)
-            .filter(|&pause| Instant::now() + pause < until);
-        if let Some(pause) = pause {
-            sleep(pause).await;
+        match self.after(failure) {
+            Some(pause) if Instant::now() + pause < until => {
+                sleep(pause).await;
+                true
+            }
+            _ => false,
         }
-        pause.is_some()
     }
 }
 
@@ -163,9 +167,9 @@ mod tests {
     #[test]
     fn busy_store_gets_few_requests() {
         let busy = |seconds| Failure::Busy(String::new(), Duration::from_secs(seconds));
-        let mut pauses = Pauses::default();
-        let total: Duration = (0..8).filter_map(|_| pauses.after(&busy(0))).sum();
+        let mut backoff = Backoff::default();
+        let total: Duration = (0..8).filter_map(|_| backoff.after(&busy(0))).sum();
         assert!(total > Duration::from_secs(15), "{total:?}");
-        assert!(Pauses::default().after(&busy(3)) >= Some(Duration::from_secs(3)));
+        assert!(Backoff::default().after(&busy(3)) >= Some(Duration::from_secs(3)));
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use crate::cluster::{Cluster, Sent};
-use crate::retry::{ATTEMPT, Attempt, Failure, Pauses, check_header, within};
+use crate::retry::{ATTEMPT_TIMEOUT, Attempt, Backoff, Failure, check_header, within};
 
 const MAX_REPLY_BYTES: usize = 64 << 20;
 /// Number of regions to which one operation sends requests at the same time.
@@ -41,13 +41,19 @@ impl Route {
 
     /// Returns the route to a newer `region` on the same store, after a split or a merge.
     fn successor(&self, region: &metapb::Region) -> Option<Self> {
-        let (old, new) = (self.context.region_epoch?, region.region_epoch?);
+        let old_epoch = self.context.region_epoch?;
+        let new_epoch = region.region_epoch?;
+        if new_epoch.version <= old_epoch.version {
+            return None;
+        }
+
         let store_id = self.context.peer?.store_id;
-        let mut route = (new.version > old.version).then(|| self.clone())?;
+        let mut route = self.clone();
         route.start = decode_bound(&region.start_key).ok()?;
         route.end = decode_bound(&region.end_key).ok()?;
         route.context.peer = Some(*region.peers.iter().find(|peer| peer.store_id == store_id)?);
-        (route.context.region_id, route.context.region_epoch) = (region.id, Some(new));
+        route.context.region_id = region.id;
+        route.context.region_epoch = Some(new_epoch);
         Some(route)
     }
 
@@ -81,7 +87,7 @@ macro_rules! replies {
 replies!(BatchGetResponse ScanResponse PrewriteResponse CommitResponse CheckTxnStatusResponse
     ResolveLockResponse PessimisticRollbackResponse ScanLockResponse TxnHeartBeatResponse);
 
-/// What the client knows about the regions of a cluster.
+/// The client's cache of the regions of a cluster.
 pub(crate) struct Routes {
     cluster: Arc<Cluster>,
     cache: Mutex<Cache>,
@@ -151,6 +157,7 @@ impl Routes {
         if let Some(start) = known {
             return Ok(start);
         }
+
         let route = self.look_up(end, Wanted::OfKey, until).await?;
         if route.start < end {
             return Ok(route.start);
@@ -175,6 +182,7 @@ impl Routes {
         Ok(parts)
     }
 
+    /// Asks the placement driver for a region, and adds its route to the cache.
     async fn look_up(&self, key: &[u8], wanted: Wanted, until: Instant) -> Result<Route> {
         let find = |mut driver: PdClient<Channel>, header: Option<pd::RequestHeader>| async move {
             let request = pd::GetRegionRequest {
@@ -191,6 +199,7 @@ impl Routes {
                 found = driver.get_region(request).await?.into_inner();
             }
             check_header(found.header.as_ref())?;
+
             let leader = found.leader.filter(|leader| leader.store_id != 0);
             let (region, leader) = found.region.zip(leader).ok_or_else(|| missing("leader"))?;
             let address = self.address_of(leader, driver, header).await?;
@@ -208,11 +217,13 @@ impl Routes {
                 address,
             })
         };
+
         let route = self.cluster.ask_driver(until, find).await?;
         self.remember(route.clone());
         Ok(route)
     }
 
+    /// Adds `route` to the cache, and removes the routes that begin within its region.
     fn remember(&self, route: Route) {
         let routes = &mut self.cache().routes;
         while let Some((start, _)) = routes.range(route.start.clone()..).next()
@@ -232,6 +243,7 @@ impl Routes {
         if let Some(address) = self.cache().stores.get(&store_id) {
             return Ok(address.clone());
         }
+
         let request = pd::GetStoreRequest { header, store_id };
         let found = driver.get_store(request).await?.into_inner();
         check_header(found.header.as_ref())?;
@@ -251,14 +263,15 @@ impl Routes {
     }
 
     /// Corrects or forgets `route` if `error` says that it is wrong.
-    async fn learn(&self, route: &Route, error: &errorpb::Error, until: Instant) {
+    async fn correct_route(&self, route: &Route, error: &errorpb::Error, until: Instant) {
         // A store knows the new leader before the placement driver does.
         if let Some(leader) = error.not_leader.and_then(|hint| hint.leader)
             && let Some(route) = self.redirect(route, leader, until).await
         {
             return self.remember(route);
         }
-        let is_right = error.server_is_busy.is_some()
+
+        let is_right_route = error.server_is_busy.is_some()
             || error.max_timestamp_not_synced.is_some()
             || error.read_index_not_ready.is_some()
             || error.proposal_in_merging_mode.is_some()
@@ -266,13 +279,15 @@ impl Routes {
         let is_right_store = error.not_leader.is_some()
             || error.epoch_not_match.is_some()
             || error.region_not_found.is_some();
-        if !is_right {
+        if !is_right_route {
             let mut cache = self.cache();
             cache.routes.remove(&route.start);
             cache
                 .stores
                 .retain(|_, address| is_right_store || *address != route.address);
         }
+
+        // After a split or a merge, the error lists the new regions.
         let current = error
             .epoch_not_match
             .iter()
@@ -297,19 +312,21 @@ impl Routes {
         until: Instant,
         send: impl FnOnce(Route) -> F,
     ) -> Attempt<R> {
-        let (mut limited, time) = (route.clone(), until - Instant::now());
-        limited.context.max_execution_duration_ms =
-            time.max(Duration::from_millis(1)).as_millis() as u64;
+        let mut limited = route.clone();
+        let time_left = (until - Instant::now()).max(Duration::from_millis(1));
+        limited.context.max_execution_duration_ms = time_left.as_millis() as u64;
+
         let request = send(limited);
         let reply = within(until, async { Ok(request.await?.into_inner()) }).await;
         if let Err(Failure::Temporary(_) | Failure::Permanent(_)) = reply {
             self.forget_store(&route.address);
         }
+
         let mut reply = reply?;
         let Some(error) = reply.take_region_error() else {
             return Ok(reply);
         };
-        Box::pin(self.learn(route, &error, until)).await;
+        Box::pin(self.correct_route(route, &error, until)).await;
         Err(Failure::from(&error))
     }
 
@@ -322,17 +339,20 @@ impl Routes {
         until: Instant,
         send: impl Fn(Route) -> F,
     ) -> Result<Option<(R, Route)>> {
-        let (mut pauses, began) = (Pauses::default(), Instant::now());
+        let mut backoff = Backoff::default();
+        let began = Instant::now();
+
         loop {
             let route = self.route(key, until).await?;
             // Later attempts get more time, because the request may be slow.
-            let limit = until.min(Instant::now() + ATTEMPT + began.elapsed());
+            let limit = until.min(Instant::now() + ATTEMPT_TIMEOUT + began.elapsed());
             let failure = match self.attempt(&route, limit, &send).await {
                 Ok(reply) => return Ok(Some((reply, route))),
                 Err(Failure::TooLong) => return Ok(None),
                 Err(failure) => failure,
             };
-            if !pauses.wait_after(&failure, until).await {
+
+            if !backoff.wait_after(&failure, until).await {
                 return Err(self.cluster.error(failure));
             }
         }
@@ -356,13 +376,15 @@ pub(crate) async fn in_parallel<P, T, F: Future<Output = Result<T>>>(
     parts: Vec<P>,
     work: impl Fn(P) -> F,
 ) -> Result<Vec<T>> {
-    let (mut running, mut results) = (stream::FuturesUnordered::new(), Vec::new());
+    let mut running = stream::FuturesUnordered::new();
+    let mut results = Vec::new();
     for part in parts {
         if running.len() == PARALLEL_REGIONS {
             results.extend(running.next().await.transpose()?);
         }
         running.push(work(part));
     }
+
     while let Some(result) = running.next().await {
         results.push(result?);
     }

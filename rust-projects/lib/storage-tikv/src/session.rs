@@ -31,7 +31,7 @@ impl Session {
     }
 
     /// Returns the number of pairs to request if the reply for `count` pairs was too long.
-    pub(crate) fn fewer(&self, count: usize) -> Result<usize> {
+    pub(crate) fn reduced_limit(&self, count: usize) -> Result<usize> {
         match count {
             0 | 1 => Err(self.cluster.error(Failure::TooLong)),
             _ => Ok((count / 4).max(1)),

@@ -21,7 +21,16 @@ const PAGE_BYTES: usize = 1 << 20;
 const MEASURED_PAIRS: usize = 65_536;
 /// Age of a timestamp up to which reads do not ask for the safe point. Collectors stay minutes
 /// behind the present.
-const FRESH: Duration = Duration::from_secs(1);
+const FRESH_AGE: Duration = Duration::from_secs(1);
+
+/// The parts of each pair that [`View::walk`] reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fetch {
+    /// Keys and values.
+    Pairs,
+    /// Only the keys; the returned values are empty.
+    KeysOnly,
+}
 
 /// The content of a namespace at one timestamp.
 #[derive(Clone)]
@@ -38,13 +47,12 @@ pub struct View {
 impl View {
     /// Fails if garbage collection may have removed versions that the earlier reads needed.
     pub(crate) fn check_visible(&self) -> Result<()> {
-        let (at, age) = (
-            self.at,
-            self.asked_at.and_then(|asked| asked.elapsed().ok()),
-        );
-        if age.is_some_and(|age| age < FRESH) {
+        let age = self.asked_at.and_then(|asked| asked.elapsed().ok());
+        if age.is_some_and(|age| age < FRESH_AGE) {
             return Ok(());
         }
+
+        let at = self.at;
         self.client
             .run(|session| async move { session.check_visible(at).await })
     }
@@ -103,10 +111,11 @@ impl View {
             .collect();
         let now = self.at;
         let age = Duration::from_millis(now.physical_ms().saturating_sub(since.physical_ms()));
+
         self.client.run(|session| async move {
             match session.change_after(&keys, &current, since, now).await? {
                 // Garbage collection may have removed the record of a deletion.
-                None if age >= FRESH && session.safe_point().await? > since => {
+                None if age >= FRESH_AGE && session.safe_point().await? > since => {
                     Ok(Some(Timestamp::ZERO))
                 }
                 change => Ok(change),
@@ -121,7 +130,8 @@ impl View {
     /// # Errors
     /// [`Error::Unreachable`].
     pub fn keep(&self, name: &str, ttl_s: u32) -> Result<bool> {
-        let (name, at) = (name.to_owned(), self.at);
+        let name = name.to_owned();
+        let at = self.at;
         self.client.run(|session| async move {
             let lowest = session.hold(&name, at, ttl_s.into()).await?;
             Ok(lowest.max(session.safe_point().await?) <= at)
@@ -135,19 +145,19 @@ impl View {
         keys.into_iter().collect()
     }
 
-    /// Returns the pairs in `range`. With `keys_only`, the values are empty.
+    /// Returns the pairs in `range`.
     pub fn walk(
         &self,
         range: &KeyRange,
         direction: Direction,
-        keys_only: bool,
+        fetch: Fetch,
     ) -> impl Iterator<Item = Result<(Bytes, Bytes)>> + Send + use<> {
         let first = |(start, end)| Scan {
             at: self.at,
             start,
             end,
             direction,
-            keys_only,
+            keys_only: fetch == Fetch::KeysOnly,
             max_lock_age: self.max_lock_age,
             limit: FIRST_PAGE,
         };
@@ -165,28 +175,31 @@ impl Reader for View {
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        let (wanted, at, max_lock_age) = (self.sorted(keys), self.at, self.max_lock_age);
+        let wanted = self.sorted(keys);
+        let at = self.at;
+        let max_lock_age = self.max_lock_age;
         let found = self
             .client
             .run(|session| async move { session.get(&wanted, at, max_lock_age).await });
         let found = self.checked(found)?;
+
         let value = |key: &&[u8]| found.get(&self.client.space.key(key)).cloned();
         Ok(keys.iter().map(value).collect())
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        Box::new(self.walk(range, direction, false))
+        Box::new(self.walk(range, direction, Fetch::Pairs))
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let pairs = self.walk(range, direction, true);
+        let pairs = self.walk(range, direction, Fetch::KeysOnly);
         Box::new(pairs.map(|pair| pair.map(|(key, _)| key)))
     }
 
     /// Returns the exact size of the first 65,536 pairs, which it reads. The rest of a longer range
     /// is not counted.
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        let pairs = self.walk(range, Direction::Forward, false);
+        let pairs = self.walk(range, Direction::Forward, Fetch::Pairs);
         pairs
             .take(MEASURED_PAIRS)
             .map(|pair| pair.map(|(key, value)| (key.len() + value.len()) as u64))
@@ -203,6 +216,7 @@ struct Walk {
 }
 
 impl Walk {
+    /// Reads one page, and prepares the request for the next.
     fn load(&mut self, scan: &Scan) -> Result<()> {
         let asked = scan.clone();
         let page = self
@@ -210,6 +224,7 @@ impl Walk {
             .client
             .run(|session| async move { session.scan(asked).await });
         let page = self.view.checked(page)?;
+
         let bytes: usize = page
             .pairs
             .iter()
@@ -226,6 +241,7 @@ impl Walk {
             limit,
             ..*scan
         });
+
         let pairs = page
             .pairs
             .into_iter()

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::Sent;
 use crate::locks::are_young;
-use crate::retry::{ATTEMPT, Failure, Pauses};
+use crate::retry::{ATTEMPT_TIMEOUT, Backoff, Failure};
 use crate::routes::{Route, in_parallel};
 use crate::session::{Session, refused};
 
@@ -36,7 +36,7 @@ type Refusal = OnceLock<Result<Vec<kv::KeyError>>>;
 
 /// The outcome of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum CommitOutcome {
     Committed,
     /// The transaction wrote nothing, and never will. A new transaction may succeed. Contains a key
     /// that another transaction has written or locked, if that is the reason.
@@ -61,33 +61,38 @@ impl Commit {
     /// # Errors
     /// [`Error::Undetermined`] if the outcome is unknown. After all other errors, nothing was
     /// written.
-    pub(crate) async fn run(self) -> Result<Outcome> {
+    pub(crate) async fn run(self) -> Result<CommitOutcome> {
         let Session {
             cluster,
             routes,
             until,
             ..
         } = &self.session;
-        let mut pauses = Pauses::default();
+
+        // Try to commit in one phase. If that is not possible, the loop ends with the mutations
+        // whose keys still need locks.
+        let mut backoff = Backoff::default();
         let unlocked = loop {
             let route = routes.route(self.primary(), *until).await?;
             if self.fitting(&self.mutations, &route).len() < self.mutations.len() {
                 break &self.mutations[..];
             }
-            let send = |route| self.prewrite(route, &self.mutations, true);
-            let limit = (Instant::now() + ATTEMPT).min(*until);
+
+            let send = |route| self.prewrite(route, &self.mutations, Phases::One);
+            let limit = (Instant::now() + ATTEMPT_TIMEOUT).min(*until);
             match routes.attempt(&route, limit, send).await {
                 Ok(reply) if !reply.errors.is_empty() => {
                     return Box::pin(self.handle_refusal(reply.errors)).await;
                 }
-                Ok(reply) if reply.one_pc_commit_ts != 0 => return Ok(Outcome::Committed),
+                Ok(reply) if reply.one_pc_commit_ts != 0 => return Ok(CommitOutcome::Committed),
                 // The store has only locked the keys.
                 Ok(_) => break &[],
                 Err(Failure::Temporary(cause)) => return Box::pin(self.find_outcome(cause)).await,
-                Err(failure) if pauses.wait_after(&failure, *until).await => {}
+                Err(failure) if backoff.wait_after(&failure, *until).await => {}
                 Err(failure) => return Err(cluster.error(failure)),
             }
         };
+
         tokio::select! {
             outcome = Box::pin(self.two_phases(unlocked)) => outcome,
             never = Box::pin(self.send_heartbeats()) => match never {},
@@ -95,10 +100,11 @@ impl Commit {
     }
 
     /// Locks the keys of `unlocked`, and commits all keys.
-    async fn two_phases(&self, unlocked: &[kv::Mutation]) -> Result<Outcome> {
+    async fn two_phases(&self, unlocked: &[kv::Mutation]) -> Result<CommitOutcome> {
         if let Some(errors) = self.prewrite_all(unlocked).await? {
             return self.handle_refusal(errors).await;
         }
+
         match self.session.cluster.timestamp(self.session.until).await {
             Ok(commit_ts) => self.commit_locked(commit_ts).await,
             Err(error) => {
@@ -123,11 +129,12 @@ impl Commit {
             };
             route.store().kv_txn_heart_beat(request).await
         };
+
         loop {
             sleep(HEARTBEAT_INTERVAL).await;
             // If the lock is lost, the commit finds that out.
             let _ = routes
-                .call(self.primary(), Instant::now() + ATTEMPT, send)
+                .call(self.primary(), Instant::now() + ATTEMPT_TIMEOUT, send)
                 .await;
         }
     }
@@ -165,7 +172,7 @@ impl Commit {
         &self,
         route: Route,
         mutations: &[kv::Mutation],
-        try_one_pc: bool,
+        phases: Phases,
     ) -> Sent<kv::PrewriteResponse> {
         let request = kv::PrewriteRequest {
             context: route.context(self.session.version),
@@ -174,7 +181,7 @@ impl Commit {
             start_version: self.start.0,
             lock_ttl: self.lock_ttl_ms(),
             txn_size: self.mutations.len() as u64,
-            try_one_pc,
+            try_one_pc: phases == Phases::One,
             ..kv::PrewriteRequest::default()
         };
         route.store().kv_prewrite(request).await
@@ -189,12 +196,15 @@ impl Commit {
         // The primary key comes first: heartbeats need its lock, and of two transactions with the
         // same keys, one then gets all locks.
         let others = first.split_off(first.len().min(1));
-        let (refusal, mut locked) = (Refusal::new(), Vec::new());
+
+        let refusal = Refusal::new();
+        let mut locked = Vec::new();
         for parts in [first, others] {
             let refusal = &refusal;
-            let lock = |part| async move { Ok(self.prewrite_in_turn(part, refusal).await) };
+            let lock = |part| async move { Ok(self.prewrite_sequentially(part, refusal).await) };
             locked.extend(in_parallel(parts, lock).await?);
         }
+
         if refusal.get().is_some() {
             let mut locked = locked.concat();
             locked.sort_by(|a, b| a.key.cmp(&b.key));
@@ -204,7 +214,7 @@ impl Commit {
     }
 
     /// Locks keys until there is a `refusal`. Returns the mutations whose keys may be locked.
-    async fn prewrite_in_turn<'a>(
+    async fn prewrite_sequentially<'a>(
         &self,
         mutations: &'a [kv::Mutation],
         refusal: &Refusal,
@@ -215,8 +225,9 @@ impl Commit {
             let rest = &mutations[locked..];
             let send = |route: Route| {
                 let mutations = self.fitting(rest, &route);
-                self.prewrite(route, mutations, false)
+                self.prewrite(route, mutations, Phases::Two)
             };
+
             match routes.call(&rest[0].key, *until, send).await {
                 Ok((reply, route)) if reply.errors.is_empty() => {
                     locked += self.fitting(rest, &route).len();
@@ -233,7 +244,7 @@ impl Commit {
     }
 
     /// Commits the primary key and the other keys in its region. Then commits the remaining keys.
-    async fn commit_locked(&self, commit_ts: Timestamp) -> Result<Outcome> {
+    async fn commit_locked(&self, commit_ts: Timestamp) -> Result<CommitOutcome> {
         let send = |route: Route| async move {
             let request = kv::CommitRequest {
                 context: route.context(self.session.version),
@@ -243,22 +254,20 @@ impl Commit {
             };
             route.store().kv_commit(request).await
         };
-        let cause = match self
-            .session
-            .routes
-            .call(self.primary(), self.session.until, send)
-            .await
-        {
+
+        let Session { routes, until, .. } = &self.session;
+        let cause = match routes.call(self.primary(), *until, send).await {
             Ok((kv::CommitResponse { error: None, .. }, route)) => {
                 let count = self.fitting(&self.mutations, &route).len();
                 self.finish(&self.mutations[count..], commit_ts).await;
-                return Ok(Outcome::Committed);
+                return Ok(CommitOutcome::Committed);
             }
             Ok(_) => "the commit was refused".to_owned(),
             Err(error) => error.to_string(),
         };
+
         let outcome = self.find_outcome(cause).await?;
-        let commit_ts = if outcome == Outcome::Committed {
+        let commit_ts = if outcome == CommitOutcome::Committed {
             commit_ts
         } else {
             Timestamp::ZERO
@@ -278,15 +287,17 @@ impl Commit {
 
     /// Handles a refused prewrite. Resolves old locks that were in the way, so that the next
     /// transaction can succeed.
-    async fn handle_refusal(&self, errors: Vec<kv::KeyError>) -> Result<Outcome> {
+    async fn handle_refusal(&self, errors: Vec<kv::KeyError>) -> Result<CommitOutcome> {
         if let Some(error) = errors.iter().find(|error| !error.abort.is_empty()) {
             return Err(refused(error));
         }
+
         let conflict = errors.iter().find_map(|error| {
             let written = error.conflict.as_ref().map(|conflict| &conflict.key);
             written.or(error.locked.as_ref().map(|lock| &lock.key))
         });
-        let outcome = Outcome::Aborted(conflict.cloned());
+        let outcome = CommitOutcome::Aborted(conflict.cloned());
+
         let locks: Vec<_> = errors
             .into_iter()
             .filter_map(|error| error.locked)
@@ -299,7 +310,7 @@ impl Commit {
 
     /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is
     /// unknown so far.
-    async fn find_outcome(&self, cause: String) -> Result<Outcome> {
+    async fn find_outcome(&self, cause: String) -> Result<CommitOutcome> {
         let session = self.extended(self.timeout);
         let status = session.status(kv::CheckTxnStatusRequest {
             primary_key: self.primary().clone(),
@@ -308,6 +319,7 @@ impl Commit {
             rollback_if_not_exist: true,
             ..kv::CheckTxnStatusRequest::default()
         });
+
         let is_rolled_back = |status: &kv::CheckTxnStatusResponse| {
             let is_final = matches!(
                 status.action(),
@@ -316,9 +328,9 @@ impl Commit {
             is_final && status.error.is_none() && status.lock_ttl == 0
         };
         match status.await {
-            Ok(status) if status.commit_version != 0 => Ok(Outcome::Committed),
+            Ok(status) if status.commit_version != 0 => Ok(CommitOutcome::Committed),
             Ok(status) if is_rolled_back(&status) && self.is_above_safe_point().await => {
-                Ok(Outcome::Aborted(None))
+                Ok(CommitOutcome::Aborted(None))
             }
             _ => Err(Error::Undetermined {
                 address: self.session.cluster.address().to_string(),
@@ -333,6 +345,13 @@ impl Commit {
         let safe_point = self.extended(self.timeout).safe_point().await;
         safe_point.is_ok_and(|safe_point| safe_point <= self.start)
     }
+}
+
+/// The number of phases in which a prewrite asks to commit. The store may decline one phase.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phases {
+    One,
+    Two,
 }
 
 fn keys_of(mutations: &[kv::Mutation]) -> Vec<Bytes> {

@@ -132,9 +132,11 @@ impl Reader for TransactionReader<'_> {
     /// Counts the keys, but not the size of their values.
     fn usage(&self, column: u8) -> Result<Usage> {
         let deadline = Instant::now() + self.timeout;
-        let pairs = self
-            .view
-            .walk(&KeyRange::prefix(&[column]), Direction::Forward, true);
+        let pairs = self.view.walk(
+            &KeyRange::prefix(&[column]),
+            Direction::Forward,
+            storage_tikv::Fetch::KeysOnly,
+        );
         Usage::of(Box::new(pairs.map(move |pair| {
             if Instant::now() < deadline {
                 pair

@@ -128,7 +128,11 @@ async fn reads_fail_after_a_collector_has_ignored_their_hold() {
     // This is how `kvs-admin copy` reads.
     let view = engine.view_at(engine.view().unwrap().timestamp());
     assert!(view.keep("copy", 3600).unwrap());
-    let mut scan = view.walk(&KeyRange::all(), Direction::Forward, false);
+    let mut scan = view.walk(
+        &KeyRange::all(),
+        Direction::Forward,
+        storage_tikv::Fetch::Pairs,
+    );
     scan.next().unwrap().unwrap();
     let update = UpdateGcSafePointRequest {
         header: None,
