@@ -41,6 +41,7 @@ fn bench_engine<E: Durability>(criterion: &mut Criterion, name: &str, open: fn(&
         Alphanumeric.sample_string(&mut random, bytes)
     };
     let pairs = [(); PAIRS].map(|()| (text(MAX_KEY_BYTES), text(MAX_VALUE_BYTES)));
+
     let create = || {
         let directory = directory();
         (Store::new(open(directory.path())), directory)

@@ -28,6 +28,7 @@ fn increment(bencher: &mut Bencher<'_>, &(commit, keys): &(CommitBy, u8)) {
         ..Config::default()
     };
     let client = Client::new(&store, config);
+
     let mut count = 0_u64;
     bencher.iter(|| {
         let mut transaction = client.begin().unwrap();

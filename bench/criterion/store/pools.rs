@@ -18,9 +18,11 @@ const CLIENTS: usize = 8;
 const REQUESTS_EACH: usize = 64;
 
 pub(crate) fn bench(criterion: &mut Criterion) {
-    let (first, second) = (directory(), directory());
-    let kvs = Store::new(unsynced_kvs(first.path()));
-    let sled = Store::new(unsynced_sled(second.path()));
+    let kvs_dir = directory();
+    let sled_dir = directory();
+    let kvs = Store::new(unsynced_kvs(kvs_dir.path()));
+    let sled = Store::new(unsynced_sled(sled_dir.path()));
+
     // The naive pool has one thread for each connection.
     bench_pool::<NaiveThreadPool>(criterion, "naive/kvs", &kvs, CLIENTS as u32);
     for threads in [1, 2, 4] {
@@ -38,7 +40,8 @@ fn bench_pool<P: ThreadPool>(
 ) {
     let any_port = "127.0.0.1:0".parse().unwrap();
     let server = Server::bind(any_port, engine.clone(), P::new(threads).unwrap()).unwrap();
-    let (addr, stop) = (server.addr(), server.stop_handle());
+    let addr = server.addr();
+    let stop = server.stop_handle();
     let running = thread::spawn(move || server.run());
 
     let set: Request = |client, key| client.set(key, key).unwrap();
@@ -50,6 +53,7 @@ fn bench_pool<P: ThreadPool>(
             bencher.iter(|| load(addr, request));
         });
     }
+
     stop.stop();
     running.join().unwrap();
 }

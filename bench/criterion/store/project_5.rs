@@ -30,6 +30,7 @@ pub(crate) fn bench(criterion: &mut Criterion) {
         let connect = |_| runtime.block_on(KvsClient::connect(addr)).unwrap();
         let mut clients = (0..count).map(connect).collect();
         runtime.block_on(load(&mut clients, Command::Set));
+
         let mut group = group(criterion, "project-5", count * REQUESTS_EACH);
         for (name, command) in [("set", Command::Set), ("get", Command::Get)] {
             group.bench_function(BenchmarkId::new(name, count), |bencher| {

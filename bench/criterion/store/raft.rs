@@ -31,12 +31,14 @@ fn replicate(bencher: &mut Bencher<'_>, &batch: &usize) {
     };
     let mut cores = ids.map(|id| Core::new(Config::new(id), start.clone(), Time::ZERO, id));
     deliver(&mut cores, LEADER, Input::Campaign);
+
     bencher.iter(|| {
         let last = cores[0].committed() + batch as u64;
         let commands = vec![Bytes::from_static(COMMAND); batch];
         deliver(&mut cores, LEADER, Input::Propose(commands));
         assert_eq!(cores[0].committed(), last);
         assert!(cores.iter().all(|core| core.durable() == last));
+
         // Without compaction, the logs would fill the memory.
         for id in ids {
             deliver(&mut cores, id, Input::Compact(last));
@@ -66,6 +68,7 @@ fn append(bencher: &mut Bencher<'_>, &batch: &usize) {
         id: LogId { term: 1, index },
         payload: Payload::Command(Bytes::from_static(COMMAND)),
     };
+
     let mut count = 0;
     bencher.iter(|| {
         let write = Write {
@@ -76,6 +79,7 @@ fn append(bencher: &mut Bencher<'_>, &batch: &usize) {
         log.sync().unwrap();
         count += batch;
     });
+
     drop(log);
     let (_, recovered) = open();
     assert_eq!(recovered.groups[&1].entries.len(), count);

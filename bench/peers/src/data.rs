@@ -89,8 +89,9 @@ impl Pairs {
 
     /// Adds the pair number `index` to a batch, with its value for this `round` of writes.
     pub(crate) fn put(&self, batch: &mut Batch, index: usize, round: usize) {
-        let (key, value) = (self.key(index), self.value(index, round));
-        batch.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        let key = Bytes::copy_from_slice(self.key(index));
+        let value = Bytes::copy_from_slice(self.value(index, round));
+        batch.put(key, value);
     }
 
     /// Returns the indexes of all pairs in a random order, which depends on `seed`.
@@ -105,14 +106,17 @@ impl Pairs {
 /// distinct keys and values, each 1 to `longest` bytes long.
 pub(crate) fn large_pairs(count: usize, longest: usize, seed: u64) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut rng = SmallRng::seed_from_u64(seed);
+    let mut random_bytes = || {
+        let mut bytes = vec![0; rng.random_range(1..=longest)];
+        rng.fill_bytes(&mut bytes);
+        bytes
+    };
+
     let mut seen = HashSet::new();
     let mut pairs = Vec::with_capacity(count);
     while pairs.len() < count {
-        let [key, value] = [(); 2].map(|()| {
-            let mut bytes = vec![0; rng.random_range(1..=longest)];
-            rng.fill_bytes(&mut bytes);
-            bytes
-        });
+        let key = random_bytes();
+        let value = random_bytes();
         if seen.insert(key.clone()) {
             pairs.push((key, value));
         }

@@ -9,22 +9,24 @@ use super::data::{Pairs, large_pairs};
 use super::error::Result;
 use super::job::{Figures, Job, Order, disk_bytes, figures, memory, timed};
 use super::report::Section;
-use super::settings::{Bench, in_turn};
-use super::stores::{Name, all_right};
+use super::settings::{Bench, rotated};
+use super::stores::{Buffering, EngineName, check_reads};
 
 /// Maximum length of the large keys and values, in bytes.
-const LONGEST: usize = 100_000;
+const MAX_LARGE_BYTES: usize = 100_000;
 
 /// A measurement of one engine.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum EngineJob {
     /// Write pairs in batches, flush them, and read them in random order.
-    PutBatches(Name),
-    /// Write pairs one by one, then flush them. If `buffered` is true, the engine collects the
-    /// pairs in its own memory before it writes them.
-    PutSingles { engine: Name, buffered: bool },
+    PutBatches(EngineName),
+    /// Write pairs one by one, then flush them.
+    PutSingles {
+        engine: EngineName,
+        buffering: Buffering,
+    },
     /// Write large pairs, flush them, and read them in random order.
-    Large(Name),
+    Large(EngineName),
 }
 
 impl Job for EngineJob {
@@ -33,7 +35,7 @@ impl Job for EngineJob {
     fn run(order: &Order<Self>) -> Result<Figures> {
         match order.job {
             Self::PutBatches(engine) => put_batches(order, engine),
-            Self::PutSingles { engine, buffered } => put_singles(order, engine, buffered),
+            Self::PutSingles { engine, buffering } => put_singles(order, engine, buffering),
             Self::Large(engine) => large(order, engine),
         }
     }
@@ -42,24 +44,25 @@ impl Job for EngineJob {
 /// Measures all engines.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     for run in 0..bench.runs {
-        for name in in_turn(run, &Name::ALL) {
-            let mut all = Figures::new();
+        for name in rotated(run, &EngineName::ALL) {
             let mut jobs = vec![
                 EngineJob::PutBatches(name),
                 EngineJob::PutSingles {
                     engine: name,
-                    buffered: false,
+                    buffering: Buffering::Off,
                 },
             ];
             if name.has_choice_of_buffering() {
                 jobs.push(EngineJob::PutSingles {
                     engine: name,
-                    buffered: true,
+                    buffering: Buffering::On,
                 });
             }
             if name.takes_long_keys() {
                 jobs.push(EngineJob::Large(name));
             }
+
+            let mut all = Figures::new();
             for job in jobs {
                 all.extend(bench.child(run, job)?);
             }
@@ -70,12 +73,14 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
 }
 
 /// Writes pairs in batches, flushes them, and reads them in random order.
-fn put_batches(order: &Order<EngineJob>, engine: Name) -> Result<Figures> {
-    let (count, batch) = (order.scale.pairs, order.scale.batch);
+fn put_batches(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> {
+    let count = order.scale.pairs;
+    let batch = order.scale.batch;
     let pairs = Pairs::new(count, order.seed);
     let reads = pairs.shuffled(!order.seed);
     let before = memory("VmRSS");
-    let mut store = engine.open(&order.dir, false)?;
+    let mut store = engine.open(&order.dir, Buffering::Off)?;
+
     let ((), put_s) = timed(|| {
         for start in (0..count).step_by(batch) {
             let end = count.min(start + batch);
@@ -84,16 +89,18 @@ fn put_batches(order: &Order<EngineJob>, engine: Name) -> Result<Figures> {
         }
         store.flush()
     })?;
-    let (right, get_s) = timed(|| {
+
+    let (correct, get_s) = timed(|| {
         let lookup = store.lookup()?;
-        let mut right = 0;
+        let mut correct = 0;
         for &index in &reads {
             let index = index as usize;
-            right += usize::from(lookup.holds(pairs.key(index), pairs.value(index, 0))?);
+            correct += usize::from(lookup.holds(pairs.key(index), pairs.value(index, 0))?);
         }
-        Ok(right)
+        Ok(correct)
     })?;
-    all_right(engine, right, count)?;
+    check_reads(engine, correct, count)?;
+
     Ok(figures([
         ("put_batch_per_s", count as f64 / put_s),
         ("get_per_s", count as f64 / get_s),
@@ -103,55 +110,63 @@ fn put_batches(order: &Order<EngineJob>, engine: Name) -> Result<Figures> {
     ]))
 }
 
-/// Writes pairs one by one, then flushes them. If `buffered` is true, the engine collects the pairs
-/// in its own memory before it writes them.
-fn put_singles(order: &Order<EngineJob>, engine: Name, buffered: bool) -> Result<Figures> {
+/// Writes pairs one by one, then flushes them.
+fn put_singles(
+    order: &Order<EngineJob>,
+    engine: EngineName,
+    buffering: Buffering,
+) -> Result<Figures> {
     let count = order.scale.pairs;
     let pairs = Pairs::new(count, order.seed);
-    let mut store = engine.open(&order.dir, buffered)?;
+    let mut store = engine.open(&order.dir, buffering)?;
+
     let ((), seconds) = timed(|| {
         for index in 0..count {
             store.put(pairs.key(index), pairs.value(index, 0))?;
         }
         store.flush()
     })?;
+
     let lookup = store.lookup()?;
     let last = count - 1;
-    let right = lookup.holds(pairs.key(last), pairs.value(last, 0))?;
-    all_right(engine, usize::from(right), 1)?;
-    let name = if buffered {
-        "put_buffered_per_s"
-    } else {
-        "put_single_per_s"
+    let correct = lookup.holds(pairs.key(last), pairs.value(last, 0))?;
+    check_reads(engine, usize::from(correct), 1)?;
+
+    let name = match buffering {
+        Buffering::On => "put_buffered_per_s",
+        Buffering::Off => "put_single_per_s",
     };
     Ok(figures([(name, count as f64 / seconds)]))
 }
 
 /// Writes large pairs, flushes them, and reads them in random order.
-fn large(order: &Order<EngineJob>, engine: Name) -> Result<Figures> {
+fn large(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> {
     let count = order.scale.large_pairs;
-    let mut pairs = large_pairs(count, LONGEST, order.seed);
+    let mut pairs = large_pairs(count, MAX_LARGE_BYTES, order.seed);
     let bytes: usize = pairs
         .iter()
         .map(|(key, value)| key.len() + value.len())
         .sum();
-    let mut store = engine.open(&order.dir, false)?;
+    let mut store = engine.open(&order.dir, Buffering::Off)?;
+
     let ((), put_s) = timed(|| {
         for (key, value) in &pairs {
             store.put(key, value)?;
         }
         store.flush()
     })?;
+
     pairs.shuffle(&mut SmallRng::seed_from_u64(order.seed));
     let lookup = store.lookup()?;
-    let (right, get_s) = timed(|| {
-        let mut right = 0;
+    let (correct, get_s) = timed(|| {
+        let mut correct = 0;
         for (key, value) in &pairs {
-            right += usize::from(lookup.holds(key, value)?);
+            correct += usize::from(lookup.holds(key, value)?);
         }
-        Ok(right)
+        Ok(correct)
     })?;
-    all_right(engine, right, count)?;
+    check_reads(engine, correct, count)?;
+
     Ok(figures([
         ("large_s", put_s),
         ("large_bytes_per_s", bytes as f64 / put_s),

@@ -52,7 +52,7 @@ pub(crate) fn run_child<J: Job>(order: &str) -> Result<()> {
 }
 
 /// Tells the parent process that it can kill this one: see [`crash`].
-pub(crate) fn wait_for_the_end() {
+pub(crate) fn wait_to_be_killed() {
     println!("{READY}");
     let _ = std::io::stdout().flush();
     // Wait until the parent kills this process. If the parent ends first, the pipe closes and this
@@ -62,11 +62,13 @@ pub(crate) fn wait_for_the_end() {
 
 /// Runs the measurement `order` in a new process, and returns the results.
 pub(crate) fn measure(order: &Order<impl Job>) -> Result<Figures> {
-    let output = command(order)?.output();
-    let output = output.map_err(doing("run a measurement"))?;
+    let output = command(order)?
+        .output()
+        .map_err(doing("run a measurement"))?;
     if !output.status.success() {
         return Err(format!("`{:?}`: {}", order.job, output.status).into());
     }
+
     let printed = String::from_utf8_lossy(&output.stdout);
     let figures = printed.lines().next_back().unwrap_or_default();
     serde_json::from_str(figures).map_err(doing(format!("parse what {:?} printed", order.job)))
@@ -75,21 +77,24 @@ pub(crate) fn measure(order: &Order<impl Job>) -> Result<Figures> {
 /// Runs the measurement `order` in a new process, and kills the process with SIGKILL when it is
 /// ready.
 pub(crate) fn crash(order: &Order<impl Job>) -> Result<()> {
-    let child = command(order)?
+    let mut child = command(order)?
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .spawn();
-    let mut child = child.map_err(doing("start a measurement"))?;
+        .spawn()
+        .map_err(doing("start a measurement"))?;
+
+    // Kill the process even if its output cannot be read.
     let stdout = child.stdout.take().expect("stdout is piped");
     let mut line = String::new();
     let read = BufReader::new(stdout).read_line(&mut line);
     child.kill().map_err(doing("kill a measurement"))?;
     child.wait().map_err(doing("wait for a measurement"))?;
     read.map_err(doing("read from a measurement"))?;
+
     match line.trim() {
         READY => Ok(()),
-        said => Err(format!(
-            "`{:?}`: expected `{READY}`, but the process printed `{said}`",
+        printed => Err(format!(
+            "`{:?}`: expected `{READY}`, but the process printed `{printed}`",
             order.job
         )
         .into()),
@@ -100,6 +105,7 @@ pub(crate) fn crash(order: &Order<impl Job>) -> Result<()> {
 pub(crate) fn command<J: Job>(order: &Order<J>) -> Result<Command> {
     quiet_disk();
     fs::create_dir_all(&order.dir).map_err(doing("create a directory"))?;
+
     // Start the program that is running now, even if its file was replaced in the meantime.
     let mut command = Command::new("/proc/self/exe");
     command.arg(J::VERB).arg(serde_json::to_string(order)?);
@@ -134,6 +140,7 @@ pub(crate) fn memory(field: &str) -> f64 {
 /// Returns the number of bytes allocated on disk for the files below `dir`.
 pub(crate) fn disk_bytes(dir: &Path) -> Result<u64> {
     use std::os::unix::fs::MetadataExt;
+
     let mut total = 0;
     for entry in fs::read_dir(dir).map_err(doing("list a directory"))? {
         let entry = entry.map_err(doing("list a directory"))?;

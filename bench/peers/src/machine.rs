@@ -29,17 +29,17 @@ impl Machine {
     /// Collects the data about this machine. `dir` is the directory in which the measurement stores
     /// its data.
     pub(crate) fn read(dir: &Path) -> Self {
-        let version = |program| said(program, &["--version"]);
+        let version = |program| output_of(program, &["--version"]);
         let peers = ["redis-server", "etcd", "node"].map(|program| (program, version(program)));
         Self {
-            date: said("date", &["-u", "+%Y-%m-%d"]),
-            commit: said("git", &["describe", "--always", "--dirty", "--abbrev=12"]),
+            date: output_of("date", &["-u", "+%Y-%m-%d"]),
+            commit: output_of("git", &["describe", "--always", "--dirty", "--abbrev=12"]),
             cores: std::thread::available_parallelism().map_or(0, Into::into),
             processor: field(&read("/proc/cpuinfo"), "model name"),
             memory: field(&read("/proc/meminfo"), "MemTotal"),
             kernel: or_unknown(&read("/proc/sys/kernel/osrelease")),
             file_system: file_system(&read("/proc/mounts"), dir),
-            rustc: said("rustc", &["--version"]),
+            rustc: output_of("rustc", &["--version"]),
             load: or_unknown(read("/proc/loadavg").split(' ').next().unwrap_or_default()),
             peers: peers.into(),
         }
@@ -61,7 +61,7 @@ fn read(path: impl AsRef<Path>) -> String {
 
 /// Runs a program and returns its output without the final line break, or "unknown" if the program
 /// fails.
-fn said(program: &str, arguments: &[&str]) -> String {
+fn output_of(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program)
         .args(arguments)
         .current_dir(root())

@@ -137,6 +137,7 @@ fn prepare(arguments: &Arguments) -> Result<Bench> {
     if cfg!(debug_assertions) && measures_itself && !quick {
         return Err("this is an unoptimised build: use `cargo run --release -p bench`, or add --quick to try it".into());
     }
+
     let dir = match &arguments.dir {
         Some(dir) => dir.clone(),
         None => std::env::current_exe()?.with_file_name("bench-data"),
@@ -149,6 +150,7 @@ fn prepare(arguments: &Arguments) -> Result<Bench> {
         let dir = dir.display();
         return Err(format!("{dir} is in memory (tmpfs), where a sync costs nothing: pass --dir with a directory on a disk").into());
     }
+
     let (runs, trials) = if quick { (1, 2) } else { (5, 100) };
     Ok(Bench {
         scale: if quick { Scale::QUICK } else { Scale::FULL },

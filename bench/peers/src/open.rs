@@ -62,11 +62,13 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
             } else {
                 job::measure(&fill)?;
             }
+
             let mut all = job::measure(&bench.order(run, OpenJob::Open { pairs }, dir.path()))?;
             let per_key = (all["rss_bytes"] - empty) / pairs as f64 - KEY_BYTES as f64;
             all.insert("bytes_per_key".into(), per_key);
             section.add(run, subject, all);
         }
+
         let all = bench.child(run, OpenJob::Overwrite)?;
         section.add(run, OVERWRITE, all);
     }
@@ -96,7 +98,7 @@ fn fill(order: &Order<OpenJob>) -> Result<Figures> {
     let engine = open_kvs(&order.dir, SyncPolicy::Never)?;
     put_all(&engine, &pairs, 0, || Ok(()))?;
     if let OpenJob::Fill { crash: true } = order.job {
-        job::wait_for_the_end();
+        job::wait_to_be_killed();
     }
     engine.close()?;
     Ok(Figures::new())
@@ -105,18 +107,21 @@ fn fill(order: &Order<OpenJob>) -> Result<Figures> {
 /// Opens a store and measures the time and the memory. Fails unless the store has `count` keys.
 fn open(dir: &Path, count: usize) -> Result<Figures> {
     let (engine, open_s) = timed(|| open_kvs(dir, SyncPolicy::Always))?;
-    let (rss, most) = (memory("VmRSS"), memory("VmHWM"));
+    let rss = memory("VmRSS");
+    let peak = memory("VmHWM");
+
     let keys = engine.stats().keys;
     if keys != count as u64 {
         return Err(wrong(format!(
             "the engine has {keys} keys, expected {count}"
         )));
     }
+
     let recovery = engine.recovery();
     Ok(figures([
         ("open_s", open_s),
         ("rss_bytes", rss),
-        ("rss_most_bytes", most),
+        ("rss_most_bytes", peak),
         ("segments_hinted", recovery.hinted as f64),
         ("segments_scanned", recovery.scanned as f64),
     ]))
@@ -127,35 +132,37 @@ fn overwrite(order: &Order<OpenJob>) -> Result<Figures> {
     let dir = &order.dir;
     let pairs = Pairs::new(order.scale.pairs, order.seed);
     let engine = open_kvs(dir, SyncPolicy::Never)?;
-    let mut most = 0;
+
+    let mut peak = 0;
     let mut batches = 0_usize;
     for round in 0..=order.scale.rounds {
         put_all(&engine, &pairs, round, || {
             batches += 1;
             if batches.is_multiple_of(20) {
-                most = most.max(disk_bytes(dir)?);
+                peak = peak.max(disk_bytes(dir)?);
             }
             Ok(())
         })?;
     }
     engine.sync()?;
     let end = disk_bytes(dir)?;
+
     // Wait until compaction is idle: it has moved no segment for a second, and is not writing any
     // output.
     let mut moved = engine.stats().compacted_segments;
     let settled = poll(Duration::from_secs(60), || {
         std::thread::sleep(Duration::from_secs(1));
         let now = engine.stats().compacted_segments;
-        let is_idle = std::mem::replace(&mut moved, now) == now && !has_unnamed_output(dir);
+        let is_idle = now == moved && !has_unnamed_output(dir);
+        moved = now;
         is_idle.then_some(())
     });
     settled.ok_or("compaction did not finish")?;
+
+    let live_bytes = pairs.len() * (KEY_BYTES + VALUE_BYTES);
     Ok(figures([
-        (
-            "live_bytes",
-            (pairs.len() * (KEY_BYTES + VALUE_BYTES)) as f64,
-        ),
-        ("most_bytes", most.max(end) as f64),
+        ("live_bytes", live_bytes as f64),
+        ("most_bytes", peak.max(end) as f64),
         ("end_bytes", end as f64),
         ("settled_bytes", disk_bytes(dir)? as f64),
         ("compacted_segments", moved as f64),

@@ -44,15 +44,16 @@ pub(crate) struct Sample {
 
 /// Returns the median, or `None` if there are no values.
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
+    if values.is_empty() {
+        return None;
+    }
+
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
     if values.len().is_multiple_of(2) {
-        Some(f64::midpoint(
-            *values.get(middle.wrapping_sub(1))?,
-            values[middle],
-        ))
+        Some(f64::midpoint(values[middle - 1], values[middle]))
     } else {
-        values.get(middle).copied()
+        Some(values[middle])
     }
 }
 
@@ -78,6 +79,7 @@ impl Results {
     pub(crate) fn add(&mut self, name: &str, section: Section) -> Result<()> {
         println!("{}", section.table(name));
         self.sections.insert(name.to_owned(), section);
+
         let Some(path) = &self.json else {
             return Ok(());
         };
@@ -117,11 +119,8 @@ impl Section {
     fn ratio(&self, first: &str, other: &str, figure: &str) -> Option<f64> {
         let others = self.values(other, figure);
         let firsts = self.values(first, figure).into_iter();
-        median(
-            firsts
-                .filter_map(|(run, first)| Some(first / others.get(&run)?))
-                .collect(),
-        )
+        let ratios = firsts.filter_map(|(run, first)| Some(first / others.get(&run)?));
+        median(ratios.collect())
     }
 
     /// Returns a Markdown table of medians: one row for each measured quantity, one column for each
@@ -136,6 +135,8 @@ impl Section {
         for note in &self.notes {
             let _ = writeln!(text, "{note}");
         }
+
+        // The columns keep the order in which the subjects were first measured.
         let mut subjects = Vec::<&str>::new();
         let mut figures = BTreeSet::new();
         for sample in &self.samples {
@@ -144,6 +145,7 @@ impl Section {
             }
             figures.extend(sample.figures.keys());
         }
+
         let _ = writeln!(text, "\n| | {} |", subjects.join(" | "));
         let _ = writeln!(text, "|---|{}", "---:|".repeat(subjects.len()));
         for figure in figures {

@@ -16,7 +16,7 @@ use test_support::{DEADLINE, Process, free_ports, is_installed, poll};
 use super::error::{Result, doing, wrong};
 use super::job::{Figures, quiet_disk};
 use super::report::Section;
-use super::settings::{Bench, in_turn};
+use super::settings::{Bench, rotated};
 
 const KVS: &str = "kvs-server";
 const VALKEY: &str = "valkey-server";
@@ -82,6 +82,7 @@ pub(crate) fn large_data(bench: &Bench, section: &mut Section) -> Result<()> {
     const VALUE_BYTES: usize = 4096;
     let cache_mib = if bench.quick { 4 } else { 128 };
     let keys = 4 * (cache_mib << 20) / VALUE_BYTES;
+
     compare(bench, section, &[KVROCKS], |program| {
         let server = Server::start(bench, program, "interval", cache_mib)?;
         let mut client = Client::connect(("127.0.0.1", server.port), DEADLINE)?;
@@ -93,16 +94,18 @@ pub(crate) fn large_data(bench: &Bench, section: &mut Section) -> Result<()> {
             }
         }
         quiet_disk();
+
         let load = ["-t", "get", "-r", &keys.to_string()];
         let mut figures = thread::scope(|scope| {
-            forget_files(server.dir.path());
+            evict_from_page_cache(server.dir.path());
             let reader = scope.spawn(|| server.measure("get", keys, load));
             while !reader.is_finished() {
                 thread::sleep(Duration::from_millis(100));
-                forget_files(server.dir.path());
+                evict_from_page_cache(server.dir.path());
             }
             reader.join().expect("the measurement does not panic")
         })?;
+
         let memory = test_support::memory_bytes(server.process.id(), "VmRSS");
         figures.insert("memory_bytes".into(), memory as f64);
         Ok(figures)
@@ -110,10 +113,10 @@ pub(crate) fn large_data(bench: &Bench, section: &mut Section) -> Result<()> {
 }
 
 /// Removes the files at or below `path` from the page cache. Files may vanish meanwhile.
-fn forget_files(path: &Path) {
+fn evict_from_page_cache(path: &Path) {
     if let Ok(entries) = fs::read_dir(path) {
         for entry in entries.flatten() {
-            forget_files(&entry.path());
+            evict_from_page_cache(&entry.path());
         }
     } else if let Ok(file) = File::open(path) {
         let _ = fadvise(file, 0, None, Advice::DontNeed);
@@ -130,6 +133,7 @@ fn compare(
     if !is_installed("redis-benchmark") {
         return Err("install redis-benchmark (Debian package redis-tools)".into());
     }
+
     let mut servers = vec![(KVS, test_support::build(KVS)?)];
     for &peer in peers {
         if is_installed(peer) {
@@ -138,8 +142,9 @@ fn compare(
             section.note(&format!("SKIPPED: {peer} is not installed"));
         }
     }
+
     for run in 0..bench.runs {
-        for (name, program) in in_turn(run, &servers) {
+        for (name, program) in rotated(run, &servers) {
             eprintln!("bench: run {}: {name}", run + 1);
             section.add(run, name, measure(&program)?);
         }
@@ -158,7 +163,10 @@ impl Server {
     /// Starts a server that is as durable as `kvs-server --sync SYNC`. Valkey and Redis keep all
     /// data in memory, so they ignore `cache_mib`.
     fn start(bench: &Bench, program: &Path, sync: &str, cache_mib: usize) -> Result<Self> {
-        let (dir, port) = (bench.temporary()?, free_ports(1).start);
+        let dir = bench.temporary()?;
+        let port = free_ports(1).start;
+
+        // The last option of each server takes the directory.
         let mut command = Command::new(program);
         let options = if program.ends_with(KVS) {
             format!(
@@ -177,6 +185,7 @@ impl Server {
             format!("--bind 127.0.0.1 --port {port} --appendonly yes --appendfsync {sync} --dir")
         };
         command.args(options.split(' ')).arg(dir.path());
+
         quiet_disk();
         let process = start(command, port)?;
         Ok(Self { process, port, dir })
@@ -197,11 +206,13 @@ impl Server {
             .output()
             .map_err(doing("run redis-benchmark"))?;
         let processor_us = 1e6 * (self.processor_seconds()? - before) / requests as f64;
+
         let csv = String::from_utf8_lossy(&output.stdout);
-        let (Some(per_s), Some(p99_ms)) = (cell(&csv, "rps"), cell(&csv, "p99_latency_ms")) else {
-            let complaint = String::from_utf8_lossy(&output.stderr);
-            return Err(format!("`redis-benchmark`: {}: {complaint}", output.status).into());
+        let Some((per_s, p99_ms)) = cell(&csv, "rps").zip(cell(&csv, "p99_latency_ms")) else {
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            return Err(format!("`redis-benchmark`: {}: {stderr}", output.status).into());
         };
+
         Ok(Figures::from([
             (format!("{name}_per_s"), per_s),
             (format!("{name}_p99_ms"), p99_ms),
@@ -221,6 +232,7 @@ impl Server {
 pub(crate) fn start(mut command: Command, port: u16) -> Result<Process> {
     command.stdin(Stdio::null()).stdout(Stdio::null());
     let mut server = Process::start(command)?;
+
     let answers = poll(DEADLINE, || match server.ended() {
         Some(status) => Some(Err(format!("the server exited at once: {status}"))),
         None => answers_ping(port).then_some(Ok(())),

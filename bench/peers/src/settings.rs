@@ -72,7 +72,7 @@ impl Bench {
 }
 
 /// Returns `sides` in another order for each run, so that none is always measured first.
-pub(crate) fn in_turn<T: Clone>(run: usize, sides: &[T]) -> Vec<T> {
+pub(crate) fn rotated<T: Clone>(run: usize, sides: &[T]) -> Vec<T> {
     let mut sides = sides.to_vec();
     let first = run % sides.len().max(1);
     sides.rotate_left(first);

@@ -14,7 +14,7 @@ use super::load::{Client, Load, Pair};
 use super::raft::{Cluster, Setup, Side};
 use super::report::Section;
 use super::server;
-use super::settings::{Bench, in_turn};
+use super::settings::{Bench, rotated};
 use super::tikv::{self, CLIENTS, Operation, counter};
 
 /// The measured Redis commands, each with the operation of `tikv-client` that does the same.
@@ -29,18 +29,23 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
     let kvs_server = test_support::build("kvs-server")?;
     let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
+
+    // Split the keys of both sides into quarters.
     let keys = tikv::load(bench, 0).keys;
     let mut options = vec!["--split-interval-ms=100".to_owned()];
     for prefix in ["", "keyproof/bench%00r"] {
         let split = |quarter| format!("--split-at={prefix}load-{:010}", keys * quarter / 4);
         options.extend((1..4).map(split));
     }
+
     for run in 0..bench.runs {
-        let (dir, port) = (bench.temporary()?, free_ports(1).start);
+        let dir = bench.temporary()?;
+        let port = free_ports(1).start;
         quiet_disk();
         let setup = Setup::default_of(Side::Kvs);
         let cluster =
             runtime.block_on(Cluster::start_with(setup, &kvs_node, dir.path(), &options))?;
+
         let mut command = Command::new(&kvs_server);
         command.arg(format!(
             "--store=tikv://{}/bench",
@@ -50,7 +55,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
         let mut server = server::start(command, port)?;
 
         let load = tikv::load(bench, run);
-        for side in in_turn(run, &["kvs-server", "tikv-client"]) {
+        for side in rotated(run, &["kvs-server", "tikv-client"]) {
             let figures = match side {
                 "kvs-server" => runtime.block_on(measure_server(port, load))?,
                 _ => measure_tikv_client(&cluster, load)?,

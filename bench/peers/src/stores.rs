@@ -24,14 +24,22 @@ const TABLE: redb::TableDefinition<'_, &[u8], &[u8]> = redb::TableDefinition::ne
 /// The compared storage engines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Name {
+pub(crate) enum EngineName {
     Kvs,
     Sled,
     Redb,
     Fjall,
 }
 
-impl Name {
+/// The choice whether an engine collects single writes in its own memory before it passes them to
+/// the operating system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Buffering {
+    Off,
+    On,
+}
+
+impl EngineName {
     /// All engines; the first one is ours.
     pub(crate) const ALL: [Self; 4] = [Self::Kvs, Self::Sled, Self::Redb, Self::Fjall];
 
@@ -45,8 +53,7 @@ impl Name {
         }
     }
 
-    /// Returns true if the engine can collect single writes in its own memory before it passes them
-    /// to the operating system.
+    /// Returns true if the engine supports [`Buffering::On`].
     pub(crate) fn has_choice_of_buffering(self) -> bool {
         matches!(self, Self::Kvs | Self::Fjall)
     }
@@ -57,9 +64,10 @@ impl Name {
         self != Self::Fjall
     }
 
-    /// Opens a store in the empty directory `dir`. If `buffered` is true, the engine collects
-    /// single writes in its memory.
-    pub(crate) fn open(self, dir: &Path, buffered: bool) -> Result<Box<dyn Store>> {
+    /// Opens a store in the empty directory `dir`.
+    pub(crate) fn open(self, dir: &Path, buffering: Buffering) -> Result<Box<dyn Store>> {
+        let buffered = buffering == Buffering::On;
+
         Ok(match self {
             Self::Kvs => {
                 let options = Options {
@@ -279,7 +287,7 @@ impl Lookup for &fjall::Keyspace {
 }
 
 /// Returns an error unless all `count` reads returned the right value.
-pub(crate) fn all_right(engine: Name, right: usize, count: usize) -> Result<()> {
+pub(crate) fn check_reads(engine: EngineName, right: usize, count: usize) -> Result<()> {
     if right == count {
         return Ok(());
     }
@@ -295,10 +303,10 @@ mod tests {
 
     #[test]
     fn every_compared_engine_returns_the_written_pairs() {
-        for name in Name::ALL {
-            for buffered in [false, true] {
+        for name in EngineName::ALL {
+            for buffering in [Buffering::Off, Buffering::On] {
                 let dir = tempfile::tempdir().unwrap();
-                let mut store = name.open(dir.path(), buffered).unwrap();
+                let mut store = name.open(dir.path(), buffering).unwrap();
                 store.put(b"single", b"1").unwrap();
                 let batch = [(&b"a"[..], &b"2"[..]), (b"b", b"3")];
                 let mut batch = batch.into_iter();

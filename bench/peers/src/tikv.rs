@@ -19,7 +19,7 @@ pub(crate) const CLIENTS: usize = 64;
 /// Number of reads that use the same timestamp, before a new one is requested.
 const GETS_PER_TIMESTAMP: usize = 64;
 /// Maximum time to wait until all commits in the background have ended.
-const BACKGROUND: Duration = Duration::from_secs(10);
+const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The operation that all clients repeat.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -59,7 +59,7 @@ pub(crate) fn fill(cluster: &Cluster, load: Load) -> Result<()> {
             let writer = TikvClient::connect(cluster, operation).await?;
             load.fill(vec![writer]).await?;
         }
-        background_ends().await
+        wait_for_background_commits().await
     })
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn measure(
         let figures = load.measure(name, vec![client; CLIENTS]).await?;
 
         // The locks of unfinished commits would disturb the next measurement.
-        background_ends().await?;
+        wait_for_background_commits().await?;
         Ok(figures)
     })
 }
@@ -192,11 +192,11 @@ impl TikvClient {
 }
 
 /// Waits until the runtime has no tasks left, and thus all commits in the background have ended.
-async fn background_ends() -> Result<()> {
+async fn wait_for_background_commits() -> Result<()> {
     let began = Instant::now();
     let metrics = tokio::runtime::Handle::current().metrics();
     while metrics.num_alive_tasks() > 0 {
-        if began.elapsed() > BACKGROUND {
+        if began.elapsed() > BACKGROUND_TIMEOUT {
             return Err("commits in the background take too long".into());
         }
         tokio::time::sleep(Duration::from_millis(1)).await;

@@ -10,7 +10,7 @@ use super::job::{Figures, quiet_disk};
 use super::load::Load;
 use super::raft::{Cluster, Setup, Side};
 use super::report::Section;
-use super::settings::{Bench, in_turn};
+use super::settings::{Bench, rotated};
 use super::tikv::{self, Operation};
 
 /// Numbers of keys per transaction.
@@ -31,7 +31,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
         tikv::fill(&cluster, load)?;
 
         let mut figures = Figures::new();
-        for (operation, load) in in_turn(run, &cases(load)) {
+        for (operation, load) in rotated(run, &cases(load)) {
             let name = format!(
                 "{operation:?}_{}_of_{}_keys",
                 load.keys_per_operation, load.keys

@@ -17,7 +17,7 @@ use test_support::{Anvil, RpcProxy};
 use crate::error::{Result, wrong};
 use crate::job::{Figures, figures};
 use crate::report::Section;
-use crate::settings::{Bench, in_turn};
+use crate::settings::{Bench, rotated};
 use crate::zk::process;
 
 /// The first of anvil's accounts.
@@ -40,12 +40,11 @@ pub(crate) fn section(bench: &Bench, options: &Options, section: &mut Section) -
     let deposits = options
         .deposits
         .unwrap_or(if bench.quick { 50 } else { 10_000 });
-    let (large, empty) = (
-        Pool::new(bench, &program, deposits)?,
-        Pool::new(bench, &program, 0)?,
-    );
+    let large = Pool::new(bench, &program, deposits)?;
+    let empty = Pool::new(bench, &program, 0)?;
+
     for run in 0..bench.runs {
-        for pool in in_turn(run, &[&large, &empty]) {
+        for pool in rotated(run, &[&large, &empty]) {
             let subject = format!("{} deposits", pool.deposits);
             eprintln!("bench: run {}: {subject}", run + 1);
             section.add(run, &subject, pool.measure_user(run)?);
@@ -68,7 +67,8 @@ impl<'p> Pool<'p> {
         // Without this option, anvil keeps a copy of its state for each block.
         let anvil = Anvil::start_if_installed(&["--prune-history", "2"]);
         let anvil = anvil.ok_or("anvil is not installed: run `npm ci` in smart-contracts")?;
-        let (proxy, dir) = (RpcProxy::start(&anvil.url()), bench.temporary()?);
+        let proxy = RpcProxy::start(&anvil.url());
+        let dir = bench.temporary()?;
         let pool = Self {
             program,
             anvil,
@@ -76,6 +76,7 @@ impl<'p> Pool<'p> {
             dir,
             deposits,
         };
+
         let (report, _) = pool.run("deployer", "deploy --denomination 1wei --broadcast")?;
         pool.fill(&report["contracts"]["mixer"]);
         Ok(pool)
@@ -88,10 +89,12 @@ impl<'p> Pool<'p> {
             let call = Mixer::depositCall {
                 commitment: U256::from(number),
             };
-            let (data, gas) = (Bytes::from(call.abi_encode()), U64::from(600_000));
+            let data = Bytes::from(call.abi_encode());
+            let gas = U64::from(600_000);
             let deposit =
                 json!([{ "from": ACCOUNT, "to": mixer, "value": "0x1", "gas": gas, "data": data }]);
             self.anvil.rpc("eth_sendTransaction", deposit);
+
             if number.is_multiple_of(DEPOSITS_PER_BLOCK) {
                 self.anvil.mine(1);
             }
@@ -99,27 +102,29 @@ impl<'p> Pool<'p> {
                 eprintln!("bench: sent {number} of {} deposits", self.deposits);
             }
         }
+
         self.anvil.mine(1 + FINAL_AFTER);
         self.anvil.rpc("evm_setAutomine", json!([true]));
     }
 
     fn measure_user(&self, run: usize) -> Result<Figures> {
-        let (user, mut all) = (format!("user-{run}"), Figures::new());
+        let user = format!("user-{run}");
+        let mut all = Figures::new();
         let mut measure = |verb: &str, arguments: &str| -> Result<Value> {
             let (report, figures) = self.run(&user, &format!("{verb} {arguments}"))?;
-            all.extend(
-                figures
-                    .into_iter()
-                    .map(|(name, value)| (format!("{verb}_{name}"), value)),
-            );
+            for (name, value) in figures {
+                all.insert(format!("{verb}_{name}"), value);
+            }
             Ok(report)
         };
+
         measure("attach", "mixer-deployment")?;
         measure("deposit", &format!("--note {user}.note"))?;
         let report = measure(
             "withdraw",
             &format!("--note {user}.note --to {ACCOUNT} --pay-gas-myself --allow-link"),
         )?;
+
         if report["deposits"] != self.deposits + run as u64 + 1 {
             return Err(wrong(format!(
                 "the wallet has found {} deposits",
@@ -137,14 +142,16 @@ impl<'p> Pool<'p> {
         command.arg("mixer").args(arguments.split(' '));
         command.args(["--json", "--dir", user, "--rpc-url", &self.proxy.url()]);
         command.args(["--unlocked", "--from", ACCOUNT]);
+
         self.proxy.inject(|_| None);
         let output = self.dir.path().join("report.json");
-        let taken = process::run(&mut command, &output)?;
+        let usage = process::run(&mut command, &output)?;
+
         let requests = self.proxy.requests();
         let blocks: u64 = requests.iter().filter_map(searched_blocks).sum();
         let figures = figures([
-            ("ms", taken.seconds * 1e3),
-            ("peak_mb", taken.peak_bytes / 1e6),
+            ("ms", usage.seconds * 1e3),
+            ("peak_mb", usage.peak_bytes / 1e6),
             ("requests", requests.len() as f64),
             ("blocks_searched", blocks as f64),
         ]);

@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 
 use resp::Reply;
 
-use super::etcd::Etcd;
+use super::etcd::{Etcd, MemberStatus};
 use crate::error::{Error, Result};
 use test_support::{Info, Process, Resp, free_addrs, initial_token, node_command};
 
 /// Number of nodes in a cluster.
 const NODES: usize = 3;
 /// Maximum time in which a cluster must elect a leader, or a restarted node must catch up.
-const PATIENCE: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The two compared stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,22 +63,25 @@ impl Setup {
         kvs_node: &Path,
         dir: &Path,
         id: usize,
-        addrs: &[[SocketAddr; 2]],
+        addrs: &[NodeAddrs],
     ) -> Result<Command> {
-        let [addr, peer_addr] = addrs[id - 1];
+        let addr = addrs[id - 1].client;
+        let peer_addr = addrs[id - 1].peer;
         let data_dir = dir.join(id.to_string());
         let timeout = self.election_timeout_ms;
+
         if self.side == Side::Kvs {
             let log = dir.join(format!("{id}.log"));
             let mut command = node_command(kvs_node, id, &data_dir, [addr, peer_addr], &log)?;
             command.arg(format!("--election-timeout-ms={timeout}"));
             command.arg("--token-file").arg(initial_token(dir));
             for peer in (1..=NODES).filter(|&peer| peer != id) {
-                command.arg(format!("--peer={peer}={}", addrs[peer - 1][1]));
+                command.arg(format!("--peer={peer}={}", addrs[peer - 1].peer));
             }
             return Ok(command);
         }
-        let members = (1..=NODES).map(|id| format!("n{id}=http://{}", addrs[id - 1][1]));
+
+        let members = (1..=NODES).map(|id| format!("n{id}=http://{}", addrs[id - 1].peer));
         let members: Vec<_> = members.collect();
         let mut command = Command::new("etcd");
         command
@@ -99,12 +102,17 @@ impl Setup {
     }
 }
 
+/// The addresses at which a node serves clients and other nodes.
+struct NodeAddrs {
+    client: SocketAddr,
+    peer: SocketAddr,
+}
+
 /// A running cluster, whose nodes are numbered from 1. Dropping it stops the nodes.
 pub(crate) struct Cluster {
     setup: Setup,
     nodes: Vec<Process>,
-    /// For each node, the address for clients and the address for other nodes.
-    addrs: Vec<[SocketAddr; 2]>,
+    addrs: Vec<NodeAddrs>,
 }
 
 impl Cluster {
@@ -120,19 +128,23 @@ impl Cluster {
         dir: &Path,
         options: &[String],
     ) -> Result<Self> {
-        let addrs = free_addrs(NODES);
+        let addrs: Vec<_> = free_addrs(NODES)
+            .into_iter()
+            .map(|[client, peer]| NodeAddrs { client, peer })
+            .collect();
         let mut nodes = Vec::new();
         for id in 1..=NODES {
             let mut command = setup.command(kvs_node, dir, id, &addrs)?;
             command.args(options);
             nodes.push(Process::start(command)?);
         }
+
         let cluster = Self {
             setup,
             nodes,
             addrs,
         };
-        cluster.all_are_up_to_date().await?;
+        cluster.wait_until_up_to_date().await?;
         Ok(cluster)
     }
 
@@ -147,54 +159,55 @@ impl Cluster {
     /// Returns the addresses at which the nodes serve other nodes and TiKV clients.
     #[cfg(feature = "tikv")]
     pub(crate) fn peer_addrs(&self) -> Vec<String> {
-        self.addrs.iter().map(|addr| addr[1].to_string()).collect()
+        self.addrs
+            .iter()
+            .map(|addr| addr.peer.to_string())
+            .collect()
     }
 
     /// Returns the number of the node that reports to be the leader.
     pub(crate) async fn leader(&self) -> Result<usize> {
         let began = Instant::now();
-        while began.elapsed() < PATIENCE {
+        while began.elapsed() < READY_TIMEOUT {
             for id in self.ids() {
                 if self.status(id).await.is_some_and(|status| status.leads) {
                     return Ok(id);
                 }
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(self.failed("no node became the leader"))
     }
 
     /// Waits until all nodes know the leader and have applied its log entries.
-    pub(crate) async fn all_are_up_to_date(&self) -> Result<()> {
+    pub(crate) async fn wait_until_up_to_date(&self) -> Result<()> {
         let began = Instant::now();
         let leader = self.leader().await?;
         let target = self
             .status(leader)
             .await
             .map_or(u64::MAX, |status| status.index);
+        let is_up_to_date = |status: MemberStatus| status.has_leader && status.index >= target;
+
         for id in self.ids() {
-            while !self
-                .status(id)
-                .await
-                .is_some_and(|status| status.has_leader && status.index >= target)
-            {
-                if began.elapsed() > PATIENCE {
+            while !self.status(id).await.is_some_and(is_up_to_date) {
+                if began.elapsed() > READY_TIMEOUT {
                     return Err(
                         self.failed(&format!("node {id} does not catch up with the leader"))
                     );
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
     }
 
-    async fn status(&self, id: usize) -> Option<super::etcd::MemberStatus> {
-        let addr = self.addrs[id - 1][0];
+    async fn status(&self, id: usize) -> Option<MemberStatus> {
+        let addr = self.addrs[id - 1].client;
         match self.setup.side {
             Side::Kvs => {
                 let info = Info::of(addr).await?;
-                Some(super::etcd::MemberStatus {
+                Some(MemberStatus {
                     has_leader: info.leader.is_some(),
                     leads: info.leader == Some(id),
                     index: info.applied,
@@ -210,15 +223,15 @@ impl Cluster {
 
     /// Opens a new connection to a node.
     pub(crate) async fn connect(&self, id: usize) -> Result<Connection> {
-        let connection = self.way(id).connect().await;
+        let connection = self.endpoint(id).connect().await;
         connection.map_err(|reason| self.failed(&reason))
     }
 
     /// Returns the client address and the protocol of a node.
-    pub(crate) fn way(&self, id: usize) -> Way {
-        Way {
+    pub(crate) fn endpoint(&self, id: usize) -> Endpoint {
+        Endpoint {
             side: self.setup.side,
-            addr: self.addrs[id - 1][0],
+            addr: self.addrs[id - 1].client,
         }
     }
 
@@ -230,7 +243,7 @@ impl Cluster {
     /// Restarts a node that was killed, and waits until all nodes are up to date.
     pub(crate) async fn restart(&mut self, id: usize) -> Result<()> {
         self.nodes[id - 1].restart()?;
-        self.all_are_up_to_date().await
+        self.wait_until_up_to_date().await
     }
 
     /// Stops all nodes cleanly.
@@ -244,12 +257,12 @@ impl Cluster {
 
 /// Client address and protocol of a node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Way {
+pub(crate) struct Endpoint {
     side: Side,
     addr: SocketAddr,
 }
 
-impl Way {
+impl Endpoint {
     pub(crate) async fn connect(self) -> std::result::Result<Connection, String> {
         Ok(match self.side {
             Side::Kvs => {

@@ -10,41 +10,44 @@ use rand::Rng;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::cluster::{Cluster, Connection, Way};
+use super::cluster::{Cluster, Connection, Endpoint};
 use crate::error::Result;
 
 /// Interval between two writes to a node. The measured time is not more precise than this interval.
-const EVERY: Duration = Duration::from_millis(5);
+const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum time to wait for an acknowledged write after the crash. An election is always shorter.
-const PATIENCE: Duration = Duration::from_secs(60);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum random delay before the leader is killed. Because of the delay, the crash can happen at
 /// any time between two heartbeats.
-const SPREAD: Duration = Duration::from_millis(400);
+const MAX_KILL_DELAY: Duration = Duration::from_millis(400);
 
 /// Kills the leader, returns the seconds until the next acknowledged write, and restarts the killed
 /// node. `number` is the number of the trial: each trial writes another key.
 pub(crate) async fn trial(cluster: &mut Cluster, number: usize) -> Result<f64> {
     let leader = cluster.leader().await?;
-    let ways = cluster.ids().filter(|&id| id != leader);
-    let ways: Vec<_> = ways.map(|id| cluster.way(id)).collect();
+    let followers = cluster.ids().filter(|&id| id != leader);
+    let endpoints: Vec<_> = followers.map(|id| cluster.endpoint(id)).collect();
     let mut connections = Vec::new();
-    for way in &ways {
-        connections.push(way.connect().await?);
+    for endpoint in &endpoints {
+        connections.push(endpoint.connect().await?);
     }
-    let pause = SPREAD.mul_f64(rand::rng().random_range(0.0..1.0));
+
+    let pause = MAX_KILL_DELAY.mul_f64(rand::rng().random_range(0.0..1.0));
     tokio::time::sleep(pause).await;
     let killed = Instant::now();
     cluster.kill(leader);
+
     let (sender, mut receiver) = mpsc::channel(1);
     let mut attempts = JoinSet::new();
-    for (way, connection) in ways.into_iter().zip(connections) {
-        attempts.spawn(keep_trying(way, connection, number, sender.clone()));
+    for (endpoint, connection) in endpoints.into_iter().zip(connections) {
+        attempts.spawn(keep_trying(endpoint, connection, number, sender.clone()));
     }
-    let first = tokio::time::timeout(PATIENCE, receiver.recv()).await;
+    let first = tokio::time::timeout(FAILOVER_TIMEOUT, receiver.recv()).await;
     attempts.abort_all();
     let Ok(Some(at)) = first else {
         return Err("no write was acknowledged after the leader's death".into());
     };
+
     cluster.restart(leader).await?;
     Ok(at.duration_since(killed).as_secs_f64())
 }
@@ -52,12 +55,12 @@ pub(crate) async fn trial(cluster: &mut Cluster, number: usize) -> Result<f64> {
 /// Starts a new write every few milliseconds, and sends the time of an acknowledgement to
 /// `acknowledged`.
 async fn keep_trying(
-    way: Way,
+    endpoint: Endpoint,
     connection: Connection,
     number: usize,
     acknowledged: mpsc::Sender<Instant>,
 ) {
-    let mut ticks = tokio::time::interval(EVERY);
+    let mut ticks = tokio::time::interval(WRITE_INTERVAL);
     // If this function is cancelled, dropping the set cancels all attempts.
     let mut attempts = JoinSet::new();
     // gRPC allows many concurrent calls on one connection. RESP answers requests in order, so each
@@ -66,13 +69,15 @@ async fn keep_trying(
         Connection::Etcd(etcd) => Some(etcd.clone()),
         Connection::Kvs(_) => None,
     };
+
     loop {
         ticks.tick().await;
-        let (shared, acknowledged) = (shared.clone(), acknowledged.clone());
+        let shared = shared.clone();
+        let acknowledged = acknowledged.clone();
         attempts.spawn(async move {
             let mut connection = match shared {
                 Some(etcd) => Connection::Etcd(etcd),
-                None => way.connect().await?,
+                None => endpoint.connect().await?,
             };
             let key = format!("failover-{number}");
             connection.put(key.as_bytes(), b"served").await?;

@@ -21,7 +21,7 @@ use super::error::{Result, doing, wrong};
 use super::job::{Figures, quiet_disk};
 use super::load::{Client, Load, Pair};
 use super::report::Section;
-use super::settings::{Bench, in_turn};
+use super::settings::{Bench, rotated};
 
 /// Numbers of concurrent writing clients.
 const WRITERS: [usize; 4] = [1, 16, 64, 256];
@@ -53,6 +53,7 @@ fn installed(setups: &[Setup], section: &mut Section) -> Vec<Setup> {
             "SKIPPED: etcd is not installed (Debian: etcd-server); only kvs-node is measured",
         );
     }
+
     let mut setups = setups.to_vec();
     setups.retain(|setup| has_etcd || setup.side != Side::Etcd);
     setups
@@ -69,12 +70,14 @@ pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
         seed: 1,
     };
     let setups = installed(&Side::ALL.map(Setup::default_of), section);
+
     for run in 0..bench.runs {
-        for setup in in_turn(run, &setups) {
+        for setup in rotated(run, &setups) {
             let side = setup.side.text();
             eprintln!("bench: run {}: {side}", run + 1);
             let dir = bench.temporary()?;
             quiet_disk();
+
             let figures = runtime.block_on(async {
                 let cluster = Cluster::start(setup, &kvs_node, dir.path()).await?;
                 let mut figures = Figures::new();
@@ -102,13 +105,15 @@ pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
     let runtime = Runtime::new().map_err(doing("start tokio"))?;
     let setups = installed(&FAILOVERS, section);
+
     // Run the trials in blocks, and continue with the next cluster after each block.
     let block = bench.trials.div_ceil(bench.runs);
     for run in 0..bench.runs {
-        for setup in in_turn(run, &setups) {
+        for setup in rotated(run, &setups) {
             let dir = bench.temporary()?;
             quiet_disk();
             let mut cluster = runtime.block_on(Cluster::start(setup, &kvs_node, dir.path()))?;
+
             let subject = format!("{}, {} ms", setup.side.text(), setup.election_timeout_ms);
             for trial in run * block..bench.trials.min((run + 1) * block) {
                 let seconds = runtime.block_on(failover::trial(&mut cluster, trial))?;
@@ -120,6 +125,7 @@ pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
                 let figures = Figures::from([("downtime_s".to_owned(), seconds)]);
                 section.add(trial, &subject, figures);
             }
+
             cluster.stop()?;
         }
     }

@@ -18,18 +18,20 @@ struct Replay<'a>(&'a R1cs);
 
 impl ConstraintSynthesizer<Fr> for Replay<'_> {
     fn generate_constraints(self, system: ConstraintSystemRef<Fr>) -> Result<(), SynthesisError> {
+        let Self(r1cs) = self;
         let unknown = || Err(SynthesisError::AssignmentMissing);
         let mut wires = vec![Variable::One];
-        for wire in 1..self.0.wires {
-            wires.push(if wire <= self.0.public() {
+        for wire in 1..r1cs.wires {
+            wires.push(if wire <= r1cs.public() {
                 system.new_input_variable(unknown)?
             } else {
                 system.new_witness_variable(unknown)?
             });
         }
+
         let term = |term: &Term| (term.coefficient, wires[term.wire as usize]);
         let sum = |row: &[Term]| LinearCombination(row.iter().map(term).collect());
-        for ((a, b), c) in self.0.a.rows().zip(self.0.b.rows()).zip(self.0.c.rows()) {
+        for ((a, b), c) in r1cs.a.rows().zip(r1cs.b.rows()).zip(r1cs.c.rows()) {
             system.enforce_r1cs_constraint(|| sum(a), || sum(b), || sum(c))?;
         }
         Ok(())

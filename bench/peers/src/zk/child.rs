@@ -53,45 +53,58 @@ impl Job for ProofJob {
 
 /// Runs `task` for a circuit, whose files are in `dir`.
 fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
-    let files = Files::of(circuit, dir);
-    let mut all;
+    let files = Files::new(circuit, dir);
     match task {
-        Task::Prepare => return files::prepare(circuit, dir),
-        Task::ArkworksCommand => return arkworks_command(&files),
-        Task::Keyproof { repeats } => {
-            let load = || Ok(Prover::new(files.key()?)?);
-            let (prover, wires) = (load()?, files.wires()?);
-            let prove = || Ok(prover.prove(&wires, &mut OsRng)?);
-            let verify = |proof: &_| Ok(prover.verifier().verify(prover.public(&wires), proof)?);
-            all = measure(repeats, prove, verify)?;
-            all.insert("load_s".into(), median(repeats, load)?);
-            if circuit == Circuit::Mixer {
-                let (r1cs, _) = circuit.example()?;
-                let setup = || Ok(insecure_setup(&r1cs, &mut OsRng)?);
-                all.insert("setup_s".into(), median(repeats, setup)?);
-            }
-        }
-        Task::Arkworks { repeats } => {
-            let (key, wires) = (files.key()?, files.wires()?);
-            let public = &wires[1..=key.public()];
-            let verifier = Verifier::new(key.verifying.clone())?;
-            let key = ArkworksKey::new(key);
-            let prove = || Ok(key.prove(&wires, &Fr::rand(&mut OsRng), &Fr::rand(&mut OsRng)));
-            all = measure(repeats, prove, |proof| Ok(verifier.verify(public, proof)?))?;
-            if circuit == Circuit::Mixer {
-                let (r1cs, _) = circuit.example()?;
-                let setup = || Ok(arkworks::setup(&r1cs)?);
-                all.insert("setup_s".into(), median(repeats, setup)?);
-            }
-        }
+        Task::Prepare => files::prepare(circuit, dir),
+        Task::Keyproof { repeats } => measure_keyproof(circuit, &files, repeats),
+        Task::Arkworks { repeats } => measure_arkworks(circuit, &files, repeats),
+        Task::ArkworksCommand => arkworks_command(&files),
     }
-    Ok(all)
+}
+
+fn measure_keyproof(circuit: Circuit, files: &Files, repeats: usize) -> Result<Figures> {
+    let load = || Ok(Prover::new(files.key()?)?);
+    let prover = load()?;
+    let wires = files.wires()?;
+
+    let prove = || Ok(prover.prove(&wires, &mut OsRng)?);
+    let verify = |proof: &_| Ok(prover.verifier().verify(prover.public(&wires), proof)?);
+    let mut figures = measure(repeats, prove, verify)?;
+    figures.insert("load_s".into(), median(repeats, load)?);
+
+    if circuit == Circuit::Mixer {
+        let (r1cs, _) = circuit.example()?;
+        let setup = || Ok(insecure_setup(&r1cs, &mut OsRng)?);
+        figures.insert("setup_s".into(), median(repeats, setup)?);
+    }
+    Ok(figures)
+}
+
+fn measure_arkworks(circuit: Circuit, files: &Files, repeats: usize) -> Result<Figures> {
+    let key = files.key()?;
+    let wires = files.wires()?;
+    let public = &wires[1..=key.public()];
+    let verifier = Verifier::new(key.verifying.clone())?;
+    let key = ArkworksKey::new(key);
+
+    let prove = || Ok(key.prove(&wires, &Fr::rand(&mut OsRng), &Fr::rand(&mut OsRng)));
+    let mut figures = measure(repeats, prove, |proof| Ok(verifier.verify(public, proof)?))?;
+
+    if circuit == Circuit::Mixer {
+        let (r1cs, _) = circuit.example()?;
+        let setup = || Ok(arkworks::setup(&r1cs)?);
+        figures.insert("setup_s".into(), median(repeats, setup)?);
+    }
+    Ok(figures)
 }
 
 fn arkworks_command(files: &Files) -> Result<Figures> {
-    let (key, wires) = (files.key()?, files.wires()?);
+    let key = files.key()?;
+    let wires = files.wires()?;
     fs::write("public.json", json::write_public(&wires[1..=key.public()]))?;
-    let [r, s] = [(); 2].map(|()| Fr::rand(&mut OsRng));
+
+    let r = Fr::rand(&mut OsRng);
+    let s = Fr::rand(&mut OsRng);
     let proof = ArkworksKey::new(key).prove(&wires, &r, &s);
     fs::write("proof.json", json::write_proof(&proof))?;
     Ok(Figures::new())
@@ -116,8 +129,12 @@ fn measure<P>(
 
 /// Runs `work` `repeats` times, and returns the median time in seconds.
 fn median<T>(repeats: usize, work: impl Fn() -> Result<T>) -> Result<f64> {
-    let seconds: Result<_> = (0..repeats).map(|_| Ok(timed(&work)?.1)).collect();
-    Ok(report::median(seconds?).expect("at least one repetition is measured"))
+    let mut times = Vec::new();
+    for _ in 0..repeats {
+        let (_, seconds) = timed(&work)?;
+        times.push(seconds);
+    }
+    Ok(report::median(times).expect("at least one repetition is measured"))
 }
 
 #[cfg(test)]
@@ -133,7 +150,7 @@ mod tests {
             for task in [Task::Keyproof { repeats: 1 }, Task::Arkworks { repeats: 1 }] {
                 run(Task::Prepare).unwrap();
                 assert!(run(task).unwrap().contains_key("prove_s"));
-                let files = Files::of(circuit, dir.path());
+                let files = Files::new(circuit, dir.path());
                 let mut wires = files.wires().unwrap();
                 wires.swap(1, 2);
                 proof::files::wtns::write(&wires, fs::File::create(files.wtns).unwrap()).unwrap();

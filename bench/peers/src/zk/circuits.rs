@@ -63,10 +63,8 @@ impl Circuit {
             }
             Self::Synthetic { domain_log2 } => {
                 let rows = synthetic_rows(domain_log2);
-                (
-                    synthetic_constraints(rows),
-                    synthetic_witness(rows, numbers),
-                )
+                let r1cs = synthetic_constraints(rows);
+                (r1cs, synthetic_witness(rows, numbers))
             }
             Self::Poseidon => {
                 let public = [poseidon::hash(&numbers)];
@@ -143,25 +141,31 @@ fn synthetic_constraints(rows: u32) -> R1cs {
         private_inputs: 2,
         ..R1cs::default()
     };
+
     for row in 0..rows {
-        let (one, next) = (2 + row, 3 + row);
+        let current = 2 + row;
+        let next = 3 + row;
         let result = if row + 1 == rows { 1 } else { 4 + row };
-        r1cs.a.push_row([term(one, 1), term(next, 3)]);
-        r1cs.b.push_row([term(0, 7), term(one, 1), term(next, 5)]);
+        r1cs.a.push_row([term(current, 1), term(next, 3)]);
+        r1cs.b
+            .push_row([term(0, 7), term(current, 1), term(next, 5)]);
         r1cs.c.push_row([term(result, 1)]);
     }
     r1cs
 }
 
 fn synthetic_witness(rows: u32, first: [Fr; 2]) -> Vec<Fr> {
-    let [mut one, mut next] = first;
-    let mut wires = vec![Fr::from(1), Fr::from(0), one, next];
+    let [mut current, mut next] = first;
+    let mut wires = vec![Fr::from(1), Fr::from(0), current, next];
     wires.reserve_exact(rows as usize);
     for _ in 0..rows {
-        let result = (one + next * Fr::from(3)) * (one + next * Fr::from(5) + Fr::from(7));
-        (one, next) = (next, result);
+        let result = (current + next * Fr::from(3)) * (current + next * Fr::from(5) + Fr::from(7));
+        current = next;
+        next = result;
         wires.push(result);
     }
+
+    // The last result is the public input.
     wires[1] = wires.pop().expect("there is at least one row");
     wires
 }

@@ -26,7 +26,7 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn of(circuit: Circuit, dir: &Path) -> Self {
+    pub(super) fn new(circuit: Circuit, dir: &Path) -> Self {
         let path = |extension: &str| dir.join(format!("{}.{extension}", circuit.name()));
         Self {
             zkey: path("zkey"),
@@ -52,6 +52,7 @@ impl Files {
         if public != json::read_public(&read(&self.public)?)? {
             return Err(wrong("a proof for other public inputs"));
         }
+
         let verifier = Verifier::new(json::read_verifying_key(&read(&self.vkey)?)?)?;
         verifier.verify(&public, &proof).map_err(wrong)
     }
@@ -63,13 +64,15 @@ fn read(path: &Path) -> Result<Vec<u8>> {
 
 /// Writes the files of a circuit, and returns the size of the circuit and of its key.
 pub(super) fn prepare(circuit: Circuit, dir: &Path) -> Result<Figures> {
-    let files = Files::of(circuit, dir);
+    let files = Files::new(circuit, dir);
     let (r1cs, wires) = circuit.example()?;
     let key = setup::insecure_setup(&r1cs, &mut OsRng)?;
+
     zkey::write(&key, &mut BufWriter::new(fs::File::create(&files.zkey)?))?;
     wtns::write(&wires, BufWriter::new(fs::File::create(&files.wtns)?))?;
     fs::write(&files.vkey, json::write_verifying_key(&key.verifying)?)?;
     fs::write(&files.public, json::write_public(&wires[1..=key.public()]))?;
+
     Ok(figures([
         ("constraints", r1cs.constraints() as f64),
         ("zkey_bytes", fs::metadata(&files.zkey)?.len() as f64),

@@ -22,7 +22,7 @@ use self::programs::{measure_snarkjs, measure_zk_prove, snarkjs};
 use super::error::Result;
 use super::job;
 use super::report::Section;
-use super::settings::{Bench, in_turn};
+use super::settings::{Bench, rotated};
 
 pub(crate) use child::ProofJob;
 
@@ -41,6 +41,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let mut sides = vec![Side::Keyproof(bench.zk_prove()?), Side::Arkworks];
     sides.extend(snarkjs(section).map(Side::Snarkjs));
     let domain_log2 = if bench.quick { 8 } else { 18 };
+
     // Within a process, a short proof is repeated more often.
     for (circuit, repeats) in [
         (Circuit::Poseidon, 9),
@@ -50,14 +51,16 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     ] {
         let repeats = if bench.quick { 1 } else { repeats };
         let dir = bench.temporary()?;
-        let files = Files::of(circuit, dir.path());
+        let files = Files::new(circuit, dir.path());
         let child = |task| job::measure(&bench.order(0, ProofJob { circuit, task }, dir.path()));
         let named = |(what, value)| (format!("{}_{what}", circuit.name()), value);
+
         let sizes = child(Task::Prepare)?;
         section.sizes.extend(sizes.into_iter().map(named));
+
         for run in 0..bench.runs {
             eprintln!("bench: run {}: {circuit:?}", run + 1);
-            for side in in_turn(run, &sides) {
+            for side in rotated(run, &sides) {
                 let output = bench.temporary()?;
                 let (subject, figures) = match side {
                     Side::Keyproof(program) => {

@@ -22,10 +22,13 @@ pub(super) struct Line {
 pub(super) fn svg(title: &str, lines: &[Line]) -> String {
     let points = || lines.iter().flat_map(|line| &line.points);
     let sizes = || points().map(|(log2, _)| *log2);
-    let (first, last) = (sizes().min().unwrap_or(0), sizes().max().unwrap_or(0));
+    let first = sizes().min().unwrap_or(0);
+    let last = sizes().max().unwrap_or(0);
     let exponents = || points().map(|(_, value)| value.log10());
     let low = exponents().fold(f64::MAX, f64::min).floor();
     let high = exponents().fold(low, f64::max).floor() + 1.0;
+
+    // Convert the logarithms to pixels.
     let step = (RIGHT - LEFT) / f64::from((last - first).max(1));
     let x = |log2: u32| (LEFT + f64::from(log2 - first) * step).round();
     let y = |exponent: f64| (BOTTOM - (exponent - low) / (high - low) * (BOTTOM - TOP)).round();
@@ -36,7 +39,8 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
         format!(r#"<text x="{RIGHT}" y="{BOTTOM}" dy="42" text-anchor="end">constraints</text>"#),
     ];
     for exponent in low as i32..=high as i32 {
-        let (y, label) = (y(exponent.into()), 10_f64.powi(exponent));
+        let y = y(exponent.into());
+        let label = 10_f64.powi(exponent);
         shapes.push(format!(
             r##"<path d="M{LEFT} {y}H{RIGHT}" stroke="#ddd"/><text x="{LEFT}" y="{y}" dx="-8" dy="4" text-anchor="end">{label}</text>"##
         ));
@@ -47,6 +51,7 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
             r#"<text x="{x}" y="{BOTTOM}" dy="22" text-anchor="middle">2<tspan dy="-5" font-size="10">{log2}</tspan></text>"#
         ));
     }
+
     let mut names: Vec<(f64, f64)> = Vec::new();
     for (Line { name, points }, colour) in lines.iter().zip(COLOURS.iter().cycle()) {
         let place = |(log2, value): &(u32, f64)| (x(*log2), y(value.log10()));
@@ -57,21 +62,23 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
                 r#"<circle cx="{x}" cy="{y}" r="4" fill="{colour}"/>"#
             ));
         }
-        let end = points.last().map(place).map(|(x, mut y)| {
-            // Move the name below the earlier names that it would cover.
-            while let Some(other) = names
-                .iter()
-                .find(|it| it.0 == x && (it.1 - y).abs() < TEXT_HEIGHT)
-            {
-                y = other.1 + TEXT_HEIGHT;
-            }
-            (x, y)
-        });
-        names.extend(end);
-        shapes.extend(end.map(|(x, y)| format!(
+
+        let Some((x, mut y)) = points.last().map(place) else {
+            continue;
+        };
+        // Move the name below the earlier names that it would cover.
+        while let Some((_, other_y)) = names
+            .iter()
+            .find(|(other_x, other_y)| *other_x == x && (other_y - y).abs() < TEXT_HEIGHT)
+        {
+            y = other_y + TEXT_HEIGHT;
+        }
+        names.push((x, y));
+        shapes.push(format!(
             r#"<polyline points="{corners}" fill="none" stroke="{colour}" stroke-width="2"/><text x="{x}" y="{y}" dx="9" dy="4" fill="{colour}">{name}</text>"#
-        )));
+        ));
     }
+
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" font-family="sans-serif" font-size="13">
 {}

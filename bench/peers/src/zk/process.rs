@@ -12,7 +12,7 @@ use crate::error::{Result, doing};
 
 /// Time and memory that a program needed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Taken {
+pub(crate) struct ResourceUsage {
     pub(crate) seconds: f64,
     /// Processor time of all threads, in the program and in the kernel.
     pub(crate) cpu_seconds: f64,
@@ -25,11 +25,12 @@ pub(crate) struct Taken {
 ///
 /// The calling process must use little memory: until the child process has loaded its own program,
 /// the kernel counts the memory of the parent as the child's.
-pub(crate) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
+pub(crate) fn run(command: &mut Command, output: &Path) -> Result<ResourceUsage> {
     let program = command.get_program().to_string_lossy().into_owned();
     let create =
         |path: &Path| File::create(path).map_err(doing("create a file for what a program prints"));
     let errors = output.with_extension("errors");
+
     let began = Instant::now();
     let child = command
         .stdin(Stdio::null())
@@ -40,11 +41,12 @@ pub(crate) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
     let (status, usage) = wait(child.id()).map_err(doing(format!("wait for {program}")))?;
     let seconds = began.elapsed().as_secs_f64();
     if status != 0 {
-        let said = std::fs::read_to_string(errors).unwrap_or_default();
-        return Err(format!("`{program}`: failed: {}", said.trim()).into());
+        let stderr = std::fs::read_to_string(errors).unwrap_or_default();
+        return Err(format!("`{program}`: failed: {}", stderr.trim()).into());
     }
+
     let in_seconds = |time: libc::timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
-    Ok(Taken {
+    Ok(ResourceUsage {
         seconds,
         cpu_seconds: in_seconds(usage.ru_utime) + in_seconds(usage.ru_stime),
         // On Linux, `ru_maxrss` is in KiB.
@@ -59,6 +61,7 @@ fn wait(child: u32) -> io::Result<(i32, libc::rusage)> {
     let mut status = 0;
     // SAFETY: `rusage` consists of integers, for which zeros are valid.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
+
     loop {
         // SAFETY: both pointers are valid until the call returns, and have the types that it
         // writes.

@@ -80,11 +80,11 @@ pub(super) fn measure_command(
     dir: &Path,
 ) -> Result<Figures> {
     quiet_disk();
-    let taken = process::run(command.current_dir(dir), &dir.join("output"))?;
+    let usage = process::run(command.current_dir(dir), &dir.join("output"))?;
     files.verify(&dir.join("proof.json"), &dir.join("public.json"))?;
     Ok(Figures::from([
-        (format!("{name}_s"), taken.seconds),
-        (format!("{name}_cpu_s"), taken.cpu_seconds),
-        (format!("{name}_peak_bytes"), taken.peak_bytes),
+        (format!("{name}_s"), usage.seconds),
+        (format!("{name}_cpu_s"), usage.cpu_seconds),
+        (format!("{name}_peak_bytes"), usage.peak_bytes),
     ]))
 }

@@ -14,28 +14,37 @@ use super::programs::{measure_command, measure_zk_prove, snarkjs, snarkjs_comman
 use crate::error::{Result, doing};
 use crate::job::{self, Figures};
 use crate::report::{Section, median};
-use crate::settings::{Bench, in_turn};
+use crate::settings::{Bench, rotated};
 
-/// The name of the measured quantity, the title of its plot, its unit, and the plot's file.
-const PLOTS: [(&str, &str, f64, &str); 3] = [
-    (
-        "process_s",
-        "Time of the whole command, in seconds",
-        1.0,
-        "zk-scaling-time.svg",
-    ),
-    (
-        "process_cpu_s",
-        "Processor time of the whole command, in seconds",
-        1.0,
-        "zk-scaling-cpu.svg",
-    ),
-    (
-        "process_peak_bytes",
-        "Peak memory of the whole command, in MiB",
-        1_048_576.0,
-        "zk-scaling-memory.svg",
-    ),
+/// The description of a plot.
+struct Plot {
+    /// The name of the measured quantity.
+    quantity: &'static str,
+    title: &'static str,
+    /// The measured value that the plot shows as 1.
+    unit: f64,
+    file: &'static str,
+}
+
+const PLOTS: [Plot; 3] = [
+    Plot {
+        quantity: "process_s",
+        title: "Time of the whole command, in seconds",
+        unit: 1.0,
+        file: "zk-scaling-time.svg",
+    },
+    Plot {
+        quantity: "process_cpu_s",
+        title: "Processor time of the whole command, in seconds",
+        unit: 1.0,
+        file: "zk-scaling-cpu.svg",
+    },
+    Plot {
+        quantity: "process_peak_bytes",
+        title: "Peak memory of the whole command, in MiB",
+        unit: 1_048_576.0,
+        file: "zk-scaling-memory.svg",
+    },
 ];
 
 /// The options of `zk-scaling`.
@@ -74,7 +83,9 @@ impl Prover {
 
     /// Measures one proof of the circuit whose files are in `dir`.
     fn measure(&self, bench: &Bench, circuit: Circuit, dir: &Path) -> Result<Figures> {
-        let (files, output) = (Files::of(circuit, dir), bench.temporary()?);
+        let files = Files::new(circuit, dir);
+        let output = bench.temporary()?;
+
         let mut command = match self {
             Self::Keyproof(program) => return measure_zk_prove(program, &files, output.path()),
             Self::Arkworks => {
@@ -106,15 +117,18 @@ pub(crate) fn section(
     } else {
         (14..=options.largest_log2).collect()
     };
+
     for &domain_log2 in &sizes {
-        let (circuit, dir) = (Circuit::Synthetic { domain_log2 }, bench.temporary()?);
-        let named = |(what, value): (String, f64)| (figure(&what, domain_log2), value);
+        let circuit = Circuit::Synthetic { domain_log2 };
+        let dir = bench.temporary()?;
+        let named = |(quantity, value): (String, f64)| (figure(&quantity, domain_log2), value);
         let task = Task::Prepare;
         let prepared = job::measure(&bench.order(0, ProofJob { circuit, task }, dir.path()))?;
         section.sizes.extend(prepared.into_iter().map(named));
+
         let mut slow = Vec::new();
         for run in 0..bench.runs {
-            for prover in in_turn(run, &provers) {
+            for prover in rotated(run, &provers) {
                 let name = prover.name();
                 eprintln!("bench: run {}: {name}, 2^{domain_log2}", run + 1);
                 let figures = prover.measure(bench, circuit, dir.path())?;
@@ -126,6 +140,7 @@ pub(crate) fn section(
         }
         provers.retain(|prover| matches!(prover, Prover::Keyproof(_)) || !slow.contains(prover));
     }
+
     match &options.plots {
         Some(dir) => write_plots(section, &names, &sizes, dir),
         None => Ok(()),
@@ -135,6 +150,7 @@ pub(crate) fn section(
 fn installed(bench: &Bench, section: &mut Section) -> Result<Vec<Prover>> {
     let mut provers = vec![Prover::Keyproof(bench.zk_prove()?), Prover::Arkworks];
     provers.extend(snarkjs(section).map(Prover::Snarkjs));
+
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut candidates = std::env::split_paths(&path).map(|dir| dir.join("rapidsnark"));
     match candidates.find(|program| program.is_file()) {
@@ -145,8 +161,8 @@ fn installed(bench: &Bench, section: &mut Section) -> Result<Vec<Prover>> {
 }
 
 /// Returns the name of a measured quantity at one size.
-fn figure(what: &str, domain_log2: u32) -> String {
-    format!("{what} 2^{domain_log2}")
+fn figure(quantity: &str, domain_log2: u32) -> String {
+    format!("{quantity} 2^{domain_log2}")
 }
 
 fn write_plots(
@@ -156,17 +172,20 @@ fn write_plots(
     dir: &Path,
 ) -> Result<()> {
     std::fs::create_dir_all(dir).map_err(doing("create the directory of the plots"))?;
-    for (what, title, unit, file) in PLOTS {
-        let line = |name: &&'static str| {
-            let point = |log2: &u32| {
-                let values = section.values(name, &figure(what, *log2));
-                Some((*log2, median(values.into_values().collect())? / unit))
+
+    for plot in PLOTS {
+        let mut lines = Vec::new();
+        for name in provers {
+            let point = |&log2: &u32| {
+                let values = section.values(name, &figure(plot.quantity, log2));
+                Some((log2, median(values.into_values().collect())? / plot.unit))
             };
             let points = sizes.iter().filter_map(point).collect();
-            Line { name, points }
-        };
-        let lines: Vec<_> = provers.iter().map(line).collect();
-        std::fs::write(dir.join(file), plot::svg(title, &lines)).map_err(doing("write a plot"))?;
+            lines.push(Line { name, points });
+        }
+
+        let svg = plot::svg(plot.title, &lines);
+        std::fs::write(dir.join(plot.file), svg).map_err(doing("write a plot"))?;
     }
     Ok(())
 }
