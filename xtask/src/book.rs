@@ -21,6 +21,7 @@ pub(crate) fn build() -> Result<(), Error> {
     if book.exists() {
         fs::remove_dir_all(&book).map_err(doing(format!("remove {BOOK}")))?;
     }
+
     let (summary, pages) = contents()?;
     write("book.toml", read(Path::new("talent-plan/book.toml"))?)?;
     write("src/SUMMARY.md", summary)?;
@@ -30,6 +31,7 @@ pub(crate) fn build() -> Result<(), Error> {
             with_book_links(page, &read(page)?),
         )?;
     }
+
     if run("mdbook-mermaid", &["install", BOOK]).is_err() {
         eprintln!("diagrams stay text: `cargo install mdbook-mermaid --locked` draws them");
     }
@@ -53,6 +55,8 @@ fn contents() -> Result<(String, Vec<PathBuf>), Error> {
         summary = summary.replace(&format!("]({link})"), &format!("]({})", page.display()));
         pages.push(page);
     }
+
+    // Follow the links to further pages. The list grows during the loop.
     let listed = pages.len();
     let mut next = 0;
     while let Some(page) = pages.get(next).cloned() {
@@ -64,6 +68,7 @@ fn contents() -> Result<(String, Vec<PathBuf>), Error> {
         next += 1;
     }
     pages[listed..].sort();
+
     summary.push_str("- [Documentation of keyproof]()\n");
     for page in &pages[listed..] {
         let text = read(page)?;
@@ -79,7 +84,10 @@ fn targets<'a>(page: &Path, text: &'a str) -> Vec<(&'a str, PathBuf)> {
     let with_target = |link: &'a str| {
         let path = link.split('#').next()?;
         let is_local = !path.is_empty() && !path.contains(':');
-        Some((link, resolve(page, path).filter(|_| is_local)?))
+        if !is_local {
+            return None;
+        }
+        Some((link, resolve(page, path)?))
     };
     links(text).into_iter().filter_map(with_target).collect()
 }
@@ -126,12 +134,14 @@ fn write_sources(pages: &[PathBuf]) -> Result<(), Error> {
         match String::from_utf8(bytes.clone()) {
             _ if pages.contains(file) => {}
             _ if suffix(file).is_empty() => write(target, bytes)?,
-            Ok(text) => write(
-                target,
-                plain_page(file, &text.replace('&', "&amp;").replace('<', "&lt;")),
-            )?,
+            Ok(text) => {
+                let escaped = text.replace('&', "&amp;").replace('<', "&lt;");
+                write(target, plain_page(file, &escaped))?;
+            }
             Err(_) => continue,
         }
+
+        // List the file in its directory, and each directory in its parent.
         for (entry, directory) in file.ancestors().zip(file.ancestors().skip(1)) {
             let name = entry.file_name().unwrap_or_default().to_string_lossy();
             let link = match name.strip_suffix(".md") {
@@ -142,6 +152,7 @@ fn write_sources(pages: &[PathBuf]) -> Result<(), Error> {
             directories.entry(directory).or_default().insert(line);
         }
     }
+
     for (directory, lines) in directories {
         let page = plain_page(directory, &String::from_iter(lines));
         write(Path::new("html").join(directory).join("index.html"), page)?;

@@ -58,12 +58,9 @@ fn cyclic_imports(sources: &BTreeMap<String, String>) -> Vec<String> {
     for (path, source) in sources {
         let module = path.split('/').next().unwrap_or(path);
         let to_root = "super::".repeat(path.split('/').count());
-        for name in [
-            names_after(source, "crate::"),
-            names_after(source, &to_root),
-        ]
-        .concat()
-        {
+        let mut names = names_after(source, "crate::");
+        names.extend(names_after(source, &to_root));
+        for name in names {
             let used = origins.get(&name).unwrap_or(&name);
             if used != module {
                 graph.entry(module.into()).or_default().insert(used.clone());
@@ -99,12 +96,11 @@ fn names_after(source: &str, prefix: &str) -> Vec<String> {
             None => vec![rest],
         };
         for path in paths {
-            let letters = path.trim_start().chars();
-            names.push(
-                letters
-                    .take_while(|c| c.is_alphanumeric() || *c == '_')
-                    .collect(),
-            );
+            let name = path
+                .trim_start()
+                .chars()
+                .take_while(|c| c.is_alphanumeric() || *c == '_');
+            names.push(name.collect());
         }
     }
     names

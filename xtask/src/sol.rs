@@ -27,6 +27,7 @@ pub(crate) fn run_verb(arguments: &Arguments) -> Result<(), Error> {
     let compiler = "smart-contracts/compile.mjs";
     run("node", &[compiler, &scratch.path().to_string_lossy()])?;
     let compiled = files(scratch.path())?;
+
     if !arguments.check {
         return replace(&out, &compiled);
     }
@@ -38,25 +39,24 @@ fn replace(folder: &Path, wanted: &BTreeMap<String, Vec<u8>>) -> Result<(), Erro
     for name in files(folder)?.keys() {
         if !wanted.contains_key(name) {
             let path = folder.join(name);
-            let deleted = std::fs::remove_file(&path);
-            deleted.map_err(doing(format!("delete {}", path.display())))?;
+            std::fs::remove_file(&path).map_err(doing(format!("delete {}", path.display())))?;
         }
     }
+
     for (name, bytes) in wanted {
         let path = folder.join(name);
-        let written = std::fs::write(&path, bytes);
-        written.map_err(doing(format!("write {}", path.display())))?;
+        std::fs::write(&path, bytes).map_err(doing(format!("write {}", path.display())))?;
     }
     Ok(())
 }
 
 fn files(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, Error> {
-    let cannot = |error: io::Error| doing(format!("read {}", folder.display()))(error);
+    let read_error = |error: io::Error| doing(format!("read {}", folder.display()))(error);
     let mut files = BTreeMap::new();
-    for entry in std::fs::read_dir(folder).map_err(cannot)? {
-        let entry = entry.map_err(cannot)?;
+    for entry in std::fs::read_dir(folder).map_err(read_error)? {
+        let entry = entry.map_err(read_error)?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        files.insert(name, std::fs::read(entry.path()).map_err(cannot)?);
+        files.insert(name, std::fs::read(entry.path()).map_err(read_error)?);
     }
     Ok(files)
 }
@@ -77,6 +77,7 @@ fn differences(
             Some(_) => {}
         }
     }
+
     let extra = checked_in
         .keys()
         .filter(|name| !compiled.contains_key(*name));

@@ -54,26 +54,33 @@ impl Bug {
     /// A message about a missing or invalid line.
     pub fn parse(name: &str, text: &str) -> Result<Self, String> {
         let (header, rest) = text.split_once("\n\n").unwrap_or((text, ""));
-        let (mut row, mut package, mut tests, mut seeds) = (None, None, Vec::new(), None);
+
+        let mut row = None;
+        let mut package = None;
+        let mut tests = Vec::new();
+        let mut seeds = None;
         for line in header.lines() {
             match line.split_once(": ") {
                 Some(("Row", value)) => row = Some(value.to_owned()),
                 Some(("Package", value)) => package = Some(value.to_owned()),
                 Some(("Test", value)) => tests.push(TestName::parse(value)?),
                 Some(("Seeds", value)) => {
-                    let number = value.parse();
-                    seeds =
-                        Some(number.map_err(|_| format!("`{value}` is not a number of seeds"))?);
+                    let number = value
+                        .parse()
+                        .map_err(|_| format!("`{value}` is not a number of seeds"))?;
+                    seeds = Some(number);
                 }
                 _ => return Err(format!("`{line}` is not a header line")),
             }
         }
+
         if tests.is_empty() && seeds.is_none() {
             return Err("the header has no line `Test: FILE::FUNCTION`".to_owned());
         }
         if rest.starts_with("diff ") || !rest.contains("\n\ndiff ") {
             return Err("the description of the bug or the patch is missing".to_owned());
         }
+
         Ok(Self {
             name: name.to_owned(),
             row: row.ok_or("the header has no line `Row: ROW`")?,
@@ -107,6 +114,7 @@ impl TestName {
         if !is_known {
             return Err(format!("`{file}` is not a Rust file in src/ or tests/"));
         }
+
         Ok(Self {
             file: file.to_owned(),
             function: function.to_owned(),
@@ -115,10 +123,11 @@ impl TestName {
 
     /// Returns the arguments with which `cargo test` builds only the test's file.
     pub fn target(&self) -> Vec<&str> {
-        let name = |rest: &'static str| {
-            let inside = self.file.strip_prefix(rest)?;
+        let name = |folder: &'static str| {
+            let inside = self.file.strip_prefix(folder)?;
             inside.split(['/', '.']).next()
         };
+
         if let Some(name) = name("tests/") {
             return vec!["--test", name];
         }

@@ -26,7 +26,7 @@ use std::time::Instant;
 
 use planted_bugs::{Bug, FOLDER, TestName};
 
-use self::scratch::{Outcome, Scratch};
+use self::scratch::{Scratch, TestOutcome};
 use crate::metadata::Metadata;
 use crate::run::{Error, doing, read, report, root};
 
@@ -48,6 +48,7 @@ pub(crate) struct Arguments {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     let metadata = Metadata::read()?;
     report(findings(&metadata)?)?;
+
     let filter = arguments.filter.as_deref().unwrap_or_default();
     let mut bugs = Vec::new();
     for path in patches()? {
@@ -57,13 +58,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     if bugs.is_empty() {
         return report(vec![format!("no bug in {FOLDER} matches `{filter}`")]);
     }
+
     let scratch = Scratch::new(&root().join("target/planted"))?;
-    see_them_pass(&scratch, &bugs)?;
+    check_tests_pass(&scratch, &bugs)?;
     let mut findings = Vec::new();
     for bug in &bugs {
         findings.extend(plant(&scratch, bug)?);
     }
     scratch.refresh()?;
+
     let caught = bugs.len() - findings.len();
     println!("{caught} of {} planted bugs were caught", bugs.len());
     report(findings)
@@ -71,9 +74,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
 
 /// Checks that each test passes on the unchanged code. A test that always fails would prove
 /// nothing.
-fn see_them_pass(scratch: &Scratch, bugs: &[Bug]) -> Result<(), Error> {
+fn check_tests_pass(scratch: &Scratch, bugs: &[Bug]) -> Result<(), Error> {
     println!("without a bug:");
     scratch.refresh()?;
+
     let simulation = TestName::simulation();
     let mut tests = BTreeSet::new();
     for bug in bugs {
@@ -82,10 +86,11 @@ fn see_them_pass(scratch: &Scratch, bugs: &[Bug]) -> Result<(), Error> {
             tests.insert(("raft-sim", &simulation));
         }
     }
+
     let mut findings = Vec::new();
     for (package, test) in tests {
-        let outcome = see(scratch, package, test, None)?;
-        if outcome != Outcome::Passed {
+        let outcome = run_test(scratch, package, test, None)?;
+        if outcome != TestOutcome::Passed {
             findings.push(format!("{test} {outcome} without a planted bug"));
         }
     }
@@ -98,41 +103,48 @@ fn plant(scratch: &Scratch, bug: &Bug) -> Result<Option<String>, Error> {
     println!("{} {}:", bug.row, bug.name);
     scratch.refresh()?;
     scratch.apply(&patch_path(&bug.name))?;
+
     let mut unnoticed = Vec::new();
     for test in &bug.tests {
-        match see(scratch, &bug.package, test, None)? {
-            Outcome::Failed | Outcome::Hung => {}
-            outcome @ (Outcome::Passed | Outcome::Absent | Outcome::Unbuilt) => {
+        match run_test(scratch, &bug.package, test, None)? {
+            TestOutcome::Failed | TestOutcome::Hung => {}
+            outcome @ (TestOutcome::Passed | TestOutcome::Absent | TestOutcome::Unbuilt) => {
                 unnoticed.push(format!("{test} {outcome}"));
             }
         }
     }
     if bug.seeds.is_some() {
         let test = TestName::simulation();
-        let outcome = see(scratch, "raft-sim", &test, bug.seeds)?;
+        let outcome = run_test(scratch, "raft-sim", &test, bug.seeds)?;
         // A simulation that exceeds the time limit does not count as failed.
-        if outcome != Outcome::Failed {
+        if outcome != TestOutcome::Failed {
             unnoticed.push(format!("the simulation {outcome}"));
         }
     }
-    let is_caught = unnoticed.is_empty();
-    println!("  {}", if is_caught { "caught" } else { "NOT caught" });
-    Ok((!is_caught).then(|| format!("{}: NOT caught: {}", bug.name, unnoticed.join(", "))))
+
+    if unnoticed.is_empty() {
+        println!("  caught");
+        return Ok(None);
+    }
+    println!("  NOT caught");
+    let unnoticed = unnoticed.join(", ");
+    Ok(Some(format!("{}: NOT caught: {unnoticed}", bug.name)))
 }
 
 /// Runs a test, and prints and returns the result.
-fn see(
+fn run_test(
     scratch: &Scratch,
     package: &str,
     test: &TestName,
     seeds: Option<u64>,
-) -> Result<Outcome, Error> {
+) -> Result<TestOutcome, Error> {
     let began = Instant::now();
     let outcome = scratch.test(package, test, seeds)?;
     let seconds = began.elapsed().as_secs();
     println!("  {test} {outcome} ({seconds} s with building)");
+
     // The simulation prints how many seeds it ran until the failure.
-    if outcome == Outcome::Failed
+    if outcome == TestOutcome::Failed
         && let Some(words) = scratch
             .printed()?
             .lines()
@@ -152,11 +164,10 @@ pub(crate) fn findings(metadata: &Metadata) -> Result<Vec<String>, Error> {
             Ok(bug) => missing(metadata, &bug)?,
             Err(what) => vec![what],
         };
-        findings.extend(
-            found
-                .iter()
-                .map(|what| format!("{}: {what}", path.display())),
-        );
+        for what in found {
+            findings.push(format!("{}: {what}", path.display()));
+        }
+
         if !applies(&path)? {
             let path = path.display();
             findings.push(format!(
@@ -173,6 +184,7 @@ fn missing(metadata: &Metadata, bug: &Bug) -> Result<Vec<String>, Error> {
     let Some(folder) = package.and_then(|package| package.manifest_path.parent()) else {
         return Ok(vec![format!("there is no package `{}`", bug.package)]);
     };
+
     let mut missing = Vec::new();
     for test in &bug.tests {
         let path = folder.join(&test.file);
@@ -229,8 +241,8 @@ fn applies(path: &Path) -> Result<bool, Error> {
         .args(["apply", "--check"])
         .arg(path)
         .current_dir(root())
-        .output();
-    let output = output.map_err(doing("run `git apply`"))?;
+        .output()
+        .map_err(doing("run `git apply`"))?;
     Ok(output.status.success())
 }
 

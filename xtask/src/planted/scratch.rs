@@ -25,7 +25,7 @@ const TIMEOUT_WITH_SEEDS: Duration = Duration::from_secs(900);
 
 /// The result of a test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum TestOutcome {
     Passed,
     Failed,
     /// The test exceeded the time limit.
@@ -36,7 +36,7 @@ pub(crate) enum Outcome {
     Unbuilt,
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for TestOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Passed => "passes",
@@ -118,8 +118,9 @@ impl Scratch {
                 "GIT_CEILING_DIRECTORIES",
                 self.sources.parent().unwrap_or(root()),
             )
-            .status();
-        let status = status.map_err(doing("run `git apply`"))?;
+            .status()
+            .map_err(doing("run `git apply`"))?;
+
         if status.success() {
             Ok(())
         } else {
@@ -137,12 +138,13 @@ impl Scratch {
         package: &str,
         test: &TestName,
         seeds: Option<u64>,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<TestOutcome, Error> {
         let Some(program) = self.build(package, test)? else {
-            return Ok(Outcome::Unbuilt);
+            return Ok(TestOutcome::Unbuilt);
         };
-        let output = fs::File::create(&self.output);
-        let output = output.map_err(doing(format!("create {}", self.output.display())))?;
+
+        let output = fs::File::create(&self.output)
+            .map_err(doing(format!("create {}", self.output.display())))?;
         // Run the test in the directory in which cargo would run it.
         let folder = program.package.parent().unwrap_or(&self.sources);
         let mut child = Command::new(&program.executable)
@@ -153,32 +155,35 @@ impl Scratch {
             .envs(seeds.map(|seeds| (SEEDS_VARIABLE, seeds.to_string())))
             .spawn()
             .map_err(doing(format!("run {}", program.executable.display())))?;
+
         let timeout = seeds.map_or(TIMEOUT, |_| TIMEOUT_WITH_SEEDS);
         let began = Instant::now();
         let status = loop {
-            let ended = child.try_wait();
-            if let Some(status) = ended.map_err(doing("wait for a test"))? {
+            if let Some(status) = child.try_wait().map_err(doing("wait for a test"))? {
                 break status;
             }
             if began.elapsed() > timeout {
                 // Ignore an error: the test may have ended in the meantime.
                 let _ = child.kill();
                 let _ = child.wait();
-                return Ok(Outcome::Hung);
+                return Ok(TestOutcome::Hung);
             }
             std::thread::sleep(Duration::from_millis(20));
         };
-        Ok(match status.success() {
-            false => Outcome::Failed,
-            true if ran_nothing(&self.printed()?) => Outcome::Absent,
-            true => Outcome::Passed,
-        })
+
+        if !status.success() {
+            Ok(TestOutcome::Failed)
+        } else if ran_nothing(&self.printed()?) {
+            Ok(TestOutcome::Absent)
+        } else {
+            Ok(TestOutcome::Passed)
+        }
     }
 
     /// Returns the output of the last test that ran.
     pub(crate) fn printed(&self) -> Result<String, Error> {
-        let printed = fs::read(&self.output);
-        let printed = printed.map_err(doing(format!("read {}", self.output.display())))?;
+        let printed =
+            fs::read(&self.output).map_err(doing(format!("read {}", self.output.display())))?;
         Ok(String::from_utf8_lossy(&printed).into_owned())
     }
 
@@ -202,6 +207,7 @@ impl Scratch {
             eprintln!("{}", String::from_utf8_lossy(&output.stderr));
             return Ok(None);
         }
+
         let messages = String::from_utf8_lossy(&output.stdout);
         Ok(messages.lines().rev().find_map(test_program))
     }
@@ -228,6 +234,7 @@ fn test_program(message: &str) -> Option<Program> {
     struct Profile {
         test: bool,
     }
+
     let message: Message = serde_json::from_str(message).ok()?;
     Some(Program {
         executable: message.executable.filter(|_| message.profile.test)?,
