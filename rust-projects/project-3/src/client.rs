@@ -89,6 +89,7 @@ impl KvsClient {
         }
     }
 
+    /// Sends a request and waits for its reply. Turns an error reply into an `Err`.
     fn call(&mut self, args: &[&[u8]]) -> Result<Reply, ClientError> {
         match self.client.call(args) {
             Ok(Reply::Error(message)) => Err(ClientError::Refused(message.into_owned())),

@@ -62,7 +62,9 @@ impl<E: KvsEngine> Server<E> {
     fn serve(&mut self, stream: TcpStream) -> std::result::Result<(), ConnectionError> {
         stream.set_read_timeout(Some(self.idle_timeout))?;
         stream.set_write_timeout(Some(self.idle_timeout))?;
+        // Send small replies at once, instead of waiting for more bytes to fill a packet.
         stream.set_nodelay(true)?;
+
         let mut connection = Connection::new(stream, LIMITS);
         loop {
             match connection.read_request() {

@@ -55,7 +55,7 @@ struct Shared<E> {
     /// A removal holds one of these locks, chosen by the key, while it looks for the key and
     /// deletes it. Without them, two threads could both remove the same key successfully.
     /// Setting and getting are single operations of the engine and need no lock.
-    removing: [Mutex<()>; STRIPES],
+    removal_locks: [Mutex<()>; STRIPES],
 }
 
 impl<E> Clone for Store<E> {
@@ -72,7 +72,7 @@ impl<E: Engine> Store<E> {
         let shared = Shared {
             engine,
             hasher: RandomState::new(),
-            removing: [const { Mutex::new(()) }; STRIPES],
+            removal_locks: [const { Mutex::new(()) }; STRIPES],
         };
         Self {
             shared: Arc::new(shared),
@@ -119,9 +119,9 @@ impl<E: Engine> KvsEngine for Store<E> {
 
     fn remove(&self, key: String) -> Result<()> {
         let stripe = self.shared.hasher.hash_one(&key) as usize % STRIPES;
-        let lock = self.shared.removing[stripe].lock();
+        let lock = self.shared.removal_locks[stripe].lock();
         // Ignore poisoning: the lock protects no data that a panic could leave inconsistent.
-        let _removing = lock.unwrap_or_else(PoisonError::into_inner);
+        let _guard = lock.unwrap_or_else(PoisonError::into_inner);
         strings::remove(&self.shared.engine, &key)
     }
 }

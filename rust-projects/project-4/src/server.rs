@@ -21,7 +21,7 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 pub const MAX_CONNECTIONS: usize = 1024;
 
 /// Interval at which an idle connection checks whether the server is stopping.
-const TICK: Duration = Duration::from_millis(100);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Pause after a failed accept. The usual cause is too many open files, and an immediate retry
 /// would fail too.
@@ -70,6 +70,7 @@ impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
             addr: listener.local_addr()?,
             stopping: Arc::default(),
         };
+
         Ok(Self {
             engine,
             pool,
@@ -101,13 +102,13 @@ impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
     /// Serves connections until the server is stopped, then waits until the open connections are
     /// closed.
     pub fn run(self) {
-        let open = Arc::new(AtomicUsize::new(0));
+        let open_count = Arc::new(AtomicUsize::new(0));
         while !self.stop.is_stopping() {
             match self.listener.accept() {
-                Ok((stream, _)) if open.load(Ordering::Relaxed) >= self.max_connections => {
+                Ok((stream, _)) if open_count.load(Ordering::Relaxed) >= self.max_connections => {
                     refuse(stream);
                 }
-                Ok((stream, peer)) => self.spawn(stream, peer, OpenConnection::new(&open)),
+                Ok((stream, peer)) => self.spawn(stream, peer, OpenConnection::new(&open_count)),
                 Err(error) => {
                     warn!(%error, "cannot accept a connection");
                     std::thread::sleep(ACCEPT_PAUSE);
@@ -122,6 +123,7 @@ impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
             engine: self.engine.clone(),
             stop: self.stop.clone(),
         };
+
         self.pool.spawn(move || {
             // Count the connection as open until the job ends, even if it panics. `_open` is
             // dropped before `stream`, so a client that sees its connection close can
@@ -134,39 +136,39 @@ impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
     }
 }
 
-/// Counts an open connection until it is dropped.
+/// A guard that counts a connection as open until it is dropped.
 struct OpenConnection {
-    open: Arc<AtomicUsize>,
+    open_count: Arc<AtomicUsize>,
 }
 
 impl OpenConnection {
-    fn new(open: &Arc<AtomicUsize>) -> Self {
-        open.fetch_add(1, Ordering::Relaxed);
+    fn new(open_count: &Arc<AtomicUsize>) -> Self {
+        open_count.fetch_add(1, Ordering::Relaxed);
         Self {
-            open: Arc::clone(open),
+            open_count: Arc::clone(open_count),
         }
     }
 }
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
-        self.open.fetch_sub(1, Ordering::Relaxed);
+        self.open_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 /// Sends an error and closes the connection. Does not wait if the client does not read the error.
 fn refuse(stream: TcpStream) {
-    let told = stream.set_nonblocking(true).and_then(|()| {
-        let mut connection = Connection::new(stream, LIMITS);
-        let refusal = Reply::error("ERR max number of clients reached");
-        let written = connection.write_reply(&refusal);
-        written
-            .and_then(|()| connection.flush())
-            .map_err(io::Error::other)
-    });
-    if let Err(error) = told {
+    if let Err(error) = send_refusal(stream) {
         debug!(%error, "cannot send the error reply to a client whose connection is refused");
     }
+}
+
+fn send_refusal(stream: TcpStream) -> std::result::Result<(), ConnectionError> {
+    stream.set_nonblocking(true)?;
+
+    let mut connection = Connection::new(stream, LIMITS);
+    connection.write_reply(&Reply::error("ERR max number of clients reached"))?;
+    connection.flush()
 }
 
 /// The data that a thread needs to serve one connection.
@@ -179,9 +181,11 @@ impl<E: KvsEngine> Job<E> {
     /// Answers the requests of a connection in order until the client closes it, the idle timeout
     /// is over, or the server stops.
     fn serve(&self, stream: &TcpStream) -> std::result::Result<(), ConnectionError> {
-        stream.set_read_timeout(Some(TICK))?;
+        stream.set_read_timeout(Some(STOP_CHECK_INTERVAL))?;
         stream.set_write_timeout(Some(IDLE_TIMEOUT))?;
+        // Send small replies at once, instead of waiting for more bytes to fill a packet.
         stream.set_nodelay(true)?;
+
         let mut connection = Connection::new(stream, LIMITS);
         let mut silent_since = Instant::now();
         loop {

@@ -64,10 +64,8 @@ impl KvsClient {
     /// # Errors
     /// All of [`ClientError`] except [`ClientError::KeyNotFound`].
     pub async fn set(&mut self, key: &str, value: &str) -> Result<(), ClientError> {
-        match self
-            .call(&[b"SET", key.as_bytes(), value.as_bytes()])
-            .await?
-        {
+        let args = [b"SET", key.as_bytes(), value.as_bytes()];
+        match self.call(&args).await? {
             Reply::Simple(_) => Ok(()),
             other => Err(ClientError::Unexpected(other)),
         }
@@ -99,6 +97,7 @@ impl KvsClient {
         }
     }
 
+    /// Sends a request and waits for its reply. Turns an error reply into an `Err`.
     async fn call(&mut self, args: &[&[u8]]) -> Result<Reply, ClientError> {
         match self.exchange(args).await {
             Ok(Reply::Error(message)) => Err(ClientError::Refused(message.into_owned())),
@@ -115,6 +114,7 @@ impl KvsClient {
         // The caller can drop this future at any `await`. The stream is then dropped with it, so
         // the next request cannot mistake the late reply for its own.
         let mut stream = self.stream.take().ok_or(io::ErrorKind::NotConnected)?;
+
         let mut output = Vec::new();
         encode_request(args, &mut output);
         stream.write_all(&output).await?;

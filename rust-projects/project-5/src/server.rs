@@ -32,6 +32,7 @@ pub async fn serve(listener: TcpListener, store: Store) {
                     if let Err(error) = answer_requests(stream, &store).await {
                         debug!(%peer, %error, "connection ended");
                     }
+                    // Naming the permit moves it into the task, which holds it until here.
                     drop(permit);
                 });
             }
@@ -46,7 +47,9 @@ pub async fn serve(listener: TcpListener, store: Store) {
 /// Answers the requests of a connection in order until the client closes it. While this task waits
 /// at an `await`, its thread runs other tasks.
 async fn answer_requests(mut stream: TcpStream, store: &Store) -> io::Result<()> {
+    // Send small replies at once, instead of waiting for more bytes to fill a packet.
     stream.set_nodelay(true)?;
+
     let mut parser = RequestParser::new(LIMITS);
     let mut input = BytesMut::new();
     loop {

@@ -60,11 +60,13 @@ fn commit_groups(engine: &dyn Durability, mut jobs: mpsc::Receiver<Job>) {
             let result = apply(engine, &job.request);
             replies.push(result.unwrap_or_else(|error| Reply::error(format!("ERR {error}"))));
         }
+
         if let Err(error) = engine.commit() {
             // The reads fail too, because they may have seen a write that is now lost.
             error!(%error, "cannot commit");
             replies.fill(Reply::error(format!("ERR {error}")));
         }
+
         for (job, reply) in group.drain(..).zip(replies) {
             // An error means that the task no longer waits.
             let _ = job.reply_to.send(reply);
@@ -77,6 +79,7 @@ fn commit_groups(engine: &dyn Durability, mut jobs: mpsc::Receiver<Job>) {
 fn apply(engine: &dyn Durability, request: &Request) -> Result<Reply, Error> {
     // This reader also sees the earlier writes of the group, which are not committed yet.
     let latest = engine.latest();
+
     Ok(match request {
         Request::Ping(None) => Reply::Simple("PONG".into()),
         Request::Ping(Some(message)) => Reply::Bulk(message.clone()),
@@ -97,16 +100,22 @@ fn apply(engine: &dyn Durability, request: &Request) -> Result<Reply, Error> {
         }
         Request::Increment(key) => {
             let text = strings::get(latest, key)?.unwrap_or_else(|| "0".into());
-            // Unlike Rust, Redis does not accept `+5` or `007`.
-            let old = text
-                .parse()
-                .ok()
-                .filter(|old: &i64| old.to_string() == text);
-            let Some(new) = old.and_then(|old| old.checked_add(1)) else {
+            let Some(new) = parse_integer(&text).and_then(|old| old.checked_add(1)) else {
                 return Ok(Reply::error("ERR value is not an integer or out of range"));
             };
+
             engine.submit(&strings::set_batch(key, &new.to_string()))?;
             Reply::Integer(new)
         }
     })
+}
+
+/// Parses an integer as strictly as Redis. Unlike Rust, Redis does not accept `+5` or `007`.
+fn parse_integer(text: &str) -> Option<i64> {
+    let number: i64 = text.parse().ok()?;
+    if number.to_string() == text {
+        Some(number)
+    } else {
+        None
+    }
 }

@@ -37,6 +37,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let mut store = KvStore::new();
+
     match Arguments::parse().command {
         Command::Set { key, value } => store.set(key, value),
         Command::Get { key } => match store.get(key) {
@@ -51,5 +52,6 @@ fn main() -> ExitCode {
             store.remove(key);
         }
     }
+
     ExitCode::SUCCESS
 }

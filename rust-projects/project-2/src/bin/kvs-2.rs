@@ -51,6 +51,7 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<()> {
     let mut store = KvStore::open(".")?;
+
     match command {
         Command::Set { key, value } => {
             store.set(key, value)?;

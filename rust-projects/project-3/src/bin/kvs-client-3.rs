@@ -55,6 +55,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<(), ClientError> {
     let mut client = KvsClient::connect(arguments.addr)?;
+
     match &arguments.command {
         Command::Set { key, value } => client.set(key, value),
         Command::Get { key } => {

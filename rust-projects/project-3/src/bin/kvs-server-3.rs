@@ -43,24 +43,19 @@ enum Error {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let filter = std::env::var("RUST_LOG")
-        .ok()
-        .and_then(|text| text.parse().ok());
-    let lines = tracing_subscriber::fmt::layer()
-        .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal());
-    tracing_subscriber::registry()
-        .with(lines)
-        .with(filter.unwrap_or(Targets::new().with_default(LevelFilter::INFO)))
-        .init();
+    init_logging();
+
+    // `run` returns only if the server cannot start, so there is no `Ok` to handle.
     let Err(error) = run(&arguments);
     eprintln!("error: {error}");
     ExitCode::FAILURE
 }
 
+/// Opens the store in the current directory, and serves it until the process ends.
 fn run(arguments: &Arguments) -> Result<std::convert::Infallible, Error> {
     let directory = Path::new(".");
     let kind = Identity::choose(&RealFs, directory, arguments.engine).map_err(KvsError::from)?;
+
     match kind {
         EngineKind::Kvs => serve(KvStore::open(directory)?, kind, arguments.addr),
         EngineKind::Sled => serve(SledKvsEngine::open(directory)?, kind, arguments.addr),
@@ -77,15 +72,34 @@ fn serve(
     let listener = TcpListener::bind(addr).map_err(listen_error)?;
     // If the given port is 0, the operating system has chosen a port.
     let addr = listener.local_addr().map_err(listen_error)?;
+
     info!(version = env!("CARGO_PKG_VERSION"), %addr, engine = %kind, "listening");
     Server::new(engine).run(&listener)
 }
 
+/// Sends the log to standard error. The variable `RUST_LOG` sets the level; the default is `info`.
+fn init_logging() {
+    let filter = std::env::var("RUST_LOG")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(Targets::new().with_default(LevelFilter::INFO));
+    let output = tracing_subscriber::fmt::layer()
+        .with_writer(io::stderr)
+        .with_ansi(io::stderr().is_terminal());
+
+    tracing_subscriber::registry()
+        .with(output)
+        .with(filter)
+        .init();
+}
+
+/// Returns the parser of `--engine`, which accepts only the engines of this server.
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
     PossibleValuesParser::new([EngineKind::Kvs, EngineKind::Sled].map(EngineKind::name))
         .try_map(|name| name.parse::<EngineKind>())
 }
 
+/// Parses `--addr`, and refuses an address that other machines can reach.
 fn loopback(text: &str) -> Result<SocketAddr, String> {
     let addr: SocketAddr = text.parse().map_err(|error| format!("{error}"))?;
     if addr.ip().is_loopback() {

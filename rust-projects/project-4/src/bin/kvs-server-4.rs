@@ -63,16 +63,8 @@ enum Error {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let filter = std::env::var("RUST_LOG")
-        .ok()
-        .and_then(|text| text.parse().ok());
-    let lines = tracing_subscriber::fmt::layer()
-        .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal());
-    tracing_subscriber::registry()
-        .with(lines)
-        .with(filter.unwrap_or(Targets::new().with_default(LevelFilter::INFO)))
-        .init();
+    init_logging();
+
     match run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -82,17 +74,25 @@ fn main() -> ExitCode {
     }
 }
 
+/// Opens the store in the current directory, and serves it.
 fn run(arguments: &Arguments) -> Result<(), Error> {
     let directory = Path::new(".");
     let kind = Identity::choose(&RealFs, directory, arguments.engine).map_err(KvsError::from)?;
+
     match kind {
-        EngineKind::Kvs => with_pool(KvStore::open(directory)?, kind, arguments),
-        EngineKind::Sled => with_pool(SledKvsEngine::open(directory)?, kind, arguments),
+        EngineKind::Kvs => serve_with_chosen_pool(KvStore::open(directory)?, kind, arguments),
+        EngineKind::Sled => {
+            serve_with_chosen_pool(SledKvsEngine::open(directory)?, kind, arguments)
+        }
         EngineKind::Fjall | EngineKind::Memory | EngineKind::Tikv => Err(Error::OtherEngine(kind)),
     }
 }
 
-fn with_pool(engine: impl KvsEngine, kind: EngineKind, arguments: &Arguments) -> Result<(), Error> {
+fn serve_with_chosen_pool(
+    engine: impl KvsEngine,
+    kind: EngineKind,
+    arguments: &Arguments,
+) -> Result<(), Error> {
     match arguments.pool {
         PoolName::Naive => serve::<_, NaiveThreadPool>(engine, kind, arguments),
         PoolName::SharedQueue => serve::<_, SharedQueueThreadPool>(engine, kind, arguments),
@@ -109,6 +109,7 @@ where
     let addr = arguments.addr;
     let server =
         Server::bind(addr, engine, pool).map_err(|source| Error::Listen { addr, source })?;
+
     // If the given port is 0, the operating system has chosen a port.
     let addr = server.addr();
     info!(version = env!("CARGO_PKG_VERSION"), %addr, engine = %kind, "listening");
@@ -116,11 +117,29 @@ where
     Ok(())
 }
 
+/// Sends the log to standard error. The variable `RUST_LOG` sets the level; the default is `info`.
+fn init_logging() {
+    let filter = std::env::var("RUST_LOG")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(Targets::new().with_default(LevelFilter::INFO));
+    let output = tracing_subscriber::fmt::layer()
+        .with_writer(io::stderr)
+        .with_ansi(io::stderr().is_terminal());
+
+    tracing_subscriber::registry()
+        .with(output)
+        .with(filter)
+        .init();
+}
+
+/// Returns the parser of `--engine`, which accepts only the engines of this server.
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
     PossibleValuesParser::new([EngineKind::Kvs, EngineKind::Sled].map(EngineKind::name))
         .try_map(|name| name.parse::<EngineKind>())
 }
 
+/// Parses `--addr`, and refuses an address that other machines can reach.
 fn loopback(text: &str) -> Result<SocketAddr, String> {
     let addr: SocketAddr = text.parse().map_err(|error| format!("{error}"))?;
     if addr.ip().is_loopback() {

@@ -25,6 +25,7 @@ impl ThreadPool for NaiveThreadPool {
         F: FnOnce() + Send + 'static,
     {
         let ticket = self.outstanding.ticket();
+
         // If the thread can't be started, its closure is dropped. Keep the job in a shared slot, so
         // that it is not lost in this case.
         let slot = Arc::new(Mutex::new(Some(job)));
@@ -37,6 +38,7 @@ impl ThreadPool for NaiveThreadPool {
                 }
             }
         };
+
         if thread::Builder::new().spawn(run).is_err() {
             // There are too many threads: run the job on the caller's thread, which also delays the
             // caller's next jobs.

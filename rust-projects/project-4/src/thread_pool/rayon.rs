@@ -16,12 +16,14 @@ impl ThreadPool for RayonThreadPool {
         if threads == 0 {
             return Err(PoolError::NoThreads);
         }
+
         let pool = rayon::ThreadPoolBuilder::new()
             .num_threads(threads as usize)
             // Without a handler, rayon would abort the process. The panic's message is already
             // printed.
             .panic_handler(|_| {})
             .build()?;
+
         Ok(Self {
             outstanding: Outstanding::default(),
             pool,

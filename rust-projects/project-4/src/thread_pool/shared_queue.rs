@@ -22,6 +22,7 @@ impl ThreadPool for SharedQueueThreadPool {
         if threads == 0 {
             return Err(PoolError::NoThreads);
         }
+
         let (jobs, queue) = unbounded();
         // Create the pool first: if a worker can't be started, the pool is dropped, which ends the
         // other workers.
@@ -29,6 +30,7 @@ impl ThreadPool for SharedQueueThreadPool {
             jobs: Some(jobs),
             workers: Vec::new(),
         };
+
         for number in 0..threads {
             let queue = queue.clone();
             let worker = thread::Builder::new()
@@ -53,6 +55,7 @@ impl ThreadPool for SharedQueueThreadPool {
 
 impl Drop for SharedQueueThreadPool {
     fn drop(&mut self) {
+        // Dropping the sender closes the queue. The workers finish the remaining jobs, and end.
         self.jobs = None;
         for worker in self.workers.drain(..) {
             // Ignore the result: workers catch the panics of their jobs, so they never fail.
@@ -61,6 +64,7 @@ impl Drop for SharedQueueThreadPool {
     }
 }
 
+/// Runs one job after another, until the queue is closed and empty.
 fn work(queue: &Receiver<Job>) {
     for job in queue {
         // The pool shares no data with the job, so a panic can't leave the pool inconsistent. The

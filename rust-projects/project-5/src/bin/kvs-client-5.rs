@@ -61,6 +61,7 @@ async fn main() -> ExitCode {
 
 async fn run(arguments: &Arguments) -> Result<(), ClientError> {
     let mut client = KvsClient::connect(arguments.addr).await?;
+
     match &arguments.command {
         Command::Set { key, value } => client.set(key, value).await,
         Command::Get { key } => {

@@ -49,16 +49,8 @@ enum Error {
 #[tokio::main]
 async fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let filter = std::env::var("RUST_LOG")
-        .ok()
-        .and_then(|text| text.parse().ok());
-    let lines = tracing_subscriber::fmt::layer()
-        .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal());
-    tracing_subscriber::registry()
-        .with(lines)
-        .with(filter.unwrap_or(Targets::new().with_default(LevelFilter::INFO)))
-        .init();
+    init_logging();
+
     match run(&arguments).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -68,6 +60,7 @@ async fn main() -> ExitCode {
     }
 }
 
+/// Opens the store in the current directory, and serves it.
 async fn run(arguments: &Arguments) -> Result<(), Error> {
     let directory = Path::new(".");
     let kind = Identity::choose(&RealFs, directory, arguments.engine)?;
@@ -76,21 +69,41 @@ async fn run(arguments: &Arguments) -> Result<(), Error> {
         EngineKind::Sled => start_store(SledEngine::open(directory, SyncPolicy::Always)?)?,
         other => return Err(Error::OtherEngine(other)),
     };
+
     let addr = arguments.addr;
     let listen_error = |source| Error::Listen { addr, source };
     let listener = TcpListener::bind(addr).await.map_err(listen_error)?;
     // If the given port is 0, the operating system has chosen a port.
     let addr = listener.local_addr().map_err(listen_error)?;
+
     info!(version = env!("CARGO_PKG_VERSION"), %addr, engine = %kind, "listening");
     serve(listener, store).await;
     Ok(())
 }
 
+/// Sends the log to standard error. The variable `RUST_LOG` sets the level; the default is `info`.
+fn init_logging() {
+    let filter = std::env::var("RUST_LOG")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(Targets::new().with_default(LevelFilter::INFO));
+    let output = tracing_subscriber::fmt::layer()
+        .with_writer(io::stderr)
+        .with_ansi(io::stderr().is_terminal());
+
+    tracing_subscriber::registry()
+        .with(output)
+        .with(filter)
+        .init();
+}
+
+/// Returns the parser of `--engine`, which accepts only the engines of this server.
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
     PossibleValuesParser::new([EngineKind::Kvs, EngineKind::Sled].map(EngineKind::name))
         .try_map(|name| name.parse::<EngineKind>())
 }
 
+/// Parses `--addr`, and refuses an address that other machines can reach.
 fn loopback(text: &str) -> Result<SocketAddr, String> {
     let addr: SocketAddr = text.parse().map_err(|error| format!("{error}"))?;
     if addr.ip().is_loopback() {
