@@ -28,13 +28,16 @@ impl Stage {
         context: &Context<'_>,
         batch: &mut Batch,
     ) -> Result<Reply> {
-        let (command, mut discarded) = (call.command(), Batch::new());
+        let command = call.command();
+        let mut discarded = Batch::new();
         let reply = match self {
             Self::LastIds => waiting::last_ids(&command, context),
             Self::Probe => commands::execute(&command, context, &mut discarded),
             Self::RetryProbe => waiting::retry(&command, context, &mut discarded),
             Self::Retry => waiting::retry(&command, context, batch),
         }?;
+
+        // A probe that has produced changes only reports that the command would succeed.
         Ok(if discarded.is_empty() {
             reply
         } else {

@@ -111,6 +111,7 @@ impl Meter<'_> {
     fn count(&self, bytes: usize) -> storage::Result<()> {
         let total = self.read_bytes() + RECORD_BYTES + bytes;
         self.read_bytes.store(total, Relaxed);
+
         let is_late = self.deadline.is_some_and(|at| (self.budget.clock)() > at);
         if total > self.budget.read_bytes || is_late {
             return Err(storage::Error::TooSlow);
@@ -180,6 +181,7 @@ impl<'a> Metered<'a> {
                 .saturating_add_signed(self.now.remaining_ms(at) + 1);
             self.expired_from_ms.update(|ms| ms.max(from_ms));
         }
+
         self.meter.count(value.map_or(0, Bytes::len))
     }
 }

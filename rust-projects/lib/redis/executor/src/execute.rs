@@ -49,7 +49,8 @@ impl<'a> View<'a> {
     }
 }
 
-/// What a backend must commit before it replies, for one request or for several.
+/// The changes and messages that a backend must commit before it replies, for one request or for
+/// several.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The changes of the data.
@@ -91,8 +92,37 @@ impl Effects {
         } = self;
         batch.clear();
         messages.clear();
-        (*needs_space, *has_more, *written_bytes, *read_bytes) = Default::default();
-        (*expired_from_ms, *expired_keys, *evicted_keys) = Default::default();
+        *needs_space = false;
+        *written_bytes = 0;
+        *read_bytes = 0;
+        *expired_from_ms = 0;
+        *expired_keys = 0;
+        *evicted_keys = 0;
+        *has_more = false;
+    }
+
+    /// Accounts for the changes that `request` has added to the batch from the index `start` on,
+    /// and moves its messages out of the batch. Fails if the changes exceed `budget`.
+    #[inline]
+    fn finish_request(&mut self, request: &Request, start: usize, budget: &Budget) -> Result<()> {
+        let written_bytes = size(&self.batch.ops()[start..]);
+        // A single command checks the size of its reply itself, before it builds the reply.
+        budget.check_size(0, written_bytes)?;
+        self.written_bytes += written_bytes;
+
+        let takes_element = self.batch.frees_space();
+        commands::messages::extract(&mut self.batch, start, &mut self.messages);
+        let changes = &self.batch.ops()[start..];
+        let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
+        self.needs_space |= changes.iter().any(grows) && !takes_element;
+
+        if let Some(id) = request.noloop_id
+            && !changes.is_empty()
+        {
+            let message = Message::own_changes(id, changes);
+            self.messages.extend(message.encode());
+        }
+        Ok(())
     }
 
     fn count_expired(&mut self, swept: Swept) -> Reply {
@@ -120,6 +150,7 @@ pub fn execute(
         now: TEST_CLOCK.get().map_or(view.now, |clock| clock()),
         ..*view
     };
+
     let reader = Metered::new(view.reader, view.now, budget);
     let user = match &request.user {
         None => None,
@@ -142,29 +173,20 @@ pub fn execute(
     if let Some(scripts) = view.scripts {
         scripts.begin_request(budget.scripts);
     }
-    let before = effects.batch.len();
+
+    let start = effects.batch.len();
     let result = run(&request.body, &context, view.watcher, budget, effects).and_then(|reply| {
-        let written_bytes = size(&effects.batch.ops()[before..]);
-        // A single command checks the size of its reply itself, before it builds the reply.
-        budget.check_size(0, written_bytes)?;
-        effects.written_bytes += written_bytes;
-        let takes_element = effects.batch.frees_space();
-        commands::messages::extract(&mut effects.batch, before, &mut effects.messages);
-        let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
-        let changes = &effects.batch.ops()[before..];
-        effects.needs_space |= changes.iter().any(grows) && !takes_element;
-        if let Some(id) = request.noloop_id.filter(|_| !changes.is_empty()) {
-            let message = Message::own_changes(id, changes);
-            effects.messages.extend(message.encode());
-        }
+        effects.finish_request(request, start, budget)?;
         Ok(reply)
     });
+
     // The mark is about this request, and the batch can hold several.
     effects.batch.set_frees_space(false);
     effects.read_bytes += reader.meter.read_bytes();
     effects.expired_from_ms = effects.expired_from_ms.max(reader.expired_from_ms.get());
+
     result.map_err(|error| {
-        effects.batch.truncate(before);
+        effects.batch.truncate(start);
         reader.meter.explain(error)
     })
 }
@@ -175,6 +197,7 @@ pub fn execute(
 pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
     const MAX_BYTES: usize = 16 << 20;
     const MAX_SCRIPT_TIME: Duration = Duration::from_secs(1);
+
     let scripts = crate::Interpreter::new(budget.clock);
     let view = View {
         scripts: Some(&scripts),
@@ -187,6 +210,7 @@ pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
         ..*budget
     };
     budget.scripts.time = budget.scripts.time.min(MAX_SCRIPT_TIME);
+
     commands::lookups::uncounted(|| {
         for request in requests {
             let mut effects = Effects::default();
@@ -206,8 +230,10 @@ fn run(
     budget: &Budget,
     effects: &mut Effects,
 ) -> Result<Reply> {
-    let (reader, now, batch) = (context.reader, context.now, &mut effects.batch);
+    let Context { reader, now, .. } = *context;
+    let batch = &mut effects.batch;
     let start = batch.len();
+
     match body {
         Body::Command(call) => {
             let reply = commands::execute(&call.command(), context, batch)?;
@@ -257,14 +283,15 @@ fn run_transaction(
             "EXECABORT Transaction discarded because of: {OUT_OF_MEMORY}"
         )));
     }
+
     // The permissions may have changed since the commands were queued.
     if let Some(user) = context.user
-        && let Err(Reply::Error(why)) = calls
+        && let Err(Reply::Error(reason)) = calls
             .iter()
             .try_for_each(|call| user.check(&call.command()))
     {
         return Ok(Reply::error(format!(
-            "EXECABORT Transaction discarded because of: {why}"
+            "EXECABORT Transaction discarded because of: {reason}"
         )));
     }
 

@@ -67,7 +67,7 @@ impl Call {
     }
 }
 
-/// What a request needs from its backend.
+/// The kind of access to the data that a request needs from its backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     /// It only reads, and accepts outdated data (READONLY).
@@ -98,6 +98,7 @@ impl Request {
             Body::Watch(_) => Access::Watch,
             Body::Expire | Body::ExpireEntries(_) | Body::Evict | Body::Reclaim => Access::Write,
         };
+
         Self {
             body,
             database,
@@ -160,11 +161,13 @@ impl Request {
         let (Body::Watch(keys), Reply::Bulk(bytes)) = (&self.body, reply) else {
             return None;
         };
+
         let mut bytes = &bytes[..];
         let since = Version {
             epoch: bytes.try_get_u64().ok()?,
             position: bytes.try_get_u64().ok()?,
         };
+
         let watch = |key: &Bytes| {
             Some(Watch {
                 key: key.clone(),
@@ -237,16 +240,18 @@ impl Request {
             Body::Transaction(_, watches) => (&[], watches),
             _ => (&[], &[]),
         };
+
         let mut database = self.database;
-        let of_commands = self.calls().iter().flat_map(move |call| {
+        let command_keys = self.calls().iter().flat_map(move |call| {
             database = call.command().selected().unwrap_or(database);
             call.command()
                 .keys()
                 .map(move |key| database.value_key(key))
         });
+
         let watched = watches.iter().map(|watch| watch.key.clone());
         let listed = listed.iter().filter_map(keyspace::metadata_key_of);
-        listed.chain(watched).chain(of_commands)
+        listed.chain(watched).chain(command_keys)
     }
 
     /// Returns the keys whose values the client may cache: those of reads, and those that scripts
@@ -284,6 +289,7 @@ impl Request {
             (Body::Transaction(..), Reply::Array(replies)) => &mut replies[..],
             (_, reply) => std::slice::from_mut(reply),
         };
+
         for (call, reply) in self.calls().iter().zip(replies) {
             if let Reply::Integer(receivers) = reply
                 && let Some(message) = call.command().message()

@@ -92,9 +92,11 @@ impl Executor {
             watcher: Some(&self.watches),
             ..View::new(reader, now, &self.local)
         };
-        let (before, evicted_before) = (effects.batch.len(), effects.evicted_keys);
+        let start = effects.batch.len();
+        let evicted_before = effects.evicted_keys;
         let result = execute(request, &view, budget, effects);
-        self.record(&effects.batch.ops()[before..]);
+        self.record(&effects.batch.ops()[start..]);
+
         let has_more = result.is_ok() && effects.has_more;
         match &request.body {
             Body::Evict if has_more => {
@@ -106,11 +108,17 @@ impl Executor {
                 self.expiry_debt = self.expiry_debt.saturating_sub(EXPIRY_STEP_KEYS);
             }
             // The periodic expiry lets an eviction continue while no client writes.
-            Body::Expire => (self.expiry_debt, self.eviction_allowance) = (0, MAX_EVICTED_AT_ONCE),
+            Body::Expire => {
+                self.expiry_debt = 0;
+                self.eviction_allowance = MAX_EVICTED_AT_ONCE;
+            }
             _ => self.eviction_allowance = MAX_EVICTED_AT_ONCE,
         }
+
         // After an error, the backend may execute the transaction again.
-        if let (Body::Transaction(_, watches), Ok(_)) = (&request.body, &result) {
+        if let Body::Transaction(_, watches) = &request.body
+            && result.is_ok()
+        {
             self.unwatch(watches);
         }
         result
@@ -126,6 +134,7 @@ impl Executor {
         if changes.is_empty() {
             return;
         }
+
         self.watches.get_mut().record(changes);
         self.local.record(changes);
         let sets_ttl = |op: &&Op| matches!(op, Op::Put { key, .. } if ExpiryList::is_entry(key));

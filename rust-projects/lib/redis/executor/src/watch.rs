@@ -82,7 +82,9 @@ pub(crate) fn start(
     let since = watcher
         .map(|watcher| watcher.watch(keys))
         .unwrap_or_default();
-    let (epoch, position) = (since.epoch.to_be_bytes(), since.position.to_be_bytes());
+
+    let epoch = since.epoch.to_be_bytes();
+    let position = since.position.to_be_bytes();
     Ok(Reply::bulk([&epoch[..], &position, &existed].concat()))
 }
 
@@ -160,10 +162,11 @@ impl WatchTable {
         }
     }
 
-    /// A leader does not learn when the clients of other nodes leave, so their keys pile up.
+    /// Forgets the keys that were not watched recently. A leader does not learn when the clients of
+    /// other nodes leave, so their keys pile up.
     fn forget_older_half(&mut self) {
         let mut positions = Vec::from_iter(self.keys.values().map(|key| key.watched_at));
-        let median = *positions.select_nth_unstable(self.keys.len() / 2).1;
+        let (_, &mut median, _) = positions.select_nth_unstable(self.keys.len() / 2);
         self.keys.retain(|_, key| key.watched_at > median);
         self.bytes = self.keys.keys().map(|key| Watch::memory_bytes(key)).sum();
     }
@@ -175,6 +178,7 @@ impl Watcher for RefCell<WatchTable> {
         while table.bytes > MAX_TABLE_BYTES {
             table.forget_older_half();
         }
+
         let version = table.next;
         table.next.position += 1;
         for key in keys {

@@ -37,6 +37,7 @@ impl Blocked {
                 "ERR a command can wait for at most {MAX_KEYS} keys"
             )));
         }
+
         // Copy the arguments, because they may keep a large read buffer alive.
         for arg in &mut call.args {
             *arg = Bytes::copy_from_slice(arg);
@@ -81,6 +82,7 @@ impl Blocked {
             self.waiter = Some(waiter);
             return None;
         };
+
         if waiter.take_wake_up() {
             let retry = Body::Blocking(self.call.clone(), Stage::Retry);
             let reply = attempt(&self.call, Stage::RetryProbe, retry, session, backend).await;
@@ -97,8 +99,8 @@ impl Blocked {
     fn register(&self, client: &Arc<Client>, session: &Session) -> Waiter {
         let command = self.call.command();
         let keys = waiting::awaited_keys(&command).map(|key| session.database().value_key(key));
-        let (client, queue) = (Arc::clone(client), Queue::of(&command));
-        Waiter::new(client, keys.collect(), queue, self.timeout)
+        let queue = Queue::of(&command);
+        Waiter::new(Arc::clone(client), keys.collect(), queue, self.timeout)
     }
 
     /// Replaces each `$` of XREAD by an id, and makes the first attempt.
@@ -117,6 +119,7 @@ impl Blocked {
                 }
             }
         }
+
         let first = Body::Command(self.call.clone());
         attempt(&self.call, Stage::Probe, first, session, backend).await
     }

@@ -11,6 +11,7 @@ use commands::{CommandId, NOT_AN_INTEGER, SYNTAX};
 use executor::coarse_time;
 use resp::Reply;
 
+use crate::clients::Activity;
 use crate::session::{Session, Tracking, TrackingMode};
 use crate::{Client, Clients, Memory, integer, lock, parse, tls};
 
@@ -42,10 +43,11 @@ impl Clients {
     /// Executes a command such as CLIENT LIST or CONFIG SET. `name` is the command and the
     /// subcommand in capitals, and `args` follow them.
     pub(crate) fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply {
-        let Some(own) = self.find(session.id()) else {
+        let Some(caller) = self.find(session.id()) else {
             return Reply::error(NO_SUCH_CLIENT);
         };
-        own.record_session(session);
+        caller.record_session(session);
+
         let result = match name {
             ("ACL", "GENPASS") => generate_password(args),
             ("CONFIG", "RESETSTAT") => {
@@ -53,9 +55,9 @@ impl Clients {
                 Ok(Reply::OK)
             }
             ("CONFIG", "SET") => Ok(self.settings().change(args)),
-            ("CLIENT", "INFO") => Ok(describe(&[own])),
+            ("CLIENT", "INFO") => Ok(describe(&[caller])),
             ("CLIENT", "LIST") => list(self.open(), args),
-            ("CLIENT", "KILL") => kill(&own, self.open(), args),
+            ("CLIENT", "KILL") => kill(&caller, self.open(), args),
             ("CLIENT", "UNBLOCK") => unblock(self, args),
             ("SLOWLOG", "GET") => Ok(lock(&self.slow_log).get(args)),
             ("SLOWLOG", "LEN") => Ok(lock(&self.slow_log).count()),
@@ -76,6 +78,7 @@ fn unblock(clients: &Clients, args: &[Bytes]) -> Result<Reply, &'static str> {
         }
         _ => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
     };
+
     let id: i64 = parse(&args[0]).ok_or(NOT_AN_INTEGER)?;
     let client = clients.find(id.cast_unsigned());
     Ok(integer(client.is_some_and(|client| client.unblock(ending))))
@@ -88,11 +91,9 @@ fn generate_password(args: &[Bytes]) -> Result<Reply, &'static str> {
         [bits] => parse(bits).filter(|bits| (1..=4096).contains(bits)),
         _ => None,
     };
-    let mut digits = vec![
-        0;
-        bits.ok_or("ERR expected a number of bits from 1 to 4096")?
-            .div_ceil(4)
-    ];
+    let bits = bits.ok_or("ERR expected a number of bits from 1 to 4096")?;
+
+    let mut digits = vec![0; bits.div_ceil(4)];
     let filled = tls::provider().secure_random.fill(&mut digits);
     filled.map_err(|_| "ERR the operating system provides no random numbers")?;
     Ok(Reply::bulk(String::from_iter(
@@ -119,34 +120,38 @@ pub(crate) fn list(mut clients: Vec<Arc<Client>>, args: &[Bytes]) -> Result<Repl
 /// `CLIENT KILL address` or `CLIENT KILL filter value ...`: closes the connections that match all
 /// filters.
 fn kill(
-    own: &Client,
+    caller: &Client,
     mut clients: Vec<Arc<Client>>,
     args: &[Bytes],
 ) -> Result<Reply, &'static str> {
     let reply = match args.as_chunks() {
         ([], [address]) => {
             filter(&mut clients, b"ADDR", address)?;
-            clients.first().map(|_| Reply::OK).ok_or(NO_SUCH_CLIENT)?
+            if clients.is_empty() {
+                return Err(NO_SUCH_CLIENT);
+            }
+            Reply::OK
         }
         (filters, []) => {
-            let mut skips_own = true;
+            let mut skips_caller = true;
             for [name, value] in filters {
                 match name.eq_ignore_ascii_case(b"SKIPME") {
-                    true if value.eq_ignore_ascii_case(b"yes") => skips_own = true,
-                    true if value.eq_ignore_ascii_case(b"no") => skips_own = false,
+                    true if value.eq_ignore_ascii_case(b"yes") => skips_caller = true,
+                    true if value.eq_ignore_ascii_case(b"no") => skips_caller = false,
                     _ => filter(&mut clients, name, value)?,
                 }
             }
-            clients.retain(|client| !skips_own || client.id() != own.id());
+            clients.retain(|client| !skips_caller || client.id() != caller.id());
             integer(clients.len())
         }
         _ => return Err(SYNTAX),
     };
+
     for client in clients {
-        if client.id() == own.id() {
-            own.close_after_reply();
+        if client.id() == caller.id() {
+            caller.close_after_reply();
         } else {
-            own.clients.close(client.id());
+            caller.clients.close(client.id());
         }
     }
     Ok(reply)
@@ -168,7 +173,9 @@ fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(
             clients.retain(|client| client.age_s() >= seconds);
         }
         b"USER" => {
-            clients.retain(|client| lock(&client.last_activity).1.user_name().as_bytes() == value);
+            clients.retain(|client| {
+                lock(&client.last_activity).session.user_name().as_bytes() == value
+            });
         }
         b"TYPE" => match &value.to_ascii_lowercase()[..] {
             b"normal" => clients.retain(|client| !client.is_subscribed()),
@@ -191,11 +198,14 @@ impl Client {
     pub(crate) fn record_session(self: &Arc<Self>, session: &Session) {
         let summary = session.summary();
         self.set_monitoring(summary.is_monitoring);
-        *lock(&self.last_activity) = (coarse_time(), summary);
+        *lock(&self.last_activity) = Activity {
+            time: coarse_time(),
+            session: summary,
+        };
     }
 
     fn is_subscribed(&self) -> bool {
-        lock(&self.last_activity).1.is_subscribed()
+        lock(&self.last_activity).session.is_subscribed()
     }
 
     fn age_s(&self) -> u64 {
@@ -204,7 +214,10 @@ impl Client {
 
     /// Returns the line of this connection in CLIENT LIST.
     fn line(&self) -> String {
-        let (active_at, session) = lock(&self.last_activity).clone();
+        let Activity {
+            time: active_at,
+            session,
+        } = lock(&self.last_activity).clone();
         let tracking = session.tracking.as_deref();
         let flags = [
             (session.is_monitoring, "O"),
@@ -221,6 +234,7 @@ impl Client {
         let flags = flags
             .map(|(is_set, flag)| if is_set { flag } else { "" })
             .concat();
+
         let [sub, psub, ssub] = session.subscriptions;
         let text = String::from_utf8_lossy;
         let command = session.last_command.map(CommandId::lowercase_name);

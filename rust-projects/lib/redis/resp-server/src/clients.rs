@@ -287,8 +287,13 @@ impl Clients {
     pub(crate) fn close_unauthenticated(&self) -> bool {
         let list = lock(&self.list);
         let mut entries = list.entries.values();
-        let oldest = entries.find(|entry| !entry.is_authenticated && !entry.client.is_closing());
-        oldest.map(Entry::close).is_some()
+        let Some(oldest) =
+            entries.find(|entry| !entry.is_authenticated && !entry.client.is_closing())
+        else {
+            return false;
+        };
+        oldest.close();
+        true
     }
 
     /// Records that memory of a connection has changed from `old` to `new` bytes.
@@ -296,6 +301,7 @@ impl Clients {
         let before = self.stats.memory_bytes.load(Ordering::Relaxed);
         let after = before - old + new;
         self.stats.memory_bytes.store(after, Ordering::SeqCst);
+
         if after > self.options.client_memory_bytes() {
             self.evict(list);
         } else if before > self.options.client_memory_bytes() {
@@ -311,11 +317,13 @@ impl Clients {
             .filter(|entry| size(entry) > 0 && !entry.client.is_closing())
             .collect();
         let mut used: usize = open.iter().copied().map(size).sum();
+
         // The sort is stable, so the oldest of equal connections is closed first.
         open.sort_by_key(|entry| {
             let is_unprotected = entry.eviction_order == EvictionOrder::BySize;
             (!entry.is_authenticated, is_unprotected, size(entry))
         });
+
         while used > self.options.client_memory_bytes()
             && let Some(entry) = open.pop()
         {
@@ -335,6 +343,15 @@ impl Clients {
     }
 }
 
+/// A connection's last request, as other connections see it.
+#[derive(Clone)]
+pub(crate) struct Activity {
+    /// The [`coarse_time`] of the request.
+    pub(crate) time: Duration,
+    /// The state of the session after the request.
+    pub(crate) session: SessionSummary,
+}
+
 /// One connection and its part of the memory budget.
 pub struct Client {
     id: u64,
@@ -344,15 +361,14 @@ pub struct Client {
     pub local: SocketAddr,
     /// The [`coarse_time`] at which the client connected.
     pub(crate) connected_at: Duration,
-    /// The [`coarse_time`] of the last request, and the state of the session after it.
-    pub(crate) last_activity: Mutex<(Duration, SessionSummary)>,
+    pub(crate) last_activity: Mutex<Activity>,
     pub(crate) monitor: Monitor,
     pub(crate) mailbox: Mutex<Mailbox>,
     /// True if the mailbox is not empty. Other clients need not take its lock.
     pub(crate) has_mail: AtomicBool,
     pub(crate) wait_state: Mutex<WaitState>,
     /// Notified when `mailbox` or `wait_state` has changed.
-    pub(crate) news: Notify,
+    pub(crate) has_event: Notify,
     /// See [`Client::close_after_reply`].
     pub(crate) closes_after_reply: AtomicBool,
     /// See [`Client::begin_user_change`].
@@ -380,12 +396,15 @@ impl Client {
             peer,
             local,
             connected_at: coarse_time(),
-            last_activity: Mutex::new((coarse_time(), SessionSummary::default())),
+            last_activity: Mutex::new(Activity {
+                time: coarse_time(),
+                session: SessionSummary::default(),
+            }),
             monitor: Monitor::default(),
             mailbox: Mutex::default(),
             has_mail: AtomicBool::new(false),
             wait_state: Mutex::default(),
-            news: Notify::new(),
+            has_event: Notify::new(),
             closes_after_reply: AtomicBool::new(false),
             is_changing_users: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
@@ -403,13 +422,13 @@ impl Client {
     /// Returns true if the client has a subscription, waits in a blocking command, or tracks keys.
     pub fn waits_for_changes(&self) -> bool {
         let is_blocked = lock(&self.wait_state).is_blocked;
-        let session = &lock(&self.last_activity).1;
+        let session = &lock(&self.last_activity).session;
         is_blocked || session.is_subscribed() || session.tracking.is_some()
     }
 
     /// Returns false if the client accepts outdated data (READONLY), and waits for no change.
     pub fn needs_leader(&self) -> bool {
-        let reads_stale = lock(&self.last_activity).1.reads_stale;
+        let reads_stale = lock(&self.last_activity).session.reads_stale;
         !reads_stale || self.waits_for_changes()
     }
 
@@ -428,7 +447,7 @@ impl Client {
 
     /// Waits until the client gets a message or is woken, or until `alarm`.
     pub(crate) async fn next_event(&self, alarm: Option<Instant>) {
-        let event = self.news.notified();
+        let event = self.has_event.notified();
         match alarm {
             Some(at) => drop(tokio::time::timeout_at(at.into(), event).await),
             None => event.await,
@@ -443,6 +462,7 @@ impl Client {
         if counted.load(Ordering::Relaxed) == bytes {
             return;
         }
+
         let mut list = lock(&self.clients.list);
         // Another thread may report a reply after the connection has ended.
         if list.entries.contains_key(&self.id) {
@@ -468,12 +488,10 @@ impl Client {
         }
     }
 
-    /// Counts the time until the result is dropped as idle, if the client `can_time_out`.
-    pub(crate) fn begin_idle_time(&self, can_time_out: bool) -> IdleTime<'_> {
-        if can_time_out {
-            self.idle_since_ms
-                .store(coarse_time().as_millis() as u64, Ordering::Relaxed);
-        }
+    /// Counts the time until the result is dropped as idle.
+    pub(crate) fn begin_idle_time(&self) -> IdleTime<'_> {
+        self.idle_since_ms
+            .store(coarse_time().as_millis() as u64, Ordering::Relaxed);
         IdleTime(self)
     }
 
@@ -491,6 +509,7 @@ impl Client {
     }
 }
 
+/// A guard during whose life the idle timeout can close the connection.
 pub(crate) struct IdleTime<'a>(&'a Client);
 
 impl Drop for IdleTime<'_> {

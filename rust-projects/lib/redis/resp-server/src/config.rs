@@ -185,6 +185,7 @@ pub(crate) fn size(text: &str) -> Result<u64, &'static str> {
         "gb" | "gib" => 1 << 30,
         _ => return Err(EXPECTED),
     };
+
     let number: u64 = digits.parse().map_err(|_| EXPECTED)?;
     number.checked_mul(unit).ok_or("the size is too large")
 }

@@ -52,6 +52,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         if !requests.is_restricted {
             client.set_authenticated();
         }
+
         Self {
             client,
             stream,
@@ -75,6 +76,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         loop {
             self.report_memory();
             self.client.wait_for_memory().await;
+
             let was_restricted = self.requests.is_restricted;
             let mut next = self
                 .handler
@@ -83,6 +85,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
             if was_restricted && !self.requests.is_restricted {
                 self.client.set_authenticated();
             }
+
             if next == Next::Read {
                 next = self.finish_requests();
             }
@@ -92,11 +95,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
                     next = Next::Close;
                 }
             }
+
             self.report_memory();
             let received = self.requests.input.len();
             if !self.output.is_empty() {
                 self.send().await?;
             }
+
             // Requests that have arrived in the meantime may be the client's last ones.
             if next == Next::Read && self.requests.input.len() > received {
                 next = Next::Again;
@@ -106,6 +111,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
             if self.client.clients.stopping.initialized() {
                 next = Next::Close;
             }
+
             match next {
                 Next::Read => {
                     if !self.receive(stopped.as_mut()).await? {
@@ -126,7 +132,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
             self.client.take_monitor_lines(&mut self.output);
         }
         if let Some(error) = self.requests.error.take() {
-            self.report(error);
+            self.report_protocol_error(error);
             return Next::Close;
         }
         if self.client.closes_after_reply.load(Ordering::Relaxed) {
@@ -145,7 +151,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
     }
 
     /// Appends the error reply for input that can't be parsed.
-    fn report(&mut self, error: ProtocolError) {
+    fn report_protocol_error(&mut self, error: ProtocolError) {
         count(&self.client.clients.stats.protocol_errors, 1);
         if error == ProtocolError::Http
             && lock(&self.client.clients.http_log).allows(Instant::now())
@@ -166,7 +172,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         let pipeline = self.handler.pipeline();
         let is_waiting = pipeline.is_some_and(Pipeline::is_waiting);
         let alarm = pipeline.and_then(Pipeline::alarm);
-        let _idle = self.client.begin_idle_time(!monitor.is_on() && !is_waiting);
+        let can_time_out = !monitor.is_on() && !is_waiting;
+        let _idle = can_time_out.then(|| self.client.begin_idle_time());
 
         // Any client can get invalidations, because another one can redirect them.
         let event = self.client.next_event(alarm);
@@ -195,6 +202,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         } else {
             parser.reserve(input);
         }
+
         let capacity = input.capacity() - input.len();
         match poll_read(&mut self.stream, input, limit, context) {
             Poll::Ready(received) => {
@@ -223,11 +231,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
     /// the meantime.
     async fn send(&mut self) -> io::Result<()> {
         let mut sent = 0;
-        let (stream, output) = (&mut self.stream, &self.output);
+        let Self { stream, output, .. } = self;
+        // Poll once without waiting: usually the socket accepts everything.
         match poll_fn(|context| Poll::Ready(poll_send(stream, output, &mut sent, context))).await {
             Poll::Ready(result) => result?,
             Poll::Pending => self.send_and_receive(&mut sent).await?,
         }
+
         count(&self.client.clients.stats.bytes_out, sent);
         self.output.clear();
         if self.output.capacity() > BUSY_BUFFER_BYTES {
@@ -244,8 +254,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         loop {
             self.report_memory();
             self.client.wait_for_memory().await;
-            let (stream, input) = (&mut self.stream, &mut self.requests.input);
-            let (output, sent_before) = (&self.output, *sent);
+
+            let stream = &mut self.stream;
+            let input = &mut self.requests.input;
+            let output = &self.output;
+            let sent_before = *sent;
             let progress = poll_fn(|context| {
                 if let Poll::Ready(result) = poll_send(stream, output, sent, context) {
                     return Poll::Ready(result.map(|()| Progress::SentAll));
@@ -259,7 +272,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
                 input.reserve(MAX_READ_BYTES);
                 poll_read(stream, input, usize::MAX, context).map_ok(Progress::Received)
             });
-            let _idle = self.client.begin_idle_time(true);
+
+            let _idle = self.client.begin_idle_time();
             match progress.await? {
                 Progress::SentAll => return Ok(()),
                 // The idle timeout begins again.
@@ -276,8 +290,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
     /// [`LINGER_TIMEOUT`] is over.
     async fn linger(&mut self) -> io::Result<()> {
         self.stream.shutdown().await?;
-        let (mut input, mut nowhere) = ((&mut self.stream).take(LINGER_BYTES), tokio::io::sink());
-        let discard = tokio::io::copy(&mut input, &mut nowhere);
+
+        let mut input = (&mut self.stream).take(LINGER_BYTES);
+        let mut sink = tokio::io::sink();
+        let discard = tokio::io::copy(&mut input, &mut sink);
         // Ignore a timeout: the connection is closed anyway.
         let _ = time::timeout(LINGER_TIMEOUT, discard).await;
         Ok(())

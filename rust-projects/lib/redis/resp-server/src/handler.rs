@@ -81,12 +81,15 @@ impl<B: Backend> ClientHandler<B> {
     }
 
     async fn execute(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        let (deadline, message_bytes) = (coarse_time() + MAX_UNSENT_TIME, replies.len());
+        let deadline = coarse_time() + MAX_UNSENT_TIME;
+        let message_bytes = replies.len();
+
         loop {
             if let Some(args) = self.postponed.take_if(|_| self.pipeline.is_empty()) {
                 Box::pin(self.push_with_records(args)).await;
             }
             let has_taken_all = self.pipeline.is_empty() && self.fill(requests);
+
             let pipeline = &mut self.pipeline;
             // A client that does not read its replies must not hold up the other waiting clients.
             if pipeline.blocked().is_some() && replies.len() > message_bytes {
@@ -101,6 +104,7 @@ impl<B: Backend> ClientHandler<B> {
             if pipeline.session.is_authenticated() {
                 requests.lift_restrictions();
             }
+
             if pipeline.blocked().is_some_and(Blocked::is_waiting) {
                 return Next::Read;
             } else if !pipeline.is_empty() {

@@ -10,6 +10,7 @@ use commands::{REDIS_VERSION, lookups};
 use crate::Clients;
 use crate::process::{Usage, system_memory_bytes};
 use crate::settings::Setting;
+use crate::stats::CommandUsage;
 
 /// The reply to INFO while it is being collected.
 #[derive(Debug)]
@@ -42,6 +43,7 @@ impl Info<'_> {
         if !self.wants(section) {
             return;
         }
+
         let known = self
             .sections
             .iter()
@@ -50,7 +52,8 @@ impl Info<'_> {
             self.sections.push((section, Vec::new()));
             self.sections.len() - 1
         });
-        let fields = &mut self.sections[position].1;
+
+        let (_, fields) = &mut self.sections[position];
         fields.retain(|(other, _)| other != name);
         fields.push((
             name.to_owned(),
@@ -64,6 +67,7 @@ impl Info<'_> {
             Ok(summary) => summary,
             Err(error) => return self.set("Keyspace", "error", error),
         };
+
         self.set("Memory", "used_memory_dataset", summary.used_bytes);
         for KeyCount {
             database,
@@ -109,11 +113,13 @@ impl Clients {
     /// Returns the fields of INFO about the process and its connections. `requested` are the
     /// arguments of INFO.
     pub fn info<'a>(&self, requested: &'a [String]) -> Info<'a> {
-        let (settings, stats) = (self.settings(), &self.stats);
+        let settings = self.settings();
+        let stats = &self.stats;
         let mut info = Info {
             requested,
             sections: Vec::new(),
         };
+
         info.set("Server", "redis_version", REDIS_VERSION);
         info.set("Server", "redis_mode", "standalone");
         info.set("Server", "os", std::env::consts::OS);
@@ -124,6 +130,7 @@ impl Clients {
             "uptime_in_seconds",
             self.started.elapsed().as_secs(),
         );
+
         info.set(
             "Clients",
             "connected_clients",
@@ -133,6 +140,7 @@ impl Clients {
         info.set("Clients", "blocked_clients", blocked);
         info.set("Clients", "tracking_clients", self.trackers.clients());
         info.set("Clients", "maxclients", settings.max_connections());
+
         info.set_process();
         info.set(
             "Memory",
@@ -142,7 +150,9 @@ impl Clients {
         let policy = settings.show(Setting::MaxMemoryPolicy);
         info.set("Memory", "maxmemory", settings.show(Setting::MaxMemory));
         info.set("Memory", "maxmemory_policy", policy);
+
         info.set("Persistence", "loading", 0);
+
         info.set(
             "Stats",
             "total_commands_processed",
@@ -163,9 +173,11 @@ impl Clients {
         info.set("Stats", "tracking_total_items", self.trackers.reads());
         info.set("Stats", "keyspace_hits", lookups::hits());
         info.set("Stats", "keyspace_misses", lookups::misses());
+
         // For clients, `master` means that the server accepts writes. Every node of a cluster does.
         info.set("Replication", "role", "master");
-        for (name, calls, took) in stats.commands.used() {
+
+        for CommandUsage { name, calls, took } in stats.commands.used() {
             let micros = took.as_micros();
             let per_call = micros as f64 / calls as f64;
             let value = format_args!("calls={calls},usec={micros},usec_per_call={per_call:.2}");

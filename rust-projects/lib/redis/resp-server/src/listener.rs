@@ -22,6 +22,10 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(300);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 const KEEPALIVE_PROBES: u32 = 4;
 
+/// Number of further attempts to bind an address that is in use, and the pause before each one.
+const BIND_RETRIES: usize = 50;
+const BIND_PAUSE: Duration = Duration::from_millis(10);
+
 /// The address of a server: `HOST:PORT`, or the path of a Unix socket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Address {
@@ -94,10 +98,11 @@ fn bind_tcp(addr: SocketAddr, excludes_ipv4: bool) -> io::Result<TcpSocket> {
     if excludes_ipv4 && addr.is_ipv6() {
         sockopt::set_ipv6_v6only(&socket, true)?;
     }
-    for _ in 0..50 {
+
+    for _ in 0..BIND_RETRIES {
         match socket.bind(addr) {
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                std::thread::sleep(Duration::from_millis(10));
+                std::thread::sleep(BIND_PAUSE);
             }
             bound => return bound.map(|()| socket),
         }
@@ -115,9 +120,10 @@ fn bind_unix(path: &Path, mode: u32) -> io::Result<UnixSocket> {
     if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_refused) {
         fs::remove_file(path)?;
     }
+
     let socket = UnixSocket::new_stream()?;
     socket.bind(path)?;
-    // Nobody can connect before the socket listens.
+    // This is early enough: clients cannot connect before the socket listens.
     fs::set_permissions(path, Permissions::from_mode(mode))?;
     Ok(socket)
 }
@@ -147,6 +153,7 @@ impl Bound {
                 address.clone(),
             ),
         };
+
         rustix::net::listen(&socket, BACKLOG)?;
         Ok(Self { socket, address })
     }
@@ -193,7 +200,10 @@ impl Listener {
                 let local = socket.local_addr()?;
                 Ok((Box::new(socket), Some((peer, local))))
             }
-            Self::Unix(listener) => Ok((Box::new(listener.accept().await?.0), None)),
+            Self::Unix(listener) => {
+                let (socket, _) = listener.accept().await?;
+                Ok((Box::new(socket), None))
+            }
         }
     }
 }

@@ -53,6 +53,7 @@ impl<B: Backend> LoadingHandler<B> {
         if let Some(handler) = &mut self.handler {
             return handler.handle(requests, replies).await;
         }
+
         let next = requests
             .take()
             .map_or(Next::Read, |request| self.answer(&request.args, replies));
@@ -69,12 +70,16 @@ impl<B: Backend> LoadingHandler<B> {
 
     /// Answers one request.
     fn answer(&mut self, args: &[Bytes], replies: &mut Vec<u8>) -> Next {
-        let (session, host) = (&mut self.session, Host(&self.client.clients));
+        let session = &mut self.session;
+        let host = LoadingServer {
+            clients: &self.client.clients,
+        };
         let is_possible =
             Command::parse(args).is_ok_and(|command| command.is_allowed_while_loading());
         if !is_possible || session.needs_records(args) {
             session.refuse_next(Reply::error(LOADING));
         }
+
         let (reply, next) = match session.admit(args, &host, 0) {
             Admitted::Connection(command) => (session.execute(&command, &host), Next::Again),
             Admitted::Reply(reply) | Admitted::Unwatch(reply) => (reply, Next::Again),
@@ -88,20 +93,23 @@ impl<B: Backend> LoadingHandler<B> {
     }
 }
 
-struct Host<'a>(&'a Clients);
+/// The server as a session sees it before the data is open.
+struct LoadingServer<'a> {
+    clients: &'a Clients,
+}
 
-impl ServerInfo for Host<'_> {
+impl ServerInfo for LoadingServer<'_> {
     fn clients(&self) -> &Clients {
-        self.0
+        self.clients
     }
 
     fn info(&self, sections: &[String]) -> String {
-        let mut info = self.0.info(sections);
+        let mut info = self.clients.info(sections);
         info.set("Persistence", "loading", 1);
         info.into_text()
     }
 
     fn config(&self) -> Vec<(&'static str, String)> {
-        self.0.parameters()
+        self.clients.parameters()
     }
 }

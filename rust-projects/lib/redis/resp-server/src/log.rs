@@ -25,7 +25,8 @@ impl LogThread {
     /// Writes the waiting lines, and then the `error` with which the server ends. Waits at most
     /// 5 s for a blocked output.
     pub fn finish(self, error: Option<String>) {
-        let (text, (sender, finished)) = (error.clone(), mpsc::channel::<()>());
+        let text = error.clone();
+        let (sender, finished) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new().spawn(move || {
             // This can block too: if the queue is full, the library says so on standard output.
             drop(self.0);
@@ -34,6 +35,7 @@ impl LogThread {
             }
             drop(sender);
         });
+
         match (thread, error) {
             (Err(_), Some(error)) => command_line::print_to_stderr(error),
             _ => _ = finished.recv_timeout(FINISH_TIMEOUT),

@@ -93,7 +93,7 @@ impl Clients {
     fn logins(&self, table: &Table, is_wanted: impl Fn(&User) -> bool) -> Vec<Login> {
         let mut logins = BTreeMap::new();
         for client in self.open() {
-            let user = lock(&client.last_activity).1.user.clone();
+            let user = lock(&client.last_activity).session.user.clone();
             if let Some(user) = user.filter(|user| is_wanted(user)) {
                 let login = Login {
                     user,

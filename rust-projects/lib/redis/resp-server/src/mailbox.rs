@@ -93,7 +93,7 @@ impl Client {
             *mailbox = Mailbox::default();
             self.has_mail.store(false, Relaxed);
         } else {
-            self.news.notify_one();
+            self.has_event.notify_one();
         }
         self.set_memory(Memory::Messages, mailbox.bytes);
         drop(mailbox);
@@ -136,7 +136,7 @@ impl Client {
             mailbox.bytes += letter.memory_bytes();
             mailbox.letters.push_back(letter);
             self.has_mail.store(true, Relaxed);
-            self.news.notify_one();
+            self.has_event.notify_one();
         }
         self.set_memory(Memory::Messages, mailbox.bytes);
     }

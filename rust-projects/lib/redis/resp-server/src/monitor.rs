@@ -60,6 +60,7 @@ impl Client {
             return;
         };
         self.clients.stats.commands.add_call(command);
+
         let monitors = &self.clients.monitors;
         if monitors.exist.load(Ordering::Relaxed) {
             let line = self.monitor_line(session, args).into();
@@ -74,6 +75,7 @@ impl Client {
         if self.monitor.is_on() == is_on {
             return;
         }
+
         let monitors = &self.clients.monitors;
         let mut list = lock(&monitors.list);
         self.monitor.is_on.store(is_on, Ordering::Relaxed);
@@ -95,6 +97,7 @@ impl Client {
             unsent.bytes -= line.len() + LINE_OVERHEAD_BYTES;
             output.extend_from_slice(&line);
         }
+
         if unsent.lines.is_empty() {
             *unsent = Unsent::default();
         } else {
@@ -116,6 +119,7 @@ impl Client {
             self.discard_monitor_lines();
             return;
         }
+
         let mut unsent = lock(&self.monitor.unsent);
         unsent.lines.push_back(Arc::clone(line));
         unsent.bytes += line.len() + LINE_OVERHEAD_BYTES;
@@ -126,9 +130,12 @@ impl Client {
     /// Returns a line such as `+1700000000.000001 [0 127.0.0.1:50000] "GET" "key"`.
     fn monitor_line(&self, session: &Session, args: &[Bytes]) -> Vec<u8> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let (seconds, micros) = (now.as_secs(), now.subsec_micros());
-        let (database, peer) = (session.summary().database, &self.peer);
+        let seconds = now.as_secs();
+        let micros = now.subsec_micros();
+        let database = session.summary().database;
+        let peer = &self.peer;
         let mut line = format!("+{seconds}.{micros:06} [{database} {peer}]").into_bytes();
+
         for argument in shown_arguments(args, MAX_ARGUMENTS, MAX_ARGUMENT_BYTES) {
             line.extend(b" \"");
             for byte in argument {
@@ -146,16 +153,18 @@ impl Client {
 
 /// Returns the position from which the arguments of a request may contain a password.
 fn first_secret_argument(args: &[Bytes]) -> Option<usize> {
-    let is = |position: usize, word: &str| {
+    let has_word = |position: usize, word: &str| {
         args.get(position)
             .is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
     };
-    if is(0, "AUTH") {
+    if has_word(0, "AUTH") {
         Some(1)
-    } else if is(0, "HELLO") {
+    } else if has_word(0, "HELLO") {
         Some(2)
+    } else if has_word(0, "ACL") || (has_word(0, "CONFIG") && has_word(1, "SET")) {
+        Some(3)
     } else {
-        (is(0, "ACL") || is(0, "CONFIG") && is(1, "SET")).then_some(3)
+        None
     }
 }
 

@@ -31,6 +31,7 @@ pub fn raise_open_file_limit(connections: usize) -> Result<Option<usize>, OpenFi
     if current >= wanted {
         return Ok(None);
     }
+
     let reachable = limit.maximum.map_or(wanted, |hard| hard.min(wanted));
     let try_limit = |&files: &u64| {
         let current = Some(files);
@@ -38,6 +39,7 @@ pub fn raise_open_file_limit(connections: usize) -> Result<Option<usize>, OpenFi
     };
     let candidates = [reachable, MACOS_OPEN_MAX.clamp(current, reachable)];
     let granted = candidates.into_iter().find(try_limit).unwrap_or(current);
+
     if granted < MIN_LIMIT.min(wanted) {
         return Err(OpenFileLimitError(granted));
     }

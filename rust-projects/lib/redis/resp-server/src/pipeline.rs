@@ -125,13 +125,15 @@ impl<B: Backend> Pipeline<B> {
         if !matches!(admitted, Admitted::Connection(_)) {
             self.client.record_command(&self.session, &args);
         }
+
         let step = match admitted {
             Admitted::Execute(command) if let Some(blocking) = command.blocking() => {
                 let id = command.id();
                 self.plan_blocking(Call { id, args }, blocking.timeout_ms)
             }
             Admitted::Execute(command) => {
-                let (id, needs_data) = (command.id(), command.needs_data());
+                let id = command.id();
+                let needs_data = command.needs_data();
                 let request =
                     Request::new(self.session.database(), Body::Command(Call { id, args }));
                 if needs_data || B::SUBMITS_PING {
@@ -169,6 +171,7 @@ impl<B: Backend> Pipeline<B> {
         if self.blocked().is_some() {
             Box::pin(self.advance_blocked()).await;
         }
+
         let mut replies = std::mem::take(&mut self.replies);
         if !self.requests.is_empty() {
             self.report_memory();
@@ -176,7 +179,10 @@ impl<B: Backend> Pipeline<B> {
             self.backend.submit(&self.requests, &mut replies).await;
             self.record_durations(replies.len(), coarse_time() - began);
         }
-        let (mut requests, mut done) = (std::mem::take(&mut self.requests), 0);
+
+        // Send the replies in order, up to the first command that has none yet.
+        let mut requests = std::mem::take(&mut self.requests);
+        let mut answered = 0;
         let is_known = |step: &Step, has_reply| match step {
             Step::Submit => has_reply,
             Step::Block(_) => false,
@@ -184,7 +190,7 @@ impl<B: Backend> Pipeline<B> {
         };
         while let Some((mut step, mut protocol)) = self
             .steps
-            .pop_front_if(|(step, _)| is_known(step, done < replies.len()))
+            .pop_front_if(|(step, _)| is_known(step, answered < replies.len()))
         {
             let is_barrier = self.has_barrier && self.steps.is_empty();
             let reply = match &mut step {
@@ -192,17 +198,20 @@ impl<B: Backend> Pipeline<B> {
                 Step::Connection(call) => &mut Box::pin(self.execute_alone(call)).await,
                 Step::Block(_) => unreachable!("a blocking command stays until it has its reply"),
                 Step::Submit => {
-                    let (request, reply) = (&requests[done], &mut replies[done]);
+                    let request = &requests[answered];
+                    let reply = &mut replies[answered];
                     if is_barrier {
                         Box::pin(self.finish(request, reply)).await;
                     }
-                    done += 1;
+                    answered += 1;
                     reply
                 }
             };
+
             if is_barrier {
+                self.has_barrier = false;
                 // HELLO and CLIENT REPLY apply to their own replies.
-                (self.has_barrier, protocol) = (false, self.session.reply_protocol());
+                protocol = self.session.reply_protocol();
             }
             if let Some(protocol) = protocol {
                 send(reply, protocol);
@@ -211,7 +220,8 @@ impl<B: Backend> Pipeline<B> {
                 send(reply, self.session.protocol());
             }
         }
-        requests.drain(..done);
+
+        requests.drain(..answered);
         replies.clear();
         if self.steps.is_empty() {
             self.copied_bytes = 0;
@@ -219,7 +229,8 @@ impl<B: Backend> Pipeline<B> {
             requests.shrink_to(IDLE_STEPS);
             replies.shrink_to(IDLE_STEPS);
         }
-        (self.requests, self.replies) = (requests, replies);
+        self.requests = requests;
+        self.replies = replies;
         self.report_memory();
     }
 
@@ -280,6 +291,7 @@ impl<B: Backend> Pipeline<B> {
                 "ERR the watched keys take more than {MAX_WATCHED_BYTES} bytes"
             )));
         }
+
         self.has_barrier = true;
         self.plan(Request::watch(self.session.database(), keys))
     }
@@ -305,7 +317,9 @@ impl<B: Backend> Pipeline<B> {
     /// Executes the commands about the connection or the server in a committed transaction.
     async fn finish_transaction(&mut self, calls: &[Call], replies: &mut [Reply]) {
         let budget = *self.backend.budget();
-        let (began, mut bytes) = ((budget.clock)(), 0);
+        let began = (budget.clock)();
+        let mut bytes = 0;
+
         for (call, reply) in calls.iter().zip(replies) {
             if is_about_connection(call) {
                 let fits =
@@ -393,6 +407,7 @@ impl<B: Backend> Pipeline<B> {
             [] => (&[total][..], count.saturating_sub(1)),
             each => (each, 0),
         };
+
         for (request, &took) in self.requests.iter().zip(durations) {
             let args = match request.body() {
                 Body::Command(call) => &call.args[..],
@@ -425,8 +440,9 @@ fn is_about_connection(call: &Call) -> bool {
 }
 
 fn execute_without_data(request: &Request) -> Reply {
-    static NOTHING: LazyLock<(MemoryEngine, LocalState)> = LazyLock::new(Default::default);
-    let view = View::new(&NOTHING.0, StoreTime::default(), &NOTHING.1);
+    static NO_DATA: LazyLock<(MemoryEngine, LocalState)> = LazyLock::new(Default::default);
+    let (engine, local) = &*NO_DATA;
+    let view = View::new(engine, StoreTime::default(), local);
     execute(request, &view, &Budget::default(), &mut Effects::default())
         .unwrap_or_else(|error| error.to_reply())
 }

@@ -27,7 +27,8 @@ impl Usage {
     fn parse(status: &str, stat: &str) -> Option<Self> {
         // The times are fields 14 and 15; see `man 5 proc`. Field 2 is the program's name in
         // parentheses, and may contain spaces.
-        let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
+        let (_, after_name) = stat.rsplit_once(')')?;
+        let mut fields = after_name.split_whitespace().skip(11);
         let mut seconds = || Some(fields.next()?.parse::<f64>().ok()? / TICKS_PER_SECOND);
         Some(Self {
             resident_bytes: size_field(status, "VmRSS:")?,

@@ -86,8 +86,10 @@ impl Page {
 
     /// Returns the page in the format of [`CONTENT_TYPE`].
     pub fn into_text(self) -> String {
-        let (mut registry, mut text) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
         registry.register_collector(Box::new(self));
+
+        let mut text = String::new();
         prometheus_text::encode(&mut text, &registry).expect("writing to a string never fails");
         text
     }
@@ -118,8 +120,12 @@ impl Family {
     }
 
     /// Adds a series to a histogram.
-    pub fn durations(&mut self, labels: &[(&'static str, &str)], of: &Durations) -> &mut Self {
-        self.add(labels, of.0.clone())
+    pub fn durations(
+        &mut self,
+        labels: &[(&'static str, &str)],
+        durations: &Durations,
+    ) -> &mut Self {
+        self.add(labels, durations.0.clone())
     }
 
     fn add(&mut self, labels: &[(&'static str, &str)], metric: impl Metric) -> &mut Self {

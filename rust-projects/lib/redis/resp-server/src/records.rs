@@ -147,14 +147,13 @@ pub(crate) async fn load_user(
     Ok(user.map_err(|error| error.to_reply())?.map(Arc::new))
 }
 
-/// Keeps the last known values if the data cannot be read.
+/// Reads the replicated settings. Keeps the last known values if the data cannot be read.
 async fn load_settings(settings: &Settings, records: &mut Records<'_, impl Backend>) {
     for setting in Setting::REPLICATED {
-        let Ok(stored) = record(
-            records
-                .run(stored_settings::load_command(setting.name()))
-                .await,
-        ) else {
+        let reply = records
+            .run(stored_settings::load_command(setting.name()))
+            .await;
+        let Ok(stored) = record(reply) else {
             return;
         };
         settings.set(setting, settings.with_stored(setting, stored.as_deref()));
@@ -172,6 +171,7 @@ async fn store_settings(
             pairs.push([setting.name().into(), settings.to_stored(setting, value)]);
         }
     }
+
     let reply = records.run(stored_settings::store_command(pairs)).await;
     if reply == Reply::OK {
         Ok(())

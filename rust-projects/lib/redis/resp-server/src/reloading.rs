@@ -80,9 +80,11 @@ impl<T: Send + Sync + 'static> Reloading<T> {
 impl<T> Source<T> {
     fn reload(&self, is_forced: bool) {
         let found = versions(&self.paths);
-        if std::mem::replace(&mut *lock(&self.versions), found.clone()) == found && !is_forced {
+        let previous = std::mem::replace(&mut *lock(&self.versions), found.clone());
+        if previous == found && !is_forced {
             return;
         }
+
         match (self.load)() {
             Ok(value) => {
                 *lock(&self.value) = Arc::new(value);

@@ -30,13 +30,13 @@ pub(crate) struct Requests {
 impl Requests {
     pub(crate) fn new(client: Arc<Client>) -> Self {
         let requires_password = client.clients.requires_password();
-        let first = if requires_password {
+        let limits = if requires_password {
             Limits::UNAUTHENTICATED
         } else {
             client.clients.limits
         };
         Self {
-            parser: RequestParser::new(first),
+            parser: RequestParser::new(limits),
             input: BytesMut::new(),
             peak_bytes: 0,
             is_restricted: requires_password,

@@ -81,20 +81,25 @@ impl Server {
         let tls = options
             .read_certificates()
             .map_err(StartError::Credentials)?;
+
         let tcp = || options.addresses().filter_map(|address| address.tcp());
         if let Some(public) = tcp().find(|addr| !addr.ip().to_canonical().is_loopback())
             && !options.authenticates_clients()
         {
             return Err(StartError::Unprotected(public));
         }
+
         let settings = Settings::new(options);
         settings.fit_open_files(other_connections)?;
+
         let has_ipv4 = tcp().any(|addr| addr.is_ipv4());
         let listen = |address| {
             Bound::new(&address, options.socket_mode, has_ipv4)
                 .map_err(|error| StartError::Listen(address, error))
         };
         let sockets: Vec<_> = options.addresses().map(listen).collect::<Result<_, _>>()?;
+
+        // From now on, the options show the ports that were really bound.
         let options = ClientOptions {
             addr: sockets
                 .iter()
@@ -145,6 +150,7 @@ impl Server {
         for socket in self.sockets {
             tasks.spawn(Arc::clone(&acceptor).accept_all(socket));
         }
+
         let mut stop = pin!(stop);
         tokio::select! {
             () = stop.as_mut() => {}
@@ -153,24 +159,26 @@ impl Server {
                 stop.await;
             }
         }
+
         tasks.shutdown().await;
         drain(&acceptor.clients).await;
     }
 
     fn background_tasks(&self) -> JoinSet<()> {
-        let (mut tasks, clients) = (JoinSet::new(), Arc::clone(&self.clients));
+        let clients = Arc::clone(&self.clients);
+        let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&clients).deliver_messages());
+
         if let Some(password) = &clients.password {
             tasks.spawn(password.clone().watch());
         }
-        if let Some((tls, path)) = self
-            .tls
-            .clone()
-            .zip(clients.options.client_tls_cert.clone())
+        if let Some(tls) = self.tls.clone()
+            && let Some(path) = clients.options.client_tls_cert.clone()
         {
             tasks.spawn(tls.watch());
             tasks.spawn(Arc::clone(&clients.stats).watch_certificate("--client-tls-cert", path));
         }
+
         tasks.spawn(async move {
             loop {
                 clients.stats.measure_for_a_second().await;
@@ -181,7 +189,7 @@ impl Server {
     }
 }
 
-/// What the tasks of all listening sockets share.
+/// The state that the tasks of all listening sockets share.
 struct Acceptor<B> {
     clients: Arc<Clients>,
     tls: Option<Reloading<TlsAcceptor>>,
@@ -207,8 +215,10 @@ impl<B: Backend> Acceptor<B> {
 
     async fn accept(&self, listener: &Listener, address: &Address) -> io::Result<()> {
         let (mut stream, ends) = listener.accept().await?;
-        let (clients, stats) = (&self.clients, &self.clients.stats);
+        let clients = &self.clients;
+        let stats = &clients.stats;
         stats.accepted.fetch_add(1, Ordering::Relaxed);
+
         if stats.connected.load(Ordering::Acquire) >= clients.settings().max_connections() {
             if !clients.close_unauthenticated() {
                 stats.rejected.fetch_add(1, Ordering::Relaxed);
@@ -221,6 +231,7 @@ impl<B: Backend> Acceptor<B> {
             // Let the closed connection release its file descriptor.
             tokio::task::yield_now().await;
         }
+
         let (peer, local) = match ends {
             Some((peer, local)) => (peer.to_string(), local),
             None => (
@@ -232,29 +243,29 @@ impl<B: Backend> Acceptor<B> {
             ),
         };
         let tls = ends.and(self.tls.as_ref()).map(Reloading::get);
-        self.spawn(
-            stream,
-            tls,
-            Arc::new(Client::new(peer, local, Arc::clone(clients))),
-        );
+        let client = Arc::new(Client::new(peer, local, Arc::clone(clients)));
+        self.spawn(stream, tls, client);
         Ok(())
     }
 
     fn spawn(&self, stream: Box<dyn Stream>, tls: Option<Arc<TlsAcceptor>>, client: Arc<Client>) {
         let handler = LoadingHandler::new(Arc::clone(&client), Arc::clone(&self.make_backend));
-        let (listed, is_listed) = oneshot::channel::<Listed>();
+
+        // The list needs the task's handle, so the task waits until its client is in the list.
+        let (sender, receiver) = oneshot::channel::<Listed>();
         let task = tokio::spawn(async move {
-            let Ok(listed) = is_listed.await else { return };
+            let Ok(listed) = receiver.await else { return };
             match Box::pin(handshake(stream, tls)).await {
-                Ok(stream) => Connection::new(stream, handler, &listed.0).run().await,
+                Ok(stream) => Connection::new(stream, handler, &listed.client).run().await,
                 Err(error) => {
-                    tracing::debug!(peer = %listed.0.peer, %error, "TLS handshake failed");
+                    tracing::debug!(peer = %listed.client.peer, %error, "TLS handshake failed");
                 }
             }
         });
+
         self.clients
             .insert(Arc::clone(&client), task.abort_handle());
-        let _ = listed.send(Listed(client));
+        let _ = sender.send(Listed { client });
     }
 }
 
@@ -270,14 +281,17 @@ async fn handshake(
     }
 }
 
-/// Keeps a client in the list until its task ends, is aborted, or panics.
-struct Listed(Arc<Client>);
+/// A guard that keeps a client in the list until its task ends, is aborted, or panics.
+struct Listed {
+    client: Arc<Client>,
+}
 
 impl Drop for Listed {
     fn drop(&mut self) {
-        self.0.set_monitoring(false);
-        self.0.clients.trackers.remove(self.0.id());
-        self.0.clients.remove(&self.0);
+        let client = &self.client;
+        client.set_monitoring(false);
+        client.clients.trackers.remove(client.id());
+        client.clients.remove(client);
     }
 }
 
@@ -289,6 +303,7 @@ async fn drain(clients: &Clients) {
         connections = connected(),
         "stopping: waiting until all connections are closed"
     );
+
     let all_closed = async {
         while connected() > 0 {
             clients.last_closed.notified().await;

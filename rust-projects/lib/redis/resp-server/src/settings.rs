@@ -97,6 +97,7 @@ impl Setting {
                 )
             })
         };
+
         match self {
             Self::MaxClients | Self::MaxScriptMillis => number(1..=u32::MAX.into()),
             Self::MaxMemory | Self::MaxScriptSize | Self::MaxScriptMemory => {
@@ -157,7 +158,8 @@ impl Settings {
     #[inline]
     pub fn memory_limit(&self) -> Option<MemoryLimit> {
         memory_limit(
-            [Setting::MaxMemory, Setting::MaxMemoryPolicy].map(|setting| self.get(setting)),
+            self.get(Setting::MaxMemory),
+            self.get(Setting::MaxMemoryPolicy),
         )
     }
 
@@ -174,10 +176,10 @@ impl Settings {
         let value = |setting: Setting| {
             Ok(self.with_stored(setting, read(setting.name().as_bytes())?.as_deref()))
         };
-        Ok(memory_limit([
+        Ok(memory_limit(
             value(Setting::MaxMemory)?,
             value(Setting::MaxMemoryPolicy)?,
-        ]))
+        ))
     }
 
     /// Returns the keyspace notifications that the server publishes.
@@ -299,20 +301,23 @@ impl Settings {
         Ok(())
     }
 
-    /// If files are scarce, the other ports get at most half of them.
+    /// Returns how many of the `wanted` connections the limit on open files allows. If files are
+    /// scarce, the other ports get at most half of them.
     fn possible_connections(&self, wanted: usize) -> Result<usize, OpenFileLimitError> {
         let others = self.other_connections.load(Relaxed);
-        Ok(raise_open_file_limit(wanted + others)?
-            .map_or(wanted, |fit| wanted.min(fit - others.min(fit / 2))))
+        match raise_open_file_limit(wanted + others)? {
+            None => Ok(wanted),
+            Some(available) => Ok(wanted.min(available - others.min(available / 2))),
+        }
     }
 
     /// `CONFIG SET name value ...`: changes all of these settings, or none.
     pub(crate) fn change(&self, args: &[Bytes]) -> Reply {
         match self.check(args) {
             Ok(changes) => {
-                changes
-                    .into_iter()
-                    .for_each(|(setting, value)| self.set(setting, value));
+                for (setting, value) in changes {
+                    self.set(setting, value);
+                }
                 Reply::OK
             }
             Err(reply) => reply,
@@ -324,6 +329,7 @@ impl Settings {
         let (pairs, []) = args.as_chunks() else {
             return Err(Reply::error("ERR syntax error"));
         };
+
         let check = |[name, value]: &[Bytes; 2]| {
             let name = name[..name.len().min(64)]
                 .to_ascii_lowercase()
@@ -356,6 +362,7 @@ impl Settings {
                 ),
             });
         };
+
         let value = setting.parse(text)?;
         match setting {
             Setting::MaxMemory if value != 0 && !self.can_evict.load(Relaxed) => {
@@ -372,7 +379,7 @@ impl Settings {
 }
 
 #[inline]
-fn memory_limit([max_bytes, policy]: [i64; 2]) -> Option<MemoryLimit> {
+fn memory_limit(max_bytes: i64, policy: i64) -> Option<MemoryLimit> {
     (max_bytes != 0).then(|| MemoryLimit {
         max_bytes: max_bytes.cast_unsigned(),
         policy: Policy::ALL[policy as usize],

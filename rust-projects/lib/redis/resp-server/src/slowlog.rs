@@ -21,7 +21,9 @@ const DEFAULT_COUNT: i64 = 10;
 
 /// The entries of the slow log as SLOWLOG GET returns them, the newest first.
 #[derive(Debug, Default)]
-pub(crate) struct SlowLog(VecDeque<Reply>);
+pub(crate) struct SlowLog {
+    entries: VecDeque<Reply>,
+}
 
 impl SlowLog {
     /// `SLOWLOG GET [count]`: returns the newest entries; all entries if `count` is -1.
@@ -35,17 +37,17 @@ impl SlowLog {
             return Reply::error("ERR count should be greater than or equal to -1");
         };
         let count = usize::try_from(count).unwrap_or(usize::MAX);
-        Reply::Array(self.0.iter().take(count).cloned().collect())
+        Reply::Array(self.entries.iter().take(count).cloned().collect())
     }
 
     /// `SLOWLOG LEN`: returns the number of entries.
     pub(crate) fn count(&self) -> Reply {
-        integer(self.0.len())
+        integer(self.entries.len())
     }
 
     /// `SLOWLOG RESET`: removes all entries.
     pub(crate) fn reset(&mut self) -> Reply {
-        self.0.clear();
+        self.entries.clear();
         Reply::OK
     }
 }
@@ -65,6 +67,7 @@ impl Client {
         if took.is_zero() && !is_slow {
             return;
         }
+
         // An unknown command may be a mistyped AUTH with a password.
         let Ok(command) = Command::parse(args) else {
             return;
@@ -73,11 +76,13 @@ impl Client {
         if !is_slow {
             return;
         }
+
         let mut shown = shown_arguments(args, MAX_ARGUMENTS, MAX_ARGUMENT_BYTES);
         if others > 0 {
             shown.push(format!("... ({others} more commands)").into());
         }
-        let entries = &mut lock(&clients.slow_log).0;
+
+        let entries = &mut lock(&clients.slow_log).entries;
         entries.push_front(Reply::Array(vec![
             integer(clients.stats.slow_commands.fetch_add(1, Ordering::Relaxed)),
             integer(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()),

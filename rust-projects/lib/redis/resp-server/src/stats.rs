@@ -73,10 +73,12 @@ impl Stats {
             counter "kvs_keyspace_misses_total" "Keys that reading commands did not find." = lookups::misses();
             counter "kvs_slow_commands_total" "Commands that took at least --slowlog-ms." = self.slow_commands.load(Relaxed);
         }
+
         let commands = page.counter("kvs_commands_total", "Redis commands, by name.");
-        for (name, calls, _) in self.commands.used() {
+        for CommandUsage { name, calls, .. } in self.commands.used() {
             commands.series(&[("command", &name)], calls as f64);
         }
+
         let expiries = page.gauge(
             "kvs_certificate_expiry_timestamp_seconds",
             "Time at which a certificate of this server expires, in seconds since 1970.",
@@ -84,6 +86,7 @@ impl Stats {
         for (option, expiry_s) in lock(&self.certificate_expiries).iter() {
             expiries.series(&[("option", option)], *expiry_s as f64);
         }
+
         if let Some(usage) = Usage::read() {
             crate::values! { page;
                 gauge "kvs_resident_memory_bytes" "Resident memory of the process." = usage.resident_bytes;
@@ -99,10 +102,10 @@ impl Stats {
         let mut day_of_warning = 0;
         loop {
             let path = path.clone();
-            if let Ok(Some(expiry_s)) =
-                tokio::task::spawn_blocking(move || tls::expiry_s(option, &path)).await
-            {
+            let expiry = tokio::task::spawn_blocking(move || tls::expiry_s(option, &path)).await;
+            if let Ok(Some(expiry_s)) = expiry {
                 lock(&self.certificate_expiries).insert(option, expiry_s);
+
                 let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
                 let days_left = expiry_s.saturating_sub(now_s) / DAY_S;
                 if days_left < CERTIFICATE_WARNING_DAYS && day_of_warning != now_s / DAY_S {
@@ -120,8 +123,10 @@ impl Stats {
 
     /// Waits for a second, and then updates [`Stats::commands_per_second`].
     pub(crate) async fn measure_for_a_second(&self) {
-        let (began, before) = (Instant::now(), self.commands.total_calls());
+        let began = Instant::now();
+        let before = self.commands.total_calls();
         tokio::time::sleep(Duration::from_secs(1)).await;
+
         let calls = self.commands.total_calls().saturating_sub(before);
         let rate = calls as f64 / began.elapsed().as_secs_f64();
         self.commands_per_second.store(rate.round() as u64, Relaxed);
@@ -129,7 +134,7 @@ impl Stats {
 
     /// Sets the counters of the sections `Stats` and `Commandstats` of INFO to 0.
     pub(crate) fn reset(&self) {
-        let own = [
+        let totals = [
             &self.accepted,
             &self.rejected,
             &self.evicted,
@@ -138,21 +143,30 @@ impl Stats {
             &self.protocol_errors,
             &self.auth_failures,
         ];
-        let commands = self
-            .commands
-            .0
-            .iter()
-            .flat_map(|one| [one.calls.inner(), one.micros.inner()]);
-        commands
-            .chain(own)
-            .for_each(|counter| counter.store(0, Relaxed));
+
+        for command in &self.commands.counters {
+            command.calls.inner().store(0, Relaxed);
+            command.micros.inner().store(0, Relaxed);
+        }
+        for counter in totals {
+            counter.store(0, Relaxed);
+        }
         lookups::reset();
     }
 }
 
 /// The counters of each command, by [`CommandId::index`].
 #[derive(Debug)]
-pub(crate) struct CommandStats(Vec<CommandCounters>);
+pub(crate) struct CommandStats {
+    counters: Vec<CommandCounters>,
+}
+
+/// The number of calls of one command, and their total duration.
+pub(crate) struct CommandUsage {
+    pub(crate) name: String,
+    pub(crate) calls: u64,
+    pub(crate) took: Duration,
+}
 
 #[derive(Debug, Default)]
 struct CommandCounters {
@@ -162,39 +176,43 @@ struct CommandCounters {
 
 impl Default for CommandStats {
     fn default() -> Self {
-        Self(
-            CommandId::all()
+        Self {
+            counters: CommandId::all()
                 .map(|_| CommandCounters::default())
                 .collect(),
-        )
+        }
     }
 }
 
 impl CommandStats {
     pub(crate) fn add_call(&self, command: CommandId) {
-        self.0[command.index()].calls.inc();
+        self.counters[command.index()].calls.inc();
     }
 
     pub(crate) fn add_duration(&self, command: CommandId, took: Duration) {
-        self.0[command.index()]
+        self.counters[command.index()]
             .micros
             .inc_by(took.as_micros() as u64);
     }
 
     pub(crate) fn total_calls(&self) -> u64 {
-        self.0.iter().map(|counters| counters.calls.get()).sum()
+        self.counters
+            .iter()
+            .map(|counters| counters.calls.get())
+            .sum()
     }
 
-    /// Returns the name, the number of calls and the total duration of each command that was
-    /// called.
-    pub(crate) fn used(&self) -> impl Iterator<Item = (String, u64, Duration)> {
-        let all = CommandId::all().zip(&self.0);
+    /// Returns the usage of each command that was called.
+    pub(crate) fn used(&self) -> impl Iterator<Item = CommandUsage> {
+        let all = CommandId::all().zip(&self.counters);
         all.filter_map(|(command, counters)| {
-            let (calls, took) = (
-                counters.calls.get(),
-                Duration::from_micros(counters.micros.get()),
-            );
-            (calls > 0).then(|| (command.lowercase_name(), calls, took))
+            let calls = counters.calls.get();
+            let took = Duration::from_micros(counters.micros.get());
+            (calls > 0).then(|| CommandUsage {
+                name: command.lowercase_name(),
+                calls,
+                took,
+            })
         })
     }
 }

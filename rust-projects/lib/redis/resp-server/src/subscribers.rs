@@ -26,10 +26,16 @@ const MAX_POSTED_BYTES: usize = 128 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct Subscribers {
     pub(crate) table: Mutex<Table>,
-    /// Encoded messages, and their total size.
-    posted: Mutex<(VecDeque<Bytes>, usize)>,
+    posted: Mutex<Posted>,
     has_posted: Notify,
     pub(crate) has_census_work: Arc<Notify>,
+}
+
+/// The encoded messages that wait for delivery, and their total size.
+#[derive(Debug, Default)]
+struct Posted {
+    queue: VecDeque<Bytes>,
+    bytes: usize,
 }
 
 /// The subscriptions that a server knows.
@@ -79,8 +85,8 @@ impl Table {
     }
 
     fn subscribe(&mut self, client: Arc<Client>, kind: SubscriptionKind, name: &Bytes) {
-        self.change(kind, name, |it| {
-            it.clients.insert(client.id(), client);
+        self.change(kind, name, |audience| {
+            audience.clients.insert(client.id(), client);
         });
         if let Some(census) = &mut self.census {
             census.mark_changed(kind, name);
@@ -88,7 +94,7 @@ impl Table {
     }
 
     pub(crate) fn unsubscribe(&mut self, id: u64, kind: SubscriptionKind, name: &Bytes) {
-        self.change(kind, name, |it| drop(it.clients.remove(&id)));
+        self.change(kind, name, |audience| drop(audience.clients.remove(&id)));
         if let Some(census) = &mut self.census {
             census.mark_changed(kind, name);
         }
@@ -157,13 +163,13 @@ impl Clients {
     /// Accepts encoded messages of committed requests, and returns at once.
     pub fn post(&self, messages: Bytes) {
         let mut posted = lock(&self.subscribers.posted);
-        if posted.1 > MAX_POSTED_BYTES {
-            *posted = Default::default();
+        if posted.bytes > MAX_POSTED_BYTES {
+            *posted = Posted::default();
             drop(posted);
             self.close_subscribers();
         } else if !messages.is_empty() {
-            posted.1 += messages.len();
-            posted.0.push_back(messages);
+            posted.bytes += messages.len();
+            posted.queue.push_back(messages);
             self.subscribers.has_posted.notify_one();
         }
     }
@@ -207,8 +213,12 @@ impl Clients {
         let mut table = lock(&self.subscribers.table);
         table.restart_census();
 
-        let closed = table.subscriptions().map(|(id, ..)| self.close(id));
-        if closed.count() > 0 {
+        let mut has_closed = false;
+        for (id, ..) in table.subscriptions() {
+            self.close(id);
+            has_closed = true;
+        }
+        if has_closed {
             tracing::warn!("closed the connections of subscribers, because they missed messages");
         }
     }
@@ -227,8 +237,8 @@ impl Clients {
 
     /// Handles the posted messages. The lock of `table` keeps them in order.
     fn deliver_to(&self, table: &mut Table) {
-        let (posted, _) = std::mem::take(&mut *lock(&self.subscribers.posted));
-        for mut messages in posted {
+        let posted = std::mem::take(&mut *lock(&self.subscribers.posted));
+        for mut messages in posted.queue {
             while let Some(message) = Message::decode(&mut messages) {
                 match message.kind {
                     MessageKind::Plain | MessageKind::Shard => table.deliver(&message),

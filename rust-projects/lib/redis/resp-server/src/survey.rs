@@ -160,6 +160,7 @@ impl<'a> Query<'a> {
             Some(verb) => (SubscriptionKind::Shard, verb),
             None => (SubscriptionKind::Channel, &verb[..]),
         };
+
         let channels =
             |pattern: &[u8]| Self::Channels(kind, Pattern::new(pattern, Case::Sensitive));
         match (verb, rest) {
@@ -175,18 +176,25 @@ impl<'a> Query<'a> {
 
     fn count(&self, table: &Table) -> Counts {
         let count = |(name, it): (&Bytes, &Audience)| (name.clone(), it.clients.len() as u64);
-        let of = |kind: SubscriptionKind| &table.audiences[kind as usize];
+        let audiences = |kind: SubscriptionKind| &table.audiences[kind as usize];
 
         let mut counts: Counts = match self {
             Self::Channels(kind, pattern) => {
-                let matching = of(*kind).iter().filter(|(name, _)| pattern.matches(name));
+                let matching = audiences(*kind)
+                    .iter()
+                    .filter(|(name, _)| pattern.matches(name));
                 matching.map(count).collect()
             }
             Self::Subscribers(kind, names) => {
-                let found = names.iter().filter_map(|it| of(*kind).get_key_value(it));
+                let found = names
+                    .iter()
+                    .filter_map(|it| audiences(*kind).get_key_value(it));
                 found.map(count).collect()
             }
-            Self::Patterns => of(SubscriptionKind::Pattern).iter().map(count).collect(),
+            Self::Patterns => audiences(SubscriptionKind::Pattern)
+                .iter()
+                .map(count)
+                .collect(),
         };
         counts.retain(|_, count| *count > 0);
         counts

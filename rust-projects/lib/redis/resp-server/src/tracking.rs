@@ -186,11 +186,11 @@ impl Table {
 
     /// Ends registrations until the others fit into `max_bytes`. Each key gets its turn.
     fn evict(&mut self, max_bytes: usize) {
-        while self.read_bytes > max_bytes
-            && let Some(next) = (self.reads.range(&self.eviction_cursor..).next())
-                .or(self.reads.first())
-                .cloned()
-        {
+        while self.read_bytes > max_bytes {
+            let after_cursor = self.reads.range(&self.eviction_cursor..).next();
+            let Some(next) = after_cursor.or(self.reads.first()).cloned() else {
+                break;
+            };
             self.eviction_cursor = next.clone();
             self.invalidate(next);
         }

@@ -46,6 +46,7 @@ impl Waiters {
         if changes.is_empty() || !self.exist.load(Relaxed) {
             return;
         }
+
         let lines = lock(&self.lines);
         for change in changes {
             match change {
@@ -84,6 +85,7 @@ impl Waiters {
     }
 }
 
+/// Wakes the oldest client of each queue in `line`, and every client of [`Queue::Stream`].
 fn wake_line(line: &Line) {
     let mut next = line.first_key_value();
     while let Some(((queue, ticket), client)) = next {
@@ -111,7 +113,7 @@ pub(crate) struct WaitState {
 pub(crate) struct Waiter {
     client: Arc<Client>,
     keys: Vec<Bytes>,
-    place: (Queue, u64),
+    position: (Queue, u64),
     deadline: Option<Instant>,
     retry_at: Option<Instant>,
 }
@@ -125,20 +127,22 @@ impl Waiter {
         timeout: Option<Duration>,
     ) -> Self {
         let waiters = client.clients.waiters();
-        let place = (queue, waiters.next_ticket.fetch_add(1, Relaxed));
+        let position = (queue, waiters.next_ticket.fetch_add(1, Relaxed));
+
         let mut lines = lock(&waiters.lines);
         for key in &keys {
             let line = lines.entry(key.clone()).or_default();
-            line.insert(place.clone(), Arc::clone(&client));
+            line.insert(position.clone(), Arc::clone(&client));
         }
         waiters.exist.store(!lines.is_empty(), Relaxed);
         drop(lines);
+
         Self {
             deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             retry_at: None,
             client,
             keys,
-            place,
+            position,
         }
     }
 
@@ -174,25 +178,28 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        let (waiters, (queue, _)) = (self.client.clients.waiters(), &self.place);
+        let waiters = self.client.clients.waiters();
+        let (queue, _) = &self.position;
+
         let mut lines = lock(&waiters.lines);
         for key in &self.keys {
             let Some(line) = lines.get_mut(key) else {
                 continue;
             };
-            line.remove(&self.place);
+            line.remove(&self.position);
             if line.is_empty() {
                 lines.remove(key);
             } else if *queue != Queue::Stream
                 && let Some((oldest, next)) = line
                     .range((queue.clone(), 0)..(queue.clone(), u64::MAX))
                     .next()
-                && *oldest > self.place
+                && *oldest > self.position
             {
                 next.wake();
             }
         }
         waiters.exist.store(!lines.is_empty(), Relaxed);
+
         let state = std::mem::take(&mut *lock(&self.client.wait_state));
         waiters.blocked.fetch_sub(state.is_blocked.into(), Relaxed);
     }
@@ -201,7 +208,7 @@ impl Drop for Waiter {
 impl Client {
     fn wake(&self) {
         lock(&self.wait_state).is_woken = true;
-        self.news.notify_one();
+        self.has_event.notify_one();
     }
 
     /// Ends a blocking command with `reply`. Returns false if the client does not wait.
@@ -209,7 +216,7 @@ impl Client {
         let mut state = lock(&self.wait_state);
         if state.is_blocked {
             state.ending = Some(reply);
-            self.news.notify_one();
+            self.has_event.notify_one();
         }
         state.is_blocked
     }

@@ -111,10 +111,11 @@ impl<S: Read + Write> Client<S> {
     /// [`ClientError::Unreceived`] if replies of a pipeline are outstanding; any other error ends
     /// the connection.
     pub fn call(&mut self, args: &[&[u8]]) -> Result<Reply, ClientError> {
-        self.check()?;
+        self.check_open()?;
         if self.unreceived > 0 {
             return Err(ClientError::Unreceived(self.unreceived));
         }
+
         self.send(args)?;
         loop {
             match self.receive()? {
@@ -131,7 +132,7 @@ impl<S: Read + Write> Client<S> {
     ///
     /// [`ClientError::Closed`] after an earlier failure.
     pub fn send(&mut self, args: &[&[u8]]) -> Result<(), ClientError> {
-        self.check()?;
+        self.check_open()?;
         encode_request(args, &mut self.output);
         self.unreceived += 1;
         Ok(())
@@ -143,9 +144,9 @@ impl<S: Read + Write> Client<S> {
     ///
     /// Any error ends the connection.
     pub fn flush(&mut self) -> Result<(), ClientError> {
-        self.check()?;
+        self.check_open()?;
         let written = stream::write_out(&mut self.stream, &mut self.output);
-        self.or_broken(written.map_err(ClientError::from))
+        self.close_on_error(written.map_err(ClientError::from))
     }
 
     /// Waits for the next reply or push message. Writes pending requests first.
@@ -154,7 +155,7 @@ impl<S: Read + Write> Client<S> {
     ///
     /// Any error ends the connection.
     pub fn receive(&mut self) -> Result<Reply, ClientError> {
-        self.check()?;
+        self.check_open()?;
         match stream::write_out(&mut self.stream, &mut self.output) {
             // A server closes the connection if a request is too large. Its replies, which give the
             // reason, can still be read.
@@ -163,10 +164,11 @@ impl<S: Read + Write> Client<S> {
                     error.kind(),
                     ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
                 ) => {}
-            written => self.or_broken(written.map_err(ClientError::from))?,
+            written => self.close_on_error(written.map_err(ClientError::from))?,
         }
+
         let received = self.read_reply();
-        let reply = self.or_broken(received)?;
+        let reply = self.close_on_error(received)?;
         if !matches!(reply, Reply::Push(_)) {
             self.unreceived = self.unreceived.saturating_sub(1);
         }
@@ -190,14 +192,14 @@ impl<S: Read + Write> Client<S> {
         }
     }
 
-    fn check(&self) -> Result<(), ClientError> {
+    fn check_open(&self) -> Result<(), ClientError> {
         if self.broken {
             return Err(ClientError::Closed);
         }
         Ok(())
     }
 
-    fn or_broken<T>(&mut self, result: Result<T, ClientError>) -> Result<T, ClientError> {
+    fn close_on_error<T>(&mut self, result: Result<T, ClientError>) -> Result<T, ClientError> {
         self.broken |= result.is_err();
         result
     }

@@ -62,6 +62,7 @@ impl<S: Read + Write> Connection<S> {
             if let Some(request) = self.parser.parse(&mut self.input)? {
                 return Ok(Some(request));
             }
+
             self.flush()?;
             self.parser.reserve(&mut self.input);
             if stream::read_some(&mut self.stream, &mut self.input)? == 0 {

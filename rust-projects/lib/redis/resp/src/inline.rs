@@ -24,6 +24,7 @@ pub(crate) fn split(line: &Bytes, words: &mut Vec<Bytes>) -> Result<(), Unbalanc
         );
         return Ok(());
     }
+
     let mut rest = line.as_ref();
     loop {
         let blanks = rest.iter().take_while(|byte| is_blank(**byte)).count();
@@ -31,6 +32,7 @@ pub(crate) fn split(line: &Bytes, words: &mut Vec<Bytes>) -> Result<(), Unbalanc
         if rest.is_empty() {
             return Ok(());
         }
+
         let mut word = Vec::new();
         rest = take_word(rest, &mut word)?;
         words.push(Bytes::from(word));
@@ -109,7 +111,7 @@ fn unescape(byte: u8) -> u8 {
 fn hex_value(digit: u8) -> u8 {
     match digit {
         b'0'..=b'9' => digit - b'0',
-        _ => (digit | 0x20) - b'a' + 10,
+        _ => digit.to_ascii_lowercase() - b'a' + 10,
     }
 }
 

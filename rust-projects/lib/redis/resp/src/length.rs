@@ -37,14 +37,14 @@ pub(crate) fn parse_length(bytes: &[u8]) -> Length {
 
 #[inline(never)]
 fn parse_any_length(bytes: &[u8]) -> Length {
-    let sign = usize::from(bytes.first() == Some(&b'-'));
+    let sign_len = usize::from(bytes.first() == Some(&b'-'));
     let mut value = 0_i64;
-    let mut at = sign;
+    let mut at = sign_len;
     loop {
         let Some(&byte) = bytes.get(at) else {
             return Length::Incomplete;
         };
-        let digits = at - sign;
+        let digits = at - sign_len;
         match byte {
             b'0'..=b'9' if digits < MAX_DIGITS => value = value * 10 + i64::from(byte - b'0'),
             b'\r' if digits > 0 => break,
@@ -52,11 +52,12 @@ fn parse_any_length(bytes: &[u8]) -> Length {
         }
         at += 1;
     }
-    let leading_zero = bytes[sign] == b'0' && (at - sign > 1 || sign == 1);
+
+    let leading_zero = bytes[sign_len] == b'0' && (at - sign_len > 1 || sign_len == 1);
     match bytes.get(at + 1) {
         _ if leading_zero => Length::Invalid,
         None => Length::Incomplete,
-        Some(b'\n') => Length::Complete(if sign == 1 { -value } else { value }, at + 2),
+        Some(b'\n') => Length::Complete(if sign_len == 1 { -value } else { value }, at + 2),
         Some(_) => Length::Invalid,
     }
 }

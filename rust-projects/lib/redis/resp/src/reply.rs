@@ -116,7 +116,7 @@ impl Reply {
 
     /// Returns the memory that the reply takes, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let beyond = match self {
+        let heap_bytes = match self {
             Self::Simple(text) | Self::Error(text) => text.len(),
             Self::Bulk(bytes) | Self::BigNumber(bytes) | Self::Verbatim { text: bytes, .. } => {
                 bytes.len()
@@ -134,7 +134,7 @@ impl Reply {
             | Self::Double(_)
             | Self::Boolean(_) => 0,
         };
-        size_of::<Self>() + beyond
+        size_of::<Self>() + heap_bytes
     }
 
     /// Appends the reply to `out` in the given protocol. Allocates only if `out` must grow.
@@ -158,10 +158,10 @@ impl Reply {
             (Self::Several(items), _) => items.iter().for_each(|item| item.encode(protocol, out)),
             (Self::Pairs(pairs), Protocol::Resp3) | (Self::NestedMap(pairs), Protocol::Resp2) => {
                 put_number(out, b'*', pairs.len());
-                for pair in pairs {
+                for (first, second) in pairs {
                     out.extend_from_slice(b"*2\r\n");
-                    pair.0.encode(protocol, out);
-                    pair.1.encode(protocol, out);
+                    first.encode(protocol, out);
+                    second.encode(protocol, out);
                 }
             }
             (Self::Map(pairs) | Self::Pairs(pairs) | Self::NestedMap(pairs), _) => {

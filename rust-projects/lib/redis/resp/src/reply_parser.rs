@@ -200,6 +200,7 @@ impl ReplyParser {
                 State::Body { kind, len } => self.body(buf, kind, len)?.map(Piece::Value),
                 State::Failed(error) => return Err(error),
             };
+
             let finished = match piece {
                 None => return Ok(None),
                 Some(Piece::Body) => continue,
@@ -239,17 +240,19 @@ impl ReplyParser {
         {
             self.examined += found.unwrap_or(unseen.len());
         }
+
         let len = scanned + found.unwrap_or(unseen.len());
         if len > self.limits.max_line_bytes {
             return Err(ReplyError::TooManyBytes);
         }
+
         match (found, buf.get(1 + len + 1)) {
             (None, _) | (_, None) => {
                 self.state = State::Start { scanned: len };
                 Ok(None)
             }
             (Some(_), Some(b'\n')) => {
-                self.promise(1 + len + 2)?;
+                self.count_bytes(1 + len + 2)?;
                 self.state = State::Start { scanned: 0 };
                 buf.advance(1);
                 let line = buf.split_to(len).freeze();
@@ -267,11 +270,13 @@ impl ReplyParser {
         if kind == b'$' && len == -1 {
             return Ok(Some(Piece::Value(Reply::Null)));
         }
+
         let len = usize::try_from(len).map_err(|_| ReplyError::InvalidLength)?;
         if len > self.limits.max_bulk_bytes {
             return Err(ReplyError::TooManyBytes);
         }
-        self.promise(len.saturating_add(2))?;
+        self.count_bytes(len.saturating_add(2))?;
+
         let kind = match kind {
             b'$' => Blob::Bulk,
             b'!' => Blob::Error,
@@ -293,9 +298,11 @@ impl ReplyParser {
         if end != b"\r\n" {
             return Err(ReplyError::ExpectedCrlf);
         }
+
         let bytes = buf.split_to(len).freeze();
         buf.advance(2);
         self.state = State::Start { scanned: 0 };
+
         match kind {
             Blob::Bulk => Ok(Some(Reply::Bulk(bytes))),
             Blob::Error => Ok(Some(Reply::Error(owned_text(&bytes)))),
@@ -320,6 +327,7 @@ impl ReplyParser {
         if kind == b'*' && count == -1 {
             return Ok(Some(Piece::Value(Reply::NullArray)));
         }
+
         let count = usize::try_from(count).map_err(|_| ReplyError::InvalidLength)?;
         let (kind, per_entry) = match kind {
             b'*' => (Aggregate::Array, 1),
@@ -342,7 +350,7 @@ impl ReplyParser {
             Length::Invalid if buf.get(1) == Some(&b'?') => Err(ReplyError::Streamed),
             Length::Invalid => Err(ReplyError::InvalidLength),
             Length::Complete(value, line_len) => {
-                self.promise(1 + line_len)?;
+                self.count_bytes(1 + line_len)?;
                 buf.advance(1 + line_len);
                 Ok(Some(value))
             }
@@ -359,6 +367,7 @@ impl ReplyParser {
         if self.elements > self.limits.max_elements {
             return Err(ReplyError::TooManyElements);
         }
+
         let frame = Frame {
             kind,
             missing: count,
@@ -387,7 +396,7 @@ impl ReplyParser {
     }
 
     /// Adds an announced length to the size of the reply. Fails if the size exceeds the limit.
-    fn promise(&mut self, bytes: usize) -> Result<(), ReplyError> {
+    fn count_bytes(&mut self, bytes: usize) -> Result<(), ReplyError> {
         self.reply_bytes = self.reply_bytes.saturating_add(bytes);
         if self.reply_bytes > self.limits.max_reply_bytes {
             return Err(ReplyError::TooManyBytes);

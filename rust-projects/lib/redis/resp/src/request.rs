@@ -266,6 +266,7 @@ impl RequestParser {
             *buf = fresh;
             self.oversized = false;
         }
+
         let missing = match self.state {
             State::Body { len, .. } => (len + 2).saturating_sub(buf.len()),
             _ => 0,
@@ -285,6 +286,7 @@ impl RequestParser {
                 State::Body { missing, len } => self.bulk_body(buf, missing, len)?,
                 State::Failed(error) => return Err(error),
             };
+
             match progress {
                 Progress::Incomplete => return Ok(None),
                 Progress::Step => {}
@@ -311,12 +313,14 @@ impl RequestParser {
         if count > self.limits.max_args {
             return Err(ProtocolError::InvalidMultibulkLength);
         }
+
         buf.advance(line_len);
         self.request_bytes = 0;
         if count == 0 {
             return Ok(Progress::Complete);
         }
-        self.promise(line_len)?;
+
+        self.count_bytes(line_len)?;
         self.args.reserve_exact(count.min(ARGS_RESERVED));
         self.state = State::Header { missing: count };
         Ok(Progress::Step)
@@ -334,6 +338,7 @@ impl RequestParser {
             Some(b'$') => {}
             Some(other) => return Err(ProtocolError::ExpectedDollar(*other)),
         }
+
         let (len, line_len) = match self.length_line(buf) {
             Length::Incomplete => return Ok(Progress::Incomplete),
             Length::Invalid => return Err(ProtocolError::InvalidBulkLength),
@@ -343,7 +348,8 @@ impl RequestParser {
             .ok()
             .filter(|len| *len <= self.limits.max_arg_bytes)
             .ok_or(ProtocolError::InvalidBulkLength)?;
-        self.promise(line_len.saturating_add(len).saturating_add(2))?;
+        self.count_bytes(line_len.saturating_add(len).saturating_add(2))?;
+
         buf.advance(line_len);
         self.state = State::Body { missing, len };
         Ok(Progress::Step)
@@ -363,6 +369,7 @@ impl RequestParser {
         if end != b"\r\n" {
             return Err(ProtocolError::ExpectedCrlf);
         }
+
         self.args.push(buf.split_to(len).freeze());
         buf.advance(2);
         if missing == 1 {
@@ -381,6 +388,7 @@ impl RequestParser {
         {
             self.examined += found.unwrap_or(unseen.len());
         }
+
         let Some(line_len) = found.map(|at| scanned + at) else {
             if buf.len() > self.limits.max_inline_bytes {
                 return Err(ProtocolError::TooBigInline);
@@ -391,16 +399,19 @@ impl RequestParser {
         if line_len > self.limits.max_inline_bytes {
             return Err(ProtocolError::TooBigInline);
         }
+
         let mut line = buf.split_to(line_len).freeze();
         buf.advance(1);
         if line.ends_with(b"\r") {
             line.truncate(line.len() - 1);
         }
+
         // A web page can also choose some bytes in the first message of STUN (for WebRTC) and of
         // TLS. STUN begins with the high byte of a type or length.
         if matches!(line[..], [0..=8, ..] | [22, 3, ..]) {
             return Err(ProtocolError::Http);
         }
+
         inline::split(&line, &mut self.args).map_err(|_| ProtocolError::UnbalancedQuotes)?;
         if self.args.len() > self.limits.max_args {
             return Err(ProtocolError::InvalidMultibulkLength);
@@ -408,6 +419,7 @@ impl RequestParser {
         if is_http(&self.args) {
             return Err(ProtocolError::Http);
         }
+
         self.request_bytes = line_len;
         Ok(Progress::Complete)
     }
@@ -428,7 +440,7 @@ impl RequestParser {
 
     /// Adds an announced length to the size of the request. Fails if the size exceeds the limit.
     #[inline]
-    fn promise(&mut self, bytes: usize) -> Result<(), ProtocolError> {
+    fn count_bytes(&mut self, bytes: usize) -> Result<(), ProtocolError> {
         self.request_bytes = self.request_bytes.saturating_add(bytes);
         if self.request_bytes > self.limits.max_request_bytes {
             return Err(ProtocolError::TooBigRequest);

@@ -28,12 +28,14 @@ pub(crate) fn read_some<S: Read>(stream: &mut S, buf: &mut BytesMut) -> Result<u
     let filled = buf.len();
     let room = (buf.capacity() - filled).clamp(1, MAX_READ_BYTES);
     buf.resize(filled + room, 0);
+
     let read = loop {
         match stream.read(&mut buf[filled..]) {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             other => break other,
         }
     };
+
     buf.truncate(filled + read.as_ref().map_or(0, |read| *read));
     read
 }

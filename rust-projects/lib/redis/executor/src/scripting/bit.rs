@@ -14,6 +14,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         let body = move |_: &Lua, x| Ok(operation(to_bits(x)));
         library.raw_set(name, lua.create_function(body)?)?;
     }
+
     for (name, operation) in [
         ("lshift", (|x, n| x.wrapping_shl(n as u32)) as Binary),
         ("rshift", |x, n| (x as u32).wrapping_shr(n as u32) as i32),
@@ -24,6 +25,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         let body = move |_: &Lua, (x, n)| Ok(operation(to_bits(x), to_bits(n)));
         library.raw_set(name, lua.create_function(body)?)?;
     }
+
     for (name, operation) in [
         ("band", (|x, y| x & y) as Binary),
         ("bor", |x, y| x | y),
@@ -35,6 +37,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         };
         library.raw_set(name, lua.create_function(body)?)?;
     }
+
     library.raw_set("tohex", lua.create_function(to_hex)?)?;
     Ok(library)
 }
@@ -47,7 +50,8 @@ fn to_bits(number: f64) -> i32 {
 
 /// Returns the last `digits` hexadecimal digits of `x`, in capitals if `digits` is negative.
 fn to_hex(_: &Lua, (x, digits): (f64, Option<f64>)) -> Result<String> {
-    let (x, digits) = (to_bits(x), digits.map_or(8, to_bits));
+    let x = to_bits(x);
+    let digits = digits.map_or(8, to_bits);
     let mut text = if digits < 0 {
         format!("{x:08X}")
     } else {

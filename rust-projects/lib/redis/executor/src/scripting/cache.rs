@@ -55,6 +55,7 @@ pub(super) fn contains(reader: &dyn Reader, sha: &[u8]) -> Result<bool> {
             || reader.contains(&key(Source::Eval, sha))?))
 }
 
+/// Stores `script`. If the cache of `source` is full, removes its other scripts first.
 pub(super) fn add(
     reader: &dyn Reader,
     script: &Script,
@@ -65,6 +66,7 @@ pub(super) fn add(
     if reader.contains(&script_key)? {
         return Ok(());
     }
+
     let prefix = key(source, b"");
     let stored = reader.get(&prefix)?.unwrap_or_default();
     let mut total = stored.first_chunk().copied().map_or(0, u64::from_be_bytes);
@@ -73,6 +75,7 @@ pub(super) fn add(
         batch.delete_range(KeyRange::prefix(&prefix));
         total = 0;
     }
+
     batch.put(prefix, (total + size).to_be_bytes().to_vec());
     // Copy the text, because it may keep a large read buffer alive.
     batch.put(script_key, script.text.to_vec());

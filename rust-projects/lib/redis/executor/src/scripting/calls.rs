@@ -39,6 +39,7 @@ impl<'a> Calls<'a> {
         let Some(args) = arguments(values, guard)? else {
             return Ok(Reply::error(INVALID_ARGUMENT));
         };
+
         match self.parse(&args) {
             Ok(command) => self
                 .execute(&command, guard)
@@ -128,6 +129,7 @@ fn arguments(values: MultiValue, guard: &Guard) -> mlua::Result<Option<Vec<Bytes
             Value::Number(number) => number.to_string().into(),
             _ => return Ok(None),
         };
+
         bytes += ITEM_BYTES + arg.len();
         if bytes > guard.max_bytes() {
             return Err(guard.stop(Limit::Command));

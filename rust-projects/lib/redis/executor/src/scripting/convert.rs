@@ -146,6 +146,7 @@ impl ReplyBuilder<'_> {
             Value::Table(table) => self.table(&table, depth + 1)?,
             _ => Reply::Null,
         };
+
         self.bytes += match &reply {
             Reply::Bulk(text) | Reply::BigNumber(text) | Reply::Verbatim { text, .. } => {
                 ITEM_BYTES + text.len()
@@ -161,12 +162,15 @@ impl ReplyBuilder<'_> {
     }
 
     fn table(&mut self, table: &Table, depth: usize) -> Result<Reply> {
+        // A table with one of these keys stands for a special reply. The first match counts.
         if let Value::String(text) = table.raw_get("err")? {
             return Ok(Reply::error(line(&text.as_bytes())));
         }
         if let Value::String(text) = table.raw_get("ok")? {
             return Ok(Reply::Simple(line(&text.as_bytes()).into()));
         }
+
+        // The simple types of RESP3.
         if let Ok(number) = table.raw_get("double") {
             return Ok(Reply::Double(number));
         }
@@ -183,6 +187,8 @@ impl ReplyBuilder<'_> {
             let text = Bytes::copy_from_slice(&text.as_bytes());
             return Ok(Reply::Verbatim { format, text });
         }
+
+        // The collections. An array needs no special key.
         if let Value::Table(map) = table.raw_get("map")? {
             let pairs = map.pairs().map(|pair| {
                 let (key, value) = pair?;
@@ -191,9 +197,10 @@ impl ReplyBuilder<'_> {
             return pairs.collect::<Result<_>>().map(Reply::Map);
         }
         if let Value::Table(set) = table.raw_get("set")? {
-            let keys = set
-                .pairs::<_, Value>()
-                .map(|pair| self.value(pair?.0, depth));
+            let keys = set.pairs::<_, Value>().map(|pair| {
+                let (key, _) = pair?;
+                self.value(key, depth)
+            });
             return keys.collect::<Result<_>>().map(Reply::Set);
         }
         let items = table.sequence_values().map(|item| self.value(item?, depth));

@@ -57,6 +57,7 @@ impl FromLua for Settings {
                 decodes_invalid: true,
             });
         };
+
         Ok(Self {
             converts_sparse: table.get("converts_sparse")?,
             sparse_ratio: table.get("sparse_ratio")?,
@@ -192,6 +193,7 @@ impl Encoder<'_> {
             Value::Integer(_) | Value::Number(_) => b"\"",
             _ => return Err(unserialisable(&key, "table key must be a number or string")),
         };
+
         self.text.extend(quote);
         self.scalar(key)?;
         self.text.extend(quote);
@@ -206,12 +208,14 @@ fn unserialisable(value: &Value, reason: &str) -> Error {
 
 /// Returns the highest key if `table` is encoded as an array, and otherwise 0.
 fn array_length(table: &Table, settings: &Settings) -> Result<i64> {
-    let (mut length, mut count) = (0, 0);
+    let mut length = 0;
+    let mut count = 0;
     for pair in table.pairs::<Value, bool>() {
         let (Value::Integer(index @ 1..), _) = pair? else {
             return Ok(0);
         };
-        (length, count) = (length.max(index), count + 1);
+        length = length.max(index);
+        count += 1;
     }
 
     let is_sparse = settings.sparse_ratio > 0
@@ -234,6 +238,7 @@ pub(super) fn decode(lua: &Lua, (text, settings): (LuaString, Settings)) -> Resu
         length: text.len(),
         rest: &text,
     };
+
     let value = decoder.value(0)?;
     match decoder.rest.trim_ascii_start() {
         [] => Ok(value),
@@ -294,6 +299,7 @@ impl Decoder<'_> {
         if depth > self.settings.decode_depth {
             return Err(Error::runtime("Found too many nested data structures"));
         }
+
         let table = self.lua.create_table()?;
         let mut count = 0;
         while !self.accept(end) {
@@ -321,8 +327,10 @@ impl Decoder<'_> {
     fn string(&mut self) -> Result<LuaString> {
         let mut text = Vec::new();
         while let Some(at) = memchr::memchr2(b'"', b'\\', self.rest) {
-            let (plain, is_end) = (&self.rest[..at], self.rest[at] == b'"');
+            let plain = &self.rest[..at];
+            let is_end = self.rest[at] == b'"';
             self.rest = &self.rest[at + 1..];
+
             if is_end && text.is_empty() {
                 return self.lua.create_string(plain);
             }
@@ -330,6 +338,7 @@ impl Decoder<'_> {
             if is_end {
                 return self.lua.create_string(text);
             }
+
             let escaped = self.escape().ok_or_else(|| self.expected("an escape"))?;
             write!(text, "{escaped}")?;
         }
@@ -342,6 +351,8 @@ impl Decoder<'_> {
         if letter != b'u' {
             return Some(ESCAPED[memchr::memchr(letter, ESCAPE_LETTERS)?].into());
         }
+
+        // A unit that is not a character must be the first half of a surrogate pair.
         let first = self.code_unit()?;
         char::from_u32(first.into()).or_else(|| {
             self.rest = self.rest.strip_prefix(b"\\u")?;

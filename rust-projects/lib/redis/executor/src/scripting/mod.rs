@@ -123,6 +123,7 @@ impl Scripts for Interpreter {
         } else {
             Writes::Allowed
         };
+
         let result = match &name[..] {
             b"FCALL" | b"FCALL_RO" => {
                 self.timed(|deadline| self.fcall(&args[1..], writes, context, batch, deadline))
@@ -132,6 +133,7 @@ impl Scripts for Interpreter {
             _ => self
                 .timed(|deadline| self.eval(&name, &args[1..], writes, context, batch, deadline)),
         };
+
         match result {
             Ok(reply) => Ok(reply),
             Err(Failure::Refused(message)) => Ok(Reply::error(message)),
@@ -200,7 +202,7 @@ impl Interpreter {
         if !is_cached {
             cache::add(context.reader, &script, Source::Eval, batch)?;
         }
-        keep(changes, batch);
+        append_changes(changes, batch);
         Ok(reply)
     }
 
@@ -249,6 +251,7 @@ impl Interpreter {
     fn timed(&self, work: impl FnOnce(Duration) -> Result<Reply>) -> Result<Reply> {
         let max_time = self.limits.get().time;
         let left = max_time.checked_sub(self.used.get()).ok_or(Limit::Time)?;
+
         let start = (self.clock)();
         let result = work(start + left);
         let time = (self.clock)().saturating_sub(start);
@@ -308,7 +311,7 @@ fn admit<'a>(flags: Option<Flags>, writes: Writes, context: &Context<'a>) -> Res
 }
 
 /// Adds the `changes` of a script to `batch`.
-fn keep(changes: Batch, batch: &mut Batch) {
+fn append_changes(changes: Batch, batch: &mut Batch) {
     batch.set_frees_space(batch.frees_space() || changes.frees_space());
     batch.extend(changes);
 }

@@ -49,7 +49,8 @@ fn write(bytes: &mut Vec<u8>, value: Value, depth: usize, guard: &Guard) -> Resu
 
 /// Writes an array if the keys of `table` are 1 to n, and otherwise a map.
 fn write_table(bytes: &mut Vec<u8>, table: &Table, depth: usize, guard: &Guard) -> Result<()> {
-    let (mut count, mut highest) = (0_u32, 0);
+    let mut count = 0_u32;
+    let mut highest = 0;
     table.for_each(|key: Value, _: bool| {
         count += 1;
         highest = match key {
@@ -58,10 +59,12 @@ fn write_table(bytes: &mut Vec<u8>, table: &Table, depth: usize, guard: &Guard) 
         };
         Ok(())
     })?;
+
     if highest == i64::from(count) {
         encode::write_array_len(bytes, count).map_err(Error::external)?;
         return (1..=count).try_for_each(|index| write(bytes, table.raw_get(index)?, depth, guard));
     }
+
     encode::write_map_len(bytes, count).map_err(Error::external)?;
     table.for_each(|key, value| {
         write(bytes, key, depth, guard)?;
@@ -83,12 +86,15 @@ pub(super) fn unpack(
             bytes.len()
         )));
     };
+
     let mut decoder = Decoder { lua, guard, rest };
-    let (values, mut count) = (lua.create_table()?, 0);
+    let values = lua.create_table()?;
+    let mut count = 0;
     while count < limit && !decoder.rest.is_empty() {
         count += 1;
         values.raw_seti(count, decoder.value(0)?)?;
     }
+
     let next = match decoder.rest.len() {
         0 => -1,
         left => (bytes.len() - left) as i64,

@@ -54,7 +54,7 @@ pub(super) enum Entry<'a> {
 
 /// The results of `run` and `register_functions` in `sandbox.lua`: true and a value, or false, an
 /// error and its line.
-type Ending = (bool, Value, Option<usize>);
+type LuaCallResult = (bool, Value, Option<usize>);
 
 pub(super) struct Sandbox {
     pub(super) guard: Arc<Guard>,
@@ -164,7 +164,7 @@ impl Sandbox {
         library: Function,
         register: impl FnMut(&Lua, MultiValue) -> mlua::Result<()>,
     ) -> Result<()> {
-        let (is_ok, value, _): Ending = self.lua.scope(|scope| {
+        let (is_ok, value, _): LuaCallResult = self.lua.scope(|scope| {
             let register = scope.create_function_mut(register)?;
             self.register_functions.call((library, register))
         })?;
@@ -185,7 +185,8 @@ impl Sandbox {
         seed: u64,
         calls: Calls<'_>,
     ) -> Result<(Reply, Batch)> {
-        let (lua, guard) = (&self.lua, &*self.guard);
+        let lua = &self.lua;
+        let guard = &*self.guard;
         let (code, position, name, kind) = match entry {
             Entry::Script { script, sha } => (script, None, sha, Kind::Script),
             Entry::Function {
@@ -194,6 +195,7 @@ impl Sandbox {
                 position,
             } => (library, Some(position), name, Kind::Library),
         };
+
         let [keys, values] =
             args.map(|args| convert::list(lua, args.iter().cloned().map(Reply::Bulk)));
         let mut hasher = DefaultHasher::new();
@@ -216,16 +218,17 @@ impl Sandbox {
             self.run
                 .call((code, position, keys?, values?, call, pcall, may_call, seed))
         });
+
         let changes = calls.into_inner().finish().map_err(Failure::Data)?;
-        let (is_ok, value, line): Ending = result?;
+        let (is_ok, value, line): LuaCallResult = result?;
         if is_ok {
             return Ok((convert::to_reply(value, protocol(lua), guard)?, changes));
         }
 
         let message = self.error_message(value)?;
-        let place = line.map(|line| format!(", on {}:{line}.", kind.chunk_name()));
-        let place = place.unwrap_or_default();
-        let reply = Reply::error(format!("{message} script: {name}{place}"));
+        let location = line.map(|line| format!(", on {}:{line}.", kind.chunk_name()));
+        let location = location.unwrap_or_default();
+        let reply = Reply::error(format!("{message} script: {name}{location}"));
         Ok((reply, changes))
     }
 
@@ -319,6 +322,7 @@ fn catch(lua: &Lua, error: Value, guard: &Guard) -> mlua::Result<(Value, bool)> 
     if guard.memory_bytes(lua) > guard.max_bytes() {
         return Err(guard.stop(Limit::Memory));
     }
+
     let (message, has_code) = match &error {
         Value::String(text) if *text == "not enough memory" => {
             return Err(guard.stop(Limit::Memory));

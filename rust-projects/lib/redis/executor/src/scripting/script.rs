@@ -72,13 +72,15 @@ impl Script {
 
     /// Parses a script whose hash is known. Hashing a long script takes longer than running it.
     pub(super) fn with_hash(sha: String, text: Bytes) -> Result<Self> {
-        let (mut code, mut flags) = (text.clone(), None);
+        let mut code = text.clone();
+        let mut flags = None;
         if text.starts_with(b"#!") {
             let Some(end) = memchr::memchr(b'\n', &text) else {
                 return refuse("ERR Invalid script shebang");
             };
             flags = Some(parse_flags(&String::from_utf8_lossy(&code.split_to(end)))?);
         }
+
         Ok(Self {
             sha,
             text,
@@ -106,6 +108,7 @@ fn parse_flags(line: &str) -> Result<Flags> {
     if let Some(engine) = words.next().filter(|&word| word != "#!lua") {
         return refuse(format!("ERR Unexpected engine in script shebang: {engine}"));
     }
+
     let mut found = Flags::default();
     for word in words {
         let Some(flags) = word.strip_prefix("flags=") else {

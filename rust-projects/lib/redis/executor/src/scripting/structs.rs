@@ -87,6 +87,7 @@ impl<'a> Format<'a> {
         let Some(&letter) = self.rest.split_off_first() else {
             return Ok(None);
         };
+
         let integer = Kind::Number(match letter {
             b'a'.. => Number::Signed,
             _ => Number::Unsigned,
@@ -110,6 +111,7 @@ impl<'a> Format<'a> {
             b'x' => (Kind::Padding, 1),
             _ => return fail(format!("invalid format option '{}'", letter.escape_ascii())),
         };
+
         let start = match kind {
             Kind::Number(_) => end.next_multiple_of(alignment(size.min(self.max_alignment))?),
             _ => end,
@@ -131,9 +133,14 @@ impl<'a> Format<'a> {
 
     /// Reads the number after a letter.
     fn count(&mut self, default: usize) -> Result<usize> {
-        let length = self.rest.iter().take_while(|byte| byte.is_ascii_digit());
-        let digits;
-        (digits, self.rest) = self.rest.split_at(length.count());
+        let length = self
+            .rest
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count();
+        let (digits, rest) = self.rest.split_at(length);
+        self.rest = rest;
+
         match String::from_utf8_lossy(digits).parse::<i32>() {
             Ok(count) => Ok(count as usize),
             Err(_) if digits.is_empty() => Ok(default),
@@ -160,8 +167,10 @@ pub(super) fn pack(
     guard: &Guard,
 ) -> Result<LuaString> {
     let format = format.as_bytes();
-    let (mut format, mut record) = (Format::new(&format), Vec::new());
+    let mut format = Format::new(&format);
+    let mut record = Vec::new();
     let mut next_value = || values.pop_front().unwrap_or(Value::Nil);
+
     while let Some(Field { kind, start, size }) = format.field(record.len())? {
         guard.check_output(&record)?;
         record.resize(start, 0);
@@ -187,6 +196,7 @@ pub(super) fn pack(
             record.push(0);
         }
     }
+
     lua.create_string(record)
 }
 
@@ -197,15 +207,19 @@ pub(super) fn unpack(
     (format, bytes, first): (LuaString, LuaString, Option<usize>),
     guard: &Guard,
 ) -> Result<Table> {
-    let (format, bytes) = (format.as_bytes(), bytes.as_bytes());
+    let format = format.as_bytes();
+    let bytes = bytes.as_bytes();
     let Some(mut end) = first.unwrap_or(1).checked_sub(1) else {
         return fail("offset must be 1 or greater");
     };
-    let (mut format, values) = (Format::new(&format), lua.create_table()?);
+
+    let mut format = Format::new(&format);
+    let values = lua.create_table()?;
     let too_short = || Error::runtime("data string too short");
     while let Some(Field { kind, start, size }) = format.field(end)? {
         guard.check()?;
         let rest = bytes.get(start..).ok_or_else(too_short)?;
+
         let size = match (kind, size) {
             (Kind::Terminated, _) => match memchr::memchr(0, rest) {
                 Some(length) => length + 1,
@@ -218,6 +232,7 @@ pub(super) fn unpack(
             _ => size,
         };
         let field = rest.get(..size).ok_or_else(too_short)?;
+
         match kind {
             Kind::Number(number) => {
                 let append = |bits: u64, &byte: &u8| bits << 8 | u64::from(byte);
@@ -234,13 +249,15 @@ pub(super) fn unpack(
         }
         end = start + size;
     }
+
     values.raw_push(end + 1)?;
     Ok(values)
 }
 
 /// `struct.size`.
 pub(super) fn size(format: &[u8], guard: &Guard) -> Result<usize> {
-    let (mut format, mut end) = (Format::new(format), 0);
+    let mut format = Format::new(format);
+    let mut end = 0;
     while let Some(Field { start, size, .. }) = format.field(end)? {
         guard.check()?;
         if size == 0 {

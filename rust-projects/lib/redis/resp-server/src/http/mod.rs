@@ -87,6 +87,7 @@ pub async fn serve(listener: TcpListener, server: Arc<impl Monitored>) {
             time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
+
         tasks.retain(|task| !task.is_finished());
         if tasks.len() == MAX_CONNECTIONS
             && let Some(oldest) = tasks.pop_front()
@@ -95,6 +96,7 @@ pub async fn serve(listener: TcpListener, server: Arc<impl Monitored>) {
             // Wait until its socket is closed. Errors concern only that client.
             let _ = oldest.await;
         }
+
         let answer = answer(socket, is_loopback, Arc::clone(&server));
         tasks.push_back(tokio::spawn(time::timeout(TIMEOUT, answer)));
     }
@@ -117,6 +119,7 @@ async fn answer(
                 "the request is too long or is not HTTP/1",
             ),
         };
+
         let mut output = response.head();
         if request.method != Some("HEAD") {
             output += &response.body;
@@ -134,6 +137,7 @@ async fn route(
     if !matches!(request.method, Some("GET" | "HEAD")) {
         return Response::text("405 Method Not Allowed", "use GET or HEAD");
     }
+
     let header = |name: &str| {
         let mut headers = request.headers.iter();
         let found = headers.find(|one| one.name.eq_ignore_ascii_case(name));

@@ -21,7 +21,8 @@ fn named_login(args: &[Bytes]) -> Option<&Bytes> {
     let user = match args {
         [name, user, _] if name.eq_ignore_ascii_case(b"AUTH") => user,
         [name, _, options @ ..] if name.eq_ignore_ascii_case(b"HELLO") => {
-            HelloOptions::parse(options).ok()?.login?.0
+            let (user, _password) = HelloOptions::parse(options).ok()?.login?;
+            user
         }
         _ => return None,
     };
@@ -48,7 +49,9 @@ impl Session {
         if let Some(name) = named_login(args) {
             return Some(name);
         }
-        let (user, command) = (self.user.as_ref()?, Command::parse(args).ok()?);
+        let user = self.user.as_ref()?;
+        let command = Command::parse(args).ok()?;
+
         // These commands are checked again when they are executed, or give access to nothing. So an
         // old copy of the user is good enough to let them pass.
         let copy_suffices = match command.kind() {
@@ -126,7 +129,9 @@ impl Session {
             host.clients().report_wrong_password(self);
             return Reply::error(WRONG_PASSWORD);
         }
-        (self.user, self.is_authenticated) = (user, true);
+
+        self.user = user;
+        self.is_authenticated = true;
 
         // The user's rights select the invalidations. The server has accepted the options before.
         if self.tracking.is_some() {

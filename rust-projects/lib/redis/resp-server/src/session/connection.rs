@@ -101,6 +101,7 @@ impl Session {
         if verb == "GET" {
             return get_config(args, host);
         }
+
         // Every setting accepts the value that it has, even if it cannot change.
         let current = host.config();
         let differs = |pair: &&[Bytes]| {
@@ -144,6 +145,7 @@ impl Session {
             Ok(options) => options,
             Err(reply) => return reply,
         };
+
         // Check everything first, so that a refused HELLO changes nothing.
         if let Some(Err(reply)) = options.name.map(|name| check_name(name)) {
             return reply;
@@ -157,6 +159,7 @@ impl Session {
         if host.clients().requires_password() && !self.is_authenticated {
             return Reply::error(HELLO_NEEDS_AUTH);
         }
+
         if let Some(name) = options.name {
             self.name = Bytes::copy_from_slice(name);
         }
@@ -195,7 +198,8 @@ impl Session {
 
     /// `CLIENT subcommand`: reads or changes the properties of connections.
     fn client(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
-        let (name, rest) = (capitals(&args[1]), &args[2..]);
+        let name = capitals(&args[1]);
+        let rest = &args[2..];
         match (&name[..], rest) {
             ("ID", _) => Reply::Integer(self.id_number()),
             ("GETNAME", _) if self.name.is_empty() => Reply::Null,
@@ -267,6 +271,7 @@ impl Session {
                 "ERR {name} cannot contain spaces, newlines or special characters."
             ));
         }
+
         *field = Bytes::copy_from_slice(quoted(value, MAX_NAME_BYTES));
         Reply::OK
     }
@@ -278,14 +283,13 @@ impl Session {
 
 /// Checks the arguments of `WAIT replicas milliseconds`.
 pub(super) fn check_wait(args: &[Bytes]) -> Result<(), Reply> {
-    Err(Reply::error(
-        match (parse_i64(&args[1]), parse_i64(&args[2])) {
-            (None, _) => commands::NOT_AN_INTEGER,
-            (_, None) => "ERR timeout is not an integer or out of range",
-            (_, Some(..0)) => "ERR timeout is negative",
-            _ => return Ok(()),
-        },
-    ))
+    let message = match (parse_i64(&args[1]), parse_i64(&args[2])) {
+        (None, _) => commands::NOT_AN_INTEGER,
+        (_, None) => "ERR timeout is not an integer or out of range",
+        (_, Some(..0)) => "ERR timeout is negative",
+        _ => return Ok(()),
+    };
+    Err(Reply::error(message))
 }
 
 fn check_name(name: &[u8]) -> std::result::Result<(), Reply> {
@@ -351,6 +355,7 @@ fn get_config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
             "ERR the patterns take more than {MAX_CONFIG_PATTERN_BYTES} bytes: ask for fewer settings at a time"
         ));
     }
+
     let parameters = host.config();
     let mut is_wanted = vec![false; parameters.len()];
     for pattern in &args[2..] {
@@ -359,6 +364,7 @@ fn get_config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
             *is_wanted = *is_wanted || pattern.matches(name.as_bytes());
         }
     }
+
     let wanted = parameters.into_iter().zip(is_wanted);
     Reply::Map(
         wanted

@@ -62,6 +62,7 @@ impl Session {
         if self.reply_mode == ReplyMode::SkipNext {
             self.reply_mode = ReplyMode::On;
         }
+
         let checked = match self.refusal.take() {
             Some(refusal) if self.affects_later_requests(args) => {
                 self.last_command = None;
@@ -75,6 +76,7 @@ impl Session {
             Ok(command) => command,
             Err(reply) => return self.reject(args, reply),
         };
+
         if let Some(reply) = self.reply_to_subscriber(&command) {
             return Admitted::Reply(reply);
         }
@@ -88,6 +90,7 @@ impl Session {
         if command.kind() != CommandKind::Connection && !command.kills_script() {
             return Admitted::Execute(command);
         }
+
         match command.name() {
             "DISCARD" => self.discard(),
             "EXEC" => self.take_transaction(),
@@ -120,6 +123,7 @@ impl Session {
     fn check<'a>(&self, args: &'a [Bytes], host: &dyn ServerInfo) -> Result<Command<'a>, Reply> {
         let command = Command::parse_for_client(args)?;
         self.check_access(&command, host.clients().requires_password())?;
+
         let is_queued = self.transaction.is_some() && command.can_be_queued();
         if is_queued && changes_replies(&command) {
             return Err(Reply::error("ERR Command not allowed inside a transaction"));

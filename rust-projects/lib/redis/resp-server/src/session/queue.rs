@@ -11,7 +11,7 @@ const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 pub(super) struct Transaction {
     pub(super) requests: Vec<Vec<Bytes>>,
     pub(super) queued_bytes: usize,
-    pub(super) is_spoiled: bool,
+    pub(super) has_failed: bool,
 }
 
 impl Transaction {
@@ -28,11 +28,12 @@ impl Transaction {
             .map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES)
             .sum();
         if self.queued_bytes + bytes > max_bytes {
-            self.spoil();
+            self.fail();
             return too_large(max_bytes);
         }
+
         // EXEC never runs a failed transaction, so its requests need not be kept.
-        if !self.is_spoiled {
+        if !self.has_failed {
             self.queued_bytes += bytes;
             // Copy the arguments, because they may keep a large read buffer alive.
             let copies = args.iter().map(|arg| Bytes::copy_from_slice(arg));
@@ -42,8 +43,8 @@ impl Transaction {
     }
 
     /// Marks the transaction as failed, so that EXEC refuses it.
-    pub(super) fn spoil(&mut self) {
-        self.is_spoiled = true;
+    pub(super) fn fail(&mut self) {
+        self.has_failed = true;
         self.requests = Vec::new();
     }
 }

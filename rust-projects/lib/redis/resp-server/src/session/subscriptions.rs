@@ -32,7 +32,7 @@ impl SubscriptionKind {
     pub(crate) const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::Shard];
 
     /// Returns the kind that a command such as PUNSUBSCRIBE changes.
-    pub(crate) fn of(command: &str) -> Self {
+    pub(crate) fn from_command(command: &str) -> Self {
         match command {
             "PSUBSCRIBE" | "PUNSUBSCRIBE" => Self::Pattern,
             "SSUBSCRIBE" | "SUNSUBSCRIBE" => Self::Shard,
@@ -105,7 +105,9 @@ impl Session {
 
     /// Executes SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
     pub(super) fn subscribe(&mut self, command: &Command<'_>, clients: &Clients) -> Reply {
-        let (kind, names) = (SubscriptionKind::of(command.name()), &command.args()[1..]);
+        let kind = SubscriptionKind::from_command(command.name());
+        let names = &command.args()[1..];
+
         let bytes: usize = names.iter().map(|name| kind.memory_bytes(name)).sum();
         if self.subscriptions.bytes + bytes > MAX_BYTES {
             return Reply::error(format!(
@@ -118,6 +120,7 @@ impl Session {
                 "ERR a pattern may have at most {MAX_PATTERN_BYTES} bytes"
             ));
         }
+
         let confirmations = names.iter().map(|name| {
             // Copy the name, because it may keep a large read buffer alive.
             let name = Bytes::copy_from_slice(name);
@@ -132,16 +135,16 @@ impl Session {
 
     /// Executes UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE.
     pub(super) fn unsubscribe(&mut self, command: &Command<'_>, clients: &Clients) -> Reply {
-        let (kind, mut names) = (
-            SubscriptionKind::of(command.name()),
-            command.args()[1..].to_vec(),
-        );
+        let kind = SubscriptionKind::from_command(command.name());
+        let mut names = command.args()[1..].to_vec();
+        // Without arguments, the command ends all subscriptions of its kind.
         if names.is_empty() {
             names.extend(self.subscriptions.names[kind as usize].iter().cloned());
         }
         if names.is_empty() {
             return self.confirmation(command, Reply::Null);
         }
+
         let confirmations = names.into_iter().map(|name| {
             if self.subscriptions.names[kind as usize].remove(&name) {
                 self.subscriptions.bytes -= kind.memory_bytes(&name);
@@ -154,7 +157,7 @@ impl Session {
 
     fn confirmation(&self, command: &Command<'_>, name: Reply) -> Reply {
         let [channels, patterns, shard_channels] = self.subscriptions.counts();
-        let count = match SubscriptionKind::of(command.name()) {
+        let count = match SubscriptionKind::from_command(command.name()) {
             SubscriptionKind::Shard => shard_channels,
             _ => channels + patterns,
         };

@@ -113,6 +113,7 @@ impl Topology {
                 "ERR No such master with that name: use the name '{name}'"
             ));
         }
+
         Reply::Array(match subcommand {
             "GET-MASTER-ADDR-BY-NAME" => vec![bulk(&self.master.host), bulk(&self.master.port)],
             "MASTER" => return self.master_state(),
@@ -153,7 +154,8 @@ impl Topology {
     /// Returns the text of CLUSTER INFO. The state is always `ok`, because a node without a leader
     /// replies with an error.
     fn cluster_info(&self) -> String {
-        let (nodes, epoch) = (self.all().count(), self.epoch);
+        let nodes = self.all().count();
+        let epoch = self.epoch;
         format!(
             "cluster_state:ok\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{SLOTS}\r\n\
              cluster_known_nodes:{nodes}\r\ncluster_size:1\r\ncluster_current_epoch:{epoch}\r\n"
@@ -163,12 +165,15 @@ impl Topology {
     /// Returns a line of CLUSTER NODES. There is no cluster bus, so its port and the times of its
     /// pings are 0.
     fn node_line(&self, node: &Endpoint) -> String {
-        let (id, host, port, epoch) = (redis_id(node.id), &node.host, node.port, self.epoch);
+        let id = redis_id(node.id);
+        let Endpoint { host, port, .. } = node;
+        let epoch = self.epoch;
         let myself = if node.id == self.own_id {
             "myself,"
         } else {
             ""
         };
+
         let master = redis_id(self.master.id);
         let state = if node.id == self.master.id {
             format!("master - 0 0 {epoch} connected 0-{}", SLOTS - 1)

@@ -29,7 +29,7 @@ impl Session {
     pub(super) fn take_transaction(&mut self) -> Admitted<'static> {
         match self.transaction.take() {
             None => Admitted::Reply(Reply::error("ERR EXEC without MULTI")),
-            Some(transaction) if transaction.is_spoiled => self.unwatch(Reply::error(
+            Some(transaction) if transaction.has_failed => self.unwatch(Reply::error(
                 "EXECABORT Transaction discarded because of previous errors.",
             )),
             Some(_) if self.has_failed_watch => self.unwatch(Reply::NullArray),
@@ -43,12 +43,13 @@ impl Session {
         let is_exec = |name: &Bytes| name.eq_ignore_ascii_case(b"EXEC");
         if !args.first().is_some_and(is_exec) {
             if let Some(transaction) = &mut self.transaction {
-                transaction.spoil();
+                transaction.fail();
             } else if matches!(args, [name, _, ..] if name.eq_ignore_ascii_case(b"WATCH")) {
                 self.fail_watch();
             }
             return Admitted::Reply(reply);
         }
+
         self.transaction = None;
         let reason = match &reply {
             Reply::Error(message) => message.strip_prefix("ERR ").unwrap_or(message),

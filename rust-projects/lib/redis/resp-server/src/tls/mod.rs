@@ -36,6 +36,7 @@ pub(crate) fn client_acceptor(
 ) -> Result<TlsAcceptor, String> {
     let chain = certificates("--client-tls-cert", cert)?;
     let private = private_key("--client-tls-key", key)?;
+
     let builder = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .expect("the provider has suites for TLS 1.2 and 1.3");
@@ -43,6 +44,7 @@ pub(crate) fn client_acceptor(
         None => builder.with_no_client_auth(),
         Some(ca) => builder.with_client_cert_verifier(client_verifier("--client-tls-ca", ca)?),
     };
+
     let config = builder.with_single_cert(chain, private);
     config
         .map(acceptor)

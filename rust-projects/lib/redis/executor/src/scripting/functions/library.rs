@@ -142,6 +142,7 @@ impl Registration {
             )),
             text => Ok(text),
         };
+
         match (&line(key).to_ascii_lowercase()[..], value) {
             ("function_name", value) => self.name = text(value)?,
             ("description", value) => self.description = text(value)?,

@@ -77,7 +77,7 @@ impl Interpreter {
             };
             sandbox.run(entry, [keys, values], self.next_seed(context), calls)
         })?;
-        crate::scripting::keep(changes, batch);
+        crate::scripting::append_changes(changes, batch);
         Ok(reply)
     }
 
@@ -221,9 +221,8 @@ fn list(args: &[Bytes], context: &Context<'_>) -> Result<Reply> {
     let mut entries = Vec::new();
     let mut bytes = 0;
     for (name, functions) in Catalog::read(context.reader)?.libraries() {
-        if pattern
-            .as_ref()
-            .is_some_and(|it| !it.matches(name.as_bytes()))
+        if let Some(pattern) = &pattern
+            && !pattern.matches(name.as_bytes())
         {
             continue;
         }
@@ -238,7 +237,7 @@ fn list(args: &[Bytes], context: &Context<'_>) -> Result<Reply> {
             fields.push(("library_code", Reply::Bulk(code)));
         }
 
-        let entry = map(fields);
+        let entry = Reply::map(fields);
         bytes += entry.memory_bytes();
         check_reply(bytes, context)?;
         entries.push(entry);
@@ -258,8 +257,11 @@ fn name_pattern(text: Option<&Bytes>) -> Result<Pattern> {
 
 fn describe(function: &StoredFunction) -> Reply {
     let description = function.description.clone();
-    let flags = function.flags.names().map(|it| Reply::Simple(it.into()));
-    map([
+    let flags = function
+        .flags
+        .names()
+        .map(|name| Reply::Simple(name.into()));
+    Reply::map([
         ("name", Reply::bulk(function.name.clone())),
         ("description", description.map_or(Reply::Null, Reply::Bulk)),
         ("flags", Reply::Set(flags.collect())),
@@ -282,15 +284,15 @@ fn stats(context: &Context<'_>) -> Result<Reply> {
     let catalog = Catalog::read(context.reader)?;
     let libraries = catalog.libraries();
     let function_count: usize = libraries.values().map(Vec::len).sum();
-    let counts = map([
+    let counts = Reply::map([
         ("libraries_count", Reply::Integer(libraries.len() as i64)),
         ("functions_count", Reply::Integer(function_count as i64)),
     ]);
 
     // The server executes this command only after the running function has ended.
-    Ok(map([
+    Ok(Reply::map([
         ("running_script", Reply::Null),
-        ("engines", map([(ENGINE, counts)])),
+        ("engines", Reply::map([(ENGINE, counts)])),
     ]))
 }
 
@@ -302,13 +304,4 @@ fn check_reply(bytes: usize, context: &Context<'_>) -> Result<()> {
         ));
     }
     Ok(())
-}
-
-fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
-    let pairs = fields.into_iter();
-    Reply::Map(
-        pairs
-            .map(|(name, value)| (Reply::bulk(name), value))
-            .collect(),
-    )
 }
