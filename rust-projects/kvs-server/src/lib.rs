@@ -15,7 +15,7 @@
 //!
 //! # Limits
 //!
-//! There is no encryption, no user except `default`, and no replication. With `--store`, a cluster
+//! There is no replication. With `--store`, a cluster
 //! holds the data: see `docs/redis-on-tikv.md`.
 //!
 //! # How it works

@@ -21,9 +21,17 @@ fn main() -> ExitCode {
     let args = command_line::parse::<Args>();
     resp_server::ignore_hangup();
     let (log, writer) = resp_server::LogThread::start();
-    let (code, error) = run(&args, BoxMakeWriter::new(writer)).err().unzip();
-    log.finish(error.map(|error| format!("kvs-server: {error}")));
-    ExitCode::from(code.unwrap_or(0))
+
+    match run(&args, BoxMakeWriter::new(writer)) {
+        Ok(()) => {
+            log.finish(None);
+            ExitCode::SUCCESS
+        }
+        Err((code, message)) => {
+            log.finish(Some(format!("kvs-server: {message}")));
+            ExitCode::from(code)
+        }
+    }
 }
 
 /// Runs the server. An error consists of the exit code and the message.
@@ -32,6 +40,7 @@ fn run(args: &Args, log: BoxMakeWriter) -> Result<(), (u8, String)> {
     let filter = format!("rustls=off,{}", args.log_level).parse::<Targets>();
     let filter =
         filter.map_err(|error| (MISUSE, format!("--log-level {}: {error}", args.log_level)))?;
+
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(log)
         .with_ansi(io::stderr().is_terminal())
@@ -40,6 +49,7 @@ fn run(args: &Args, log: BoxMakeWriter) -> Result<(), (u8, String)> {
         .with(filter)
         .with(lines)
         .init();
+
     let config = Config::new(args).map_err(|error| (MISUSE, error.to_string()))?;
     server::run(&config).map_err(|error| match &error {
         server::ServerError::Clients(cause) if cause.is_misuse() => (MISUSE, error.to_string()),

@@ -65,7 +65,8 @@ pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
 
     match args.action {
         Action::Set { key, value } => {
-            let (key, value) = (key.into_vec(), value.into_vec());
+            let key = key.into_vec();
+            let value = value.into_vec();
             checked(server.call(&[b"SET", &key, &value])?).map(drop)
         }
         Action::Get { key } => get(server, &key.into_vec(), out),

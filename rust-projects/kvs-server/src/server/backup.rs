@@ -41,6 +41,7 @@ impl Backups {
         {
             tracing::warn!(%error, "cannot remove the files of an interrupted backup");
         }
+
         let status = Status {
             saved_at_s: saved_at_s(data_dir).unwrap_or(0),
             ..Status::default()
@@ -62,10 +63,13 @@ impl Backups {
         let Some(engine) = self.engine.clone() else {
             return Reply::error("ERR BGSAVE needs the engine kvs or fjall: use `kvs-admin copy`");
         };
-        if std::mem::replace(&mut lock(&self.status).is_running, true) {
+        let was_running = std::mem::replace(&mut lock(&self.status).is_running, true);
+        if was_running {
             return Reply::error("ERR Background save already in progress");
         }
-        let (data_dir, status) = (Arc::clone(&self.data_dir), Arc::clone(&self.status));
+
+        let data_dir = Arc::clone(&self.data_dir);
+        let status = Arc::clone(&self.status);
         let started = thread::Builder::new().spawn(move || {
             let saved = save(&*engine, &data_dir);
             match &saved {
@@ -74,6 +78,7 @@ impl Backups {
                 }
                 Err(error) => tracing::error!(%error, "cannot save a backup"),
             }
+
             let saved_at_s = saved_at_s(&data_dir);
             let mut status = lock(&status);
             *status = Status {
@@ -82,6 +87,7 @@ impl Backups {
                 saved_at_s: saved_at_s.unwrap_or(status.saved_at_s),
             };
         });
+
         match started {
             Ok(thread) => {
                 *lock(&self.thread) = Some(thread);
@@ -89,7 +95,8 @@ impl Backups {
             }
             Err(error) => {
                 let mut status = lock(&self.status);
-                (status.is_running, status.has_failed) = (false, true);
+                status.is_running = false;
+                status.has_failed = true;
                 Reply::error(format!(
                     "ERR cannot start a thread for the backup: {error}; try again"
                 ))
@@ -115,24 +122,23 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// 1970.
 fn saved_at_s(data_dir: &Path) -> Option<u64> {
     let file = data_dir.join(DIR_NAME).join("KEYPROOF").metadata().ok()?;
-    Some(
-        file.modified()
-            .ok()?
-            .duration_since(UNIX_EPOCH)
-            .ok()?
-            .as_secs(),
-    )
+    let since_1970 = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(since_1970.as_secs())
 }
 
 /// Replaces the backup. The old backup stays until the new one is complete and durable.
 fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
     let target = data_dir.join(DIR_NAME);
-    let (new, old) = (data_dir.join(NEW_DIR_NAME), data_dir.join(OLD_DIR_NAME));
+    let new = data_dir.join(NEW_DIR_NAME);
+    let old = data_dir.join(OLD_DIR_NAME);
+
     // The lock fails while `kvs-admin` copies the old backup.
-    let old_lock = RealFs
-        .exists(&target)?
-        .then(|| RealFs.lock_dir(&target))
-        .transpose()?;
+    let old_lock = if RealFs.exists(&target)? {
+        Some(RealFs.lock_dir(&target)?)
+    } else {
+        None
+    };
+
     remove(&new)?;
     let saved = engine.checkpoint(&new).and_then(|()| {
         Identity::upgrade(&RealFs, &new)?;
@@ -142,11 +148,15 @@ fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
         }
         RealFs.rename(&new, &target).inspect_err(|_| {
             // Give the old backup its name again. If this fails too, the first error is reported.
-            let _ = old_lock.is_some().then(|| RealFs.rename(&old, &target));
+            if old_lock.is_some() {
+                let _ = RealFs.rename(&old, &target);
+            }
         })?;
         RealFs.sync_dir(data_dir)?;
         remove(&old)
     });
+
+    // After a failure, the partial copy is still there.
     saved.and(remove(&new))
 }
 

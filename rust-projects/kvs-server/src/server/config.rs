@@ -184,6 +184,7 @@ impl Config {
         {
             return Err(ConfigError::MetricsNotLoopback(addr));
         }
+
         Ok(Self {
             metrics_addr: args.metrics_addr,
             engine: args.engine,

@@ -37,6 +37,7 @@ impl ServerHost {
     fn persistence(&self, info: &mut Info<'_>) {
         let mut set = |name, value: String| info.set("Persistence", name, value);
         set("sync", sync_name(self.config.sync).to_owned());
+
         let backup = self.backups.status();
         let outcome = if backup.has_failed { "err" } else { "ok" };
         set(
@@ -45,6 +46,7 @@ impl ServerHost {
         );
         set("rdb_last_bgsave_status", outcome.to_owned());
         set("rdb_last_save_time", backup.saved_at_s.to_string());
+
         set("applied_seq", self.engine.applied().to_string());
         set("acknowledged_seq", self.engine.acknowledged().to_string());
         set("writable", u8::from(self.is_writable()).to_string());
@@ -93,6 +95,7 @@ impl ServerInfo for ServerHost {
         info.set("Stats", "evicted_keys", self.evicted_keys.get());
         info.set("Replication", "connected_slaves", 0);
         self.persistence(&mut info);
+
         // The other engines must read all data to count it, so they count only if the client names
         // the section in INFO.
         let is_counted = match self.engine.kind() {

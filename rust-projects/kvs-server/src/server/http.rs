@@ -10,13 +10,15 @@ use super::host::ServerHost;
 
 /// The pages of a server with `--store`, which knows only its clients.
 #[cfg(feature = "tikv")]
-pub(super) struct Stateless(pub(super) std::sync::Arc<resp_server::Clients>);
+pub(super) struct Stateless {
+    pub(super) clients: std::sync::Arc<resp_server::Clients>,
+}
 
 #[cfg(feature = "tikv")]
 impl Monitored for Stateless {
     async fn metrics(&self) -> String {
         let mut page = Page::default();
-        self.0.stats().add_metrics(&mut page);
+        self.clients.stats().add_metrics(&mut page);
         page.into_text()
     }
 
@@ -67,8 +69,14 @@ fn metrics(host: &ServerHost) -> String {
         "Time to write and sync a group of changes, with --sync always.",
     )
     .durations(&[], &host.committer.sync_durations);
+
     let engine = (host.engine_stats)();
-    let field = |name| Some(&engine.iter().find(|(other, _)| *other == name)?.1);
+    let field = |name| {
+        engine
+            .iter()
+            .find(|(other, _)| *other == name)
+            .map(|(_, value)| value)
+    };
     let bytes = |name| field(name)?.parse::<u64>().ok();
     if let (Some(disk), Some(live)) = (bytes("disk_bytes"), bytes("live_bytes")) {
         values! { page;

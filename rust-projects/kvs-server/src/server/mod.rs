@@ -105,6 +105,7 @@ pub fn run(config: &Config) -> Result<(), ServerError> {
     if config.engine == Some(EngineKind::Fjall) && !cfg!(feature = "fjall") {
         return Err(ServerError::MissingFeature(EngineKind::Fjall));
     }
+
     #[cfg(feature = "tikv")]
     if config.store.is_some() {
         return run_on::<remote::Store>(config);
@@ -119,6 +120,7 @@ fn run_on<D: Data>(config: &Config) -> Result<(), ServerError> {
     let runtime = runtime(config).map_err(ServerError::Start)?;
     let served = runtime.block_on(serve::<D>(config));
     runtime.shutdown_timeout(TASKS_TIMEOUT);
+
     if let Some(data) = served? {
         data.close()?;
     }
@@ -149,9 +151,11 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
             tracing::info!("waiting for another process to release the data directory");
         });
     }
+
     tracing::info!("kvs-server is starting");
     let server = Server::bind(&config.clients, config.request_limits(), Arc::default(), 0)?;
-    let (clients, addr) = (Arc::clone(server.clients()), server.addresses());
+    let clients = Arc::clone(server.clients());
+    let addr = server.addresses();
     if config.store.is_some() {
         clients.forbid_tracking();
     }
@@ -160,6 +164,8 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
     if let Some(addr) = config.metrics_addr {
         serve_pages(addr, Arc::clone(&pages)).map_err(|error| ServerError::Metrics(addr, error))?;
     }
+
+    // Accept connections already while the data is being opened.
     let opened = tokio::sync::SetOnce::<Arc<D>>::new();
     let ready = async {
         let data = Arc::clone(opened.wait().await);
@@ -171,16 +177,19 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
         data = open_on_thread::<D>(config.clone(), Arc::clone(&clients)) => data?,
     };
     let _ = opened.set(Arc::clone(&data));
+
     // Install the handlers before the log and the health check report that the server is ready.
     tokio::select! {
         biased;
         () = &mut serving => return Ok(Some(data)),
         () = async {} => drop(pages.set(data.start(&addr))),
     }
-    let own = Arc::clone(&data);
+
+    let records_data = Arc::clone(&data);
     tokio::spawn(resp_server::follow_records(clients, move |client| {
-        own.backend(client)
+        records_data.backend(client)
     }));
+
     serving.await;
     data.running_scripts().kill();
     Ok(Some(data))

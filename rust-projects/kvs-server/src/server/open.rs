@@ -62,13 +62,14 @@ fn open_engine(
                     ..kvs::Options::default().with_sync(policy)
                 },
             )?;
-            report(engine.recovery());
+            log_recovery(engine.recovery());
             engine.list_segments()?;
+
             let stats = engine.clone();
             Ok(OpenEngine {
                 checkpoint: Some(Arc::new(engine.clone())),
                 engine: Arc::new(engine),
-                stats: Box::new(move || figures(&data_stats(&stats))),
+                stats: Box::new(move || info_fields(&data_stats(&stats))),
             })
         }
         EngineKind::Sled => {
@@ -101,7 +102,7 @@ fn open_engine(
     }
 }
 
-fn report(recovery: &Recovery) {
+fn log_recovery(recovery: &Recovery) {
     tracing::debug!(
         segments_read_from_hints = recovery.hinted,
         segments_scanned = recovery.scanned,
@@ -129,7 +130,7 @@ fn data_stats(engine: &LogEngine) -> kvs::Stats {
 }
 
 /// Returns the statistics of the log engine with their names in INFO.
-fn figures(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
+fn info_fields(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
     let numbers = [
         ("syncs_total", stats.syncs),
         ("batches_total", stats.batches),
@@ -144,6 +145,7 @@ fn figures(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
         ("compacted_bytes", stats.compacted_bytes),
         ("reserve_held", u64::from(stats.reserve_held)),
     ];
+
     let numbers = numbers.map(|(name, n)| (name, n.to_string()));
     // Operators must see this, because the disk fills up while compaction fails.
     let failing = stats.maintenance_error.as_ref();
@@ -192,7 +194,7 @@ mod tests {
     #[test]
     fn info_reports_the_error_of_a_failing_compaction() {
         let names = |stats: &kvs::Stats| -> Vec<_> {
-            let figures = figures(stats);
+            let figures = info_fields(stats);
             figures
                 .into_iter()
                 .filter(|(name, _)| *name == "maintenance_error")

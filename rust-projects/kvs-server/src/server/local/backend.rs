@@ -63,9 +63,9 @@ impl LocalBackend {
             } else {
                 Reads::MayWait
             };
-            let passage = store.gate.read().await;
+            let gate_guard = store.gate.read().await;
             let (position, obstacle) = self.take_turn(requests, reads, replies);
-            drop(passage);
+            drop(gate_guard);
 
             match obstacle {
                 _ if !replies.is_empty() => return position,
@@ -137,9 +137,11 @@ impl LocalBackend {
         if self.client.is_budget_exceeded() {
             return (0, None);
         }
+
         let mut obstacle = None;
         let mut began = coarse_time();
-        let (deadline, mut reply_bytes) = (began + TURN_TIME, 0);
+        let deadline = began + TURN_TIME;
+        let mut reply_bytes = 0;
         for (index, request) in requests.iter().enumerate() {
             if index % PREFETCH_KEYS == 0 {
                 Request::prefetch(&requests[index..], self.store.host.engine.latest());
@@ -148,10 +150,13 @@ impl LocalBackend {
             if obstacle.is_some() {
                 break;
             }
+
             reply_bytes += replies[index].memory_bytes();
             let ended = coarse_time();
             self.durations.push(ended - began);
-            (began, reads) = (ended, Reads::CachedOnly);
+            began = ended;
+            reads = Reads::CachedOnly;
+
             if reply_bytes >= TURN_REPLY_BYTES
                 || turn.read_bytes >= TURN_READ_BYTES
                 || ended >= deadline
@@ -159,6 +164,7 @@ impl LocalBackend {
                 break;
             }
         }
+
         self.client.set_memory(Memory::Replies, reply_bytes);
         (turn.finish(replies), obstacle)
     }
@@ -195,8 +201,8 @@ impl Backend for LocalBackend {
 
     async fn kill_script(&mut self) -> Result<bool, Reply> {
         while !self.store.running_scripts.kill() {
-            let passage = tokio::time::timeout(KILL_INTERVAL, self.store.gate.read());
-            if passage.await.is_ok() {
+            let gate_guard = tokio::time::timeout(KILL_INTERVAL, self.store.gate.read());
+            if gate_guard.await.is_ok() {
                 return Ok(false);
             }
         }
@@ -204,7 +210,7 @@ impl Backend for LocalBackend {
     }
 
     fn unwatch(&mut self, watches: &[Watch]) {
-        if let Ok(_passage) = self.store.gate.try_read() {
+        if let Ok(_gate_guard) = self.store.gate.try_read() {
             lock(&self.store.state).executor.unwatch(watches);
         }
     }

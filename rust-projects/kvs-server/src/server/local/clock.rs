@@ -51,6 +51,7 @@ impl ClockUpdater {
         {
             tracing::warn!(%error, "cannot remove expired keys");
         }
+
         let now = saved.resume(wall_clock_ms());
         Ok(Self {
             clock: Arc::new(Clock {
@@ -90,9 +91,11 @@ impl ClockUpdater {
     }
 
     fn try_save(&mut self) -> commands::Result<()> {
-        let (now, wall_ms) = (self.clock.now(), wall_clock_ms());
+        let now = self.clock.now();
+        let wall_ms = wall_clock_ms();
         let next = keyspace::next_expiry(self.engine.latest(), now)?;
         let has_expired = next.is_some_and(|next| now.has_passed(next));
+
         // Save the wall clock as the Unix time, even if its jump is not permanent yet, because the
         // next start compares the two. But if an expired key is still stored, do not save
         // an earlier time than now: the key must stay expired.
@@ -101,8 +104,10 @@ impl ClockUpdater {
         } else {
             wall_ms
         });
+
         let is_due = next.is_some() && now.steady_ms >= self.saved.steady_ms + SAVE_INTERVAL_MS;
-        if has_expired || is_due || now.offset_ms.abs_diff(self.saved.offset_ms) > MAX_SKEW_MS {
+        let has_jumped = now.offset_ms.abs_diff(self.saved.offset_ms) > MAX_SKEW_MS;
+        if has_expired || is_due || has_jumped {
             let mut batch = Batch::new();
             now.save(&mut batch);
             self.engine.submit(&batch)?;
@@ -114,7 +119,8 @@ impl ClockUpdater {
 
 /// Removes all keys that have expired at `time`.
 fn remove_expired(engine: &dyn Durability, time: StoreTime) -> commands::Result<()> {
-    let (reader, local) = (DamagedAsEmpty(engine.latest()), LocalState::default());
+    let reader = DamagedAsEmpty(engine.latest());
+    let local = LocalState::default();
     let view = View::new(&reader, time, &local);
     loop {
         let mut effects = Effects::default();

@@ -89,6 +89,7 @@ impl Committer {
         if committer.engine.sync_policy() != SyncPolicy::Always {
             return Ok((Arc::new(committer), None));
         }
+
         // The thread and the committer need each other, so the thread receives the committer over a
         // channel.
         let (sender, receiver) = std::sync::mpsc::channel::<Arc<Self>>();
@@ -99,6 +100,7 @@ impl Committer {
                     committer.commit_on_request();
                 }
             })?;
+
         committer.thread = Some(handle.thread().clone());
         let committer = Arc::new(committer);
         // This can't fail, because the thread keeps the receiver until the committer arrives.
@@ -140,6 +142,8 @@ impl Committer {
         if self.has_acknowledged(position) {
             return Ok(());
         }
+
+        // Without a committing thread, the first connection that resumes commits for all.
         if self.thread.is_none() {
             tokio::task::yield_now().await;
             return if self.has_acknowledged(position) {
@@ -148,6 +152,7 @@ impl Committer {
                 self.commit()
             };
         }
+
         self.wanted.notify_one();
         poll_fn(|context| {
             // Lock before the checks, so that a commit that ends in between is not missed.
@@ -158,6 +163,7 @@ impl Committer {
             if self.has_failed() {
                 return Poll::Ready(Err(self.unknown()));
             }
+
             waiting.push(Waiter {
                 position,
                 requests,
@@ -171,21 +177,28 @@ impl Committer {
     /// Requests the commits that connections wait for, and wakes the connections after each commit.
     /// This task must run until the runtime ends: otherwise connections wait forever.
     pub(crate) async fn relay(self: Arc<Self>) {
-        let (mut expected, mut took) = (0, Duration::ZERO);
+        let mut last_group_size = 0;
+        let mut last_duration = Duration::ZERO;
         loop {
             self.wanted.notified().await;
-            self.gather(expected, took.min(MAX_COMMIT_DELAY)).await;
-            let (position, began) = (self.engine.applied(), Instant::now());
-            let is_open = || !self.has_acknowledged(position) && !self.has_failed();
-            if is_open() {
+            self.gather(last_group_size, last_duration.min(MAX_COMMIT_DELAY))
+                .await;
+
+            let position = self.engine.applied();
+            let began = Instant::now();
+            let needs_commit = || !self.has_acknowledged(position) && !self.has_failed();
+            if needs_commit() {
                 self.request();
-                while is_open() {
+                while needs_commit() {
                     self.committed.notified().await;
                 }
-                (expected, took) = (self.waiting_requests(), began.elapsed());
+                last_group_size = self.waiting_requests();
+                last_duration = began.elapsed();
             }
+
             let mut waiting = self.waiting();
-            let (acknowledged, has_failed) = (self.engine.acknowledged(), self.has_failed());
+            let acknowledged = self.engine.acknowledged();
+            let has_failed = self.has_failed();
             let ended =
                 waiting.extract_if(.., |waiter| has_failed || waiter.position <= acknowledged);
             ended.for_each(|waiter| waiter.waker.wake());
@@ -197,12 +210,16 @@ impl Committer {
     /// milliseconds.
     pub(super) async fn gather(&self, expected: usize, limit: Duration) {
         let began = Instant::now();
-        let (mut count, mut grew_at) = (self.waiting_requests(), began);
+        let mut count = self.waiting_requests();
+        let mut grew_at = began;
+
         while count < FULL_GROUP {
             tokio::task::yield_now().await;
-            let (new_count, now) = (self.waiting_requests(), Instant::now());
+            let new_count = self.waiting_requests();
+            let now = Instant::now();
             if new_count > count {
-                (count, grew_at) = (new_count, now);
+                count = new_count;
+                grew_at = now;
             }
             if count >= expected || now - began >= limit || now - grew_at >= limit / 8 {
                 break;
@@ -251,6 +268,7 @@ impl Committer {
                 }
                 thread::park();
             }
+
             let began = Instant::now();
             // Ignore the result: after an error, the engine refuses all further commits at once.
             let _ = self.commit();

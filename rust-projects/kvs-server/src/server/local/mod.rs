@@ -86,9 +86,10 @@ impl Data for Store {
 
     fn close(&self) -> Result<(), ServerError> {
         // Do not wait for a script that has not noticed its end.
-        if let Ok(_passage) = self.gate.try_read() {
+        if let Ok(_gate_guard) = self.gate.try_read() {
             lock(&self.state).time.save();
         }
+
         self.host.committer.stop(lock(&self.committing).take());
         let synced = self.host.committer.sync();
         synced.map_err(|unknown| ServerError::NotSynced(unknown.to_string()))
@@ -121,6 +122,7 @@ impl Store {
             }
             clients.settings().forbid_memory_limit();
         }
+
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
         let local = Arc::new(LocalState::load(engine.latest())?);
         let running_scripts = RunningScripts::default();
@@ -128,6 +130,7 @@ impl Store {
             .listed_in(running_scripts.clone());
         let (committer, thread) =
             Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
+
         let store = Self {
             budget: budget(config, engine.limits()),
             host: Arc::new(ServerHost {
@@ -156,6 +159,7 @@ impl Store {
     /// as clients are served.
     pub(super) async fn maintain(self: Arc<Self>) {
         tokio::spawn(Arc::clone(&self.host.committer).relay());
+
         let mut ticks = time::interval(EXPIRY_INTERVAL);
         ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
         loop {
@@ -168,6 +172,7 @@ impl Store {
                     turn_ends = time::Instant::now() + (2 * now.elapsed()).min(EXPIRY_TURN);
                 }
             }
+
             // No client waits for the commit of expiry, or of a request of a closed connection.
             if let Some(position) = self.outbox.last_position()
                 && self.host.committer.wait(position, 0).await.is_ok()
@@ -184,12 +189,13 @@ impl Store {
             self.warm_up(vec![Request::expire()]).await;
             has_more = self.expire_in_turn(Reads::MayWait).await;
         }
+
         self.host.committer.request_commit();
         has_more == Some(true)
     }
 
     async fn expire_in_turn(&self, reads: Reads) -> Option<bool> {
-        let _passage = self.gate.read().await;
+        let _gate_guard = self.gate.read().await;
         Turn::new(self).expire(reads)
     }
 

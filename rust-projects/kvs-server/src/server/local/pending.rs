@@ -22,19 +22,27 @@ const MAX_OPS: usize = 128;
 const MAX_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Default)]
-pub(super) struct Pending {
+pub(super) struct PendingChanges {
     batch: Batch,
     bytes: usize,
-    /// For each request in `batch`, the index of its reply, the end of its changes, and
-    /// [`Effects::needs_space`].
-    requests: Vec<(usize, usize, bool)>,
+    requests: Vec<PendingRequest>,
     /// The requests whose changes the engine has refused, by the index of their replies.
     refused: Vec<(usize, Error)>,
     /// The encoded messages of the whole turn, with the indexes of their requests' replies.
     messages: Vec<(Option<usize>, Vec<u8>)>,
 }
 
-impl Pending {
+/// A request whose changes are in the pending batch.
+#[derive(Debug)]
+struct PendingRequest {
+    reply_index: usize,
+    /// The index in the batch after its last change.
+    end: usize,
+    /// See [`Effects::needs_space`].
+    needs_space: bool,
+}
+
+impl PendingChanges {
     /// Discards what a panic has left unfinished.
     pub(super) fn clear(&mut self) {
         self.clear_batch();
@@ -58,10 +66,15 @@ impl Pending {
         if effects.batch.is_empty() {
             return;
         }
+
         self.bytes += effects.written_bytes;
         self.batch.append(&mut effects.batch);
-        self.requests
-            .push((index, self.batch.len(), effects.needs_space));
+        self.requests.push(PendingRequest {
+            reply_index: index,
+            end: self.batch.len(),
+            needs_space: effects.needs_space,
+        });
+
         if self.batch.len() >= MAX_OPS || self.bytes >= MAX_BYTES {
             self.submit(engine);
         }
@@ -81,12 +94,18 @@ impl Pending {
     /// Returns the messages of the other requests.
     pub(super) fn finish(&mut self, engine: &dyn Durability, replies: &mut [Reply]) -> Vec<u8> {
         self.submit(engine);
+
         let mut accepted = Vec::new();
         for (index, messages) in self.messages.drain(..) {
-            if !self.refused.iter().any(|it| Some(it.0) == index) {
+            let is_refused = self
+                .refused
+                .iter()
+                .any(|&(refused, _)| Some(refused) == index);
+            if !is_refused {
                 accepted.extend(messages);
             }
         }
+
         for (index, error) in self.refused.drain(..) {
             let code = match error {
                 Error::DiskFull { .. } => "ERR disk full:",
@@ -104,21 +123,23 @@ impl Pending {
     #[cold]
     fn submit_singly(&mut self, engine: &dyn Durability, error: &Error) {
         let mut start = 0;
-        for &(index, end, needs_space) in &self.requests {
+        for request in &self.requests {
             let result = match error {
                 Error::KeyTooLarge { .. }
                 | Error::ValueTooLarge { .. }
                 | Error::BatchTooLarge { .. }
                 | Error::DiskFull { .. } => {
-                    let mut own = Batch::from_iter(self.batch.ops()[start..end].iter().cloned());
-                    own.set_frees_space(!needs_space);
-                    engine.submit(&own)
+                    let changes = &self.batch.ops()[start..request.end];
+                    let mut own_batch = Batch::from_iter(changes.iter().cloned());
+                    own_batch.set_frees_space(!request.needs_space);
+                    engine.submit(&own_batch)
                 }
                 _ => Err(error.clone()),
             };
-            self.refused
-                .extend(result.err().map(|error| (index, error)));
-            start = end;
+            if let Err(error) = result {
+                self.refused.push((request.reply_index, error));
+            }
+            start = request.end;
         }
     }
 
@@ -132,7 +153,7 @@ impl Pending {
 /// The latest state of the engine. A read submits the pending changes first.
 pub(super) struct PendingReader<'a> {
     pub(super) engine: &'a dyn Durability,
-    pub(super) pending: &'a RefCell<Pending>,
+    pub(super) pending: &'a RefCell<PendingChanges>,
 }
 
 impl<'a> PendingReader<'a> {

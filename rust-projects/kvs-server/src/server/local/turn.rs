@@ -11,7 +11,7 @@ use storage::{Reader, Seq};
 
 use super::clock::ClockUpdater;
 use super::damage::DamagedAsEmpty;
-use super::pending::{Pending, PendingReader};
+use super::pending::{PendingChanges, PendingReader};
 use super::{Store, lock};
 
 /// Maximum time for a script on a thread that serves connections.
@@ -23,7 +23,7 @@ pub(super) struct State {
     pub(super) time: ClockUpdater,
     /// The effects of the current request; reused to save allocations.
     effects: Effects,
-    pending: RefCell<Pending>,
+    pending: RefCell<PendingChanges>,
     /// True if expiry or eviction has failed, and has removed no key since.
     has_warned: bool,
 }
@@ -40,7 +40,7 @@ impl State {
     }
 }
 
-/// Whether a request may wait for the disk, and so delay all other clients.
+/// A request's permission to wait for the disk, which delays all other clients.
 #[derive(Clone, Copy)]
 pub(super) enum Reads {
     CachedOnly,
@@ -75,10 +75,12 @@ impl<'a> Turn<'a> {
     pub(super) fn new(store: &'a Store) -> Self {
         let mut state = lock(&store.state);
         state.pending.get_mut().clear();
+
         let settings = store.host.clients.settings();
         store.local.set_keyspace_events(settings.keyspace_events());
         let memory_limit = settings.memory_limit();
         store.local.limit_memory(memory_limit);
+
         let budget = store.current_budget();
         Self {
             store,
@@ -118,10 +120,15 @@ impl<'a> Turn<'a> {
             replies.push(Error::from(storage::Error::Poisoned { cause }).to_reply());
             return None;
         }
-        while let Some(step) = self.state.executor.next_maintenance()
-            && self.maintain(&step, self.maintenance_reads).is_ok()
-            && !self.has_failed
-        {}
+
+        // Expire and evict first, so that the request finds free memory.
+        while let Some(step) = self.state.executor.next_maintenance() {
+            let result = self.maintain(&step, self.maintenance_reads);
+            if result.is_err() || self.has_failed {
+                break;
+            }
+        }
+
         match self.run(request, reads) {
             Ok(reply) => {
                 let state = &mut *self.state;
@@ -157,6 +164,7 @@ impl<'a> Turn<'a> {
             Err(error) if needs_disk(&error) => return None,
             result => result.unwrap_or(false),
         };
+
         if !has_more {
             self.state.time.follow_wall_clock();
         }
@@ -170,33 +178,46 @@ impl<'a> Turn<'a> {
         if self.has_failed {
             return Ok(false);
         }
+
         let host = &self.store.host;
         self.state.pending.get_mut().submit(&*host.engine);
-        let result = self.run(step, reads).and_then(|_| {
-            let State {
-                effects,
-                pending,
-                has_warned,
-                ..
-            } = &mut *self.state;
-            if !effects.batch.is_empty() {
-                effects.batch.set_frees_space(true);
-                let submitted = host.engine.submit(&effects.batch);
-                submitted.inspect_err(|_| self.store.local.restart_eviction())?;
-                host.expired_keys.inc_by(effects.expired_keys);
-                host.evicted_keys.inc_by(effects.evicted_keys);
-                pending.get_mut().add_messages(None, effects);
-                *has_warned = false;
-            }
-            Ok(effects.has_more)
-        });
-        result.inspect_err(|error| {
-            if !needs_disk(error) && !std::mem::replace(&mut self.state.has_warned, true) {
-                tracing::warn!(%error, "cannot remove expired or evicted keys");
-            }
-        })
+        let result = self
+            .run(step, reads)
+            .and_then(|_| self.submit_maintenance());
+
+        if let Err(error) = &result
+            && !needs_disk(error)
+            && !self.state.has_warned
+        {
+            self.state.has_warned = true;
+            tracing::warn!(%error, "cannot remove expired or evicted keys");
+        }
+        result
     }
 
+    /// Submits the effects of the step that has just run. Returns [`Effects::has_more`].
+    fn submit_maintenance(&mut self) -> Result<bool> {
+        let host = &self.store.host;
+        let state = &mut *self.state;
+        let effects = &mut state.effects;
+        if effects.batch.is_empty() {
+            return Ok(effects.has_more);
+        }
+
+        effects.batch.set_frees_space(true);
+        if let Err(error) = host.engine.submit(&effects.batch) {
+            self.store.local.restart_eviction();
+            return Err(error.into());
+        }
+
+        host.expired_keys.inc_by(effects.expired_keys);
+        host.evicted_keys.inc_by(effects.evicted_keys);
+        state.pending.get_mut().add_messages(None, effects);
+        state.has_warned = false;
+        Ok(effects.has_more)
+    }
+
+    /// Executes `request`, and leaves its effects in the state for the caller to submit.
     #[inline(always)]
     fn run(&mut self, request: &Request, reads: Reads) -> Result<Reply> {
         let State {
@@ -205,6 +226,7 @@ impl<'a> Turn<'a> {
             pending,
             ..
         } = &mut *self.state;
+
         let engine = &*self.store.host.engine;
         let latest = PendingReader { engine, pending };
         let exact: &dyn Reader = if self.has_failed { engine } else { &latest };
@@ -233,13 +255,14 @@ impl<'a> Turn<'a> {
                 // Interrupting a script is expensive, so try its keys first.
                 if can_be_slow {
                     let mut errors = request.keys().filter_map(|key| exact.get(&key).err());
-                    errors
-                        .find(storage::Error::would_block)
-                        .map_or(Ok(()), Err)?;
+                    if let Some(error) = errors.find(storage::Error::would_block) {
+                        return Err(error.into());
+                    }
                 }
                 execute()
             }),
         };
+
         self.read_bytes += effects.read_bytes;
         // The woken clients need the lock, so they see the changes.
         let clients = &self.store.host.clients;

@@ -16,7 +16,9 @@ const POLL_KEYS: usize = 256;
 /// Reads the awaited keys, and wakes their clients if needed. `seen` has the result of the last
 /// call.
 pub(super) fn poll(store: &Store, seen: &mut HashMap<Bytes, ValueHash>) -> Result<()> {
-    let (waiters, previous) = (store.clients.waiters(), std::mem::take(seen));
+    let waiters = store.clients.waiters();
+    let previous = std::mem::take(seen);
+
     for part in waiters.keys().chunks(POLL_KEYS) {
         let keys = Vec::from_iter(part.iter().map(|(key, _)| &key[..]));
         let mut ready = Vec::new();
@@ -28,7 +30,9 @@ pub(super) fn poll(store: &Store, seen: &mut HashMap<Bytes, ValueHash>) -> Resul
                 Queue::List | Queue::SortedSet if record.is_some() => true,
                 _ => previous.get(key) != Some(&hash),
             };
-            ready.extend(is_ready.then(|| key.clone()));
+            if is_ready {
+                ready.push(key.clone());
+            }
             seen.insert(key.clone(), hash);
         }
         waiters.wake_keys(&ready);

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Store;
 use super::scheduler::{Group, Job, Scheduler};
-use super::transaction::{self, Outcome, contended_reply, error_reply};
+use super::transaction::{self, JobOutcome, contended_reply, error_reply};
 
 /// Maximum number of requests in one job.
 const MAX_REQUESTS: usize = 256;
@@ -21,33 +21,37 @@ const MAX_REQUESTS: usize = 256;
 const CONTENDED_PAUSE: Duration = Duration::from_millis(20);
 
 /// One connection's access to the cluster.
-pub(in crate::server) struct RemoteBackend(pub(super) Arc<Store>);
+pub(in crate::server) struct RemoteBackend {
+    pub(super) store: Arc<Store>,
+}
 
 impl Backend for RemoteBackend {
     fn server(&self) -> &dyn ServerInfo {
-        &*self.0
+        &*self.store
     }
 
     fn budget(&self) -> &Budget {
-        &self.0.budget
+        &self.store.budget
     }
 
     async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
         match self.run(requests).await {
-            Outcome::Replies(own) => replies.extend(own),
-            Outcome::Contended => replies.push(contended_reply()),
-            Outcome::Flush(databases) => replies.push(match self.flush_in_parts(databases).await {
-                Ok(()) => Reply::OK,
-                Err(Reply::Error(why)) => {
-                    Reply::error(format!("ERR only some keys were deleted, try again: {why}"))
-                }
-                Err(other) => other,
-            }),
+            JobOutcome::Replies(job_replies) => replies.extend(job_replies),
+            JobOutcome::Contended => replies.push(contended_reply()),
+            JobOutcome::Flush(databases) => {
+                replies.push(match self.flush_in_parts(databases).await {
+                    Ok(()) => Reply::OK,
+                    Err(Reply::Error(reason)) => Reply::error(format!(
+                        "ERR only some keys were deleted, try again: {reason}"
+                    )),
+                    Err(other) => other,
+                });
+            }
         }
     }
 
     async fn kill_script(&mut self) -> Result<bool, Reply> {
-        Ok(self.0.running_scripts.kill())
+        Ok(self.store.running_scripts.kill())
     }
 
     async fn prepare(&mut self, command: &Command<'_>, _: &Session) -> Option<Reply> {
@@ -58,15 +62,16 @@ impl Backend for RemoteBackend {
     }
 
     async fn other_servers(&mut self) -> Result<usize, Reply> {
-        let listening = self.0.relay.listen().await;
+        let listening = self.store.relay.listen().await;
         listening.map_err(|error| error_reply(&error.into()))
     }
 }
 
 impl RemoteBackend {
     /// Executes the first of `requests`, and possibly following ones of the same kind.
-    async fn run(&self, requests: &[Request]) -> Outcome {
-        let (store, first) = (&self.0, &requests[0]);
+    async fn run(&self, requests: &[Request]) -> JobOutcome {
+        let store = &self.store;
+        let first = &requests[0];
         let deadline = Instant::now() + store.timeout;
         let mut group = Group {
             writes: first.writes(),
@@ -77,14 +82,16 @@ impl RemoteBackend {
                 .and_then(|key| store.engine.known_region(&key)),
             is_contended: false,
         };
+
         let is_alike = |next: &&Request| {
-            (next.writes(), next.can_be_slow()) == (group.writes, group.can_be_slow)
+            next.writes() == group.writes && next.can_be_slow() == group.can_be_slow
         };
         let mut count = requests
             .iter()
             .take(MAX_REQUESTS)
             .take_while(is_alike)
             .count();
+
         loop {
             let (job, outcome) = Job::new(&requests[..count], group, deadline);
             if scheduler(store).push(job) {
@@ -92,13 +99,15 @@ impl RemoteBackend {
             }
             match outcome.await {
                 // The other requests of the pipeline may not need the key.
-                Ok(Outcome::Contended) if Instant::now() + 2 * CONTENDED_PAUSE < deadline => {
-                    (group.is_contended, group.region, count) = (true, None, 1);
+                Ok(JobOutcome::Contended) if Instant::now() + 2 * CONTENDED_PAUSE < deadline => {
+                    group.is_contended = true;
+                    group.region = None;
+                    count = 1;
                 }
                 Ok(outcome) => return outcome,
                 Err(_) => {
                     let refusal = Refusal::Unknown("the transaction has panicked".into());
-                    return Outcome::Replies(vec![refusal.to_reply(); count]);
+                    return JobOutcome::Replies(vec![refusal.to_reply(); count]);
                 }
             }
             sleep(CONTENDED_PAUSE).await;
@@ -107,7 +116,7 @@ impl RemoteBackend {
 
     /// Executes one command. An error reply is an `Err`.
     async fn call(&self, database: Database, args: Vec<Bytes>) -> Result<Reply, Reply> {
-        let Outcome::Replies(mut replies) = self.run(&[Request::command(database, args)?]).await
+        let JobOutcome::Replies(mut replies) = self.run(&[Request::command(database, args)?]).await
         else {
             return Err(contended_reply());
         };
@@ -125,11 +134,14 @@ impl RemoteBackend {
                 let scan = vec!["SCAN".into(), at, "COUNT".into(), "100".into()];
                 let mut keys = strings_in(self.call(database, scan).await?);
                 cursor = Some(keys.remove(0)).filter(|next| next != "0");
+
                 let mut parts = vec![&keys[..]];
                 while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
                     match self.call(database, [&["DEL".into()], part].concat()).await {
                         // Long values have many records, so the transaction may be too large.
-                        Err(Reply::Error(why)) if why.starts_with("ERR") && part.len() > 1 => {
+                        Err(Reply::Error(reason))
+                            if reason.starts_with("ERR") && part.len() > 1 =>
+                        {
                             parts.extend(part.chunks(part.len().div_ceil(2)));
                         }
                         result => drop(result?),
@@ -175,8 +187,9 @@ fn serve(store: &Store, mut jobs: Vec<Job>, group: Group) -> Vec<Job> {
     for late in jobs.extract_if(.., |job| job.deadline < now) {
         let replies = vec![Refusal::Busy.to_reply(); late.requests.len()];
         // Sending fails if the client has gone.
-        drop(late.outcome.send(Outcome::Replies(replies)));
+        drop(late.outcome.send(JobOutcome::Replies(replies)));
     }
+
     // After a conflict, add no new jobs. One of them could conflict each time, and the old ones
     // would never finish.
     let mut has_conflict = true;
@@ -185,7 +198,8 @@ fn serve(store: &Store, mut jobs: Vec<Job>, group: Group) -> Vec<Job> {
         let mut outcomes = transaction::run(store, &requests, group.is_contended);
         has_conflict = outcomes
             .values()
-            .any(|outcome| matches!(outcome, Outcome::Contended));
+            .any(|outcome| matches!(outcome, JobOutcome::Contended));
+
         for (index, job) in std::mem::take(&mut jobs).into_iter().enumerate() {
             match outcomes.remove(&index) {
                 Some(outcome) => drop(job.outcome.send(outcome)),

@@ -15,7 +15,7 @@ use executor::Request;
 use resp::Reply;
 use storage::{Direction, Reader, Result};
 
-use super::transaction::{self, Outcome};
+use super::transaction::{self, JobOutcome};
 use super::{GC_AGE, POLL_PAUSE, Store, awaited};
 
 /// Pause between two frequent sweeps.
@@ -48,19 +48,32 @@ pub(super) fn start_expiry(store: &Arc<Store>) -> io::Result<()> {
         let since = previous.get_or_insert(now);
         let steady_ms = now.steady_ms.saturating_sub(since.steady_ms);
         let unix_ms = now.unix_ms().saturating_sub(since.unix_ms());
-        sweep(store, now, steady_ms.max(unix_ms) + OVERLAP_MS).map(|()| *since = now)
+        sweep(store, now, steady_ms.max(unix_ms) + OVERLAP_MS)?;
+        *since = now;
+        Ok(())
     })?;
+
     repeat(store, SWEEP_PAUSE, |store| {
         // After a failure, the next round or another server continues.
-        let step = || transaction::run(store, &[&[Request::reclaim()]], false).remove(&0);
-        while matches!(step(), Some(Outcome::Replies(replies)) if replies == [Reply::Boolean(true)])
-        {
+        while let Some(JobOutcome::Replies(replies)) = run_alone(store, Request::reclaim()) {
+            let has_more = replies == [Reply::Boolean(true)];
+            if !has_more {
+                break;
+            }
         }
         Ok(())
     })?;
+
+    // The rare sweep, over all expiry times.
     repeat(store, GC_AGE, |store| {
         sweep(store, store.time_of(&store.engine.view()?), u64::MAX)
     })
+}
+
+/// Executes `request` in a transaction of its own.
+fn run_alone(store: &Store, request: Request) -> Option<JobOutcome> {
+    let is_contended = false;
+    transaction::run(store, &[&[request]], is_contended).remove(&0)
 }
 
 /// Starts a thread that repeats `work` after each `pause`, until the process ends.
@@ -69,10 +82,13 @@ fn repeat(
     pause: Duration,
     mut work: impl FnMut(&Store) -> Result<()> + Send + 'static,
 ) -> io::Result<()> {
-    let (store, mut has_failed) = (Arc::clone(store), false);
+    let store = Arc::clone(store);
+    let mut has_failed = false;
     let body = move || loop {
         let result = work(&store);
-        if let (Err(error), false) = (&result, has_failed) {
+        if let Err(error) = &result
+            && !has_failed
+        {
             tracing::warn!(%error, "background work on the cluster has failed, and will be repeated");
         }
         has_failed = result.is_err();
@@ -120,9 +136,10 @@ fn remove(store: &Store, entries: &[Bytes]) -> Result<()> {
         .zip(values)
         .filter_map(|(entry, value)| value.map(|_| entry.clone()));
     let request = Request::expire_entries(stored.collect());
-    match transaction::run(store, &[&[request]], false).remove(&0) {
-        Some(Outcome::Replies(replies)) if replies == [Reply::OK] => Ok(()),
-        Some(Outcome::Replies(replies)) if entries.len() == 1 => Err(storage::Error::Backend {
+
+    match run_alone(store, request) {
+        Some(JobOutcome::Replies(replies)) if replies == [Reply::OK] => Ok(()),
+        Some(JobOutcome::Replies(replies)) if entries.len() == 1 => Err(storage::Error::Backend {
             engine: storage::EngineKind::Tikv,
             message: format!("{:?}", replies[0]),
         }),

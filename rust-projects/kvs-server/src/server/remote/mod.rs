@@ -74,6 +74,7 @@ impl Data for Store {
         let address = config.store.as_ref().expect("the server has --store");
         clients.settings().forbid_memory_limit();
         clients.settings().replicate();
+
         let engine = connect(address, config.store_timeout)?;
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
         let local = LocalState::default();
@@ -93,6 +94,7 @@ impl Data for Store {
             unknown_outcomes: Counter::default(),
             expired_keys: Counter::default(),
         });
+
         if config.collects_garbage {
             store.engine.check_collector()?;
             maintenance::start_gc(&store).map_err(ServerError::Start)?;
@@ -111,18 +113,23 @@ impl Data for Store {
     fn start(self: &Arc<Self>, addr: &str) -> Arc<Stateless> {
         let store = self.engine.address();
         tracing::info!(version = env!("CARGO_PKG_VERSION"), %addr, %store, "listening");
-        Arc::new(Stateless(Arc::clone(&self.clients)))
+        Arc::new(Stateless {
+            clients: Arc::clone(&self.clients),
+        })
     }
 
     fn backend(self: &Arc<Self>, _: Arc<Client>) -> RemoteBackend {
-        RemoteBackend(Arc::clone(self))
+        RemoteBackend {
+            store: Arc::clone(self),
+        }
     }
 
     fn running_scripts(&self) -> &RunningScripts {
         &self.running_scripts
     }
 
-    /// Transactions are blocking tasks, so the runtime has already waited for their commits.
+    /// Does nothing: transactions are blocking tasks, so the runtime has already waited for their
+    /// commits.
     fn close(&self) -> Result<(), ServerError> {
         Ok(())
     }
@@ -149,11 +156,14 @@ fn connect(address: &Address, timeout: Duration) -> storage::Result<TikvEngine> 
         timeout,
         ..Options::default()
     };
-    let (began, mut has_waited) = (Instant::now(), false);
+
+    let began = Instant::now();
+    let mut has_waited = false;
     loop {
         match TikvEngine::connect_with(address, &options) {
             Err(error @ storage::Error::Unreachable { .. }) if began.elapsed() < timeout => {
-                if !std::mem::replace(&mut has_waited, true) {
+                if !has_waited {
+                    has_waited = true;
                     tracing::warn!(%error, "waiting up to {timeout:?} for the cluster");
                 }
                 std::thread::sleep(CONNECT_PAUSE);
@@ -167,10 +177,9 @@ fn budget(config: &Config, limits: Limits) -> Budget {
     // The chunks of a value are separate records, so only the size of a transaction limits the
     // value.
     let value_bytes = config.max_value_bytes.min(limits.batch_bytes / 8 * 7);
-    let (reply_bytes, test) = (
-        config.max_message_bytes().min(MAX_REPLY_BYTES),
-        config.store_test,
-    );
+    let reply_bytes = config.max_message_bytes().min(MAX_REPLY_BYTES);
+    let test = config.store_test;
+
     Budget {
         limits: Limits {
             value_bytes: value_bytes + keyspace::VALUE_OVERHEAD_BYTES,

@@ -62,8 +62,10 @@ impl<'a> TransactionReader<'a> {
         let state = &mut *self.state();
         if !state.cache.contains_key(key) {
             if state.cached_bytes > MAX_CACHED_BYTES {
-                (state.cache, state.cached_bytes) = Default::default();
+                state.cache = HashMap::new();
+                state.cached_bytes = 0;
             }
+
             let expected = state.expected.by_ref().take(FETCH_KEYS - 1);
             let keys: Vec<_> = expected.chain([key.clone()]).collect();
             let values = self
@@ -90,6 +92,7 @@ impl Reader for TransactionReader<'_> {
         if key.len() > MAX_KEY_BYTES {
             return Ok(None);
         }
+
         let key = Bytes::copy_from_slice(key);
         let value = self.fetch(&key)?;
         let read = &mut self.state().metadata_keys;

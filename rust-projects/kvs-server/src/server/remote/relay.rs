@@ -45,52 +45,56 @@ const MAX_DELETIONS: u64 = 4096;
 const HEAD_KEY: &[u8] = &[MESSAGE_COLUMN];
 
 /// A request to the thread.
-struct Errand {
-    messages: Vec<u8>,
-    listens: bool,
+struct RelayRequest {
+    action: Action,
     /// Gets the number of other servers that listen, when the round has ended.
     done: oneshot::Sender<Result<usize>>,
 }
 
+enum Action {
+    /// Append these encoded messages to the log.
+    Send(Vec<u8>),
+    /// Listen for at least [`LINGER_TIME`].
+    Listen,
+}
+
 /// The handle of the thread.
-pub(super) struct Relay(mpsc::Sender<Errand>);
+pub(super) struct Relay {
+    requests: mpsc::Sender<RelayRequest>,
+}
 
 impl Relay {
     pub(super) fn start(engine: TikvEngine, clients: Arc<Clients>) -> io::Result<Self> {
-        let (sender, errands) = mpsc::channel();
+        let (sender, requests) = mpsc::channel();
         let worker = Worker {
             engine,
             clients,
             id: RandomState::new().hash_one(()),
             position: None,
             listens_until: Instant::now(),
-            old_records: (0, 0),
+            old_records: LogMark::default(),
         };
-        std::thread::Builder::new().spawn(move || worker.run(&errands))?;
-        Ok(Self(sender))
+        std::thread::Builder::new().spawn(move || worker.run(&requests))?;
+        Ok(Self { requests: sender })
     }
 
     /// Passes encoded messages to the subscribers of all servers. Blocks until they are in the log,
     /// so that a client's next messages cannot overtake them. After an error, they are lost.
     pub(super) fn send(&self, messages: Vec<u8>) {
         if !messages.is_empty() {
-            drop(self.ask(messages, false).blocking_recv());
+            drop(self.ask(Action::Send(messages)).blocking_recv());
         }
     }
 
     /// Lets this server get all messages from now on. Returns how many other servers listen.
     pub(super) async fn listen(&self) -> Result<usize> {
-        let done = self.ask(Vec::new(), true).await;
+        let done = self.ask(Action::Listen).await;
         done.expect("the thread runs as long as its handle exists")
     }
 
-    fn ask(&self, messages: Vec<u8>, listens: bool) -> oneshot::Receiver<Result<usize>> {
+    fn ask(&self, action: Action) -> oneshot::Receiver<Result<usize>> {
         let (done, receiver) = oneshot::channel();
-        drop(self.0.send(Errand {
-            messages,
-            listens,
-            done,
-        }));
+        drop(self.requests.send(RelayRequest { action, done }));
         receiver
     }
 }
@@ -131,11 +135,13 @@ fn record_key(number: u64) -> Bytes {
 
 /// Returns the messages in the records with these numbers; `None` if they cannot all be read.
 fn read_records(view: &View, numbers: Range<u64>) -> Result<Option<Vec<u8>>> {
-    let (mut messages, mut next) = (Vec::new(), numbers.start);
+    let mut messages = Vec::new();
+    let mut next = numbers.start;
     if !numbers.is_empty() {
         let range = KeyRange::half_open(record_key(numbers.start), record_key(numbers.end));
         for record in view.scan(&range, Direction::Forward) {
-            messages.extend_from_slice(&record?.1);
+            let (_, part) = record?;
+            messages.extend_from_slice(&part);
             next += 1;
             if messages.len() > MAX_UNREAD_BYTES {
                 return Ok(None);
@@ -152,8 +158,16 @@ struct Worker {
     /// The number of the next record to read; `None` while this server does not listen.
     position: Option<u64>,
     listens_until: Instant,
-    /// A time in milliseconds, and the number of the first record that did not exist then.
-    old_records: (u64, u64),
+    /// The records before this mark are deleted once it is older than [`KEEP_MS`].
+    old_records: LogMark,
+}
+
+/// The end of the log at some time.
+#[derive(Default)]
+struct LogMark {
+    time_ms: u64,
+    /// The number of the first record that did not exist then.
+    end: u64,
 }
 
 /// The result of one transaction on the log.
@@ -165,33 +179,39 @@ struct Round {
 }
 
 impl Worker {
-    fn run(mut self, errands: &mpsc::Receiver<Errand>) {
+    fn run(mut self, requests: &mpsc::Receiver<RelayRequest>) {
         let mut has_failed = false;
         loop {
-            let mut next = match errands.recv_timeout(POLL_PAUSE) {
+            let mut next = match requests.recv_timeout(POLL_PAUSE) {
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
                 first => first.ok(),
             };
-            let (mut messages, mut askers) = (Vec::new(), Vec::new());
-            while let Some(errand) = next.take() {
-                if errand.listens {
-                    self.listens_until = Instant::now() + LINGER_TIME;
+
+            // All waiting requests share one transaction, up to the size of a record.
+            let mut messages = Vec::new();
+            let mut waiters = Vec::new();
+            while let Some(request) = next.take() {
+                match request.action {
+                    Action::Send(more) => messages.extend(more),
+                    Action::Listen => self.listens_until = Instant::now() + LINGER_TIME,
                 }
-                messages.extend(errand.messages);
-                askers.push(errand.done);
+                waiters.push(request.done);
                 if messages.len() < RECORD_BYTES {
-                    next = errands.try_recv().ok();
+                    next = requests.try_recv().ok();
                 }
             }
+
             let listens = Instant::now() < self.listens_until || self.clients.has_subscribers();
-            if listens || self.position.is_some() || !askers.is_empty() {
+            if listens || self.position.is_some() || !waiters.is_empty() {
                 let result = self.exchange(messages.into(), listens);
-                if let (Err(error), false) = (&result, has_failed) {
+                if let Err(error) = &result
+                    && !has_failed
+                {
                     tracing::warn!(%error, "cannot exchange messages with the other servers");
                 }
                 has_failed = result.is_err();
-                for asker in askers {
-                    drop(asker.send(result.clone()));
+                for waiter in waiters {
+                    drop(waiter.send(result.clone()));
                 }
             }
         }
@@ -209,33 +229,44 @@ impl Worker {
             now_ms,
             received,
         } = round?;
+
         match received {
             Some(received) => self.clients.post(received.into()),
             None => self.clients.close_subscribers(),
         }
         self.clients.post(messages);
+
         self.position = listens.then_some(head.records.end);
-        let (since_ms, number) = self.old_records;
-        if now_ms > since_ms + KEEP_MS && head.records.start >= number {
-            self.old_records = (now_ms, head.records.end);
+        let mark = &self.old_records;
+        if now_ms > mark.time_ms + KEEP_MS && head.records.start >= mark.end {
+            self.old_records = LogMark {
+                time_ms: now_ms,
+                end: head.records.end,
+            };
         }
+
         let is_alive =
             |(&id, &end_ms): (&u64, &u64)| id != self.id && end_ms + SILENT_MS > now_ms + LEASE_MS;
         Ok(head.leases.iter().filter(|&it| is_alive(it)).count())
     }
 
+    /// Reads the log in `view`, and returns the result and the changes of one round.
     fn decide(&self, view: &View, messages: &Bytes, listens: bool) -> Result<(Round, Changes)> {
         let now_ms = view.timestamp().physical_ms();
         let stored = Head::decode(view.get(HEAD_KEY)?.unwrap_or_default());
-        let (mut head, mut changes) = (stored.clone(), Changes::default());
+        let mut head = stored.clone();
+        let mut changes = Changes::default();
         head.leases.retain(|_, end_ms| *end_ms > now_ms);
         let lease = head.leases.remove(&self.id);
+
         // The other servers remove a lease that has ended, before they skip a message.
         let received = match self.position {
             None => Some(Vec::new()),
             Some(_) if !stored.leases.contains_key(&self.id) => None,
             Some(position) => read_records(view, position..head.records.end)?,
         };
+
+        // Append the messages only if another server listens.
         let sent = if head.leases.is_empty() {
             &[][..]
         } else {
@@ -246,18 +277,21 @@ impl Worker {
             changes.writes.insert(key, Some(messages.slice_ref(part)));
             head.records.end += 1;
         }
+
         if listens {
             let is_fresh = |end_ms: &u64| end_ms + LEASE_MS / 10 > now_ms + LEASE_MS;
             let end_ms = lease.filter(is_fresh).unwrap_or(now_ms + LEASE_MS);
             head.leases.insert(self.id, end_ms);
         }
-        if now_ms > self.old_records.0 + KEEP_MS {
-            let end = self.old_records.1.min(head.records.end);
+
+        if now_ms > self.old_records.time_ms + KEEP_MS {
+            let end = self.old_records.end.min(head.records.end);
             for number in head.records.start..end.min(head.records.start + MAX_DELETIONS) {
                 changes.writes.insert(record_key(number), None);
                 head.records.start += 1;
             }
         }
+
         if head != stored {
             changes.writes.insert(HEAD_KEY.into(), Some(head.encode()));
         }

@@ -10,7 +10,7 @@ use executor::Request;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::transaction::{FULL_BYTES, FULL_KEYS, Outcome};
+use super::transaction::{FULL_BYTES, FULL_KEYS, JobOutcome};
 
 /// Number of transactions that run at the same time for one group. Further jobs wait, and then
 /// share a transaction.
@@ -32,7 +32,7 @@ pub(super) struct Group {
 pub(super) struct Job {
     pub(super) requests: Vec<Request>,
     pub(super) deadline: Instant,
-    pub(super) outcome: oneshot::Sender<Outcome>,
+    pub(super) outcome: oneshot::Sender<JobOutcome>,
     group: Group,
     /// The hashes of the keys, if the job writes.
     latches: Vec<u32>,
@@ -43,7 +43,7 @@ impl Job {
         requests: &[Request],
         group: Group,
         deadline: Instant,
-    ) -> (Self, oneshot::Receiver<Outcome>) {
+    ) -> (Self, oneshot::Receiver<JobOutcome>) {
         let keys = requests
             .iter()
             .filter(|request| request.writes())
@@ -75,7 +75,8 @@ impl Job {
     }
 }
 
-/// What a running transaction holds. Return it with [`Scheduler::finish`].
+/// The group and the latches that a running transaction holds. Return it with
+/// [`Scheduler::finish`].
 pub(super) struct Permit {
     pub(super) group: Group,
     latches: HashSet<u32>,
@@ -105,15 +106,16 @@ impl Scheduler {
     }
 
     fn may_start(&self, job: &Job) -> bool {
-        let of_group = self.running.iter().filter(|group| **group == job.group);
+        let same_group = self.running.iter().filter(|group| **group == job.group);
         self.running.len() < self.max_running
-            && of_group.count() < RUNNING_PER_GROUP
+            && same_group.count() < RUNNING_PER_GROUP
             && job.avoids(&self.latches)
     }
 
     /// Returns the jobs for a further transaction, if one can start.
     pub(super) fn start(&mut self) -> Option<(Vec<Job>, Permit)> {
         self.waiting.retain(|job| !job.outcome.is_closed());
+
         // Older jobs reserve their keys. Otherwise a job with many keys might never get them all.
         let mut reserved = HashSet::new();
         let first = self.waiting.iter().position(|job| {
@@ -123,8 +125,12 @@ impl Scheduler {
             }
             may_start
         })?;
+
         let group = self.waiting[first].group;
-        let (mut jobs, mut latches, mut count, mut bytes) = (Vec::new(), HashSet::new(), 0, 0);
+        let mut jobs = Vec::new();
+        let mut latches = HashSet::new();
+        let mut count = 0;
+        let mut bytes = 0;
         for job in self.waiting.split_off(first) {
             let fits = count < FULL_KEYS / 2 && bytes < FULL_BYTES && job.joins(group, &latches);
             if fits && job.avoids(&self.latches) && job.avoids(&reserved) {
@@ -140,6 +146,7 @@ impl Scheduler {
                 self.waiting.push_back(job);
             }
         }
+
         self.latches.extend(&latches);
         self.running.push(group);
         Some((jobs, Permit { group, latches }))
@@ -167,7 +174,7 @@ mod tests {
         scheduler: &mut Scheduler,
         region: u64,
         command: &'static str,
-    ) -> oneshot::Receiver<Outcome> {
+    ) -> oneshot::Receiver<JobOutcome> {
         let args = command.split(' ').map(bytes::Bytes::from).collect();
         let request = Request::command(commands::Database::default(), args).unwrap();
         let group = Group {

@@ -39,7 +39,7 @@ thread_local! {
 }
 
 /// The result of a job, which is a list of requests.
-pub(super) enum Outcome {
+pub(super) enum JobOutcome {
     /// The replies to the first requests; at least one.
     Replies(Vec<Reply>),
     /// Nothing was done, because other transactions keep writing or locking one of the keys.
@@ -55,51 +55,60 @@ pub(super) fn run(
     store: &Store,
     jobs: &[&[Request]],
     are_contended: bool,
-) -> BTreeMap<usize, Outcome> {
+) -> BTreeMap<usize, JobOutcome> {
     let [conflict_time, lock_age] = if are_contended {
         [CONTENDED_TIME; 2]
     } else {
         [MAX_CONFLICT_TIME, MAX_LOCK_AGE]
     };
-    let (began, mut last) = (Instant::now(), Attempt::default());
+
+    let began = Instant::now();
+    let mut last_attempt = Attempt::default();
     let result = store.engine.transact(|view, conflict| {
-        let earlier = std::mem::take(&mut last);
-        if let Some(key) = conflict.filter(|_| began.elapsed() > conflict_time) {
+        let earlier = std::mem::take(&mut last_attempt);
+        if let Some(key) = conflict
+            && began.elapsed() > conflict_time
+        {
             let users = earlier
                 .used_keys
                 .iter()
                 .filter(|(_, keys)| keys.contains(&key));
-            last = Attempt::contended(users.map(|(job, _)| *job));
+            last_attempt = Attempt::contended(users.map(|(job, _)| *job));
         }
-        if last.outcomes.is_empty() {
-            last = attempt(store, &view.with_max_lock_age(lock_age), jobs)?;
+
+        if last_attempt.outcomes.is_empty() {
+            last_attempt = attempt(store, &view.with_max_lock_age(lock_age), jobs)?;
         }
-        let written = Vec::from_iter(last.changes.writes.keys().cloned());
-        Ok((written, std::mem::take(&mut last.changes)))
+        let written = Vec::from_iter(last_attempt.changes.writes.keys().cloned());
+        Ok((written, std::mem::take(&mut last_attempt.changes)))
     });
+
     store.transactions.inc();
     let error = match result {
         Ok(written) => {
-            store.expired_keys.inc_by(last.expired_keys);
+            store.expired_keys.inc_by(last_attempt.expired_keys);
             store.clients.waiters().wake_keys(&written);
-            store.relay.send(last.messages);
-            return last.outcomes;
+            store.relay.send(last_attempt.messages);
+            return last_attempt.outcomes;
         }
         Err(error) => error,
     };
+
     let is_unknown = matches!(error, Storage(Error::Undetermined { .. }));
     store.unknown_outcomes.inc_by(is_unknown.into());
     let reply = error_reply(&error);
     if !is_unknown {
-        let fail = |job: &&[Request]| Outcome::Replies(vec![reply.clone(); job.len()]);
+        let fail = |job: &&[Request]| JobOutcome::Replies(vec![reply.clone(); job.len()]);
         return jobs.iter().map(fail).enumerate().collect();
     }
-    for outcome in last.outcomes.values_mut() {
-        if let Outcome::Replies(replies) = outcome {
+
+    // Only the requests that were part of the commit have an unknown outcome.
+    for outcome in last_attempt.outcomes.values_mut() {
+        if let JobOutcome::Replies(replies) = outcome {
             replies.fill(reply.clone());
         }
     }
-    last.outcomes
+    last_attempt.outcomes
 }
 
 pub(super) fn contended_reply() -> Reply {
@@ -122,7 +131,7 @@ pub(super) fn error_reply(error: &executor::Error) -> Reply {
 /// The effects of the jobs at one timestamp.
 #[derive(Default)]
 struct Attempt {
-    outcomes: BTreeMap<usize, Outcome>,
+    outcomes: BTreeMap<usize, JobOutcome>,
     changes: Changes,
     /// For each request: its job, and the keys that it writes or locks.
     used_keys: Vec<(usize, Vec<Bytes>)>,
@@ -135,17 +144,19 @@ impl Attempt {
         Self {
             outcomes: jobs
                 .into_iter()
-                .map(|job| (job, Outcome::Contended))
+                .map(|job| (job, JobOutcome::Contended))
                 .collect(),
             ..Self::default()
         }
     }
 }
 
+/// Executes as many of `jobs` as fit into one transaction on `view`. Commits nothing.
 fn attempt(store: &Store, view: &View, jobs: &[&[Request]]) -> Result<Attempt> {
     store.attempts.inc();
     let events = store.clients.settings().keyspace_events();
     store.local.set_keyspace_events(events);
+
     let keys_of = |job: usize| jobs[job].iter().flat_map(Request::keys);
     let reader = &TransactionReader::new(view, (0..jobs.len()).flat_map(keys_of), store.timeout);
     let mut transaction = Transaction {
@@ -158,13 +169,16 @@ fn attempt(store: &Store, view: &View, jobs: &[&[Request]]) -> Result<Attempt> {
         read_bytes: 0,
         slow_time: Duration::ZERO,
     };
+
     for (job, requests) in jobs.iter().enumerate() {
         match transaction.add_job(job, requests) {
             Err(Storage(Error::KeyLocked { key })) => {
                 let uses_key = |&job: &usize| keys_of(job).any(|own| own == key);
                 let mut users = BTreeSet::from_iter((job..jobs.len()).filter(uses_key));
                 // Scans and scripts read keys that they have not declared.
-                users.extend(users.is_empty().then_some(job));
+                if users.is_empty() {
+                    users.insert(job);
+                }
                 return Ok(Attempt::contended(users));
             }
             outcome => transaction.attempt.outcomes.insert(job, outcome?),
@@ -199,7 +213,7 @@ impl Transaction<'_, '_> {
             || writes.len() + locks.len() >= FULL_KEYS
     }
 
-    fn add_job(&mut self, job: usize, requests: &[Request]) -> Result<Outcome> {
+    fn add_job(&mut self, job: usize, requests: &[Request]) -> Result<JobOutcome> {
         let mut replies = Vec::new();
         for request in requests {
             let mut effects = Effects::default();
@@ -212,7 +226,7 @@ impl Transaction<'_, '_> {
                     if request.is_single_command() && !emptied(&effects.batch).is_empty() =>
                 {
                     if replies.is_empty() {
-                        return Ok(Outcome::Flush(emptied(&effects.batch)));
+                        return Ok(JobOutcome::Flush(emptied(&effects.batch)));
                     }
                     break;
                 }
@@ -222,7 +236,7 @@ impl Transaction<'_, '_> {
                 break;
             }
         }
-        Ok(Outcome::Replies(replies))
+        Ok(JobOutcome::Replies(replies))
     }
 
     /// Executes a request, and adds its `effects`. After an error, nothing is added.
@@ -233,6 +247,7 @@ impl Transaction<'_, '_> {
         if reply.is_err() || !request.writes() {
             return reply;
         }
+
         let changes = Changes {
             locks,
             ..Changes::of(&effects.batch, &self.overlay)?
@@ -244,6 +259,7 @@ impl Transaction<'_, '_> {
                 relay::MAX_REQUEST_BYTES
             )));
         }
+
         self.attempt.messages.append(&mut effects.messages);
         self.written_bytes +=
             effects.written_bytes + changes.locks.iter().map(Bytes::len).sum::<usize>();
@@ -264,7 +280,9 @@ impl Transaction<'_, '_> {
                 self.reader.fetch(&key)?;
             }
         }
-        let (store, began) = (self.store, Instant::now());
+
+        let store = self.store;
+        let began = Instant::now();
         let budget = Budget {
             scripts: store.clients.settings().script_limits(),
             ..store.budget
@@ -280,6 +298,7 @@ impl Transaction<'_, '_> {
             };
             executor::execute(request, &view, &budget, effects)
         });
+
         if request.can_be_slow() {
             self.slow_time += began.elapsed();
         }
@@ -299,6 +318,7 @@ impl Transaction<'_, '_> {
         else {
             return Ok(false);
         };
+
         let record_at = |at| self.store.engine.view_at(at).get(key);
         let record = record_at(since)?;
         Ok(record.is_some()
@@ -331,10 +351,12 @@ impl Watcher for Transaction<'_, '_> {
             {
                 return Ok(true);
             }
+
             let record = self.overlay.get(key)?;
             let group = groups.entry((record.is_none(), since)).or_default();
             group.push((&key[..], ValueHash::of(record.as_ref())));
         }
+
         for ((are_absent, since), seen) in groups {
             if self.view.change_after(&seen, since)?.is_some() {
                 for (key, _) in seen {
