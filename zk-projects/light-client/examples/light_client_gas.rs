@@ -36,6 +36,7 @@ fn print_row<const SIGNERS: usize>() -> Result<()> {
     let size = QuorumOf::<SIGNERS>::MAX_MEMBERS;
     let keys = Vec::from_iter((0..size).map(|node| SigningKey::derive(&node.to_be_bytes())));
     let committee = Committee::default().next(keys.iter().map(SigningKey::address).collect());
+
     let claim = Claim {
         epoch: committee.epoch,
         index: 5,
@@ -53,6 +54,7 @@ fn print_row<const SIGNERS: usize>() -> Result<()> {
     let mut chain = fixture.chain();
     let arguments = calls::creation(fixture.verifier(), CLUSTER, &committee);
     let contract = chain.deploy(ALICE, &LIGHT_CLIENT.creation_code(), &arguments)?;
+
     let call = calls::store(&claim, fixture.prove(&public, &private));
     let proved = chain.call(ALICE, contract.created, U256::ZERO, &call)?.gas;
     let plain = plain_gas(&mut chain, call.claim, SIGNERS, size)?;
@@ -67,7 +69,8 @@ fn plain_gas(
     signers: usize,
     size: usize,
 ) -> Result<u64> {
-    let (mut keys, mut members) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut members = Vec::new();
     for node in 0..size {
         let key = ecdsa::SigningKey::from_slice(keccak256(node.to_be_bytes()).as_slice())
             .map_err(|error| error.to_string())?;
@@ -75,8 +78,10 @@ fn plain_gas(
         members.push(Address::from_raw_public_key(&point.as_bytes()[1..]));
         keys.push(key);
     }
+
     let arguments = (CLUSTER, members.clone()).abi_encode_params();
     let contract = chain.deploy(ALICE, &PLAIN_LIGHT_CLIENT.creation_code(), &arguments)?;
+
     let digest = Plain::digestCall {
         index: claim.index,
         timeMs: claim.timeMs,
@@ -84,15 +89,18 @@ fn plain_gas(
         valueHash: keccak256(&claim.value),
     };
     let digest = chain.view(ALICE, contract.created, &digest)?;
+
     let mut signatures = vec![[B256::ZERO; 2]; size];
     for (key, place) in keys.iter().zip(&mut signatures).take(signers) {
         let (signature, recovery) = key
             .sign_prehash_recoverable(digest.as_slice())
             .map_err(|error| error.to_string())?;
         let (r, mut s) = signature.split_bytes();
+        // The highest bit of s carries the parity of y (EIP-2098).
         s[0] |= u8::from(recovery.is_y_odd()) << 7;
         *place = [r, s].map(|half| B256::from_slice(&half));
     }
+
     let call = Plain::storeCall {
         claim: claim.into(),
         members,

@@ -22,7 +22,7 @@ Examples:
   zk-prove light-client deploy --rpc-url $url --account olga --broadcast
   zk-prove light-client attach light-client-deployment --rpc-url $url";
 
-pub(crate) const STUCK: &str = "the handover to the next committee lacks signatures: start the nodes that are down, check their logs, and try again";
+pub(crate) const HANDOVER_STUCK: &str = "the handover to the next committee lacks signatures: start the nodes that are down, check their logs, and try again";
 
 /// Prove to a contract that a kvs-node cluster has signed a value
 #[derive(Debug, Parser)]
@@ -33,7 +33,7 @@ enum Command {
         #[command(flatten)]
         options: DeployArgs,
         #[command(flatten)]
-        place: Place,
+        args: ClusterArgs,
     },
     /// Check a contract that another person has deployed, and use it from now on
     Attach(AttachCommand),
@@ -41,16 +41,16 @@ enum Command {
     /// value becomes public
     Import {
         #[command(flatten)]
-        place: Place,
+        args: ClusterArgs,
         /// A key of database 0
         key: String,
     },
     /// Tell the contract about all changes of the committee; `import` does this too
-    Follow(Place),
+    Follow(ClusterArgs),
 }
 
 #[derive(Debug, Args)]
-struct Place {
+struct ClusterArgs {
     #[command(flatten)]
     profile: ProfileArgs,
     /// Address of any kvs-node for Redis clients (its --addr)
@@ -61,15 +61,12 @@ struct Place {
     cluster_password_file: Option<PathBuf>,
 }
 
-impl Place {
+impl ClusterArgs {
     fn run(self, command: impl FnOnce(&mut Profile, &Cluster) -> Result<Report>) -> Result<Report> {
+        let password_file = self.cluster_password_file.as_deref();
         let cluster = Cluster {
             node: self.node,
-            password: self
-                .cluster_password_file
-                .as_deref()
-                .map(Secret::read)
-                .transpose()?,
+            password: password_file.map(Secret::read).transpose()?,
         };
         self.profile.run(|profile| command(profile, &cluster))
     }
@@ -86,21 +83,24 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy { place, options } => {
-                place.run(|profile, cluster| deployment::deploy(profile, cluster, &options))
+            Command::Deploy { args, options } => {
+                args.run(|profile, cluster| deployment::deploy(profile, cluster, &options))
             }
             Command::Attach(attach) => attach.run::<Parameters>(),
-            Command::Follow(place) => place.run(|profile, cluster| {
+            Command::Follow(args) => args.run(|profile, cluster| {
                 let mut client = LightClient::open(profile, cluster)?;
                 let current = cluster.settled_committee()?;
                 client.follow(profile, cluster, current.committee.epoch)?;
                 if current.is_changing {
-                    Err(Error::new(format_args!("{STUCK}\n{}", client.status())))
+                    Err(Error::new(format_args!(
+                        "{HANDOVER_STUCK}\n{}",
+                        client.status()
+                    )))
                 } else {
                     Report::new(&client.status())
                 }
             }),
-            Command::Import { place, key } => place.run(|profile, cluster| {
+            Command::Import { args, key } => args.run(|profile, cluster| {
                 Report::new(&LightClient::open(profile, cluster)?.import(profile, cluster, &key)?)
             }),
         }

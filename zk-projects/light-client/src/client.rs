@@ -33,13 +33,15 @@ impl LightClient {
     /// Reads the state of the contract, and checks that it belongs to `cluster`.
     pub(crate) fn open(profile: &Profile, cluster: &Cluster) -> Result<Self> {
         let deployment = profile.deployment::<Parameters>(NAME)?;
-        let (contract, node) = (deployment.contract(NAME), &cluster.node);
+        let contract = deployment.contract(NAME);
+        let node = &cluster.node;
         let id = deployment.parameters.cluster.into();
         if cluster.committee()?.cluster != id {
             return Err(Error::new(format_args!(
                 "{node} does not belong to the contract's cluster {id:032x}: check --node. A restored cluster needs a new contract"
             )));
         }
+
         let mut client = Self {
             contract,
             cluster: id,
@@ -59,6 +61,7 @@ impl LightClient {
         if epoch == self.committee.epoch {
             return Ok(self.committee.clone());
         }
+
         let handover = cluster.handover(epoch.saturating_sub(1))?;
         let members = handover.unwrap_or_default().members;
         let committee = Committee { epoch, members };
@@ -81,6 +84,7 @@ impl LightClient {
         deployment::check_size(&self.committee)?;
         let (public, private) =
             statement::inputs(self.cluster, &self.committee, message, signatures);
+
         let prover = match &self.prover {
             Some(prover) => prover,
             None => self.prover.insert(profile.load_prover()?),
@@ -101,6 +105,7 @@ impl LightClient {
             })?;
             let message = handover.message(&self.committee);
             let next = self.committee.next(handover.members);
+
             if !profile.is_built_in() {
                 notice(format_args!(
                     "Proving the handover to committee {}",
@@ -109,6 +114,7 @@ impl LightClient {
             }
             let signatures = handover.signatures.iter().map(|(_, signature)| *signature);
             let timed = self.prove(profile, &message, signatures.collect())?;
+
             let call = calls::follow(&next, proof_argument(&timed.proof));
             match profile.call(self.contract.address, &call) {
                 Ok(receipt) => {
@@ -128,15 +134,18 @@ impl LightClient {
     /// Returns the contract's committee if it has changed. Waits for one block, because some nodes
     /// reject a call on account of a transaction that is still pending.
     fn newer_committee(&self, profile: &Profile, cluster: &Cluster) -> Result<Option<Committee>> {
-        let (began, first) = (Instant::now(), profile.latest()?.block().number);
+        let began = Instant::now();
+        let first_block = profile.latest()?.block().number;
+
         loop {
             let chain = profile.latest()?;
             let current = self.current_committee(&chain, cluster)?;
             if current.epoch > self.committee.epoch {
                 return Ok(Some(current));
             }
+
             let is_late = began.elapsed() > profile.node_options().timeout;
-            if profile.is_built_in() || chain.block().number > first || is_late {
+            if profile.is_built_in() || chain.block().number > first_block || is_late {
                 return Ok(None);
             }
             std::thread::sleep(Duration::from_millis(250));
@@ -151,7 +160,9 @@ impl LightClient {
         answers: Vec<Answer>,
     ) -> Result<(Vec<Signature>, Vec<NodeRow>)> {
         let members = &self.committee.members;
-        let (mut signed, mut rows) = (BTreeMap::new(), Vec::new());
+        let mut signed = BTreeMap::new();
+        let mut rows = Vec::new();
+
         for answer in answers {
             let checked = answer.signature.and_then(|signature| {
                 match signature.signer(self.cluster, message) {
@@ -161,7 +172,10 @@ impl LightClient {
                     )),
                 }
             });
-            signed.extend(checked.as_ref().ok().copied());
+            if let Ok((signer, signature)) = &checked {
+                signed.insert(*signer, *signature);
+            }
+
             rows.push(NodeRow {
                 node: answer.node,
                 addr: answer.addr,
@@ -169,7 +183,9 @@ impl LightClient {
                 error: checked.err().map(|error| error.to_string()),
             });
         }
-        let (found, needed) = (signed.len(), quorum(members.len()));
+
+        let found = signed.len();
+        let needed = quorum(members.len());
         if found < needed {
             let table: String = rows.iter().map(|row| format!("\n{row}")).collect();
             return Err(Error::new(format_args!(
@@ -179,6 +195,7 @@ impl LightClient {
         Ok((signed.into_values().collect(), rows))
     }
 
+    /// Lets the nodes sign the value of a key, and stores it in the contract with a proof.
     pub(crate) fn import(
         &mut self,
         profile: &mut Profile,
@@ -188,9 +205,11 @@ impl LightClient {
         let claim = cluster.claim(key.as_bytes())?;
         let answers = cluster.signatures(&claim)?;
         self.follow(profile, cluster, claim.epoch)?;
+
         let message = claim.message(&self.committee);
         let (signatures, nodes) = self.check_answers(&message, answers)?;
         let timed = self.prove(profile, &message, signatures)?;
+
         let call = calls::store(&claim, proof_argument(&timed.proof));
         let gas = profile.call(self.contract.address, &call)?.gas;
         Ok(Stored {
@@ -234,8 +253,14 @@ impl Status {
                 "The contract has accepted the handover to committee {epoch}, for {gas} gas."
             )?;
         }
-        let (contract, epoch, quorum, size) =
-            (self.contract, self.epoch, self.quorum, self.members.len());
+
+        let Self {
+            contract,
+            epoch,
+            quorum,
+            ..
+        } = self;
+        let size = self.members.len();
         writeln!(
             out,
             "The contract {contract} trusts committee {epoch}, and needs {quorum} of its {size} signatures."
@@ -246,9 +271,10 @@ impl Status {
 impl fmt::Display for Status {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.write_summary(out)?;
-        self.members
-            .iter()
-            .try_for_each(|member| writeln!(out, "  {member}"))
+        for member in &self.members {
+            writeln!(out, "  {member}")?;
+        }
+        Ok(())
     }
 }
 
@@ -290,12 +316,15 @@ pub(crate) struct Stored {
 impl fmt::Display for Stored {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.status.write_summary(out)?;
-        self.nodes
-            .iter()
-            .try_for_each(|node| writeln!(out, "{node}"))?;
-        let (key, index) = (self.key.escape_debug(), self.index);
+        for node in &self.nodes {
+            writeln!(out, "{node}")?;
+        }
+
         let DemoCost { gas, proving_ms } = self.cost;
         writeln!(out, "Proved in {proving_ms} ms that a quorum has signed.")?;
+
+        let key = self.key.escape_debug();
+        let index = self.index;
         let fact = match &self.value {
             Some(value) => format!("had the value \"{}\"", value.escape_ascii()),
             None => "did not exist".to_owned(),

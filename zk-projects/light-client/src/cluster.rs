@@ -32,7 +32,7 @@ pub struct Answer {
     pub node: u64,
     /// The node's address for Redis clients.
     pub addr: String,
-    /// The signature, which nobody has checked yet, or the reason why there is none.
+    /// The unchecked signature, or the reason why there is none.
     pub signature: Result<Signature>,
 }
 
@@ -81,41 +81,46 @@ impl Cluster {
     /// Asks all nodes at the same time for their signatures of a claim. Returns the answers in the
     /// order of the nodes' numbers.
     pub fn signatures(&self, claim: &Claim) -> Result<Vec<Answer>> {
-        let mut nodes = self.ask(&self.node, &[b"CLUSTER", b"NODES"], nodes)?;
+        let mut nodes = self.ask(&self.node, &[b"CLUSTER", b"NODES"], parse_nodes)?;
         nodes.sort();
+
         let deadline = Instant::now() + TIMEOUT;
-        let ask = |(node, addr, is_down): (u64, String, bool)| {
-            let (sender, receiver) = mpsc::channel();
-            let (cluster, to, index) = (self.clone(), addr.clone(), claim.index.to_string());
-            thread::spawn(move || {
-                let signature = if is_down && cluster.password.is_some() {
-                    // Any program can have taken over the port, and would get the password.
-                    Err(Error::new("the cluster reports that the node is down"))
-                } else {
-                    cluster.ask(
-                        &to,
-                        &[b"ATTEST", b"SIGN", index.as_bytes()],
-                        Signature::from_reply,
-                    )
-                };
-                // After the deadline, nobody waits for the answer.
-                let _ = sender.send(signature);
-            });
-            (node, addr, receiver)
-        };
-        let asked: Vec<_> = nodes.into_iter().map(ask).collect();
-        let answers = asked.into_iter().map(|(node, addr, receiver)| {
+        let receivers =
+            Vec::from_iter(nodes.iter().map(|node| self.request_signature(node, claim)));
+
+        let answers = nodes.into_iter().zip(receivers).map(|(node, receiver)| {
             let received =
                 receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()));
             let signature =
                 received.unwrap_or_else(|_| Err(Error::new("the node did not answer in time")));
             Answer {
-                node,
-                addr,
+                node: node.number,
+                addr: node.addr,
                 signature,
             }
         });
         Ok(answers.collect())
+    }
+
+    /// Asks a node for its signature on a new thread, and returns the channel for the answer.
+    fn request_signature(&self, node: &Node, claim: &Claim) -> mpsc::Receiver<Result<Signature>> {
+        let (sender, receiver) = mpsc::channel();
+        let cluster = self.clone();
+        let node = node.clone();
+        let index = claim.index.to_string();
+
+        thread::spawn(move || {
+            let signature = if node.is_down && cluster.password.is_some() {
+                // Any program can have taken over the port, and would get the password.
+                Err(Error::new("the cluster reports that the node is down"))
+            } else {
+                let request: [&[u8]; 3] = [b"ATTEST", b"SIGN", index.as_bytes()];
+                cluster.ask(&node.addr, &request, Signature::from_reply)
+            };
+            // After the deadline, the receiver is gone.
+            let _ = sender.send(signature);
+        });
+        receiver
     }
 
     /// Sends one request to the node at `addr`. `read` returns `None` if the reply has the wrong
@@ -135,6 +140,7 @@ impl Cluster {
                 failed(&error)
             }
         })?;
+
         let mut call = |request: &[&[u8]]| match client.call(request) {
             Ok(Reply::Error(message)) if message.starts_with("NOAUTH") => Err(failed(
                 &"the node needs a password: pass --cluster-password-file",
@@ -150,6 +156,7 @@ impl Cluster {
                 "{error}; --node must be the --addr of a kvs-node without --client-tls-cert"
             ))),
         };
+
         if let Some(password) = &self.password {
             call(&[b"AUTH", password.as_bytes()])?;
         }
@@ -157,27 +164,37 @@ impl Cluster {
     }
 }
 
-/// Returns the number and the address of each node, and whether it is down. The lines of CLUSTER
-/// NODES begin with `number host:port@port`.
-fn nodes(reply: &Reply) -> Option<Vec<(u64, String, bool)>> {
+/// A line of the reply to CLUSTER NODES.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Node {
+    number: u64,
+    addr: String,
+    is_down: bool,
+}
+
+impl Node {
+    /// Parses a line, which begins with `number host:port@port`.
+    fn parse(line: &str) -> Option<Self> {
+        let (start, _) = line.split_once('@')?;
+        let (number, addr) = start.split_once(' ')?;
+        if !addr.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return None;
+        }
+
+        Some(Self {
+            number: number.parse().ok()?,
+            addr: addr.to_owned(),
+            is_down: line.contains("disconnected"),
+        })
+    }
+}
+
+fn parse_nodes(reply: &Reply) -> Option<Vec<Node>> {
     let Reply::Bulk(text) = reply else {
         return None;
     };
-    let node = |line: &str| {
-        let (number, addr) = line.split_once('@')?.0.split_once(' ')?;
-        let is_printable = addr.bytes().all(|byte| byte.is_ascii_graphic());
-        Some((
-            number.parse().ok().filter(|_| is_printable)?,
-            addr.to_owned(),
-            line.contains("disconnected"),
-        ))
-    };
-    str::from_utf8(text)
-        .ok()?
-        .lines()
-        .take(MAX_NODES)
-        .map(node)
-        .collect()
+    let lines = str::from_utf8(text).ok()?.lines();
+    lines.take(MAX_NODES).map(Node::parse).collect()
 }
 
 #[cfg(test)]

@@ -18,21 +18,29 @@ use crate::deployment::{NAME, Parameters};
 const NODES: usize = 3;
 const KEY: &str = "orders/17";
 /// Time for which the demo repeats an operator's command, for example while a new node catches up.
-const PATIENCE: Duration = Duration::from_secs(60);
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn run(profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
     let mut nodes = Nodes::new(directory)?;
-    (0..NODES).try_for_each(|_| nodes.add())?;
+    for _ in 0..NODES {
+        nodes.add()?;
+    }
     nodes.admin(&["attest", "--prefix=orders/"])?;
-    profile.deployment_or(NAME, |_| Parameters::of(&nodes.cluster()))?;
+
+    profile.deployment_or(NAME, |_| Parameters::from_cluster(&nodes.cluster()))?;
     let mut client = LightClient::open(profile, &nodes.cluster())?;
+
     nodes.set("paid")?;
     let paid = client.import(profile, &nodes.cluster(), KEY)?;
+
     nodes.add()?;
     nodes.admin(&["remove", "1"])?;
     nodes.set("shipped")?;
     let shipped = client.import(profile, &nodes.cluster(), KEY)?;
-    let (first, second, handovers) = (paid.index, shipped.index, client.handover_gas.len());
+
+    let first = paid.index;
+    let second = shipped.index;
+    let handovers = client.handover_gas.len();
     Ok(DemoReport {
         story: "Three nodes sign a value. One is replaced, and they sign again.".into(),
         hidden: "The cluster keeps all other keys. A proof replaces the signatures.",
@@ -46,31 +54,42 @@ pub(crate) fn run(profile: &mut Profile, directory: &Path) -> Result<DemoReport>
     })
 }
 
-/// Returns the paths of `kvs-node` and `kvs-admin`.
-pub(crate) fn programs() -> Result<[PathBuf; 2]> {
-    let found = find_program("kvs-node").zip(find_program("kvs-admin"));
-    found.map(Into::into).ok_or_else(|| {
-        Error::new(
-            "this demo needs a cluster: run `cargo build --release -p kvstore-raft -p kvs-admin`",
-        )
-    })
+/// The paths of `kvs-node` and `kvs-admin`.
+pub(crate) struct Programs {
+    node: PathBuf,
+    admin: PathBuf,
+}
+
+pub(crate) fn programs() -> Result<Programs> {
+    match (find_program("kvs-node"), find_program("kvs-admin")) {
+        (Some(node), Some(admin)) => Ok(Programs { node, admin }),
+        _ => Err(Error::new(
+            "this demo needs a cluster: run `cargo xtask install` in the repository",
+        )),
+    }
+}
+
+/// The addresses at which a node listens.
+#[derive(Clone, Default)]
+struct Addresses {
+    client: String,
+    peer: String,
 }
 
 /// The processes of a cluster. They end with this process, and when this value is dropped.
 struct Nodes {
-    programs: [PathBuf; 2],
+    programs: Programs,
     directory: PathBuf,
     processes: Vec<Child>,
-    /// The addresses of the newest node: for Redis clients, and for other nodes.
-    newest: Option<[String; 2]>,
+    /// The addresses of the newest node.
+    newest: Option<Addresses>,
 }
 
 impl Nodes {
     fn new(directory: &Path) -> Result<Self> {
-        write_secret(
-            &directory.join("token"),
-            &format!("{:032x}\n", OsRng.r#gen::<u128>()),
-        )?;
+        let token = format!("{:032x}\n", OsRng.r#gen::<u128>());
+        write_secret(&directory.join("token"), &token)?;
+
         Ok(Self {
             programs: programs()?,
             directory: directory.to_owned(),
@@ -82,10 +101,10 @@ impl Nodes {
     fn command(&self, program: &Path) -> Command {
         let mut command = Command::new(program);
         // The user's settings for other nodes must not apply.
-        for (name, _) in
-            env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"KVS_"))
-        {
-            command.env_remove(name);
+        for (name, _) in env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"KVS_") {
+                command.env_remove(name);
+            }
         }
         command.current_dir(&self.directory);
         command
@@ -94,8 +113,12 @@ impl Nodes {
     /// Starts the next node, and gives it a vote.
     fn add(&mut self) -> Result<()> {
         let id = self.processes.len() + 1;
+        let join = self
+            .newest
+            .as_ref()
+            .map(|node| format!("--join={}", node.peer));
         let mut process = self
-            .command(&self.programs[0])
+            .command(&self.programs.node)
             .args([
                 "run",
                 "--exit-with-stdin",
@@ -105,12 +128,13 @@ impl Nodes {
             ])
             .args(["--addr=127.0.0.1:0", "--peer-addr=127.0.0.1:0"])
             .args([format!("--id={id}"), format!("--data-dir=node-{id}")])
-            .args(self.newest.iter().map(|[_, peer]| format!("--join={peer}")))
+            .args(join)
             .stdin(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()?;
         let mut log = BufReader::new(process.stderr.take().expect("the output is a pipe"));
         self.processes.push(process);
+
         let addresses = log
             .by_ref()
             .lines()
@@ -118,7 +142,9 @@ impl Nodes {
             .find_map(|line| addresses(&line));
         let addresses =
             addresses.ok_or_else(|| Error::new(format_args!("node {id} did not start")))?;
+        // Keep reading the log, or the node would block on a full pipe.
         thread::spawn(move || io::copy(&mut log, &mut io::sink()));
+
         if self.newest.is_some() {
             self.admin(&["promote", &id.to_string()])?;
         }
@@ -128,18 +154,21 @@ impl Nodes {
 
     /// Runs `kvs-admin cluster` until it succeeds.
     fn admin(&self, arguments: &[&str]) -> Result<()> {
-        let mut command = self.command(&self.programs[1]);
+        let mut command = self.command(&self.programs.admin);
         command
             .arg("cluster")
             .args(arguments)
             .arg("--token-file=token");
-        command.args(self.newest.iter().map(|[_, peer]| format!("--addr={peer}")));
+        if let Some(node) = &self.newest {
+            command.arg(format!("--addr={}", node.peer));
+        }
+
         let began = Instant::now();
         loop {
             let output = command.output()?;
             if output.status.success() {
                 return Ok(());
-            } else if began.elapsed() > PATIENCE {
+            } else if began.elapsed() > ADMIN_TIMEOUT {
                 return Err(Error::new(String::from_utf8_lossy(&output.stderr).trim()));
             }
             thread::sleep(Duration::from_millis(20));
@@ -147,9 +176,8 @@ impl Nodes {
     }
 
     fn cluster(&self) -> Cluster {
-        let [node, _] = self.newest.clone().unwrap_or_default();
         Cluster {
-            node,
+            node: self.newest.clone().unwrap_or_default().client,
             password: None,
         }
     }
@@ -165,10 +193,13 @@ impl Nodes {
 }
 
 /// Returns both addresses of a node if this line of its log names them.
-fn addresses(line: &str) -> Option<[String; 2]> {
+fn addresses(line: &str) -> Option<Addresses> {
     let event: serde_json::Value = serde_json::from_str(line).ok()?;
     let field = |name| event["fields"][name].as_str().map(str::to_owned);
-    Some([field("addr")?, field("peer_addr")?])
+    Some(Addresses {
+        client: field("addr")?,
+        peer: field("peer_addr")?,
+    })
 }
 
 impl Drop for Nodes {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use smart_contracts::contracts::LIGHT_CLIENT;
 
 use crate::calls;
-use crate::cli::STUCK;
+use crate::cli::HANDOVER_STUCK;
 use crate::cluster::Cluster;
 use crate::statement::Quorum;
 
@@ -26,12 +26,13 @@ pub(crate) struct Parameters {
 
 impl Parameters {
     /// Asks a cluster for its id and its current committee.
-    pub(crate) fn of(cluster: &Cluster) -> Result<Self> {
+    pub(crate) fn from_cluster(cluster: &Cluster) -> Result<Self> {
         let status = cluster.settled_committee()?;
         if status.is_changing {
-            return Err(Error::new(STUCK));
+            return Err(Error::new(HANDOVER_STUCK));
         }
         check_size(&status.committee)?;
+
         Ok(Self {
             cluster: status.cluster.into(),
             epoch: status.committee.epoch,
@@ -49,11 +50,9 @@ impl Parameters {
 
 /// Checks that the circuit has room for a committee.
 pub(crate) fn check_size(committee: &Committee) -> Result<()> {
-    let (epoch, size, limit) = (
-        committee.epoch,
-        committee.members.len(),
-        Quorum::MAX_MEMBERS,
-    );
+    let epoch = committee.epoch;
+    let size = committee.members.len();
+    let limit = Quorum::MAX_MEMBERS;
     if size <= limit {
         return Ok(());
     }
@@ -77,7 +76,8 @@ impl Blueprint for Parameters {
 impl fmt::Display for Parameters {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let members = Vec::from_iter(self.members.iter().map(B256::to_string));
-        let (epoch, members) = (self.epoch, members.join(", "));
+        let members = members.join(", ");
+        let epoch = self.epoch;
         write!(
             out,
             "a light client that starts with committee {epoch} ({members})"
@@ -92,7 +92,7 @@ pub(crate) fn deploy(
     cluster: &Cluster,
     options: &DeployArgs,
 ) -> Result<Report> {
-    let current = Parameters::of(cluster)?;
+    let current = Parameters::from_cluster(cluster)?;
     let earlier = profile.recorded::<Parameters>(NAME)?;
     let earlier = earlier.filter(|earlier| earlier.cluster == current.cluster);
     profile.deploy(NAME, &earlier.unwrap_or(current), options)

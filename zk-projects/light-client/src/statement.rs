@@ -80,6 +80,7 @@ pub fn inputs(
         committee: number(committee.hash()),
         digest: number(attestation::digest(cluster, message)),
     };
+
     let needed = signatures.into_iter().take(quorum(committee.members.len()));
     let private = Private {
         members: committee.members.iter().copied().map(number).collect(),
@@ -118,17 +119,19 @@ impl<const SIGNERS: usize> Statement for QuorumOf<SIGNERS> {
                 ));
             }
         }
-        let members = Vec::from_iter(private.members.iter().copied().filter(|it| *it != Fr::ZERO));
-        if members
+
+        let mut members = private.members.clone();
+        members.retain(|member| *member != Fr::ZERO);
+        let committee = members
             .iter()
-            .fold(Fr::ZERO, |chain, it| hash(&[chain, *it]))
-            != public.committee
-        {
+            .fold(Fr::ZERO, |chain, member| hash(&[chain, *member]));
+        if committee != public.committee {
             return Err(InputError::new(
                 "public.committee",
                 "is not the hash of the members",
             ));
         }
+
         let mut signers = BTreeSet::new();
         for (index, numbers) in private.signatures.iter().enumerate() {
             let (key, signature) = key_and_signature(numbers);
@@ -141,7 +144,9 @@ impl<const SIGNERS: usize> Statement for QuorumOf<SIGNERS> {
             }
             signers.insert(key);
         }
-        let (found, needed) = (signers.len(), quorum(members.len()));
+
+        let found = signers.len();
+        let needed = quorum(members.len());
         if found < needed {
             let problem = format!("needs {needed} different signers, but has {found}");
             return Err(InputError::new("private.signatures", problem));
@@ -172,7 +177,8 @@ impl<const SIGNERS: usize> R1csCircuit for QuorumOf<SIGNERS> {
         let size = open_committee(committee, &members)?;
 
         let mut signatures = private.signatures.iter().cycle();
-        let (mut signers, mut different) = (Vec::new(), FpVar::zero());
+        let mut signers = Vec::new();
+        let mut different = FpVar::zero();
         for _ in 0..SIGNERS {
             let signer = signer(cs, digest, signatures.next().unwrap_or(&[Fr::ZERO; 5]))?;
             // The padding admits no signer, because nobody knows a key whose hash is 0.
@@ -180,6 +186,7 @@ impl<const SIGNERS: usize> R1csCircuit for QuorumOf<SIGNERS> {
             different += FpVar::from(!contains(&signers, &signer)?);
             signers.push(signer);
         }
+
         // A negative surplus would be a number near r, which does not fit into these bits.
         let surplus = different * Fr::from(3) - size * Fr::from(2) - Fr::ONE;
         range::bits(&surplus, (3 * SIGNERS).ilog2() as usize + 1).map(drop)
@@ -191,13 +198,15 @@ fn open_committee(
     committee: &FpVar<Fr>,
     members: &[FpVar<Fr>],
 ) -> Result<FpVar<Fr>, SynthesisError> {
-    let (mut chain, mut size) = (FpVar::zero(), FpVar::zero());
+    let mut chain = FpVar::zero();
+    let mut size = FpVar::zero();
     for member in members {
         let is_member = !is_zero(member)?;
         let longer = hash_variables(&[chain.clone(), member.clone()])?;
         chain = select(&is_member, &longer, &chain);
         size += FpVar::from(is_member);
     }
+
     chain.enforce_equal(committee)?;
     Ok(size)
 }
@@ -217,9 +226,9 @@ fn signer(
 
 /// Returns whether `number` is in `list`: then the product of the differences is 0.
 fn contains(list: &[FpVar<Fr>], number: &FpVar<Fr>) -> Result<Boolean<Fr>, SynthesisError> {
-    is_zero(
-        &list
-            .iter()
-            .fold(FpVar::one(), |product, it| product * (it - number)),
-    )
+    let mut product = FpVar::one();
+    for element in list {
+        product = &product * (element - number);
+    }
+    is_zero(&product)
 }

@@ -45,14 +45,19 @@ impl R1csCircuit for Credential {
         bits(&birth, DAY_BITS)?;
         let region_bits = bits(&region, REGION_BITS)?;
         let attributes = &birth + region * Fr::from(1 << DAY_BITS);
+
         let holder = hash_variables(std::slice::from_ref(&secret))?;
         let leaf = hash_variables(&[holder, attributes, blinding])?;
         path_root(&leaf, &path)?.enforce_equal(root)?;
 
         scoped_variables(&secret, scope)?.enforce_equal(pseudonym)?;
+
+        // After a later birth, the difference would be negative, and not fit into these bits.
         bits(&(born_until - birth), DAY_BITS)?;
+
         let is_excluded = FpVar::one() - bit_at(regions, &region_bits)?;
         is_excluded.enforce_equal(&FpVar::zero())?;
+
         context::constrain_unused_input(context)
     }
 }
@@ -65,6 +70,7 @@ fn bit_at(set: &FpVar<Fr>, index: &[Boolean<Fr>]) -> Result<FpVar<Fr>, Synthesis
     all.resize(1 << REGION_BITS, Boolean::FALSE);
     let groups = all.chunks(16).map(Boolean::le_bits_to_fp);
     let group = element_at(groups.collect::<Result<_, _>>()?, &index[4..]);
+
     let group = bits(&group, 16)?.into_iter().map(FpVar::from);
     Ok(element_at(group.collect(), &index[..4]))
 }

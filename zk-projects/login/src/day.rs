@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 /// Days from 1 March 1900 to 1 January 1970.
 const UNIX_EPOCH: u64 = 25_508;
+const SECONDS_PER_DAY: u64 = 86_400;
 const DAYS_IN_FOUR_YEARS: u32 = 1_461;
 
 /// A date from 1 March 1900 to 4 August 2079, as the number of days since the first one.
@@ -22,7 +23,9 @@ impl Day {
     /// Returns the day in UTC of a time in seconds since 1970, or `None` if it is too late.
     #[must_use]
     pub fn from_timestamp(seconds: u64) -> Option<Self> {
-        u16::try_from(seconds / 86_400 + UNIX_EPOCH).ok().map(Self)
+        u16::try_from(seconds / SECONDS_PER_DAY + UNIX_EPOCH)
+            .ok()
+            .map(Self)
     }
 
     /// Returns the last day of birth of a person who is `age` years old on this day, or `None` if
@@ -33,14 +36,16 @@ impl Day {
         let today = u32::from(self.0);
         let year = (4 * today + 3) / DAYS_IN_FOUR_YEARS;
         let birth_year = year.checked_sub(age.into())?;
-        let same_day = first_of(birth_year) + today - first_of(year);
-        let day = same_day.min(first_of(birth_year + 1) - 1);
+
+        // 29 February becomes 28 February if the year of birth has no leap day.
+        let same_day = first_of_year(birth_year) + today - first_of_year(year);
+        let day = same_day.min(first_of_year(birth_year + 1) - 1);
         u16::try_from(day).ok().map(Self)
     }
 }
 
 /// Returns the number of 1 March of the year `1900 + year`.
-fn first_of(year: u32) -> u32 {
+fn first_of_year(year: u32) -> u32 {
     year * DAYS_IN_FOUR_YEARS / 4
 }
 
@@ -52,12 +57,16 @@ impl FromStr for Day {
         let Ok(&[year, month @ 1..=12, day @ 1..=31]) = parts.as_deref() else {
             return Err(DayError);
         };
+
+        // January and February are the months 10 and 11 of the year before.
         let year = u32::from(year).checked_sub(if month < 3 { 1901 } else { 1900 });
-        let (year, month) = (year.ok_or(DayError)?, (u32::from(month) + 9) % 12);
+        let year = year.ok_or(DayError)?;
+        let month = (u32::from(month) + 9) % 12;
+
         // From March on, each five months have 153 days.
-        let first_of_month = |month: u32| first_of(year) + (153 * month + 2) / 5;
+        let first_of_month = |month: u32| first_of_year(year) + (153 * month + 2) / 5;
         let number = first_of_month(month) + u32::from(day) - 1;
-        if number >= first_of_month(month + 1).min(first_of(year + 1)) {
+        if number >= first_of_month(month + 1).min(first_of_year(year + 1)) {
             return Err(DayError);
         }
         u16::try_from(number).map(Self).map_err(|_| DayError)

@@ -58,15 +58,17 @@ impl History {
         let after = before
             .and_then(|before| before.and(policy))
             .unwrap_or(policy);
-        let warning = before.filter(|before| *before != after).map(|before| {
-            format!("This site already knows that you are {before}. If you agree, it knows that you are {after}.")
-        });
-        let is_damaged = before.is_none() && !stored.is_empty();
-        let warning = warning.or_else(|| {
-            is_damaged.then(|| {
-                "The wallet cannot read what this site already knows about you.".to_owned()
-            })
-        });
+
+        let warning = match before {
+            Some(before) if before != after => Some(format!(
+                "This site already knows that you are {before}. If you agree, it knows that you are {after}."
+            )),
+            None if !stored.is_empty() => {
+                Some("The wallet cannot read what this site already knows about you.".to_owned())
+            }
+            _ => None,
+        };
+
         Disclosure {
             is_known: before.is_some(),
             warning,
@@ -78,15 +80,12 @@ impl History {
     /// different masks.
     fn encrypt(&self, policy: Policy) -> String {
         let nonce = &keccak(&[&self.seed[..], &policy.to_bytes()].concat())[..NONCE_BYTES];
-        encode_checksummed(
-            PREFIX,
-            &[nonce, &self.masked(nonce, &policy.to_bytes())].concat(),
-        )
-        .to_string()
+        let masked = self.masked(nonce, &policy.to_bytes());
+        encode_checksummed(PREFIX, &[nonce, &masked].concat()).to_string()
     }
 
     fn decrypt(&self, entry: &str) -> Option<Policy> {
-        let bytes = decode_checksummed::<{ NONCE_BYTES + 33 }>(PREFIX, entry).ok()?;
+        let bytes = decode_checksummed::<{ NONCE_BYTES + Policy::BYTES }>(PREFIX, entry).ok()?;
         let (nonce, masked) = bytes.split_at(NONCE_BYTES);
         Policy::from_bytes(&self.masked(nonce, masked))
     }

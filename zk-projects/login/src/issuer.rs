@@ -75,6 +75,7 @@ impl Issuer {
         if enrolment.holder() == Fr::ZERO || self.listed().any(|id| id == enrolment.holder()) {
             return Err(IssuerError::AlreadyListed(enrolment.holder()));
         }
+
         let appended = self.list.append(&[enrolment.leaf()]);
         appended.map_err(|_| IssuerError::Full)?;
         self.holders.push(enrolment.holder());
@@ -88,17 +89,17 @@ impl Issuer {
     ///
     /// [`IssuerError::UnknownHolder`] or [`IssuerError::SeveralHolders`].
     pub fn revoke(&mut self, digits: &str) -> Result<Fr, IssuerError> {
-        let is_meant = |id: &Fr| digits.len() >= 8 && long_name(*id).starts_with(digits);
+        let has_prefix = |id: &Fr| digits.len() >= 8 && long_name(*id).starts_with(digits);
         // A holder can get a new credential after a revocation, so the last entry counts.
-        let index = self.holders.iter().rposition(is_meant);
+        let index = self.holders.iter().rposition(has_prefix);
         let index = index.ok_or(IssuerError::UnknownHolder)?;
         let holder = self.holders[index];
-        if self.holders[..index]
-            .iter()
-            .any(|id| *id != holder && is_meant(id))
-        {
+
+        let earlier = &self.holders[..index];
+        if earlier.iter().any(|id| *id != holder && has_prefix(id)) {
             return Err(IssuerError::SeveralHolders);
         }
+
         let removed = self.list.set(index as u64, Fr::ZERO);
         removed.expect("each holder has a leaf");
         Ok(holder)
@@ -125,8 +126,8 @@ impl Issuer {
 /// Reads a public list, and computes its inner nodes again. Returns `None` unless the leaves have
 /// the root `root`.
 pub(crate) fn verified_list(bytes: &[u8], root: Fr) -> Option<Tree<3>> {
+    let stored = Tree::from_bytes(TREE, bytes)?;
     let mut list = Tree::new(TREE);
-    list.append(Tree::from_bytes(TREE, bytes)?.all_leaves())
-        .ok()?;
+    list.append(stored.all_leaves()).ok()?;
     (list.root() == root).then_some(list)
 }

@@ -22,6 +22,8 @@ pub const AGES: [u8; 9] = [0, 12, 14, 16, 18, 21, 25, 60, 65];
 /// Seconds for which a request can be answered.
 pub const REQUEST_LIFETIME: u64 = 120;
 
+/// Maximum length of a name in DNS.
+const MAX_HOST_BYTES: usize = 253;
 const REQUEST_PREFIX: &str = "login-request-1-";
 const ANSWER_PREFIX: &str = "login-answer-1-";
 
@@ -59,17 +61,20 @@ impl FromStr for Address {
         let (scheme, rest) = text.split_once("://").ok_or(AddressError)?;
         let (host, port) = rest.split_once(':').unzip();
         let host = host.unwrap_or(rest);
+
         let is_local = ["localhost", "127.0.0.1"].contains(&host) || host.ends_with(".localhost");
         let default_port: u16 = match scheme {
             "https" => 443,
             "http" if is_local => 80,
             _ => return Err(AddressError),
         };
+
         let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
         let is_label = |label: &str| !label.is_empty() && label.bytes().all(is_allowed);
-        if host.len() > 253 || !host.split('.').all(is_label) {
+        if host.len() > MAX_HOST_BYTES || !host.split('.').all(is_label) {
             return Err(AddressError);
         }
+
         match port.map_or(Ok(default_port), str::parse) {
             Ok(port) if port == default_port => Ok(Self(format!("{scheme}://{host}"))),
             Ok(port) => Ok(Self(format!("{scheme}://{host}:{port}"))),
@@ -94,6 +99,9 @@ pub struct Policy {
 }
 
 impl Policy {
+    /// Length of the encoding: the age, and the set of regions.
+    pub(crate) const BYTES: usize = 1 + 32;
+
     /// Returns what a service knows about a holder who has proved both policies, or `None` if no
     /// holder can prove both.
     #[must_use]
@@ -104,8 +112,9 @@ impl Policy {
         })
     }
 
-    pub(crate) fn to_bytes(self) -> [u8; 33] {
-        let mut bytes = [self.min_age; 33];
+    pub(crate) fn to_bytes(self) -> [u8; Self::BYTES] {
+        let mut bytes = [0; Self::BYTES];
+        bytes[0] = self.min_age;
         bytes[1..].copy_from_slice(&number_bytes(self.regions.number()));
         bytes
     }

@@ -109,11 +109,14 @@ impl fmt::Display for Regions {
         if *self == Self::all() {
             return write!(out, "any region");
         }
-        let (mut names, union) = (self.codes(), Vec::from_iter(EUROPEAN_UNION.split(',')));
+
+        let mut names = self.codes();
+        let union = Vec::from_iter(EUROPEAN_UNION.split(','));
         if union.iter().all(|member| names.contains(member)) {
             names.retain(|code| !union.contains(code));
             names.insert(0, "the EU");
         }
+
         match names.split_last() {
             Some((last, others @ [_, ..])) => write!(out, "{} or {last}", others.join(", ")),
             _ => write!(out, "{}", names.concat()),

@@ -38,12 +38,19 @@ pub struct Service {
 struct State {
     /// The challenges that were answered, with the times of their requests.
     used: HashMap<[u8; 16], u64>,
-    /// For the hash of each session's token: the pseudonym, and the time of the login.
-    sessions: HashMap<Token, (Fr, u64)>,
+    /// The sessions, by the hash of their token.
+    sessions: HashMap<Token, Session>,
     /// For each pseudonym: the keys of its sessions, the oldest first.
     logins: HashMap<Fr, VecDeque<Token>>,
     /// The time at which expired entries were last removed.
     cleaned: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Session {
+    pseudonym: Fr,
+    /// The time of the login.
+    began: u64,
 }
 
 /// The reason why a service refuses an answer.
@@ -101,9 +108,10 @@ impl Service {
         is_valid_root: impl FnOnce(Fr) -> bool,
         now: u64,
     ) -> Result<(), LoginError> {
-        if !lasts(answer.created, REQUEST_LIFETIME, now) {
+        if !is_current(answer.created, REQUEST_LIFETIME, now) {
             return Err(LoginError::Expired);
         }
+
         let request = self.request(visitor, answer.created);
         // Refuse a repeated answer before the expensive checks.
         if self.state().used.contains_key(&request.challenge) {
@@ -120,35 +128,23 @@ impl Service {
             return Err(LoginError::UnknownRoot);
         }
 
+        // Check again: another thread may have accepted the same answer in the meantime.
         let mut state = self.state();
         state.remove_expired(now);
-        if state
-            .used
-            .insert(request.challenge, answer.created)
-            .is_some()
-        {
+        let earlier_use = state.used.insert(request.challenge, answer.created);
+        if earlier_use.is_some() {
             return Err(LoginError::Used);
         }
-        let State {
-            sessions, logins, ..
-        } = &mut *state;
-        let own = logins.entry(answer.pseudonym).or_default();
-        own.push_back(keccak(session));
-        if let Some(oldest) = (own.len() > MAX_SESSIONS)
-            .then(|| own.pop_front())
-            .flatten()
-        {
-            sessions.remove(&oldest);
-        }
-        sessions.insert(keccak(session), (answer.pseudonym, now));
+
+        state.begin_session(session, answer.pseudonym, now);
         Ok(())
     }
 
     /// Returns the pseudonym of the current session with the token `session`, if there is one.
     #[must_use]
     pub fn pseudonym(&self, session: &Token, now: u64) -> Option<Fr> {
-        let (pseudonym, began) = *self.state().sessions.get(&keccak(session))?;
-        lasts(began, SESSION_LIFETIME, now).then_some(pseudonym)
+        let Session { pseudonym, began } = *self.state().sessions.get(&keccak(session))?;
+        is_current(began, SESSION_LIFETIME, now).then_some(pseudonym)
     }
 
     /// Ends a session, if it exists.
@@ -162,25 +158,40 @@ impl Service {
 }
 
 impl State {
+    /// Adds a session, and ends the holder's oldest one if there are too many.
+    fn begin_session(&mut self, token: &Token, pseudonym: Fr, began: u64) {
+        let key = keccak(token);
+        let keys = self.logins.entry(pseudonym).or_default();
+        keys.push_back(key);
+        if keys.len() > MAX_SESSIONS
+            && let Some(oldest) = keys.pop_front()
+        {
+            self.sessions.remove(&oldest);
+        }
+
+        self.sessions.insert(key, Session { pseudonym, began });
+    }
+
     fn remove_expired(&mut self, now: u64) {
         if now.abs_diff(self.cleaned) < REQUEST_LIFETIME {
             return;
         }
         self.cleaned = now;
+
         // Keep a challenge for twice its lifetime: another thread may still check an answer with an
         // earlier time.
         self.used
             .retain(|_, created| now.abs_diff(*created) < 2 * REQUEST_LIFETIME);
         self.sessions
-            .retain(|_, (_, began)| now.abs_diff(*began) < SESSION_LIFETIME);
-        self.logins.retain(|_, own| {
-            own.retain(|key| self.sessions.contains_key(key));
-            !own.is_empty()
+            .retain(|_, session| now.abs_diff(session.began) < SESSION_LIFETIME);
+        self.logins.retain(|_, keys| {
+            keys.retain(|key| self.sessions.contains_key(key));
+            !keys.is_empty()
         });
     }
 }
 
 /// Returns whether `now` lies in the `seconds` from `began` on.
-fn lasts(began: u64, seconds: u64, now: u64) -> bool {
+fn is_current(began: u64, seconds: u64, now: u64) -> bool {
     now.checked_sub(began).is_some_and(|age| age < seconds)
 }

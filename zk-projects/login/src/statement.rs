@@ -140,6 +140,7 @@ impl Statement for Credential {
         shape.map_err(|error| {
             InputError::new(format!("private.{}", error.field()), error.to_string())
         })?;
+
         let regions = public.regions.into_bigint();
         let (field, problem) = if private.merkle_path().root(private.leaf()) != public.root {
             (
@@ -172,6 +173,7 @@ impl Statement for Credential {
             position: random.gen_range(1..20),
             path: Vec::new(),
         };
+
         let mut leaves: Vec<Fr> = (0..20).map(|_| Fr::rand(random)).collect();
         leaves[private.position as usize] = private.leaf();
         let mut tree = Tree::new(TREE);
@@ -180,6 +182,7 @@ impl Statement for Credential {
             .path(private.position)
             .expect("the leaf exists")
             .siblings;
+
         let scope = Fr::rand(random);
         let public = Public {
             root: tree.root(),

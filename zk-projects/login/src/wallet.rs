@@ -22,6 +22,8 @@ use crate::statement::{Private, Public, TREE, leaf_of};
 
 const WALLET_PREFIX: &str = "keyproof-wallet-1-";
 const ENROLMENT_PREFIX: &str = "keyproof-enrolment-1-";
+/// Length of the encoding of [`Content`].
+const CONTENT_BYTES: usize = 32 + 32 + 2 + 1;
 /// Seconds by which the clocks of service and wallet may differ.
 const CLOCK_TOLERANCE: u64 = 300;
 
@@ -37,15 +39,16 @@ struct Content {
 
 impl Content {
     fn write(&self, prefix: &str) -> Zeroizing<String> {
-        let mut bytes = Zeroizing::new([self.region; 67]);
+        let mut bytes = Zeroizing::new([0; CONTENT_BYTES]);
         bytes[..32].copy_from_slice(&number_bytes(self.key));
         bytes[32..64].copy_from_slice(&number_bytes(self.blinding));
         bytes[64..66].copy_from_slice(&self.birth.to_be_bytes());
+        bytes[66] = self.region;
         encode_checksummed(prefix, &*bytes)
     }
 
     fn read(prefix: &'static str, text: &str) -> Result<Self, ChecksumTextError> {
-        let bytes = decode_checksummed::<67>(prefix, text)?;
+        let bytes = decode_checksummed::<CONTENT_BYTES>(prefix, text)?;
         Ok(Self {
             key: read_number(&bytes[..32]).ok_or(ChecksumTextError::Malformed)?,
             blinding: read_number(&bytes[32..64]).ok_or(ChecksumTextError::Malformed)?,
@@ -170,10 +173,12 @@ impl Wallet {
         if !AGES.contains(&request.policy.min_age) {
             return Err(Refusal::UnusualAge(request.policy.min_age));
         }
+
         let earliest = now.saturating_sub(REQUEST_LIFETIME + CLOCK_TOLERANCE);
         let is_recent = (earliest..=now.saturating_add(CLOCK_TOLERANCE)).contains(&request.created);
         let public = request.public(service, root, self.pseudonym(service.scope()));
         let public = public.filter(|_| is_recent).ok_or(Refusal::WrongTime)?;
+
         let list = Tree::from_bytes(TREE, list).ok_or(Refusal::WrongList)?;
         let private = self.private(&list, root)?;
         if Fr::from(private.birth) > public.born_until {
@@ -182,6 +187,7 @@ impl Wallet {
         if !request.policy.regions.contains(Region(private.region)) {
             return Err(Refusal::WrongRegion);
         }
+
         let listed = list.all_leaves().iter().filter(|leaf| **leaf != Fr::ZERO);
         Ok(Prepared {
             public,
@@ -202,6 +208,7 @@ impl Wallet {
         if path.root(leaf) != root {
             return Err(Refusal::WrongList);
         }
+
         Ok(Private {
             secret: self.0.key,
             birth: self.0.birth,

@@ -85,7 +85,7 @@ struct Debit {
 
 /// The outcome of a signed transfer whose nonce is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outcome {
+pub struct TransferOutcome {
     /// False if a forced exit or another transfer has used the nonce.
     pub is_executed: bool,
     /// The block of the batch. Until it is final, the transfer can become valid again.
@@ -139,14 +139,14 @@ impl Ledger {
         let block = event.block;
         if let Some(Rollup::Queued { request }) = event.decode(self.contract) {
             self.requests.push(request.clone());
-            let Operation {
-                opens, to: account, ..
-            } = Operation::from_word(request.operation);
-            self.openings.extend(opens.then_some(Opening {
-                account,
-                block,
-                request,
-            }));
+            let operation = Operation::from_word(request.operation);
+            if operation.opens {
+                self.openings.push(Opening {
+                    account: operation.to,
+                    block,
+                    request,
+                });
+            }
         } else if let Some(Rollup::Batch { operations, .. }) = event.decode(self.contract) {
             let batch = Vec::from_iter(operations.into_iter().map(Operation::from_word));
             for &operation in batch.iter().filter(|it| it.from != 0) {
@@ -162,6 +162,7 @@ impl Ledger {
         } else if let Some(Rollup::PaidOut { index }) = event.decode(self.contract) {
             self.paid_out.insert(index);
         }
+
         self.events.push(event);
     }
 
@@ -187,14 +188,15 @@ impl Ledger {
             .iter()
             .flatten()
             .filter(|operation| **operation != Operation::EMPTY);
+
         operations.map(move |operation| {
-            let opening = operation.opens.then(|| openings.next()).flatten();
-            (
-                *operation,
-                opening
-                    .map(|opening| opening.request.key.map(number))
-                    .unwrap_or_default(),
-            )
+            let opening = if operation.opens {
+                openings.next()
+            } else {
+                None
+            };
+            let key = opening.map(|opening| opening.request.key.map(number));
+            (*operation, key.unwrap_or_default())
         })
     }
 
@@ -205,9 +207,10 @@ impl Ledger {
     /// [`MissingData`].
     pub fn state(&self) -> Result<State, MissingData> {
         let state = State::new(self.accounts()?);
-        (state.tree().root() == self.root)
-            .then_some(state)
-            .ok_or(MissingData)
+        if state.tree().root() != self.root {
+            return Err(MissingData);
+        }
+        Ok(state)
     }
 
     /// Returns the requests that no batch has carried out, the oldest first.
@@ -345,10 +348,10 @@ impl Ledger {
 
     /// Returns the outcome of a transfer, or `None` if no batch has used its nonce.
     #[must_use]
-    pub fn outcome(&self, transfer: &Transfer) -> Option<Outcome> {
+    pub fn outcome(&self, transfer: &Transfer) -> Option<TransferOutcome> {
         let debits = self.debits.get(&transfer.operation.from)?;
         let debit = debits.get(debits.partition_point(|it| it.next_nonce <= transfer.nonce))?;
-        Some(Outcome {
+        Some(TransferOutcome {
             is_executed: debit.operation == transfer.operation,
             block: debit.block,
         })
@@ -416,10 +419,8 @@ fn call_without_proof<'a>(
 #[must_use]
 pub fn escape_call(state: &State, opening: &Request) -> Option<Rollup::escapeCall> {
     let number = Operation::from_word(opening.operation).to;
-    let (account, path) = (
-        state.accounts().get(number).ok()?,
-        state.tree().path(number.into()).ok()?,
-    );
+    let account = state.accounts().get(number).ok()?;
+    let path = state.tree().path(number.into()).ok()?;
     Some(Rollup::escapeCall {
         opening: opening.clone(),
         balance: account.balance,

@@ -109,7 +109,7 @@ impl Operation {
         if self.is_forced_exit() {
             EXIT_NONCE_STEP
         } else {
-            (!self.queued).into()
+            u64::from(!self.queued)
         }
     }
 
@@ -181,12 +181,9 @@ impl Transfer {
 
     /// Returns whether the transfer names its parties, and `key` has signed them.
     pub(crate) fn has_parties_signed_by(&self, key: [Fr; 2], domain: Fr) -> bool {
-        self.parties.is_some_and(|it| {
-            eddsa::verify(
-                key,
-                self.parties_message(it.identity, domain),
-                &it.signature,
-            )
+        self.parties.is_some_and(|parties| {
+            let message = self.parties_message(parties.identity, domain);
+            eddsa::verify(key, message, &parties.signature)
         })
     }
 

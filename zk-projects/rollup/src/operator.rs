@@ -25,7 +25,7 @@ use crate::step::Account;
 
 /// Maximum number of changes in one transaction, which then stays within the limits of every
 /// storage engine.
-const PIECE: usize = 1 << 12;
+const MAX_CHANGES: usize = 1 << 12;
 /// Maximum number of pending transfers that a plan reads.
 const MAX_READ: usize = 1 << 16;
 /// Maximum number of pending transfers that a plan verifies. Checking a signature takes much longer
@@ -75,15 +75,14 @@ impl Plan {
     ///
     /// If a request cannot be applied to `state`.
     pub fn from_queue(state: State, ledger: &Ledger) -> Result<Self, MissingData> {
-        let (mut outcome, orders) = (
-            state.accounts().clone(),
-            Vec::from_iter(ledger.waiting_orders()),
-        );
+        let mut outcome = state.accounts().clone();
+        let orders = Vec::from_iter(ledger.waiting_orders());
         for order in &orders {
             outcome
                 .apply(order, ledger.domain)
                 .map_err(|_| MissingData)?;
         }
+
         Ok(Self {
             state,
             orders,
@@ -102,9 +101,12 @@ impl Plan {
                     return true;
                 };
                 let is_applied = self.outcome.apply(&order, domain).is_ok();
-                self.orders.extend(is_applied.then_some(order));
+                if is_applied {
+                    self.orders.push(order);
+                }
                 !is_applied
             });
+
             if self.orders.len() == before {
                 return pending;
             }
@@ -154,10 +156,12 @@ impl<E: Engine> Store<E> {
         if ledger.is_stale(transfer) {
             return Err(Refusal::Stale.into());
         }
+
         let pending = self.pending(ledger, transfer.operation.from)?;
         if pending.contains(transfer) || ledger.outcome(transfer).is_some_and(|it| it.is_executed) {
             return Ok(());
         }
+
         let nonce = pending::next_nonce(ledger, &pending, transfer.operation)?;
         if transfer.nonce != nonce {
             return Err(Refusal::Nonce(nonce).into());
@@ -220,25 +224,30 @@ impl<E: Engine> Store<E> {
     pub fn plan(&self, ledger: &Ledger) -> Result<Plan, OperatorError> {
         let mut plan = Plan::from_queue(self.state(ledger)?, ledger)?;
         let mut pending = self.work(ledger)?;
+
         // A node that lags behind may not know the sender yet.
         pending.retain(|(_, transfer)| {
             transfer.is_none_or(|it| plan.outcome.get(it.operation.from).is_ok())
         });
+
         // The senders take turns. In each turn, the sender whose last transfer is the oldest comes
         // first.
         let senders = ledger.operations().map(|(operation, _)| operation.from);
         let last_served: HashMap<u16, usize> = senders.zip(0..).collect();
-        let turn = |Transfer {
-                        operation, nonce, ..
-                    }| {
-            let turn = nonce.checked_sub(plan.outcome.get(operation.from).ok()?.nonce)?;
-            Some((turn, last_served.get(&operation.from).copied()))
+        let turn = |transfer: Transfer| {
+            let sender = transfer.operation.from;
+            let next_nonce = plan.outcome.get(sender).ok()?.nonce;
+            let turn = transfer.nonce.checked_sub(next_nonce)?;
+            Some((turn, last_served.get(&sender).copied()))
         };
         pending.sort_by_key(|(_, transfer)| transfer.and_then(turn));
         pending.truncate(MAX_VERIFIED);
+
+        // Treat settled and forged transfers like damaged ones, which are removed below.
         for (_, transfer) in &mut pending {
             transfer.take_if(|it| ledger.is_settled(it) || !ledger.is_signed(it));
         }
+
         // A genuine transfer that cannot be applied now stays: a reorganisation may have taken
         // away its ether, or may take away the exit that cancels it.
         let mut useless = plan.append(pending, self.domain);
@@ -257,6 +266,7 @@ impl<E: Engine> Store<E> {
         if state.tree().root() == ledger.root {
             return Ok(state);
         }
+
         let state = ledger.state()?;
         let mut changes = Vec::new();
         for (number, account) in (0..=u16::MAX).zip(&state.accounts().0) {
@@ -277,11 +287,13 @@ impl<E: Engine> Store<E> {
             signature,
             parties,
         } = transfer;
+
         let key = [
             &self.prefix("pending")[..],
             &operation.from.to_be_bytes(),
             &nonce.to_be_bytes(),
         ];
+
         let parties = parties.map(|it| {
             [
                 &number_bytes(it.identity)[..],
@@ -316,6 +328,7 @@ impl<E: Engine> Store<E> {
             &KeyRange::prefix(&[&prefix[..], start].concat()),
             Direction::Forward,
         );
+
         let mut found = Vec::new();
         for entry in entries.take(limit) {
             let (key, value) = entry?;
@@ -332,8 +345,9 @@ impl<E: Engine> Store<E> {
                 Some(value) => transaction.put(key, value),
                 None => transaction.delete(key),
             }
-            if count % PIECE == 0 {
-                std::mem::replace(&mut transaction, Transaction::new(&self.engine)).commit()?;
+            if count % MAX_CHANGES == 0 {
+                let full = std::mem::replace(&mut transaction, Transaction::new(&self.engine));
+                full.commit()?;
             }
         }
         transaction.commit()
@@ -369,17 +383,19 @@ fn read_transfer(mut key: &[u8], mut value: &[u8]) -> Option<Transfer> {
         operation,
         nonce: u64::from_be_bytes(key.try_into().ok()?),
         signature: take_signature(&mut value)?,
-        parties: take_number(&mut value).zip(take_signature(&mut value)).map(
-            |(identity, signature)| Parties {
-                identity,
-                signature,
-            },
-        ),
+        parties: take_parties(&mut value),
     })
 }
 
 fn signature_bytes(Signature { r, s }: &Signature) -> Vec<u8> {
     [r[0], r[1], *s].map(number_bytes).concat()
+}
+
+fn take_parties(bytes: &mut &[u8]) -> Option<Parties> {
+    Some(Parties {
+        identity: take_number(bytes)?,
+        signature: take_signature(bytes)?,
+    })
 }
 
 fn take_signature(bytes: &mut &[u8]) -> Option<Signature> {

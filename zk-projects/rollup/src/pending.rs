@@ -70,18 +70,17 @@ pub fn next_nonce(
     pending: &[Transfer],
     operation: Operation,
 ) -> Result<u64, Refusal> {
-    let (
-        Operation {
-            amount, from, to, ..
-        },
-        accounts,
-    ) = (operation, ledger.accounts()?);
-    let (balance, mut nonce) = accounts
-        .get(from)
-        .map_or((0, 0), |it| (it.balance, it.nonce));
+    let Operation {
+        amount, from, to, ..
+    } = operation;
+    let sender = ledger.accounts()?.get(from);
+    let balance = sender.map_or(0, |account| account.balance);
+
+    let mut nonce = sender.map_or(0, |account| account.nonce);
     while pending.iter().any(|transfer| transfer.nonce == nonce) {
         nonce += 1;
     }
+
     // Do not count on ether from pending transfers: `exit` concludes from the chain that an empty
     // account has signed nothing.
     let certain = balance.saturating_add(ledger.waiting_deposits(from));
@@ -103,7 +102,8 @@ pub fn next_nonce(
     } else if amount > free {
         Err(Refusal::Balance(free))
     } else {
-        require_final(ledger, operation).map(|()| nonce)
+        require_final(ledger, operation)?;
+        Ok(nonce)
     }
 }
 
@@ -117,10 +117,8 @@ pub fn require_final(
     Operation { from, to, .. }: Operation,
 ) -> Result<(), Refusal> {
     let opened = |account| ledger.opening(account).map(|opening| opening.block);
-    match opened(from)
-        .max(opened(to))
-        .max(ledger.last_exit_block(from))
-    {
+    let last_opening = opened(from).max(opened(to));
+    match last_opening.max(ledger.last_exit_block(from)) {
         Some(block) if block > ledger.final_block => Err(Refusal::NotFinal(block)),
         _ => Ok(()),
     }

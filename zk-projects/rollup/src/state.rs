@@ -82,10 +82,12 @@ impl Accounts {
                 (transfer.operation, [Fr::ZERO; 2])
             }
         };
+
         if operation.is_forced_exit() {
             operation.amount = self.get(operation.from)?.balance;
         }
-        self.replay(operation, key).map(|()| operation)
+        self.replay(operation, key)?;
+        Ok(operation)
     }
 
     /// Applies an operation that the contract has accepted. `key` is used only for a new account.
@@ -95,12 +97,12 @@ impl Accounts {
     /// [`OperationError::UnknownAccount`] or [`OperationError::Balance`]. The accounts are then
     /// unchanged.
     pub fn replay(&mut self, operation: Operation, key: [Fr; 2]) -> Result<(), OperationError> {
-        let (from, to) = (usize::from(operation.from), usize::from(operation.to));
-        let rest = self
-            .get(operation.from)?
-            .balance
-            .checked_sub(operation.amount);
+        let from = usize::from(operation.from);
+        let to = usize::from(operation.to);
+        let sender = self.get(operation.from)?;
+        let rest = sender.balance.checked_sub(operation.amount);
         let rest = rest.ok_or(OperationError::Balance)?;
+
         match operation.opens {
             true if to == self.0.len() => self.0.push(Account {
                 key,
@@ -110,6 +112,7 @@ impl Accounts {
             false if to < self.0.len() => {}
             _ => return Err(OperationError::UnknownAccount(operation.to)),
         }
+
         self.0[from].balance = rest;
         self.0[from].nonce += operation.nonce_step();
         self.0[to].balance += operation.amount;
@@ -151,6 +154,7 @@ impl State {
     /// [`OperationError`]. The state is then unchanged.
     pub fn apply(&mut self, order: &Order, domain: Fr) -> Result<Step, OperationError> {
         let operation = self.accounts.apply(order, domain)?;
+
         // Undo the operation on copies of both accounts, in reverse order. Sender and receiver can
         // be the same account.
         let credited = self.accounts.get(operation.to)?;
@@ -168,6 +172,7 @@ impl State {
             nonce: debited.nonce - operation.nonce_step(),
             key: debited.key,
         };
+
         let signature = match order {
             Order::Signed(transfer) => transfer.signature,
             Order::Queued(..) => queue_key().sign(operation.message(sender.nonce, domain)),

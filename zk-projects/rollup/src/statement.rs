@@ -65,6 +65,7 @@ impl Steps {
         let steps = orders
             .map(|order| state.apply(order, domain))
             .collect::<Result<_, _>>()?;
+
         Ok(Self {
             old_root,
             domain,
@@ -96,10 +97,12 @@ impl Steps {
                 format!("expected {size} steps"),
             ));
         }
-        let root = self
-            .steps
-            .iter()
-            .try_fold(self.old_root, |root, step| step.apply(root, self.domain))?;
+
+        let mut root = self.old_root;
+        for step in &self.steps {
+            root = step.apply(root, self.domain)?;
+        }
+
         if root == self.new_root {
             Ok(())
         } else {
@@ -112,7 +115,9 @@ impl Steps {
 
     /// Creates `size` random transfers between two accounts.
     fn example<R: RngCore + CryptoRng>(size: usize, random: &mut R) -> Self {
-        let (wallet, domain) = (Wallet::random(Address::ZERO, random), Fr::rand(random));
+        let wallet = Wallet::random(Address::ZERO, random);
+        let domain = Fr::rand(random);
+
         let mut accounts = Accounts::default();
         for to in [1, 2] {
             let deposit = Operation {
@@ -125,6 +130,7 @@ impl Steps {
                 .replay(deposit, wallet.public_key())
                 .expect("the account is the next one");
         }
+
         let transfer =
             |nonce| Order::Signed(wallet.sign([1, 2], random.gen_range(1..1 << 50), nonce, domain));
         let orders: Vec<Order> = (0..size as u64).map(transfer).collect();
@@ -173,12 +179,14 @@ impl<const SIZE: usize> R1csCircuit for Batch<SIZE> {
             .map(|step| StepVariables::allocate(cs, step));
         let steps: Vec<StepVariables> = steps.collect::<Result<_, _>>()?;
 
-        let (mut root, mut data) = (old_root.clone(), Vec::new());
+        let mut root = old_root.clone();
+        let mut data = Vec::new();
         for step in steps {
             let applied = step.apply(&root, &domain)?;
             root = applied.root;
             data.extend(applied.words);
         }
+
         gadgets::payload::enforce(
             unpack(public),
             &[vec![old_root, domain, root], data].concat(),

@@ -120,32 +120,33 @@ impl Step {
         let refuse = |field: &str, problem: &str| {
             Err(InputError::new(format!("private.steps.{field}"), problem))
         };
-        let (operation, [from, to]) = (self.operation, self.paths());
-        if [&from, &to]
-            .iter()
-            .any(|path| TREE.check_path(0, &path.siblings).is_err())
-        {
+        let operation = self.operation;
+
+        let [from, to] = self.paths();
+        let is_malformed = |path: &Path<3>| TREE.check_path(0, &path.siblings).is_err();
+        if is_malformed(&from) || is_malformed(&to) {
             return refuse("sender_path", "a path does not have 8 levels");
         }
+
         let Some(balance) = self.sender.balance.checked_sub(operation.amount) else {
             return refuse("operation.amount", "is more than the sender's balance");
         };
-        let key = if operation.queued {
-            queue_key().public_key()
-        } else {
-            self.sender.key
-        };
+
         let nonce = self.sender.nonce.wrapping_add(operation.nonce_step());
         let paid = Account {
             balance,
             nonce,
             ..self.sender
         };
-        if !eddsa::verify(
-            key,
-            operation.message(self.sender.nonce, domain),
-            &self.signature(),
-        ) {
+
+        let key = if operation.queued {
+            queue_key().public_key()
+        } else {
+            self.sender.key
+        };
+        let message = operation.message(self.sender.nonce, domain);
+
+        if !eddsa::verify(key, message, &self.signature()) {
             refuse(
                 "signature",
                 "is not the sender's signature of this operation",
@@ -169,16 +170,13 @@ impl Step {
             )
         } else {
             let [x, y] = self.receiver.key;
-            Ok(to.root(hash(&[
-                x,
-                y,
-                self.receiver.funds() + Fr::from(operation.amount),
-            ])))
+            let funds = self.receiver.funds() + Fr::from(operation.amount);
+            Ok(to.root(hash(&[x, y, funds])))
         }
     }
 
     fn paths(&self) -> [Path<3>; 2] {
-        let (from, to) = (self.operation.from, self.operation.to);
+        let Operation { from, to, .. } = self.operation;
         [(from, &self.sender_path), (to, &self.receiver_path)].map(|(account, siblings)| Path {
             position: account.into(),
             siblings: siblings.clone(),
@@ -230,6 +228,7 @@ impl StepVariables {
         let [from, to] = step.paths();
         // `apply` constrains the flags.
         let flag = |name, value| mark_private(cs, name, || unchecked_bit(cs, || Ok(value)));
+
         Ok(Self {
             amount: private_input(cs, "amount", || Ok(step.operation.amount.into()))?,
             queued: flag("queued", step.operation.queued)?,
@@ -307,6 +306,8 @@ impl StepVariables {
         bits(&self.nonce, u64::BITS as usize)?;
         let rest = &self.balance - &self.amount;
         bits(&rest, u128::BITS as usize)?;
+
+        // A forced exit must take the whole balance.
         let is_outside = is_zero(&self.sender_path.position())?;
         let [queued, _] = self.flags();
         let is_forced_exit = select(&is_outside, &FpVar::zero(), &queued);
@@ -317,6 +318,7 @@ impl StepVariables {
         let shift = power_of_two(NONCE);
         let old = leaf(&self.sender_key, &self.balance + &self.nonce * shift)?;
         let new = leaf(&self.sender_key, rest + next_nonce * shift)?;
+
         let [before, after] = update_roots(&old, &new, &self.sender_path)?;
         before.enforce_equal(root)?;
         Ok(after)
@@ -324,9 +326,11 @@ impl StepVariables {
 
     /// Gives the amount to the receiver, and returns the new root.
     fn credit(&self, root: &FpVar<Fr>) -> Result<FpVar<Fr>, SynthesisError> {
+        // Only the queue can open an account, and a new account begins empty.
         let [queued, opens] = self.flags();
         opens.mul_equals(&queued, &opens)?;
         self.receiver_funds.mul_equals(&opens, &FpVar::zero())?;
+
         let existing = leaf(&self.receiver_key, self.receiver_funds.clone())?;
         let old = select(&self.opens, &FpVar::zero(), &existing);
         let new = leaf(&self.receiver_key, &self.receiver_funds + &self.amount)?;

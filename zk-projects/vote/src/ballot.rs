@@ -53,10 +53,14 @@ const DIGITS: usize = 8;
 /// are not 2 to 9 options.
 #[must_use]
 pub fn max_voters(options: usize) -> Option<u64> {
-    let radix = (2..=DIGITS + 1)
-        .contains(&options)
-        .then(|| 1 << (MESSAGE_BITS / (options / 2)));
-    radix.map(|radix: u64| TREE.capacity().min(radix - 1))
+    if !(2..=DIGITS + 1).contains(&options) {
+        return None;
+    }
+
+    // The digits of all options but the last are divided between two messages.
+    let digits_per_message = options / 2;
+    let radix: u64 = 1 << (MESSAGE_BITS / digits_per_message);
+    Some(TREE.capacity().min(radix - 1))
 }
 
 /// Returns the name under which the result page lists a ballot: the last 8 bytes of its nullifier.
@@ -163,7 +167,8 @@ impl Private {
     /// If the key is not on the curve.
     #[must_use]
     pub fn ciphertexts(&self) -> [Fr; 8] {
-        let key = Point::new_unchecked(self.rules.key[0], self.rules.key[1]);
+        let [x, y] = self.rules.key;
+        let key = Point::new_unchecked(x, y);
         let points = [0, 1].map(|k| {
             let message = self.message(k).into_bigint().0[0];
             encrypt(key, message, to_scalar(self.randomness[k])).map(coordinates)
@@ -177,6 +182,7 @@ impl Private {
         Payload::of(&self.rules.words(self.nullifier(), self.ciphertexts()))
     }
 
+    /// Returns `m_k`, the message of ciphertext `k`.
     fn message(&self, k: usize) -> Fr {
         let digits = self.chosen[k..].iter().step_by(2).rev();
         digits.fold(Fr::ZERO, |sum, digit| {
@@ -208,11 +214,13 @@ impl Statement for Ballot {
         shape.map_err(|error| {
             InputError::new(format!("private.{}", error.field()), error.to_string())
         })?;
+
         let exceeds = |number: Fr, bits: usize| number.into_bigint().num_bits() as usize > bits;
         let mut options = private.chosen.iter().enumerate();
         let is_choice = options.all(|(i, e)| *e <= Fr::from(private.rules.mask >> i & 1))
             && private.chosen.iter().sum::<Fr>() <= Fr::ONE;
         let root = private.merkle_path().root(hash(&[private.secret]));
+
         let (field, problem) = if root != private.rules.root {
             ("private.path", "does not lead to the root from this secret")
         } else if !is_choice {
@@ -224,11 +232,10 @@ impl Statement for Ballot {
         } else if subgroup_point(private.rules.key).is_none() {
             ("private.rules.key", "is not a public key")
         } else {
-            return public.check(
-                &private
-                    .rules
-                    .words(private.nullifier(), private.ciphertexts()),
-            );
+            let words = private
+                .rules
+                .words(private.nullifier(), private.ciphertexts());
+            return public.check(&words);
         };
         Err(InputError::new(field, problem))
     }
@@ -238,6 +245,7 @@ impl Statement for Ballot {
         let mut tree = Tree::new(TREE);
         let leaves = [Fr::rand(random), voter.leaf(), Fr::rand(random)];
         tree.append(&leaves).expect("there is room for 3 leaves");
+
         let rules = Rules {
             root: tree.root(),
             scope: Fr::rand(random),

@@ -43,11 +43,13 @@ impl Published {
 
     pub(crate) fn from_events(chain_id: u64, contract: Address, events: &[Event]) -> Option<Self> {
         let setup = decoded::<Vote::Created>(events).next()?.setup;
+
         let mut joined: Vec<Vote::Joined> = decoded(events).collect();
         joined.sort_by_key(|event| event.number);
         let mut shared: Vec<Vote::Shared> = decoded(events).collect();
         shared.sort_by_key(|event| event.number);
         let counts = decoded::<Vote::Result>(events).flat_map(|event| event.counts);
+
         let record = Record {
             chain_id,
             contract: contract.into_array(),
@@ -66,6 +68,7 @@ impl Published {
             shares: shared.iter().map(share).collect(),
             counts: counts.map(|count| count.saturating_to()).collect(),
         };
+
         let opened = decoded::<Vote::Opened>(events).next();
         let closed = events
             .iter()
@@ -145,10 +148,10 @@ fn ballot(event: &Vote::Cast) -> Proved<Cast> {
 }
 
 fn share(event: &Vote::Shared) -> Proved<Share> {
-    let [a, b, c, d] = event.points.map(number);
+    let [x0, y0, x1, y1] = event.points.map(number);
     let values = Share {
         trustee: event.number,
-        points: [[a, b], [c, d]],
+        points: [[x0, y0], [x1, y1]],
     };
     Proved {
         values,

@@ -151,6 +151,7 @@ impl R1csCircuit for Decryption {
         for base in [first, second] {
             points.push(Multiples::new(&base, SCALAR_BITS)?.multiply(&secret)?);
         }
+
         let mut words = vec![context];
         words.extend(points.into_iter().flat_map(PointVariable::coordinates));
         gadgets::payload::enforce(unpack(public), &words)

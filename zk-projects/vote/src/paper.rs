@@ -52,6 +52,7 @@ impl BallotPaper {
         if choice > self.rules.mask.count_ones() as usize {
             return Err(PaperError::NoSuchOption);
         }
+
         let path = tree.path_of(voter.leaf()).ok_or(PaperError::NotListed)?;
         Ok(Private::new(self.rules, voter, path, choice, random))
     }

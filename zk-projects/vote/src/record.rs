@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ballot::{Rules, max_voters};
 use crate::decryption::{self, Step};
-use crate::trustee::{Committee, Dealing, interpolate};
+use crate::trustee::{Committee, Dealing, MAX_TRUSTEES, interpolate};
 
 /// All that the contract of a vote has published.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,10 +140,11 @@ impl Record {
             && self.ballots.len() <= self.voters as usize
             && (1..=self.dealings.len()).contains(&self.threshold.into())
             && self.dealings.len() == self.trustees.len()
-            && self.dealings.len() <= 16;
+            && self.dealings.len() <= MAX_TRUSTEES;
         if !is_possible {
             return Err(AuditError::Setup);
         }
+
         Ok(Rules {
             root: self.root,
             scope: self.scope(),
@@ -174,11 +175,16 @@ impl Record {
         let key = self.key_at(0)?;
         let mut sums = [G, key, G, key].map(Point::into_group);
         for (number, ballot) in (1..).zip(&self.ballots) {
-            for (sum, [x, y]) in sums.iter_mut().zip(ballot.values.ciphertexts.as_chunks().0) {
-                let point = Some(Point::new_unchecked(*x, *y)).filter(Point::is_on_curve);
-                *sum += point.ok_or(AuditError::Ballot(number))?;
+            let (points, _) = ballot.values.ciphertexts.as_chunks();
+            for (sum, [x, y]) in sums.iter_mut().zip(points) {
+                let point = Point::new_unchecked(*x, *y);
+                if !point.is_on_curve() {
+                    return Err(AuditError::Ballot(number));
+                }
+                *sum += point;
             }
         }
+
         let [a0, b0, a1, b1] = sums.map(Point::from);
         Ok([[a0, a1], [b0, b1]])
     }
@@ -193,6 +199,7 @@ impl Record {
                 column.push((values.trustee, point));
             }
         }
+
         let [_, masked] = self.totals()?;
         Ok([0, 1].map(|k| (masked[k] - interpolate(&columns[k])).into()))
     }
@@ -205,11 +212,15 @@ impl Record {
     /// [`AuditError`].
     pub fn tally(&self) -> Result<Vec<u64>, AuditError> {
         let radix = u64::from(self.rules()?.radix);
-        let (ballots, last) = (self.ballots.len() as u64, self.options.len() - 1);
+        let ballots = self.ballots.len() as u64;
+        let last = self.options.len() - 1;
         let largest = ballots * weight(radix, last - 1);
         let messages = logarithms(self.decrypt()?, largest).ok_or(AuditError::Counts)?;
+
         let count = |option| messages[option % 2] / weight(radix, option) % radix;
         let mut counts: Vec<u64> = (0..last).map(count).collect();
+
+        // The last option has no digit: it gets the remaining ballots.
         let rest = ballots.checked_sub(counts.iter().sum());
         counts.push(rest.ok_or(AuditError::Counts)?);
         Ok(counts)
@@ -222,7 +233,9 @@ impl Record {
     ///
     /// [`AuditError::Setup`] or [`AuditError::Dealing`].
     pub fn audit_key(&self, trustees: &Verifier) -> Result<Rules, AuditError> {
-        let (rules, committee) = (self.rules()?, self.committee());
+        let rules = self.rules()?;
+        let committee = self.committee();
+
         for (number, dealing) in (1..=u8::MAX).zip(&self.dealings) {
             let payload = dealing.values.payload(rules.scope, number);
             let is_proved = payload.is_some_and(|payload| dealing.is_valid(trustees, payload));
@@ -246,6 +259,7 @@ impl Record {
         trustees: &Verifier,
     ) -> Result<Rules, AuditError> {
         let rules = self.audit_key(trustees)?;
+
         let mut nullifiers = BTreeSet::new();
         for (number, ballot) in (1..).zip(&self.ballots) {
             let Cast {
@@ -267,7 +281,9 @@ impl Record {
     /// [`AuditError`].
     pub fn audit(&self, ballots: &Verifier, trustees: &Verifier) -> Result<(), AuditError> {
         let rules = self.audit_ballots(ballots, trustees)?;
-        let ([bases, _], mut previous) = (self.totals()?, 0);
+
+        let [bases, _] = self.totals()?;
+        let mut previous = 0;
         for share in &self.shares {
             let number = share.values.trustee;
             let context = Step::Share.context(rules.scope, number);
@@ -279,6 +295,7 @@ impl Record {
             }
             previous = number;
         }
+
         self.check_counts(rules.radix.into())
     }
 
@@ -291,14 +308,16 @@ impl Record {
         if self.counts.len() != self.options.len() || sum != Some(self.ballots.len() as u64) {
             return Err(AuditError::Counts);
         }
+
         let mut messages = [0; 2];
         for option in 0..self.counts.len() - 1 {
             messages[option % 2] += self.counts[option] * weight(radix, option);
         }
         let expected = messages.map(|message| Point::from(G * Scalar::from(message)));
-        (expected == decrypted)
-            .then_some(())
-            .ok_or(AuditError::Counts)
+        if expected != decrypted {
+            return Err(AuditError::Counts);
+        }
+        Ok(())
     }
 }
 

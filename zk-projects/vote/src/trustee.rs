@@ -25,6 +25,9 @@ use zeroize::Zeroizing;
 
 use crate::decryption::{self, Step};
 
+/// Maximum number of trustees that `Vote.sol` accepts.
+pub(crate) const MAX_TRUSTEES: usize = 16;
+
 const PREFIX: &str = "keyproof-trustee-1-";
 
 /// The seed of a trustee. Wiped when dropped, never printed.
@@ -139,19 +142,16 @@ impl TrusteeKey {
         let own = self.number(committee)?;
         let coefficient =
             |i: u8| derive_scalar(&self.0, "vote polynomial", &committee.context([i]));
-        let polynomial = Zeroizing::new(
-            (0..committee.threshold)
-                .map(coefficient)
-                .collect::<Vec<_>>(),
-        );
+        let polynomial = Zeroizing::new(Vec::from_iter((0..committee.threshold).map(coefficient)));
+
         let mut encrypted_shares = Vec::new();
         for receiver in (1..=u8::MAX).take(committee.encryption_keys.len()) {
             let horner = |sum: Scalar, term: &Scalar| sum * Scalar::from(receiver) + term;
             let share = polynomial.iter().rev().fold(Scalar::ZERO, horner);
-            encrypted_shares.push(from_scalar(
-                share + self.pad(committee, receiver, [own, receiver])?,
-            ));
+            let pad = self.pad(committee, receiver, [own, receiver])?;
+            encrypted_shares.push(from_scalar(share + pad));
         }
+
         let mut dealing = Dealing {
             coefficients: polynomial
                 .iter()
@@ -160,16 +160,17 @@ impl TrusteeKey {
             encrypted_shares,
             signature: [Fr::ZERO; 2],
         };
+
         // The dealing depends only on the seed and the committee, so this nonce never signs two
         // different messages.
         let nonce = derive_scalar(&self.0, "vote signature", &committee.context([own]));
         let challenge = dealing.challenge(committee, own, G * nonce);
-        dealing.signature = [challenge, nonce + challenge * self.decryption_key()].map(from_scalar);
+        let response = nonce + challenge * self.decryption_key();
+        dealing.signature = [challenge, response].map(from_scalar);
+
         let context = Step::Join.context(committee.scope, own);
-        Ok((
-            dealing,
-            decryption::Private::new(context, [G, G], coefficient(0)),
-        ))
+        let private = decryption::Private::new(context, [G, G], coefficient(0));
+        Ok((dealing, private))
     }
 
     /// Decrypts and checks the share in each trustee's dealing, and returns their sum: this
@@ -187,6 +188,7 @@ impl TrusteeKey {
         if dealings.len() != committee.encryption_keys.len() {
             return Err(TrusteeError::Incomplete);
         }
+
         let mut sum = Zeroizing::new(Scalar::ZERO);
         for (sender, dealing) in (1..=u8::MAX).zip(dealings) {
             let dishonest = TrusteeError::Dishonest(sender);
@@ -214,7 +216,8 @@ impl TrusteeKey {
     ) -> Result<Scalar, TrusteeError> {
         let key = subgroup_point(committee.encryption_keys[usize::from(other) - 1]);
         let key = key.ok_or(TrusteeError::Dishonest(other))?;
-        let shared = number_bytes(coordinates(key * self.decryption_key())[1]);
+        let [_, shared_y] = coordinates(key * self.decryption_key());
+        let shared = number_bytes(shared_y);
         Ok(derive_scalar(
             &shared,
             "vote share",
@@ -248,10 +251,13 @@ impl Dealing {
         let key = committee
             .encryption_keys
             .get(usize::from(number).wrapping_sub(1));
+        let Some(key) = key.and_then(|key| subgroup_point(*key)) else {
+            return false;
+        };
+
         let [challenge, response] = self.signature.map(to_scalar);
-        key.and_then(|key| subgroup_point(*key)).is_some_and(|key| {
-            self.challenge(committee, number, G * response - key * challenge) == challenge
-        })
+        let commitment = G * response - key * challenge;
+        self.challenge(committee, number, commitment) == challenge
     }
 
     /// Returns the challenge of the signature whose nonce times G is `commitment`.
@@ -272,13 +278,10 @@ impl Dealing {
     /// `None` if a coefficient is invalid.
     #[must_use]
     pub fn payload(&self, scope: Fr, number: u8) -> Option<Payload> {
-        let (context, first) = (Step::Join.context(scope, number), self.value_at(0)?.into());
-        Some(Payload::of(&decryption::words(
-            context,
-            first,
-            [G, G],
-            [first; 2],
-        )))
+        let context = Step::Join.context(scope, number);
+        let first = self.value_at(0)?.into();
+        let words = decryption::words(context, first, [G, G], [first; 2]);
+        Some(Payload::of(&words))
     }
 }
 

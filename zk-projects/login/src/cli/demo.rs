@@ -51,18 +51,23 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     let ben = Wallet::random("1990-01-31".parse()?, "FR".parse()?, &mut OsRng);
     issuer::issue(profile, &ann.enrolment())?;
     issuer::issue(profile, &ben.enrolment())?;
+
     let roots = list::contract(&profile.reader())?;
     let (bytes, root) = list::read(&profile.reader(), roots, None)?;
     let tree = Tree::from_bytes(TREE, &bytes).expect("the demo has written the list");
+
     let prover = profile.load_prover::<Credential>()?;
     let deployment = profile.deployment::<Parameters>(NAME)?;
     let verifier = deployment.contract(&verifier_name::<Credential>()).address;
-    let (list, regions) = (roots.address, REGIONS.parse::<Regions>()?.number());
+    let list = roots.address;
+    let regions = REGIONS.parse::<Regions>()?.number();
 
     let mut enter = |service| -> Result<_> {
         let deployment = profile.deployment_or(service, |_| Ok(AdultsOnly { verifier, list }))?;
         let pass = deployment.contract("pass").address;
-        let (chain, sender) = (profile.latest()?, profile.sender()?);
+        let chain = profile.latest()?;
+        let sender = profile.sender()?;
+
         let scope = number(chain.view(pass, &Pass::scopeCall {})?);
         let public = Public {
             root,
@@ -73,6 +78,7 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
             context: number(chain.view(pass, &Pass::contextOfCall { sender })?),
         };
         let timed = prover.prove(&public, &ann.private(&tree, root)?)?;
+
         let call = Pass::enterCall {
             proof: proof_argument(&timed.proof),
             root: word(root),
@@ -81,7 +87,9 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
         let gas = profile.call(pass, &call)?.gas;
         Ok((abbreviate(public.pseudonym), timed.cost(gas)))
     };
-    let ((at_shop, _), (at_forum, cost)) = (enter("shop")?, enter("forum")?);
+
+    let (at_shop, _) = enter("shop")?;
+    let (at_forum, cost) = enter("forum")?;
     Ok(DemoReport {
         story: "An issuer lists Ann and Ben. Ann enters a shop and a forum.".into(),
         hidden: "Ann hides her name, her birthday (2001-05-14) and her country (DE).",

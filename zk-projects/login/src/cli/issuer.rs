@@ -37,9 +37,12 @@ pub(super) fn export(profile: &Profile, out: &Path) -> Result<Report> {
     let contract = list::contract(&profile.reader())?;
     let history = RootHistory::open(profile, FOLDER, contract)?;
     history.require_published()?;
+
     let issuer = load(profile, history.newest())?;
     export_list(out, HEADER, &issuer.list().to_bytes())?;
-    let (file, holders) = (out.to_string_lossy(), issuer.holders());
+
+    let file = out.to_string_lossy();
+    let holders = issuer.holders();
     Ok(Report::from_parts(
         format!(
             "Credentials in {file}: {holders}. The file is public; holders pass it with --list."
@@ -58,18 +61,22 @@ fn change(
     let mut history = RootHistory::open_to_change(profile, FOLDER, contract)?;
     let mut issuer = load(profile, history.newest())?;
     let holder = edit(&mut issuer)?;
+
     let root = issuer.list().root();
     for (name, bytes) in file_names(root).iter().zip(issuer.to_bytes()) {
         profile.write_file(FOLDER, name, &bytes)?;
     }
     let gas = history.publish(profile, root)?;
+
     if let Err(error) = remove_old_files(profile, contract, history.roots()) {
         notice(format_args!("The old lists are kept for now: {error}"));
     }
     if !profile.is_built_in() {
         notice("All holders need the new list: run `zk-prove login export`.");
     }
-    let (holder, holders) = (long_name(holder), issuer.holders());
+
+    let holder = long_name(holder);
+    let holders = issuer.holders();
     Ok(Report::from_parts(
         format!(
             "The credential of holder {holder} is {action}.\nCredentials on the list: {holders}"
@@ -96,14 +103,17 @@ fn load(profile: &Profile, root: Fr) -> Result<Issuer> {
 /// Removes the files of the roots before the last final one.
 fn remove_old_files(profile: &Profile, contract: Contract, roots: &[Fr]) -> Result<()> {
     let final_roots = published_roots(&profile.finalized()?, contract)?;
+
     // A root can occur twice, so follow the final roots from the start.
     let mut needed = roots;
     for root in final_roots {
-        needed = &needed[needed.iter().position(|it| *it == root).unwrap_or(0)..];
+        let start = needed.iter().position(|other| *other == root).unwrap_or(0);
+        needed = &needed[start..];
     }
+
     let needed = Vec::from_iter(needed.iter().copied().flat_map(file_names));
     profile.remove_files(FOLDER, |name| {
-        (name.ends_with(".list") || name.ends_with(".holders"))
-            && needed.iter().all(|it| it != name)
+        let is_issuer_file = name.ends_with(".list") || name.ends_with(".holders");
+        is_issuer_file && needed.iter().all(|kept| kept != name)
     })
 }

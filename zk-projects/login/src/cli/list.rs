@@ -88,6 +88,7 @@ pub(super) fn read(
             Some(source) => import(source, current),
             None => read_own(profile, current),
         };
+
         // The issuer may have replaced the list in the meantime.
         let earlier = current;
         if bytes.is_err() {
@@ -113,7 +114,9 @@ fn read_own(profile: &ProfileReader, root: Fr) -> Result<Vec<u8>> {
     if root == empty.list().root() {
         return Ok(empty.list().to_bytes());
     }
-    profile.file(FOLDER, &file_names(root)[0]).map_err(|_| Error::new(
+
+    let [list_file, _] = file_names(root);
+    profile.file(FOLDER, &list_file).map_err(|_| Error::new(
         "this directory does not have the current list: pass the issuer's file from `zk-prove login export` with --list FILE_OR_URL",
     ))
 }
@@ -130,10 +133,12 @@ pub(super) fn is_valid_root(
     if chain.block().timestamp.abs_diff(now) > CLOCK_TOLERANCE {
         return Ok(candidate == root(chain, list)?);
     }
+
     let candidate = word(candidate);
     match chain.view(list.address, &Roots::requireValidCall { candidate }) {
         Err(chain::Error::Reverted { .. }) => Ok(false),
-        outcome => Ok(outcome.map(|_| true)?),
+        Err(error) => Err(error.into()),
+        Ok(_) => Ok(true),
     }
 }
 

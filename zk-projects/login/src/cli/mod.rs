@@ -231,12 +231,14 @@ impl Application for App {
                 else {
                     return wallet_site::serve(place.reader()?, list, &listen, self.prover);
                 };
+
                 let wallet = read_secret(&wallet)?;
                 place.run(|profile| {
                     answer(
                         profile,
                         &wallet,
-                        (&service, &request),
+                        &service,
+                        &request,
                         list.as_ref(),
                         accept_new_conditions,
                     )
@@ -258,6 +260,7 @@ impl Attributes {
             if Some(self.born) > Day::from_timestamp(application::now()) {
                 return Err(Error::new("the date of birth is in the future"));
             }
+
             let wallet = Wallet::random(self.born, self.region, &mut OsRng);
             write_secret(path, &wallet.to_text())?;
             command_line::print_to_stderr(format_args!(
@@ -265,6 +268,7 @@ impl Attributes {
                 path.display()
             ));
         }
+
         self.check(read_secret::<Wallet>(path)?.enrolment(), path)
     }
 
@@ -283,6 +287,7 @@ impl Attributes {
 fn enrol(wallet: &Path, enrolment: &Path, attributes: Attributes) -> Result<Report> {
     let content = attributes.open_wallet(wallet)?;
     write_secret(enrolment, &content.to_text())?;
+
     let [wallet, enrolment] = [wallet, enrolment].map(Path::to_string_lossy);
     Ok(Report::from_parts(
         format!("Keep {wallet} secret, and give {enrolment} to the issuer."),
@@ -295,28 +300,38 @@ fn enrol(wallet: &Path, enrolment: &Path, attributes: Attributes) -> Result<Repo
 fn answer(
     profile: &Profile,
     wallet: &Wallet,
-    (service, request): (&Address, &Request),
+    service: &Address,
+    request: &Request,
     source: Option<&ListSource>,
     accept_new_conditions: bool,
 ) -> Result<Report> {
-    let (store, history) = (profile.store("login-history")?, wallet.history(service));
+    let store = profile.store("login-history")?;
+    let history = wallet.history(service);
     let stored = store.get(history.key().as_bytes())?.unwrap_or_default();
     let disclosure = history.disclose(&String::from_utf8_lossy(&stored), request.policy);
-    if let (Some(warning), false) = (disclosure.warning, accept_new_conditions) {
+    if let Some(warning) = disclosure.warning
+        && !accept_new_conditions
+    {
         return Err(Error::new(format_args!(
             "the question has changed. {warning} To agree, pass --accept-new-conditions"
         )));
     }
+
     // Check the history first. Otherwise the time of a refusal would show whether the holder meets
     // the new conditions.
     let reader = profile.reader();
     let (list, root) = list::read(&reader, list::contract(&reader)?, source)?;
     let prepared = wallet.prepare(service, request, (&list, root), application::now())?;
-    let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());
+
     store.put(history.key().as_bytes(), disclosure.entry.as_bytes())?;
+
     let prover = profile.load_prover::<Credential>()?;
     let proof = prover.prove(&prepared.public, &prepared.private)?.proof;
-    let (name, holders) = (short_name(pseudonym), prepared.holders);
+
+    let pseudonym = prepared.public.pseudonym;
+    let name = short_name(pseudonym);
+    let policy = request.policy;
+    let holders = prepared.holders;
     command_line::print_to_stderr(format_args!(
         "This answer tells {service} that you are {policy}. It will know you as {name}. Credentials on the list: {holders}; you are hidden among those that meet these conditions."
     ));
@@ -325,6 +340,7 @@ fn answer(
             "WARNING: the list is so short that the issuer can guess who you are.",
         );
     }
+
     let answer = prepared.answer(proof).to_string();
     let json = json!({ "answer": answer, "pseudonym": long_name(pseudonym) });
     Ok(Report::from_parts(answer, &json))

@@ -29,6 +29,7 @@ use crate::Credential;
 use crate::protocol::{Address, Answer, Policy, long_name, short_name};
 use crate::service::{SESSION_LIFETIME, Service, Token};
 
+const DEFAULT_PORT: u16 = 8001;
 /// The cookie that ties a request to a browser.
 const VISITOR: &str = "visitor";
 /// The cookie with the token of a session.
@@ -50,13 +51,15 @@ pub(super) fn serve(
 ) -> Result<Report> {
     let list = list::contract(&profile)?;
     let verifier = profile.verifier::<Credential>()?;
-    let server = listen.bind("service", 8001)?;
+
+    let server = listen.bind("service", DEFAULT_PORT)?;
     let address = server.url.parse::<Address>();
     let address = address.map_err(|error| Error::new(format_args!("--url: {error}")))?;
     print_to_stderr(format_args!(
         "The service is at {address} (listening on {}). Ctrl-C stops it, and ends all sessions.",
         server.address
     ));
+
     let host = address
         .as_str()
         .strip_prefix("https://")
@@ -66,6 +69,7 @@ pub(super) fn serve(
             "WARNING: browsers send the cookies of this host name also without TLS, so other users of this machine can steal sessions. Use a name from DNS.",
         );
     }
+
     let site = ServiceSite {
         service: Service::new(address, policy, verifier, OsRng.r#gen()),
         profile,
@@ -82,17 +86,20 @@ impl ServiceSite {
         if request.uri().path() == "/check" {
             return self.check(request);
         }
+
         let origin = Origin(self.service.address.as_str());
         if !origin.admits(request) {
             return origin.refusal(request);
         }
+
         match (request.method(), request.uri().path()) {
             (&Method::GET, "/" | "/login") => match self.session(request) {
                 Some(pseudonym) => self.greeting(pseudonym),
                 None => self.login_page(request, ""),
             },
             (&Method::GET, "/login/start") => self.with_request(request, |code| {
-                let (wallet, service) = (&self.wallet, &self.service.address);
+                let wallet = &self.wallet;
+                let service = &self.service.address;
                 redirect(&format!("{wallet}/#service={service}&request={code}"))
             }),
             (&Method::GET, "/login/request") => {
@@ -128,11 +135,13 @@ impl ServiceSite {
     fn log_in(&self, request: &Request) -> Result<Response> {
         let visitor = self.cookie(request, VISITOR);
         let visitor = visitor.ok_or_else(|| Error::new("this browser has not started a login"))?;
+
         // An answer contains only letters, digits and hyphens, so a form encodes only the blanks
         // around it.
         let body = String::from_utf8_lossy(request.body());
         let text = body.strip_prefix("answer=").unwrap_or(&body);
         let answer: Answer = text.replace('+', " ").replace("%0D%0A", " ").parse()?;
+
         let session: Token = OsRng.r#gen();
         let is_valid_root = |root| {
             let chain = self.profile.newest();
@@ -213,7 +222,9 @@ impl ServiceSite {
             SESSION_LIFETIME
         };
         let secure = if self.is_encrypted() { "; Secure" } else { "" };
-        let (name, value) = (self.cookie_name(kind), hex::encode(value));
+
+        let name = self.cookie_name(kind);
+        let value = hex::encode(value);
         let cookie =
             format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
         with_header(SET_COOKIE, &cookie, response)

@@ -16,6 +16,8 @@ use super::list;
 use crate::Credential;
 use crate::protocol::Address;
 
+const DEFAULT_PORT: u16 = 8002;
+
 #[derive(Template)]
 #[template(path = "wallet.html")]
 struct WalletPage {
@@ -38,23 +40,29 @@ pub(super) fn serve(
         source,
         cache: Mutex::default(),
     };
+
     // Report a missing or wrong --list now, and not at the first login.
     list.load()?;
+
     let key = Download::from(key);
     let key_path = format!("/{digest}.zkey");
     let page = WalletPage { digest }.to_string();
 
-    let server = listen.bind("wallet", 8002)?;
+    let server = listen.bind("wallet", DEFAULT_PORT)?;
     let address = server.url.parse::<Address>();
     let address = address.map_err(|error| Error::new(format_args!("--url: {error}")))?;
     print_to_stderr(format_args!(
         "The wallet is at {address} (listening on {}). Begin the login at a service. Ctrl-C stops the wallet.",
         server.address
     ));
+
     let handle = move |request: &Request| {
         let origin = Origin(address.as_str());
+        if !origin.admits(request) {
+            return origin.refusal(request);
+        }
+
         match request.uri().path() {
-            _ if !origin.admits(request) => origin.refusal(request),
             "/" => respond(HTML, page.clone()),
             "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
             "/list" => list.response(),

@@ -81,6 +81,7 @@ impl Verifier {
                 "the directory already has another rollup: choose a new --dir",
             ));
         }
+
         let options = DeployArgs {
             out: None,
             ..options.clone()
@@ -89,6 +90,7 @@ impl Verifier {
         if !profile.has_deployment(VERIFIER) {
             return Ok((report, None));
         }
+
         let deployment = profile.deployment::<Self>(VERIFIER)?;
         let aggregation = Aggregation {
             batches: self.batches,
@@ -107,9 +109,11 @@ impl Verifier {
     fn create_keys(&self) -> Result<Setup> {
         let (public, private) = Batch::<BATCH_SIZE>::example(&mut OsRng);
         let circuit = constraints::<Batch<BATCH_SIZE>>(&public, &private)?;
-        let (file, mut bytes) = (tempfile::NamedTempFile::new()?, Vec::new());
+        let file = tempfile::NamedTempFile::new()?;
+        let mut bytes = Vec::new();
         r1cs::write(&circuit, &Labels::identity(&circuit), &mut bytes)?;
         fs::write(&file, bytes)?;
+
         create_private_directory(&self.keys)?;
         let mut command = halo2("setup", &self.keys)?;
         command.arg(file.path());
@@ -160,7 +164,10 @@ impl AggregateProver {
                 "the keys are missing: copy this folder from the --dir of `deploy`",
             ));
         }
-        program().map(|_| Self {
+
+        // Report a missing program now, and not at the first batch.
+        program()?;
+        Ok(Self {
             capacity: aggregation.batches,
             keys,
         })
@@ -187,25 +194,25 @@ impl AggregateProver {
         }
 
         // Finished proofs stay in `out`, so that a restarted operator continues with them.
-        let (out, witnesses) = (self.keys.join("latest"), tempfile::tempdir()?);
-        let (proof, earlier) = (
-            out.join("proof.json"),
-            fs::read_to_string(out.join("public.json")),
-        );
+        let out = self.keys.join("latest");
+        let witnesses = tempfile::tempdir()?;
+        let proof = out.join("proof.json");
+        let earlier = fs::read_to_string(out.join("public.json"));
         if proof.exists() && earlier.ok() != Some(json::write_public(inputs)) {
             fs::remove_file(&proof).map_err(Error::file(&proof))?;
         }
+
         let mut command = halo2("prove", &out)?;
         command.arg("--keys").arg(&self.keys);
         for (index, batch) in batches.iter().enumerate() {
-            let (path, mut bytes) = (witnesses.path().join(format!("{index}.wtns")), Vec::new());
-            wtns::write(
-                &witness::<Batch<BATCH_SIZE>>(&batch.public(), batch)?,
-                &mut bytes,
-            )?;
+            let path = witnesses.path().join(format!("{index}.wtns"));
+            let values = witness::<Batch<BATCH_SIZE>>(&batch.public(), batch)?;
+            let mut bytes = Vec::new();
+            wtns::write(&values, &mut bytes)?;
             fs::write(&path, bytes)?;
             command.arg(path);
         }
+
         result_of::<serde::de::IgnoredAny>(command)?;
         let file: ProofFile = serde_json::from_slice(&fs::read(proof)?)?;
         Ok(file.proof)
@@ -214,7 +221,9 @@ impl AggregateProver {
 
 fn program() -> Result<PathBuf> {
     find_program("zk-prove-halo2").ok_or_else(|| {
-        Error::new("the program zk-prove-halo2 is missing: run `cargo build --release -p zk-prove-halo2` in the repository")
+        Error::new(
+            "the program zk-prove-halo2 is missing: run `cargo xtask install` in the repository",
+        )
     })
 }
 

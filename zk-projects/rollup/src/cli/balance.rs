@@ -9,15 +9,18 @@ use serde::Serialize;
 use super::deployment::Deployed;
 use super::outbox::Outbox;
 use super::user;
-use crate::operation::Wallet;
+use crate::operation::{Transfer, Wallet};
 
 /// Reports the balance; with `wait`, as soon as the wallet does not wait for a batch.
 pub(super) fn run(place: &ProfileArgs, wallet: &Wallet, wait: bool) -> Result<Report> {
     // Opening the profile sends the transactions again that a reorganisation has removed.
     let profile = place.open()?;
-    let (rollup, timeout) = (Deployed::of(&profile)?, profile.node_options().timeout);
+    let rollup = Deployed::from_profile(&profile)?;
+    let timeout = profile.node_options().timeout;
     drop(profile);
-    let (mut balance, began) = (Balance::read(&rollup, wallet)?, Instant::now());
+
+    let mut balance = Balance::read(&rollup, wallet)?;
+    let began = Instant::now();
     if wait && balance.is_waiting() {
         notice("Waiting for the operator's batch ...");
     }
@@ -30,6 +33,7 @@ pub(super) fn run(place: &ProfileArgs, wallet: &Wallet, wait: bool) -> Result<Re
         std::thread::sleep(rollup.reader.network().block_time() / 2);
         balance = Balance::read(&rollup, wallet)?;
     }
+
     balance.warnings.iter().for_each(notice);
     Report::new(&balance)
 }
@@ -53,27 +57,29 @@ struct Balance {
 impl Balance {
     fn read(rollup: &Deployed, wallet: &Wallet) -> Result<Self> {
         let (chain, ledger) = rollup.read()?;
-        let (state, outbox) = (
-            ledger.state()?,
-            Outbox::load(&rollup.reader, &ledger, wallet)?,
-        );
+        let state = ledger.state()?;
+        let outbox = Outbox::load(&rollup.reader, &ledger, wallet)?;
+
         let mut total = Self {
             block: chain.block().number,
             frozen: ledger.frozen,
             warnings: outbox.warnings(),
             ..Self::default()
         };
+
         for opening in user::openings(&ledger, wallet)? {
             let account = opening.account;
             if ledger.is_paid_out(&opening.request) {
                 continue;
             }
+
             total.balance.0 += state.accounts().get(account).map_or(0, |it| it.balance);
             total.owed.0 += user::owed(&chain, &ledger, account)?.0;
             total.waiting_deposits.0 += ledger.waiting_deposits(account);
             total.exit_waiting |= ledger.has_waiting_exit(account);
-            let [ready, pending] = [outbox.ready(account), outbox.pending(account)]
-                .map(|transfers| transfers.iter().map(|it| it.operation.amount).sum::<u128>());
+
+            let ready = total_amount(&outbox.ready(account));
+            let pending = total_amount(&outbox.pending(account));
             total.waiting_transfers.0 += ready;
             total.blocked_transfers.0 += pending - ready;
         }
@@ -89,6 +95,7 @@ impl Balance {
 impl fmt::Display for Balance {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "You have {} ether in the rollup.", self.balance)?;
+
         for (label, amount) in [
             ("Ready for `withdraw`", self.owed),
             ("Deposits that wait for a batch", self.waiting_deposits),
@@ -105,6 +112,7 @@ impl fmt::Display for Balance {
                 writeln!(out, "{label}: {amount} ether")?;
             }
         }
+
         if self.frozen {
             writeln!(
                 out,
@@ -115,4 +123,11 @@ impl fmt::Display for Balance {
         }
         Ok(())
     }
+}
+
+fn total_amount(transfers: &[Transfer]) -> u128 {
+    transfers
+        .iter()
+        .map(|transfer| transfer.operation.amount)
+        .sum()
 }

@@ -43,10 +43,8 @@ impl Blueprint for WithoutData {
     const HOLDS_MONEY: bool = true;
 
     fn plan(&self, plan: &mut Plan) -> Result<()> {
-        let (batch, hidden) = (
-            plan.verifier::<Batch<2>>()?,
-            plan.verifier::<HiddenTransfer>()?,
-        );
+        let batch = plan.verifier::<Batch<2>>()?;
+        let hidden = plan.verifier::<HiddenTransfer>()?;
         let arguments = (batch, hidden, self.operator, 2_u32, EXIT_DELAY);
         plan.contract(NAME, VALIDIUM, &arguments.abi_encode())
             .map(drop)
@@ -63,7 +61,9 @@ struct Story<'p> {
 }
 
 pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
-    let (prover, hidden) = (profile.load_prover()?, profile.load_prover()?);
+    let prover = profile.load_prover()?;
+    let hidden = profile.load_prover()?;
+
     let operator = profile.sender()?;
     let parameters = Parameters {
         operator,
@@ -74,8 +74,9 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     profile.deployment_or(NAME, |_| Ok(parameters))?;
     let validium =
         profile.deployment_or("rollup-without-data", |_| Ok(WithoutData { operator }))?;
+
     let mut story = Story {
-        rollup: Deployed::of(profile)?,
+        rollup: Deployed::from_profile(profile)?,
         ann: Wallet::random(Address::repeat_byte(0xaa), &mut OsRng),
         ben: Wallet::random(Address::repeat_byte(0xbb), &mut OsRng),
         operator,
@@ -83,6 +84,7 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
         prover,
     };
     story.deposit()?;
+
     let to = Receiver::Owner(story.ann.owner(), None);
     let payment = Payment {
         to,
@@ -91,16 +93,16 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
         again: false,
     };
     payment.send(story.profile, &story.rollup, &story.ben)?;
-    let (cost, ledger) = (story.submit_batch()?, story.rollup.ledger()?);
+    let cost = story.submit_batch()?;
+    let ledger = story.rollup.ledger()?;
+
     let paid = story.leave_without_operator()?.paid;
     story.rollup.contract = validium.contract(NAME);
     story.without_data(&hidden)?;
 
     let operations = ledger.batches.iter().flatten().filter_map(show::describe);
-    let (operations, root) = (
-        Vec::from_iter(operations).join("; "),
-        abbreviate(ledger.root),
-    );
+    let operations = Vec::from_iter(operations).join("; ");
+    let root = abbreviate(ledger.root);
     Ok(DemoReport {
         story: format!(
             "Ann (account 1) and Ben (2) deposit 5 ether each. Ben pays Ann {PAYMENT}.
@@ -118,21 +120,25 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
 impl Story<'_> {
     /// Deposits 5 ether each for Ann and Ben, submits the batch, and returns the new state.
     fn deposit(&mut self) -> Result<Ledger> {
-        let (contract, value) = (self.rollup.contract.address, U256::from(Amount::whole(5).0));
+        let contract = self.rollup.contract.address;
+        let value = U256::from(Amount::whole(5).0);
         for wallet in [&self.ann, &self.ben] {
             let key = wallet.public_key().map(word);
             self.profile.act_as(wallet.owner());
             self.profile
                 .submit("a deposit", contract, value, &Rollup::openCall { key })?;
         }
+
         self.submit_batch()?;
         self.rollup.ledger()
     }
 
     fn submit_batch(&mut self) -> Result<DemoCost> {
-        let (store, ledger) = (self.profile.store_handle(NAME), self.rollup.ledger()?);
+        let store = self.profile.store_handle(NAME);
+        let ledger = self.rollup.ledger()?;
         let batch = run::plan(&store, &ledger)?.batches(&ledger, 1)?.remove(0);
         let timed = self.prover.prove(&batch.public(), &batch)?;
+
         let call = ledger.submit_call(&batch, proof_argument(&timed.proof));
         self.profile.act_as(self.operator);
         Ok(timed.cost(self.profile.call(ledger.contract, &call)?.gas))
@@ -156,6 +162,7 @@ impl Story<'_> {
             newRoot: word(steps.new_root),
         };
         self.profile.call(ledger.contract, &call)?;
+
         let exit = self.leave_without_operator();
         let old_path = escape_call(
             &ledger.state()?,

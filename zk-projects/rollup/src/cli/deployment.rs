@@ -51,6 +51,7 @@ impl Deploy {
         if !(1..=MAX_EXIT_DELAY).contains(&self.exit_delay) {
             return Err(Error::new("--exit-delay must be 1s to 30d"));
         }
+
         self.place.run(|profile| {
             let mut parameters = Parameters {
                 operator: profile.sender()?,
@@ -58,8 +59,10 @@ impl Deploy {
                 exit_delay: self.exit_delay,
                 aggregation: None,
             };
+
             // `show` recognises the operator's directory by its store.
             profile.store_handle(NAME).with(|_| Ok(()))?;
+
             if let Some(batches) = self.aggregate {
                 profile.check_folder::<Parameters>(NAME, &self.options)?;
                 let verifier = Verifier::new(profile, batches.into(), self.ptau.clone());
@@ -73,6 +76,7 @@ impl Deploy {
             } else if profile.is_built_in() && !profile.has_deployment(NAME) {
                 notice("Preparing the key. This can take a minute ...");
             }
+
             profile.deploy(NAME, &parameters, &self.options)
         })
     }
@@ -113,9 +117,9 @@ impl Blueprint for Parameters {
         let (verifier, operator) = match (self.aggregation, self.batch_size) {
             (None, 2) => (plan.verifier::<Batch<2>>()?, self.operator),
             (None, 16) => (plan.verifier::<Batch<16>>()?, self.operator),
-            (Some(it), aggregation::BATCH_SIZE) => {
-                plan.external_verifier(it.verifier)?;
-                let arguments = (it.verifier, self.operator, U256::from(it.batches)).abi_encode();
+            (Some(Aggregation { batches, verifier }), aggregation::BATCH_SIZE) => {
+                plan.external_verifier(verifier)?;
+                let arguments = (verifier, self.operator, U256::from(batches)).abi_encode();
                 let aggregator = plan.contract(AGGREGATOR, contracts::AGGREGATOR, &arguments)?;
                 (aggregator, aggregator)
             }
@@ -125,6 +129,7 @@ impl Blueprint for Parameters {
                 ));
             }
         };
+
         let arguments = (
             verifier,
             operator,
@@ -149,7 +154,7 @@ impl Deployed {
         Ok(Self { reader, contract })
     }
 
-    pub(super) fn of(profile: &Profile) -> Result<Self> {
+    pub(super) fn from_profile(profile: &Profile) -> Result<Self> {
         Self::new(profile.reader())
     }
 
@@ -168,6 +173,7 @@ impl Deployed {
     }
 
     pub(super) fn ledger(&self) -> Result<Ledger> {
-        Ok(self.read()?.1)
+        let (_, ledger) = self.read()?;
+        Ok(ledger)
     }
 }

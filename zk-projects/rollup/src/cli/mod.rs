@@ -129,7 +129,7 @@ impl OwnerArgs {
     ) -> Result<Report> {
         let wallet = self.wallet.as_deref().map(read_secret).transpose()?;
         self.place
-            .run(|profile| command(profile, &Deployed::of(profile)?, wallet.as_ref()))
+            .run(|profile| command(profile, &Deployed::from_profile(profile)?, wallet.as_ref()))
     }
 }
 
@@ -150,8 +150,9 @@ impl Application for App {
                 wallet,
                 amount,
                 place,
-            } => place
-                .run(|profile| user::deposit(profile, &Deployed::of(profile)?, &wallet, amount)),
+            } => place.run(|profile| {
+                user::deposit(profile, &Deployed::from_profile(profile)?, &wallet, amount)
+            }),
             Command::Address { wallet } => Ok(Report::value(
                 "address",
                 receiver::address(&read_secret(&wallet)?),
@@ -162,7 +163,9 @@ impl Application for App {
                 place,
             } => {
                 let wallet = read_secret(&wallet)?;
-                place.run(|profile| payment.send(profile, &Deployed::of(profile)?, &wallet))
+                place.run(|profile| {
+                    payment.send(profile, &Deployed::from_profile(profile)?, &wallet)
+                })
             }
             Command::Balance {
                 wallet,
@@ -173,7 +176,9 @@ impl Application for App {
             Command::Exit(owner) => owner
                 .run(|profile, rollup, wallet| Report::new(&user::exit(profile, rollup, wallet)?)),
             Command::Run(run) => run.run(),
-            Command::Show(place) => place.run(|profile| Report::new(&show::Overview::of(profile)?)),
+            Command::Show(place) => {
+                place.run(|profile| Report::new(&show::Overview::read(profile)?))
+            }
         }
     }
 

@@ -50,19 +50,17 @@ impl<'l> Outbox<'l> {
             let parsed = serde_json::from_slice(&reader.file(FOLDER, &file)?);
             entries = parsed.map_err(|_| Error::file(&path)(damaged))?;
         }
+
         let last = entries.last().map(|entry| entry.transfer);
-        entries.retain(
-            |Entry {
-                 transfer,
-                 is_finished,
-             }| {
-                let is_executed = ledger.outcome(transfer).is_some_and(|it| it.is_executed);
-                let may_be_repeated = !is_finished || last == Some(*transfer);
-                ledger.is_stale(transfer)
-                    || !ledger.is_settled(transfer)
-                    || (is_executed && may_be_repeated)
-            },
-        );
+        entries.retain(|entry| {
+            let transfer = &entry.transfer;
+            let is_executed = ledger.outcome(transfer).is_some_and(|it| it.is_executed);
+            let may_be_repeated = !entry.is_finished || last == Some(*transfer);
+            ledger.is_stale(transfer)
+                || !ledger.is_settled(transfer)
+                || (is_executed && may_be_repeated)
+        });
+
         Ok(Self {
             ledger,
             file,
@@ -101,27 +99,25 @@ impl<'l> Outbox<'l> {
     pub(super) fn adopt(&mut self, &transfer: &Transfer) {
         let known = self.pending(transfer.operation.from);
         if known.iter().all(|known| known.nonce != transfer.nonce) {
-            self.entries.insert(
-                0,
-                Entry {
-                    transfer,
-                    is_finished: true,
-                },
-            );
+            let entry = Entry {
+                transfer,
+                is_finished: true,
+            };
+            self.entries.insert(0, entry);
         }
     }
 
     /// Returns the last transfer if it makes the same payment, its command has not finished, and it
     /// is not cancelled.
     pub(super) fn interrupted(&self, operation: Operation) -> Option<Transfer> {
-        let last = self
-            .entries
-            .last()
-            .filter(|it| !it.is_finished && it.pays(self.ledger, operation))?;
+        let last = self.entries.last()?;
+        if last.is_finished || !last.pays(self.ledger, operation) {
+            return None;
+        }
+
         let outcome = self.ledger.outcome(&last.transfer);
-        outcome
-            .is_none_or(|it| it.is_executed)
-            .then_some(last.transfer)
+        let is_cancelled = outcome.is_some_and(|outcome| !outcome.is_executed);
+        (!is_cancelled).then_some(last.transfer)
     }
 
     /// Fails if a remembered transfer makes the same payment.
@@ -133,6 +129,7 @@ impl<'l> Outbox<'l> {
         else {
             return Ok(());
         };
+
         let state = match self.ledger.outcome(&same.transfer) {
             None => "is already waiting for a batch",
             Some(outcome) if outcome.is_executed => "is already in a batch",
@@ -150,6 +147,7 @@ impl<'l> Outbox<'l> {
                 (old.operation.from, old.nonce) == (transfer.operation.from, transfer.nonce);
             !self.ledger.is_stale(old) || (is_on_hold(self.ledger, old) && !is_replaced)
         });
+
         self.entries.push(Entry {
             transfer,
             is_finished: false,
@@ -162,6 +160,7 @@ impl<'l> Outbox<'l> {
         if let Some(last) = self.entries.last_mut() {
             last.is_finished = true;
         }
+
         let path = profile.reader().directory().join(FOLDER).join(&self.file);
         let bytes = serde_json::to_vec(&self.entries)?;
         // If this fails, the next equal command says that it does not pay again.
@@ -184,7 +183,9 @@ fn warning(ledger: &Ledger, stale: &Transfer) -> String {
     } else {
         "It is not paid, and you keep the ether: send it again"
     };
-    let (amount, to) = (Amount(stale.operation.amount), stale.operation.to);
+
+    let amount = Amount(stale.operation.amount);
+    let to = stale.operation.to;
     format!(
         "warning: a reorganisation has changed an account of your transfer of {amount} ether to account {to}. {state}."
     )

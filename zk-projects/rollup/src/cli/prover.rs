@@ -57,14 +57,16 @@ impl BatchProver {
     /// The proof names the old root and the requests, so the contract refuses a batch that is
     /// repeated, or that a reorganisation has made obsolete.
     pub(super) fn submit(&self, sender: &Sender, ledger: &Ledger, batches: &[Steps]) -> Result<()> {
-        let (number, batch) = (ledger.batches.len() + 1, &batches[0]);
+        let number = ledger.batches.len() + 1;
+        let batch = &batches[0];
+
         let timed = match self {
             Self::Two(prover) => prover.prove(&batch.public(), batch)?,
             Self::Sixteen(prover) => prover.prove(&batch.public(), batch)?,
             Self::Aggregate(prover, aggregator) => {
-                let gas = sender
-                    .call(*aggregator, &prover.prove(ledger, batches)?)?
-                    .gas;
+                let call = prover.prove(ledger, batches)?;
+                let gas = sender.call(*aggregator, &call)?.gas;
+
                 let subject = match batches.len() - 1 {
                     0 => format!("Batch {number} is"),
                     more => format!("Batches {number} to {} are", number + more),
@@ -75,6 +77,7 @@ impl BatchProver {
                 return Ok(());
             }
         };
+
         let call = ledger.submit_call(batch, proof_argument(&timed.proof));
         let gas = sender.call(ledger.contract, &call)?.gas;
         let time = milliseconds(timed.witness + timed.proving);

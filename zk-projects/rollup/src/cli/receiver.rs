@@ -58,6 +58,7 @@ impl Receiver {
         let Self::Owner(owner, wanted) = self else {
             return Ok(0);
         };
+
         let mut openings = ledger.openings().iter().filter(|it| {
             it.request.sender == owner && wanted.is_none_or(|wanted| wanted == tag(it.request.key))
         });
@@ -66,6 +67,7 @@ impl Receiver {
                 "the receiver has no account in the rollup: check the address, or ask the receiver to deposit first",
             ));
         };
+
         if openings.any(|other| other.request.key != first.request.key) {
             return Err(Error::new(format_args!(
                 "{owner} has several wallets: pass the whole address that `zk-prove rollup address` prints for the receiver"

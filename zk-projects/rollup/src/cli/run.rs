@@ -43,17 +43,23 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn run(&self) -> Result<Report> {
         let profile = self.place.open()?;
-        let mut operator =
-            Operator::new(&profile, Deployed::of(&profile)?, self.collect.unwrap_or(0))?;
+        let mut operator = Operator::new(
+            &profile,
+            Deployed::from_profile(&profile)?,
+            self.collect.unwrap_or(0),
+        )?;
+
         // On the built-in chain, `send` can write to the store by itself.
         if !self.once && (self.site.has_address() || !profile.is_built_in()) {
             serve(self.site.bind(NAME, DEFAULT_PORT)?, operator.inbox.clone());
         }
         drop(profile);
+
         notice("The operator is running.");
         if !self.once {
             return operator.work_until_frozen();
         }
+
         let mut batches = 0;
         while let count @ 1.. = operator.work()? {
             batches += count;
@@ -100,13 +106,16 @@ impl Operator {
             exit_delay,
             ..
         } = profile.deployment(NAME)?.parameters;
+
         if collect > exit_delay / 2 {
             return Err(Error::new(format_args!(
                 "--collect must be at most {}s, or users could freeze the rollup",
                 exit_delay / 2
             )));
         }
-        let (sender, inbox) = (profile.sender_handle()?, Inbox::new(profile, rollup)?);
+
+        let sender = profile.sender_handle()?;
+        let inbox = Inbox::new(profile, rollup)?;
         if sender.address() != operator {
             return Err(Error::new(format_args!(
                 "the operator is {operator}, not {}: sign with the account that deployed the rollup",
@@ -114,6 +123,7 @@ impl Operator {
             )));
         }
         refuse_frozen(&*inbox.ledger(Duration::MAX)?)?;
+
         notice("Loading the key ...");
         let prover = BatchProver::load(profile)?;
         Ok(Self {
@@ -159,6 +169,7 @@ impl Operator {
         let Some(oldest) = ledger.waiting().first() else {
             return Ok(seen);
         };
+
         // The latest block of an idle chain can be old.
         let time = now().max(self.inbox.rollup.reader.latest()?.block().timestamp);
         Ok(seen.max(Duration::from_secs(time.saturating_sub(oldest.time))))
@@ -169,20 +180,25 @@ impl Operator {
         self.sender.finish_earlier()?;
         let ledger = self.inbox.ledger(Duration::ZERO)?;
         refuse_frozen(&ledger)?;
+
         let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
         let has_work = |engine| Ok(Store::new(engine, &ledger).has_work(&ledger)?);
         if is_quiet && !self.inbox.store.with(has_work)? {
             return Ok(0);
         }
-        let (plan, capacity) = (plan(&self.inbox.store, &ledger)?, self.prover.capacity());
+
+        let plan = plan(&self.inbox.store, &ledger)?;
         if plan.orders.is_empty() {
             self.stored_root = Some(ledger.root);
             return Ok(0);
         }
-        if plan.orders.len() < capacity * ledger.batch_size && self.waited(&ledger)? < self.collect
-        {
+
+        let capacity = self.prover.capacity();
+        let has_room = plan.orders.len() < capacity * ledger.batch_size;
+        if has_room && self.waited(&ledger)? < self.collect {
             return Ok(0);
         }
+
         let batches = plan.batches(&ledger, capacity)?;
         self.prover.submit(&self.sender, &ledger, &batches)?;
         self.waiting_since = None;

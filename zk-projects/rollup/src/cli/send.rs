@@ -43,13 +43,14 @@ impl Payment {
         let (ledger, operation) = self.final_operation(profile, rollup, wallet)?;
         let mut outbox = Outbox::load(&rollup.reader, &ledger, wallet)?;
         outbox.warnings().iter().for_each(notice);
+
         let transfer = if let Some(transfer) = outbox.interrupted(operation) {
             notice("An interrupted command has signed this transfer. It is paid only once.");
             if ledger.outcome(&transfer).is_none() {
                 synchronise(&operator, &ledger, &mut outbox, transfer.operation.from)
-                    .map_err(unknown)?;
+                    .map_err(outcome_unknown)?;
                 if !outbox.ready(transfer.operation.from).contains(&transfer) {
-                    return Err(unknown(
+                    return Err(outcome_unknown(
                         "it waits until another `send` replaces an undone transfer",
                     ));
                 }
@@ -63,16 +64,19 @@ impl Payment {
             if !self.again {
                 outbox.refuse_repetition(operation).map_err(not_sent)?;
             }
+
             let nonce = next_nonce(&ledger, &outbox.pending(from), operation).map_err(not_sent)?;
             let transfer = ledger.sign(wallet, [from, to], amount, nonce);
             outbox.add(profile, &transfer)?;
-            operator.deliver(&transfer).map_err(unknown)?;
+            operator.deliver(&transfer).map_err(outcome_unknown)?;
+
             // If the transfer has filled a gap, the operator can now accept those behind it.
             if outbox.ready(from).last() != Some(&transfer) {
-                synchronise(&operator, &ledger, &mut outbox, from).map_err(unknown)?;
+                synchronise(&operator, &ledger, &mut outbox, from).map_err(outcome_unknown)?;
             }
             transfer
         };
+
         profile.note_effect();
         outbox.finish(profile, report(&transfer))
     }
@@ -99,6 +103,7 @@ impl Payment {
         loop {
             let ledger = rollup.ledger()?;
             refuse_frozen(&ledger)?;
+
             let operation = Operation {
                 amount: self.amount.0,
                 from: richest_account(&ledger, wallet)?,
@@ -108,6 +113,7 @@ impl Payment {
             let Err(reason @ Refusal::NotFinal(block)) = require_final(&ledger, operation) else {
                 return Ok((ledger, operation));
             };
+
             notice(format_args!("Nothing is signed so far: {reason}."));
             profile.wait_until_final(block)?;
         }
@@ -116,14 +122,10 @@ impl Payment {
 
 /// Returns the wallet's account, or the one with the most ether if it has several.
 fn richest_account(ledger: &Ledger, wallet: &Wallet) -> Result<u16> {
-    let (mut openings, accounts) = (user::openings(ledger, wallet)?, ledger.accounts()?);
-    openings.sort_by_key(|it| {
-        Reverse(
-            accounts
-                .get(it.account)
-                .map_or(0, |account| account.balance),
-        )
-    });
+    let mut openings = user::openings(ledger, wallet)?;
+    let accounts = ledger.accounts()?;
+    let balance = |number| accounts.get(number).map_or(0, |account| account.balance);
+    openings.sort_by_key(|opening| Reverse(balance(opening.account)));
     Ok(openings[0].account)
 }
 
@@ -135,17 +137,19 @@ fn synchronise(
     account: u16,
 ) -> Result<()> {
     let known = operator.pending(ledger, account)?;
-    for transfer in outbox
-        .ready(account)
-        .iter()
-        .filter(|it| !known.contains(it))
-    {
-        let (amount, to) = (Amount(transfer.operation.amount), transfer.operation.to);
+    for transfer in &outbox.ready(account) {
+        if known.contains(transfer) {
+            continue;
+        }
+
+        let amount = Amount(transfer.operation.amount);
+        let to = transfer.operation.to;
         notice(format_args!(
             "Delivering your earlier transfer of {amount} ether to account {to} ..."
         ));
         operator.deliver(transfer)?;
     }
+
     for transfer in known {
         outbox.adopt(&transfer);
     }
@@ -156,7 +160,7 @@ fn not_sent(problem: impl std::fmt::Display) -> Error {
     Error::new(format_args!("{problem}. Nothing was signed"))
 }
 
-fn unknown(cause: impl std::fmt::Display) -> Error {
+fn outcome_unknown(cause: impl std::fmt::Display) -> Error {
     Error::of_kind(
         ErrorKind::TookEffect,
         format!(
@@ -165,16 +169,13 @@ fn unknown(cause: impl std::fmt::Display) -> Error {
     )
 }
 
-fn report(
-    Transfer {
-        operation, nonce, ..
-    }: &Transfer,
-) -> Report {
-    let (from, to, amount) = (operation.from, operation.to, Amount(operation.amount));
+fn report(transfer: &Transfer) -> Report {
+    let Operation { from, to, .. } = transfer.operation;
+    let amount = Amount(transfer.operation.amount);
     Report::from_parts(
         format!(
             "The operator has accepted {amount} ether from account {from} to account {to}. It counts when a batch contains it."
         ),
-        &json!({ "from": from, "to": to, "amount": amount, "nonce": nonce }),
+        &json!({ "from": from, "to": to, "amount": amount, "nonce": transfer.nonce }),
     )
 }

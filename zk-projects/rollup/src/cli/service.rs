@@ -2,7 +2,7 @@
 //!
 //! | request | reply |
 //! |---|---|
-//! | `GET /transfers/ACCOUNT` | [`Pending`] |
+//! | `GET /transfers/ACCOUNT` | [`PendingTransfers`] |
 //! | `POST /transfers` with a [`Transfer`] | 200 once it is on disk; the request can be repeated |
 //!
 //! The status is 400 for a malformed request, 409 for a transfer that breaks a rule, and 503 if the
@@ -27,7 +27,7 @@ const MAX_REPLY_BYTES: usize = 16 << 10;
 
 /// The transfers of one sender that wait for a batch.
 #[derive(Serialize, Deserialize)]
-struct Pending {
+struct PendingTransfers {
     contract: Address,
     transfers: Vec<Transfer>,
 }
@@ -40,6 +40,7 @@ pub(super) fn answer(inbox: &Inbox, request: &Request) -> Response {
         (&Method::POST, _) if path == "/transfers" => accept(inbox, request.body()),
         _ => Ok(web::not_found()),
     };
+
     outcome.unwrap_or_else(|error| {
         notice(format_args!("A user's request failed: {error}"));
         let text = "the operator cannot reach its node or its store: try again later";
@@ -48,7 +49,7 @@ pub(super) fn answer(inbox: &Inbox, request: &Request) -> Response {
 }
 
 fn list(inbox: &Inbox, sender: u16) -> Result<Response> {
-    let pending = Pending {
+    let pending = PendingTransfers {
         contract: inbox.rollup.contract.address,
         transfers: inbox.with_store(idle_age(inbox), |store, ledger| {
             store.pending(ledger, sender)
@@ -133,7 +134,7 @@ fn download(url: &Url, contract: Address, sender: u16) -> Result<Vec<Transfer>> 
     let reply = retry(&url.join(&format!("transfers/{sender}")), |url| {
         url.get(MAX_REPLY_BYTES)
     })?;
-    match serde_json::from_slice::<Pending>(&reply) {
+    match serde_json::from_slice::<PendingTransfers>(&reply) {
         Ok(pending) if pending.contract == contract => Ok(pending.transfers),
         _ => Err(Error::new(format_args!(
             "{url} is not the operator of this rollup: check --operator"

@@ -40,23 +40,22 @@ struct BatchRow {
 }
 
 impl Overview {
-    pub(super) fn of(profile: &Profile) -> Result<Self> {
-        let (chain, ledger) = &Deployed::of(profile)?.read()?;
+    pub(super) fn read(profile: &Profile) -> Result<Self> {
+        let (chain, ledger) = &Deployed::from_profile(profile)?.read()?;
         let state = ledger.state()?;
+
         let accounts = ledger.openings().iter().filter_map(|opening| {
-            let (number, opening) = (opening.account, &opening.request);
+            let number = opening.account;
             let account = state.accounts().get(number).ok()?;
+            let is_paid_out = ledger.is_paid_out(&opening.request);
             Some(user::owed(chain, ledger, number).map(|owed| AccountRow {
                 account: number,
-                balance: Amount(if ledger.is_paid_out(opening) {
-                    0
-                } else {
-                    account.balance
-                }),
+                balance: Amount(if is_paid_out { 0 } else { account.balance }),
                 owed,
-                owner: opening.sender,
+                owner: opening.request.sender,
             }))
         });
+
         let batches = batch_gas(chain, ledger)?
             .into_iter()
             .zip(&ledger.batches)
@@ -64,10 +63,12 @@ impl Overview {
                 gas,
                 operations: operations.iter().filter_map(describe).collect(),
             });
+
         let store = profile.store_handle(NAME);
         let plan = store
             .was_used()
             .then(|| store.with(|engine| Ok(Store::new(engine, ledger).plan(ledger)?)));
+
         Ok(Self {
             frozen: ledger.frozen,
             waiting_requests: ledger.waiting().len(),
@@ -86,6 +87,7 @@ impl Overview {
 fn batch_gas(chain: &Snapshot, ledger: &Ledger) -> Result<Vec<u64>> {
     let is_batch = |event: &&Event| event.decode::<Rollup::Batch>(ledger.contract).is_some();
     let batches = Vec::from_iter(ledger.events.iter().filter(is_batch));
+
     let mut gas = Vec::new();
     for group in batches.chunk_by(|a, b| a.transaction == b.transaction) {
         let share = chain.gas_of(group[0])? / group.len() as u64;
@@ -120,6 +122,7 @@ impl fmt::Display for Overview {
         {
             writeln!(out, "{account:>7} {balance:>12} {owed:>12}  {owner}")?;
         }
+
         writeln!(
             out,
             "\n{:>7} {:>12} {:>8}  operations",
@@ -134,6 +137,7 @@ impl fmt::Display for Overview {
             )?;
         }
         writeln!(out, "\nAn ordinary transfer costs 21000 gas.")?;
+
         if self.frozen {
             return writeln!(out, "The rollup is frozen.");
         }

@@ -22,10 +22,13 @@ use crate::operation::{Operation, Wallet};
 
 /// Returns the openings of a wallet's accounts; at least one.
 pub(super) fn openings<'l>(ledger: &'l Ledger, wallet: &Wallet) -> Result<Vec<&'l Opening>> {
-    let found = Some(ledger.openings_of(wallet)).filter(|found| !found.is_empty());
-    found.ok_or_else(|| {
-        Error::new("this wallet has no account in the rollup: run `zk-prove rollup deposit` first")
-    })
+    let found = ledger.openings_of(wallet);
+    if found.is_empty() {
+        return Err(Error::new(
+            "this wallet has no account in the rollup: run `zk-prove rollup deposit` first",
+        ));
+    }
+    Ok(found)
 }
 
 /// Returns the openings of the signer's accounts: those of `wallet`, or else all.
@@ -38,12 +41,9 @@ fn own_openings<'l>(
         require_owner(signer, wallet)?;
         return openings(ledger, wallet);
     }
-    let found = Vec::from_iter(
-        ledger
-            .openings()
-            .iter()
-            .filter(|it| it.request.sender == signer),
-    );
+
+    let all = ledger.openings().iter();
+    let found = Vec::from_iter(all.filter(|opening| opening.request.sender == signer));
     if found.is_empty() {
         return Err(Error::new(format_args!(
             "{signer} has no account in the rollup: sign with the account that made the first deposit"
@@ -69,9 +69,11 @@ pub(super) fn deposit(
     path: &Path,
     amount: Amount,
 ) -> Result<Report> {
-    let (signer, ledger) = (profile.sender()?, rollup.ledger()?);
+    let signer = profile.sender()?;
+    let ledger = rollup.ledger()?;
     refuse_frozen(&ledger)?;
     BatchProver::check(profile)?;
+
     let is_new = !path.try_exists().map_err(Error::file(path))?;
     let wallet = if is_new {
         Wallet::random(signer, &mut OsRng)
@@ -99,7 +101,9 @@ pub(super) fn deposit(
         // Keep the directory's lock, so that a simultaneous deposit does not open a second account.
         profile.send(prepared)?
     };
-    let (account, gas) = (credited_account(&receipt, ledger.contract)?, receipt.gas);
+
+    let account = credited_account(&receipt, ledger.contract)?;
+    let gas = receipt.gas;
     Ok(Report::from_parts(
         format!(
             "Deposited {amount} ether to account {account} ({gas} gas). The next batch credits it."
@@ -137,7 +141,8 @@ fn collect(
     for opening in own {
         let Amount(wei) = owed(chain, ledger, opening.account)?;
         if wei > 0 {
-            let (opening, amount) = (opening.request.clone(), U256::from(wei));
+            let opening = opening.request.clone();
+            let amount = U256::from(wei);
             profile.call(ledger.contract, &Rollup::withdrawCall { opening, amount })?;
             paid.0 += wei;
         }
@@ -151,13 +156,11 @@ pub(super) fn withdraw(
     rollup: &Deployed,
     wallet: Option<&Wallet>,
 ) -> Result<Report> {
-    let (signer, (chain, ledger)) = (profile.sender()?, rollup.read()?);
-    let paid = collect(
-        profile,
-        &chain,
-        &ledger,
-        &own_openings(&ledger, signer, wallet)?,
-    )?;
+    let signer = profile.sender()?;
+    let (chain, ledger) = rollup.read()?;
+    let own = own_openings(&ledger, signer, wallet)?;
+    let paid = collect(profile, &chain, &ledger, &own)?;
+
     let text = match paid.0 {
         0 => "Nothing is ready: no batch contains a new transfer from you with `--to outside`. To take out everything, run `zk-prove rollup exit`.".to_owned(),
         _ => format!("The contract has paid you {paid} ether."),
@@ -204,8 +207,10 @@ pub(super) fn exit(
     rollup: &Deployed,
     wallet: Option<&Wallet>,
 ) -> Result<Exit> {
-    let (signer, (chain, ledger)) = (profile.sender()?, rollup.read()?);
+    let signer = profile.sender()?;
+    let (chain, ledger) = rollup.read()?;
     let own = own_openings(&ledger, signer, wallet)?;
+
     let mut is_waiting = own.iter().any(|it| ledger.has_waiting_exit(it.account));
     let since = ledger
         .waiting()
@@ -230,6 +235,7 @@ pub(super) fn exit(
             is_waiting = true;
         }
     }
+
     Ok(Exit {
         paid,
         seconds_left: is_waiting.then_some(seconds_left),
@@ -239,25 +245,31 @@ pub(super) fn exit(
 
 /// Freezes the rollup, unless another user is faster.
 fn freeze(profile: &mut Profile, rollup: &Deployed, ledger: &Ledger) -> Result<()> {
-    if !ledger.frozen
-        && let Some(oldest) = ledger.waiting().first().cloned()
-        && let Err(error) = profile.call(ledger.contract, &Rollup::freezeCall { oldest })
-        && !rollup.ledger().is_ok_and(|ledger| ledger.frozen)
-    {
-        return Err(error);
+    if ledger.frozen {
+        return Ok(());
     }
-    Ok(())
+    let Some(oldest) = ledger.waiting().first().cloned() else {
+        return Ok(());
+    };
+
+    match profile.call(ledger.contract, &Rollup::freezeCall { oldest }) {
+        Ok(_) => Ok(()),
+        Err(_) if rollup.ledger().is_ok_and(|ledger| ledger.frozen) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Takes the signer's balances and waiting deposits out of a frozen rollup.
 fn leave_frozen(profile: &mut Profile, rollup: &Deployed, wallet: Option<&Wallet>) -> Result<Exit> {
+    let signer = profile.sender()?;
     // Read again, because a batch may have come just before the freeze.
-    let (signer, (chain, ledger)) = (profile.sender()?, rollup.read()?);
+    let (chain, ledger) = rollup.read()?;
     let own = own_openings(&ledger, signer, wallet)?;
     let mut exit = Exit {
         frozen: true,
         ..Exit::default()
     };
+
     for request in ledger.waiting() {
         let Operation { amount, to, .. } = Operation::from_word(request.operation);
         let is_wanted = wallet.is_none() || own.iter().any(|it| it.account == to);
@@ -267,6 +279,7 @@ fn leave_frozen(profile: &mut Profile, rollup: &Deployed, wallet: Option<&Wallet
             exit.paid.0 += amount;
         }
     }
+
     let state = ledger.state()?;
     for opening in own.iter().filter(|it| !ledger.is_paid_out(&it.request)) {
         if let Some(call) = escape_call(&state, &opening.request) {

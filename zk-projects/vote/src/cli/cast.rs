@@ -24,9 +24,11 @@ pub(super) fn run(vote: &VoteArgs, voter: &Identity, sending: &RouteArgs) -> Res
     let route = election.route(sending)?;
     check_turn(&election, voter)?;
     let record = election.published.record.clone();
+
     // Release the directory, because the voter may take a while.
     drop(profile);
     let choice = choose(&record)?;
+
     sending.run(&vote.place, |profile| {
         // A new directory may have a vote with the same name and other options.
         reader.check_directory()?;
@@ -34,7 +36,9 @@ pub(super) fn run(vote: &VoteArgs, voter: &Identity, sending: &RouteArgs) -> Res
 
         let ballot = election.ballot(voter, choice)?;
         let (call, _) = election.prove(&ballot)?;
-        let (included, ballot) = (election.cast(&route, &call)?, receipt(ballot.nullifier()));
+        let included = election.cast(&route, &call)?;
+
+        let ballot = receipt(ballot.nullifier());
         Ok(Report::from_parts(
             format!(
                 "Your ballot is counted ({included}). The result page will list it as {ballot}."
@@ -46,23 +50,24 @@ pub(super) fn run(vote: &VoteArgs, voter: &Identity, sending: &RouteArgs) -> Res
 
 /// Checks that the voter can vote now, and shows the question.
 fn check_turn(election: &Election<'_>, voter: &Identity) -> Result<()> {
-    let (record, status) = (&election.published.record, Status::of(election));
+    let record = &election.published.record;
+    let status = Status::new(election);
+
     let nullifier = nullifier::scoped(voter.secret(), record.scope());
-    if record
-        .ballots
-        .iter()
-        .any(|ballot| ballot.values.nullifier == nullifier)
-    {
+    let mut ballots = record.ballots.iter();
+    if ballots.any(|ballot| ballot.values.nullifier == nullifier) {
         return Err(Error::new(format_args!(
             "you have already voted. The result page will list your ballot as {}",
             receipt(nullifier)
         )));
     }
+
     if election.published.open_for(election.now).is_none() {
         return Err(Error::new(format_args!(
             "the vote is not open, so nothing was sent.\n{status}"
         )));
     }
+
     print_to_stderr(status.to_string().trim_end());
     Ok(())
 }
@@ -81,6 +86,7 @@ fn choose(record: &Record) -> Result<usize> {
             ))
         })?,
     };
+
     let typed = Zeroizing::new(typed.trim().to_lowercase());
     let found = record
         .options

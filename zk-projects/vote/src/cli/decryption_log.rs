@@ -19,19 +19,24 @@ use crate::trustee::TrusteeKey;
 /// Notes that a trustee decrypts the totals of `record`. Fails if it has decrypted other totals of
 /// the same vote.
 pub(super) fn remember_totals(key: &TrusteeKey, record: &Record) -> Result<()> {
-    let totals = hash(record.totals()?[0].map(coordinates).as_flattened()).to_string();
-    let ([x, y], directory) = (key.encryption_key(), directory()?);
+    let [bases, _] = record.totals()?;
+    let totals = hash(bases.map(coordinates).as_flattened()).to_string();
+
+    let [x, y] = key.encryption_key();
+    let directory = directory()?;
     let path = directory.join(hash(&[x, y, record.scope()]).to_string());
     create_private_directory(&directory)?;
+
     // A symbolic link gets its name and its content in one step, and never replaces another one.
-    match symlink(&totals, &path) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-            return Err(Error::file(&path)(error));
-        }
-        _ => File::open(&directory)
-            .and_then(|it| it.sync_all())
-            .map_err(Error::file(&directory))?,
+    if let Err(error) = symlink(&totals, &path)
+        && error.kind() != ErrorKind::AlreadyExists
+    {
+        return Err(Error::file(&path)(error));
     }
+    File::open(&directory)
+        .and_then(|file| file.sync_all())
+        .map_err(Error::file(&directory))?;
+
     if fs::read_link(&path).map_err(Error::file(&path))? == Path::new(&totals) {
         Ok(())
     } else {

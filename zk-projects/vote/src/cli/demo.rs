@@ -22,26 +22,33 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
         options: ["yes", "no"].map(str::to_owned).to_vec(),
         trustees: trustees
             .iter()
-            .map(|key| Trustee::of(profile, key))
+            .map(|key| Trustee::from_profile(profile, key))
             .collect::<Result<_>>()?,
         threshold: 2,
         duration: 1_200,
     };
+
     let parameters = Parameters::store(profile, terms, &voters.each_ref().map(Identity::leaf))?;
     profile.deploy("vote", &parameters, &DeployArgs::default())?;
+
     let mut election = Election::find(profile, "vote")?;
     let route = election.route(&RouteArgs::default())?;
     trustees.iter().try_for_each(|key| election.join(key))?;
     trustees.iter().try_for_each(|key| election.confirm(key))?;
+
     let mut cast = |voter: usize, choice| -> Result<_> {
         let (call, timed) = election.prove(&election.ballot(&voters[voter], choice)?)?;
         let cost = timed.cost(election.cast(&route, &call)?.gas.unwrap_or_default());
         Ok((abbreviate(number(call.ciphertexts[0])), cost))
     };
-    let [(ann, _), (ben, _), (cy, cost)] = [cast(0, YES)?, cast(1, NO)?, cast(2, YES)?];
+    let (ann, _) = cast(0, YES)?;
+    let (ben, _) = cast(1, NO)?;
+    let (cy, cost) = cast(2, YES)?;
+
     election.share(&trustees[0], |_| Ok(()))?;
     election.share(&trustees[2], |_| Ok(()))?;
     election.tally()?;
+
     let [yes, no] = [YES, NO].map(|option| election.published.record.counts[option]);
     Ok(DemoReport {
         story: "Ann, Ben and Cy vote. Two of three trustees decrypt only the total.".into(),

@@ -61,6 +61,7 @@ impl TermsArgs {
                 "a line of --trustee-list has no address: append that of the trustee's account, after a blank",
             ));
         }
+
         let majority = (trustees.len() / 2 + 1).try_into().unwrap_or(u8::MAX);
         Ok(Terms {
             question: self.question.clone(),
@@ -109,7 +110,8 @@ impl Deploy {
     }
 
     fn deploy(&self, profile: &mut Profile, leaves: &[Fr]) -> Result<Report> {
-        let (name, mut own_keys) = (self.vote.deployment(), Vec::new());
+        let name = self.vote.deployment();
+        let mut own_keys = Vec::new();
         let terms = self.terms.read(profile, |profile| {
             // After the vote has opened, the organiser may have given the files away.
             if let Ok(election) = Election::find(profile, &name)
@@ -120,42 +122,47 @@ impl Deploy {
             own_keys = self.create_trustees(profile)?;
             own_keys
                 .iter()
-                .map(|key| Trustee::of(profile, key))
+                .map(|key| Trustee::from_profile(profile, key))
                 .collect()
         })?;
+
         let parameters = Parameters::store(profile, terms, leaves)?;
         if profile.has_deployment(&name) && profile.recorded(&name)?.as_ref() != Some(&parameters) {
             return Err(name_is_taken());
         }
+
         let deployed = profile.deploy(&name, &parameters, &self.deployment)?;
         if !profile.has_deployment(&name) {
+            // Without --broadcast, the command has only estimated the cost.
             return Ok(deployed);
         }
+
         let mut election = Election::find(profile, &name)?;
         own_keys.iter().try_for_each(|key| election.join(key))?;
         own_keys.iter().try_for_each(|key| election.confirm(key))?;
-        combined(&deployed, &Report::new(&Status::of(&election))?)
+        combined(&deployed, &Report::new(&Status::new(&election))?)
     }
 
     /// Creates the trustees' key files. Keeps those of an interrupted command, but refuses those of
     /// another vote.
     fn create_trustees(&self, profile: &Profile) -> Result<Vec<TrusteeKey>> {
-        let (count, name) = (self.trustees.unwrap_or_default(), self.vote.deployment());
+        let count = self.trustees.unwrap_or_default();
+        let name = self.vote.deployment();
         if count > 1 && !profile.is_built_in() {
             return Err(Error::new(
                 "on a node, each trustee needs an account: pass --trustee-list, or --trustees 1",
             ));
         }
+
         let mut keys = Vec::new();
         for number in 1..=count {
             let path = PathBuf::from(format!("trustee-{number}.key"));
             let key: TrusteeKey = read_or_create(&path, &TrusteeKey::random(&mut OsRng).to_text())?;
-            let file = key.encryption_key()[0].to_string();
-            if profile
-                .reader()
-                .file(USED_KEYS, &file)
-                .is_ok_and(|vote| vote != name.as_bytes())
-            {
+
+            let [x, _] = key.encryption_key();
+            let file = x.to_string();
+            let used_by = profile.reader().file(USED_KEYS, &file);
+            if used_by.is_ok_and(|vote| vote != name.as_bytes()) {
                 return Err(Error::file(&path)(
                     "this is the key of a trustee of another vote: move the files trustee-N.key away, so that new ones are created",
                 ));
@@ -163,6 +170,7 @@ impl Deploy {
             profile.write_file(USED_KEYS, &file, name.as_bytes())?;
             keys.push(key);
         }
+
         print_to_stderr(
             "WARNING: you have all the files trustee-N.key, so you can decrypt every ballot. For a real vote, use --trustee-list.",
         );

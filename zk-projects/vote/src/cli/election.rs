@@ -50,14 +50,17 @@ fn prover<'s, S: R1csCircuit>(
     profile: &Profile,
     slot: &'s mut Option<LoadedProver<S>>,
 ) -> Result<&'s LoadedProver<S>> {
-    let loaded = slot.take().map_or_else(|| profile.load_prover(), Ok)?;
-    Ok(slot.insert(loaded))
+    match slot {
+        Some(prover) => Ok(prover),
+        None => Ok(slot.insert(profile.load_prover()?)),
+    }
 }
 
 impl<'d> Election<'d> {
     pub(super) fn find(profile: &'d mut Profile, name: &str) -> Result<Self> {
         let deployment = profile.deployment::<Parameters>(name)?;
-        let (contract, latest) = (deployment.contract(CONTRACT), profile.latest()?);
+        let contract = deployment.contract(CONTRACT);
+        let latest = profile.latest()?;
         Ok(Self {
             profile,
             contract,
@@ -113,6 +116,7 @@ impl<'d> Election<'d> {
             ));
         }
         let rules = self.audit_key()?;
+
         let file = self.parameters.tree_file();
         let bytes = self
             .profile
@@ -195,25 +199,27 @@ impl<'d> Election<'d> {
         if self.begin_as(key)? == Step::Share as u8 {
             return Ok(());
         }
+
         self.published = self.close_for_good()?;
         self.audit_ballots()?;
         approve(&self.published.record)?;
+
         let secret = key.share(&committee, &self.published.dealings())?;
-        let private =
-            decryption::Private::new(context, self.published.record.totals()?[0], *secret);
+        let [bases, _] = self.published.record.totals()?;
+        let private = decryption::Private::new(context, bases, *secret);
         let public = Payload::of(&private.words());
         let timed = prover(self.profile, &mut self.trustee_prover)?.prove(&public, &private)?;
         let call = share_call(&private, &timed.proof);
         self.send(&call)
     }
 
-    /// Publishes the result, unless shares are missing or the
-    /// result is already published.
+    /// Publishes the result, unless shares are missing or the result is already published.
     pub(super) fn tally(&mut self) -> Result<()> {
         let record = &self.published.record;
         if record.shares.len() < record.threshold.into() || !record.counts.is_empty() {
             return Ok(());
         }
+
         if record.ballots.len() > MANY_BALLOTS {
             command_line::print_to_stderr("Decrypting the totals. This can take some seconds ...");
         }
@@ -228,13 +234,15 @@ impl<'d> Election<'d> {
 
     /// Checks the key and the ballots so far. This does not rely on the verifiers on the chain.
     pub(super) fn audit_ballots(&self) -> Result<()> {
-        let (reader, record) = (self.profile.reader(), &self.published.record);
+        let reader = self.profile.reader();
+        let record = &self.published.record;
         if record.ballots.len() > MANY_BALLOTS {
             command_line::print_to_stderr(format_args!(
                 "Verifying {} ballots ...",
                 record.ballots.len()
             ));
         }
+
         record.audit_ballots(
             &reader.verifier::<Ballot>()?,
             &reader.verifier::<Decryption>()?,
@@ -249,6 +257,7 @@ impl<'d> Election<'d> {
                 "the vote has no result yet: the trustees must run `zk-prove vote tally` first",
             ));
         }
+
         let ballots = self.ballot_prover()?.verifier().clone();
         let trustees = prover(self.profile, &mut self.trustee_prover)?
             .verifier()
@@ -259,15 +268,10 @@ impl<'d> Election<'d> {
 
     /// Returns whether one of the loaded keys is for development only.
     pub(super) fn is_insecure(&self) -> bool {
-        let ballots = self
-            .ballot_prover
-            .as_ref()
-            .is_some_and(LoadedProver::is_insecure);
-        ballots
-            || self
-                .trustee_prover
-                .as_ref()
-                .is_some_and(LoadedProver::is_insecure)
+        let ballots = self.ballot_prover.as_ref();
+        let trustees = self.trustee_prover.as_ref();
+        ballots.is_some_and(LoadedProver::is_insecure)
+            || trustees.is_some_and(LoadedProver::is_insecure)
     }
 
     /// Checks that the sender is this trustee's account, and returns the number of the last step
@@ -278,18 +282,17 @@ impl<'d> Election<'d> {
         if self.profile.is_built_in() {
             self.profile.act_as(account);
         }
+
         let sender = self.profile.sender()?;
         if sender != account {
             return Err(Error::new(format_args!(
                 "this trustee is listed with the account {account}, not {sender}: pass that one with --account"
             )));
         }
+
         let call = Vote::trusteesCall(account);
-        Ok(self
-            .profile
-            .latest()?
-            .view(self.contract.address, &call)?
-            .step)
+        let trustee = self.profile.latest()?.view(self.contract.address, &call)?;
+        Ok(trustee.step)
     }
 
     /// Sends a transaction that the command may repeat, and reads the new state.
@@ -309,7 +312,8 @@ impl<'d> Election<'d> {
 
     fn refresh(&mut self) -> Result<()> {
         let latest = self.profile.latest()?;
-        (self.published, self.now) = (read(&latest, self.contract)?, latest.now());
+        self.published = read(&latest, self.contract)?;
+        self.now = latest.now();
         Ok(())
     }
 }

@@ -32,10 +32,12 @@ pub(super) struct Trustee {
 
 impl Trustee {
     /// Returns the line of the profile's user.
-    pub(super) fn of(profile: &Profile, key: &TrusteeKey) -> Result<Self> {
-        let account = (!profile.is_built_in())
-            .then(|| profile.sender())
-            .transpose()?;
+    pub(super) fn from_profile(profile: &Profile, key: &TrusteeKey) -> Result<Self> {
+        let account = if profile.is_built_in() {
+            None
+        } else {
+            Some(profile.sender()?)
+        };
         Ok(Self {
             key: key.encryption_key(),
             account,
@@ -55,6 +57,7 @@ impl Trustee {
             .zip(read_number(&bytes[32..]))
             .map(<[Fr; 2]>::from);
         let key = key.filter(|key| key[0] != Fr::ZERO && subgroup_point(*key).is_some());
+
         let account = account.map(str::trim).map(parse_address).transpose();
         Ok(Self {
             key: key.ok_or_else(|| Error::new("the public key is invalid"))?,
@@ -66,8 +69,10 @@ impl Trustee {
 impl fmt::Display for Trustee {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(&public_key_text(self.key))?;
-        self.account
-            .map_or(Ok(()), |account| write!(out, " {account}"))
+        if let Some(account) = self.account {
+            write!(out, " {account}")?;
+        }
+        Ok(())
     }
 }
 
@@ -111,6 +116,7 @@ pub(super) fn tree_of(leaves: &[Fr]) -> Result<Tree<3>> {
             "a vote needs at least one voter, and each line of --voter-list needs a different number other than 0",
         ));
     }
+
     let mut tree = Tree::new(TREE);
     tree.append(leaves)?;
     Ok(tree)

@@ -138,9 +138,10 @@ struct VoteArgs {
 fn parse_name(text: &str) -> std::result::Result<String, &'static str> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     let is_valid = (1..=50).contains(&text.len()) && text.bytes().all(is_allowed);
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or("expected 1 to 50 letters, digits, - or _")
+    if !is_valid {
+        return Err("expected 1 to 50 letters, digits, - or _");
+    }
+    Ok(text.to_owned())
 }
 
 /// The command `zk-prove vote`.
@@ -173,7 +174,7 @@ impl Application for App {
                     } else {
                         print_to_stderr("Run this command again when all trustees have joined.");
                     }
-                    Report::new(&Status::of(election))
+                    Report::new(&Status::new(election))
                 })
             }
             Command::Cast {
@@ -183,14 +184,14 @@ impl Application for App {
             } => cast::run(&vote, &read_secret(&member)?, &route),
             Command::Close(vote) => vote.run(|election| {
                 election.close()?;
-                Report::new(&Status::of(election))
+                Report::new(&Status::new(election))
             }),
             Command::Tally { vote, trustee } => {
                 let key = read_secret(&trustee)?;
                 vote.run(|election| {
                     election.share(&key, |record| decryption_log::remember_totals(&key, record))?;
                     election.tally()?;
-                    Report::new(&Status::of(election))
+                    Report::new(&Status::new(election))
                 })
             }
             Command::Audit {
@@ -242,13 +243,15 @@ fn audit(
         if election.have_all_joined() {
             election.audit_ballots()?;
         }
-        return Report::new(&Status::of(election));
+        return Report::new(&Status::new(election));
     }
+
     let verifiers = election.audit()?;
     if let Some(path) = page {
         write_page(path, &page::render(election, &verifiers, prover)?)?;
     }
-    let mut status = Status::of(election);
+
+    let mut status = Status::new(election);
     status.audited = true;
     Report::new(&status)
 }
@@ -256,11 +259,11 @@ fn audit(
 /// Writes a new file. Removes it again if it is incomplete.
 fn write_page(path: &Path, html: &str) -> Result<()> {
     let mut file = std::fs::File::create_new(path).map_err(Error::file(path))?;
-    let written = file.write_all(html.as_bytes());
-    written.map_err(|error| {
+    if let Err(error) = file.write_all(html.as_bytes()) {
         let _ = std::fs::remove_file(path);
-        Error::file(path)(error)
-    })?;
+        return Err(Error::file(path)(error));
+    }
+
     print_to_stderr(format_args!(
         "Wrote {}. It contains no secret, so you can publish it.",
         path.display()

@@ -28,6 +28,7 @@ pub(super) fn render(
         "program": BASE64_STANDARD.encode(prover.wasm),
         "loader": prover.instance_js.replace("export ", ""),
     });
+
     let page = ResultPage {
         record,
         contract: record.contract.into(),

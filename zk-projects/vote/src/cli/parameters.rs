@@ -15,6 +15,7 @@ use smart_contracts::words::word;
 use super::lists::{Trustee, tree_of};
 use super::texts;
 use crate::ballot::{TREE, max_voters};
+use crate::trustee::MAX_TRUSTEES;
 use crate::{Ballot, Decryption};
 
 /// The name of `Vote.sol` in a deployment.
@@ -35,24 +36,32 @@ impl Terms {
     /// Checks that a vote with this number of voters is possible.
     pub(super) fn check(&self, voters: usize) -> Result<()> {
         texts::check(&self.question, &self.options)?;
-        let (options, trustees) = (self.options.len(), self.trustees.len());
+
+        let options = self.options.len();
+        let Some(limit) = max_voters(options) else {
+            return Err(Error::new("a vote needs 2 to 9 options"));
+        };
+
+        let trustees = self.trustees.len();
         let keys = BTreeSet::from_iter(self.trustees.iter().map(|trustee| trustee.key));
         let accounts = BTreeSet::from_iter(self.trustees.iter().map(Trustee::address));
-        let problem = match max_voters(options) {
-            None => "a vote needs 2 to 9 options".to_owned(),
-            _ if !(1..=16).contains(&trustees) || keys.len().min(accounts.len()) < trustees => {
-                "a vote needs 1 to 16 trustees, each with a key and an account of their own"
-                    .to_owned()
-            }
-            _ if usize::from(self.threshold) > trustees => {
-                "--threshold is larger than the number of trustees".to_owned()
-            }
-            Some(most) if voters as u64 > most => {
-                format!("{options} options allow at most {most} voters, but there are {voters}")
-            }
-            Some(_) => return Ok(()),
-        };
-        Err(Error::new(problem))
+
+        if !(1..=MAX_TRUSTEES).contains(&trustees) || keys.len().min(accounts.len()) < trustees {
+            return Err(Error::new(
+                "a vote needs 1 to 16 trustees, each with a key and an account of their own",
+            ));
+        }
+        if usize::from(self.threshold) > trustees {
+            return Err(Error::new(
+                "--threshold is larger than the number of trustees",
+            ));
+        }
+        if voters as u64 > limit {
+            return Err(Error::new(format_args!(
+                "{options} options allow at most {limit} voters, but there are {voters}"
+            )));
+        }
+        Ok(())
     }
 }
 
@@ -120,12 +129,14 @@ impl Blueprint for Parameters {
 
     fn plan(&self, plan: &mut Plan) -> Result<()> {
         self.terms.check(self.voters as usize)?;
+
         // With too small a number of voters, the vote could be closed after the first ballots.
         if !self.has_tree(&plan.file(&self.tree_file())?) {
             return Err(Error::new(
                 "the list of voters does not have the vote's root and number of voters: do not take part in this vote",
             ));
         }
+
         let arguments = (
             plan.verifier::<Ballot>()?,
             plan.verifier::<Decryption>()?,
@@ -143,7 +154,9 @@ impl fmt::Display for Parameters {
         for trustee in &terms.trustees {
             writeln!(out, "trustee: {trustee}")?;
         }
-        let (threshold, count) = (terms.threshold, terms.trustees.len());
+
+        let threshold = terms.threshold;
+        let count = terms.trustees.len();
         write!(
             out,
             "threshold: {threshold} of {count} trustees can decrypt"

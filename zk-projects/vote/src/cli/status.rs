@@ -7,6 +7,9 @@ use serde::Serialize;
 use super::election::Election;
 use super::lists;
 
+/// Length of the bar of an option that has all votes, in characters.
+const BAR_WIDTH: u64 = 30;
+
 /// The state of a vote.
 #[derive(Serialize)]
 pub(super) struct Status {
@@ -31,8 +34,8 @@ pub(super) struct Status {
 }
 
 impl Status {
-    pub(super) fn of(election: &Election<'_>) -> Self {
-        let (published, now) = (&election.published, election.now);
+    pub(super) fn new(election: &Election<'_>) -> Self {
+        let published = &election.published;
         let record = &published.record;
         let end = published.end.filter(|_| published.closed_in.is_none());
         Self {
@@ -40,7 +43,7 @@ impl Status {
             options: record.options.clone(),
             voters: record.voters,
             ballots: record.ballots.len(),
-            seconds_left: end.map(|end| end.saturating_sub(now)),
+            seconds_left: end.map(|end| end.saturating_sub(election.now)),
             duration_s: published.setup.duration,
             waits_for_trustees: published.end.is_none(),
             shares: record.shares.len(),
@@ -68,7 +71,9 @@ impl fmt::Display for Status {
             ..
         } = self;
         writeln!(out, "{}", self.question)?;
-        let (trustees, joined) = (self.trustees.len(), self.joined);
+
+        let trustees = self.trustees.len();
+        let joined = self.joined;
         if self.waits_for_trustees || self.seconds_left.is_some() {
             let options = self.options.join(" | ");
             writeln!(
@@ -76,6 +81,7 @@ impl fmt::Display for Status {
                 "Options: {options}. Voters: {voters}. Duration: {} s. Any {threshold} of {trustees} trustees can decrypt.",
                 self.duration_s
             )?;
+
             return match self.seconds_left {
                 None if joined < trustees => writeln!(
                     out,
@@ -98,16 +104,15 @@ impl fmt::Display for Status {
                 }
             };
         }
-        let width = self
-            .options
-            .iter()
-            .map(|name| name.chars().count())
-            .max()
-            .unwrap_or(0);
+
+        let widths = self.options.iter().map(|name| name.chars().count());
+        let width = widths.max().unwrap_or(0);
+        let total = self.ballots.max(1) as u64;
         for (option, count) in self.options.iter().zip(&self.counts) {
-            let bar = "#".repeat((count * 30).div_ceil(*ballots.max(&1) as u64) as usize);
+            let bar = "#".repeat((count * BAR_WIDTH).div_ceil(total) as usize);
             writeln!(out, "  {option:width$}  {count:>4}  {bar}")?;
         }
+
         writeln!(
             out,
             "The vote is closed: {ballots} of {voters} voters took part."

@@ -14,6 +14,7 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
                 u32::from(character)
             )));
         }
+
         // A browser shows several blanks as one.
         if text.len() > 500 || text.split(' ').any(str::is_empty) {
             return Err(Error::new(format_args!(
@@ -21,6 +22,7 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
             )));
         }
     }
+
     let names: BTreeSet<String> = options.iter().map(|name| name.to_lowercase()).collect();
     if names.len() == options.len() {
         Ok(())

@@ -75,7 +75,7 @@ impl Driver {
             self.shared.progress().is_delayed = outcome.is_err();
             errors = if outcome.is_err() { errors + 1 } else { 0 };
 
-            std::thread::sleep(match outcome {
+            let pause = match outcome {
                 Ok(Next::Soon) => PAUSE,
                 Ok(Next::AfterPoll) => interval,
                 Ok(Next::AfterTwoPolls) => 2 * interval,
@@ -85,7 +85,8 @@ impl Driver {
                     ));
                     interval * errors.min(MAX_POLLS_AFTER_ERROR)
                 }
-            });
+            };
+            std::thread::sleep(pause);
         }
     }
 
@@ -98,6 +99,7 @@ impl Driver {
             Some(deployed) => deployed.contract,
             None => self.deploy()?,
         };
+
         let latest = self.reader.latest()?;
         let vote = election::read(&latest, contract)?;
         let rules = vote.end.map(|_| vote.record.rules()).transpose()?;
@@ -106,6 +108,7 @@ impl Driver {
             vote.record
                 .audit_key(&self.reader.verifier::<Decryption>()?)?;
         }
+
         let stage = self.shared.progress().update(&vote, rules, latest.now());
         match stage {
             Stage::Opening => self.open(&latest),
@@ -122,7 +125,8 @@ impl Driver {
         let Serve {
             vote, deployment, ..
         } = &self.arguments;
-        let (roll, name) = (self.shared.roll().clone(), vote.deployment());
+        let roll = self.shared.roll().clone();
+        let name = vote.deployment();
         if !self.reader.has_deployment(&name) {
             let gas = funds::DEPLOYMENT_GAS + funds::voting_gas(roll.voters.len());
             funds::require(&self.reader.latest()?, self.account, gas)?;
@@ -173,6 +177,8 @@ impl Driver {
         let Some(block) = vote.closed_in else {
             return self.with_election(|election| election.close().map(drop));
         };
+
+        let has_enough_shares = vote.record.shares.len() >= vote.record.threshold.into();
         if self.reader.finalized()?.block().number < block {
             let hint = if self.reader.network().is_local() {
                 "On anvil, `cast rpc anvil_mine 64` ends the wait"
@@ -182,8 +188,7 @@ impl Driver {
             self.say(&format!(
                 "The vote is closed. Waiting until block {block} is final. {hint}."
             ));
-        } else if self.own_key.is_some() || vote.record.shares.len() >= vote.record.threshold.into()
-        {
+        } else if self.own_key.is_some() || has_enough_shares {
             return self.with_election(|election| self.publish(election));
         } else {
             self.say("The vote is closed. Waiting for the trustees to run `zk-prove vote tally`.");
@@ -197,8 +202,10 @@ impl Driver {
             election.share(key, |record| remember_totals(key, record))?;
         }
         election.tally()?;
+
         let verifiers = election.audit()?;
         let html = page::render(election, &verifiers, self.shared.prover)?;
+
         // The page contains its script and the rest of its policy.
         let page = with_header(
             CONTENT_SECURITY_POLICY,
@@ -208,7 +215,7 @@ impl Driver {
         self.shared.result_page.get_or_init(|| page);
         notice(format_args!(
             "{}The link now shows the result.",
-            Status::of(election)
+            Status::new(election)
         ));
         Ok(())
     }

@@ -41,6 +41,8 @@ use super::lists::Trustee;
 use super::parameters::{Parameters, Terms};
 use crate::trustee::TrusteeKey;
 
+const DEFAULT_PORT: u16 = 8006;
+
 const EXAMPLES: &str = r"Examples:
   zk-prove vote serve --question Lunch? --option pizza --option soup --until 10m
   zk-prove vote serve --question Lunch? --option pizza --option soup \
@@ -68,17 +70,20 @@ pub(super) struct Serve {
 impl Serve {
     /// Serves the vote until the process ends.
     pub(super) fn run(self, prover: &'static BrowserProver) -> Result<Report> {
-        let (mut profile, name) = (self.vote.place.open()?, self.vote.deployment());
+        let mut profile = self.vote.place.open()?;
+        let name = self.vote.deployment();
         let reader = profile.reader();
         let folder = reader.directory().join("vote-host").join(&name);
         let _lock = lock(&folder)?;
+
         let mut own_key = None;
         let terms = self.terms.read(&mut profile, |profile| {
             let new = TrusteeKey::random(&mut OsRng).to_text();
             let key = own_key.insert(read_or_create(&folder.join("trustee.key"), &new)?);
-            Ok(vec![Trustee::of(profile, key)?])
+            Ok(vec![Trustee::from_profile(profile, key)?])
         })?;
         terms.check(MAX_VOTERS.into())?;
+
         let roll = Roll::open(&folder.join("roll.json"), terms, self.voters)?;
         if profile.has_deployment(&name) && !roll.is_closed {
             return Err(name_is_taken());
@@ -101,13 +106,14 @@ impl Serve {
         }
         drop(profile);
 
-        let server = self.listen.bind("vote", 8006)?;
+        let server = self.listen.bind("vote", DEFAULT_PORT)?;
         let password = announce(&server, &folder.join("password"))?;
         if own_key.is_some() {
             notice(
                 "WARNING: you are the only trustee, so you could decrypt every ballot. For a real vote, use --trustee-list.",
             );
         }
+
         let shared = Arc::new(Shared::new(roll, prover));
         let site = VoteSite::new(
             shared.clone(),
@@ -143,7 +149,9 @@ fn lock(folder: &Path) -> Result<File> {
 /// Prints the links, and returns the organiser's password. Creates its file at the first start.
 fn announce(server: &web::Site, path: &Path) -> Result<Secret> {
     let password: String = read_or_create(path, &random_text())?;
-    let (url, address) = (&server.url, server.address);
+    let url = &server.url;
+    let address = server.address;
+
     notice(format_args!("Invite voters at: {url}/organiser"));
     // The password must not get into a log.
     if std::io::stderr().is_terminal() {
@@ -151,6 +159,7 @@ fn announce(server: &web::Site, path: &Path) -> Result<Secret> {
     } else {
         notice(format_args!("Your password is in {}", path.display()));
     }
+
     notice(format_args!(
         "Listening on {address}. Ctrl-C stops the server, and the same command continues the vote."
     ));

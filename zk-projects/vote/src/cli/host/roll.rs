@@ -78,7 +78,7 @@ pub(super) enum Refusal {
     NotSaved,
 }
 
-pub(super) type Outcome = std::result::Result<(), Refusal>;
+pub(super) type EditResult = std::result::Result<(), Refusal>;
 
 impl Roll {
     /// Continues the roll in `path`, or begins one. The terms can change only while it is empty.
@@ -103,6 +103,7 @@ impl Roll {
                 path,
             },
         };
+
         roll.commit()?;
         Ok(roll)
     }
@@ -123,7 +124,7 @@ impl Roll {
     }
 
     /// Creates an invitation for each name, or none if a name is refused.
-    pub(super) fn invite(&mut self, names: &[String]) -> Outcome {
+    pub(super) fn invite(&mut self, names: &[String]) -> EditResult {
         self.change(|roll| {
             for name in names {
                 roll.check_new_name(name)?;
@@ -133,7 +134,7 @@ impl Roll {
         })
     }
 
-    fn check_new_name(&self, name: &str) -> Outcome {
+    fn check_new_name(&self, name: &str) -> EditResult {
         if name.chars().count() > MAX_NAME_CHARACTERS
             || name.chars().any(is_invisible)
             || name.split(' ').any(str::is_empty)
@@ -154,7 +155,7 @@ impl Roll {
     }
 
     /// Removes a person's invitation, and the registration that has used it.
-    pub(super) fn withdraw(&mut self, name: &str) -> Outcome {
+    pub(super) fn withdraw(&mut self, name: &str) -> EditResult {
         self.change(|roll| {
             roll.invitations
                 .retain(|invitation| invitation.name != name);
@@ -164,7 +165,7 @@ impl Roll {
     }
 
     /// Replaces a person's invitation, and removes the registration that has used the old one.
-    pub(super) fn reissue(&mut self, name: &str) -> Outcome {
+    pub(super) fn reissue(&mut self, name: &str) -> EditResult {
         self.change(|roll| {
             let old = roll.invitations.iter_mut().find(|old| old.name == name);
             *old.ok_or(Refusal::Outdated)? = Invitation::new(name);
@@ -180,7 +181,7 @@ impl Roll {
     }
 
     /// Adds an invited voter. A browser may repeat this after a lost reply.
-    pub(super) fn register(&mut self, request: &Registration) -> Outcome {
+    pub(super) fn register(&mut self, request: &Registration) -> EditResult {
         let name = self.invited_name(&request.invitation);
         let new = Voter {
             name: name.ok_or(Refusal::NotInvited)?.to_owned(),
@@ -207,7 +208,7 @@ impl Roll {
     }
 
     /// Ends the registration, if the list is still the revision that the organiser has `seen`.
-    pub(super) fn close(&mut self, seen: u64) -> Outcome {
+    pub(super) fn close(&mut self, seen: u64) -> EditResult {
         self.change(|roll| {
             if roll.voters.is_empty() {
                 return Err(Refusal::Empty);
@@ -221,10 +222,11 @@ impl Roll {
     }
 
     /// Edits a copy of the open roll, and keeps the copy if it can be saved.
-    fn change(&mut self, edit: impl FnOnce(&mut Self) -> Outcome) -> Outcome {
+    fn change(&mut self, edit: impl FnOnce(&mut Self) -> EditResult) -> EditResult {
         if self.is_closed {
             return Err(Refusal::Closed);
         }
+
         let mut next = self.clone();
         edit(&mut next)?;
         if let Err(error) = next.commit() {

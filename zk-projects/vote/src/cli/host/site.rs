@@ -12,7 +12,7 @@ use web::{
     CSS, HTML, JAVASCRIPT, Method, Origin, Request, Response, StatusCode, TEXT, error, respond,
 };
 
-use super::roll::{Outcome, Refusal, Roll};
+use super::roll::{EditResult, Refusal, Roll};
 use super::state::{Shared, json};
 use crate::cli::parameters::Terms;
 use crate::paper::BallotPaper;
@@ -48,16 +48,14 @@ impl VoteSite {
         is_sole_trustee: bool,
     ) -> Self {
         let Roll { id, terms, .. } = &shared.roll().clone();
+        let voter_page = VoterPage {
+            id,
+            terms,
+            is_sole_trustee,
+        };
+
         Self {
-            voter_page: respond(
-                HTML,
-                VoterPage {
-                    id,
-                    terms,
-                    is_sole_trustee,
-                }
-                .to_string(),
-            ),
+            voter_page: respond(HTML, voter_page.to_string()),
             organiser_page: respond(HTML, OrganiserPage { id, terms }.to_string()),
             shared,
             url,
@@ -66,7 +64,8 @@ impl VoteSite {
     }
 
     pub(super) fn answer(&self, request: &Request) -> Response {
-        let (origin, path) = (Origin(&self.url), request.uri().path());
+        let origin = Origin(&self.url);
+        let path = request.uri().path();
         if !origin.admits(request) {
             origin.refusal(request)
         } else if request.method() == Method::POST {
@@ -150,11 +149,13 @@ impl VoteSite {
     fn edit_roll<T: DeserializeOwned>(
         &self,
         request: &Request,
-        edit: fn(&mut Roll, T) -> Outcome,
+        edit: fn(&mut Roll, T) -> EditResult,
     ) -> Response {
         let Ok(body) = serde_json::from_slice(request.body()) else {
             return error(StatusCode::BAD_REQUEST, "The request is malformed.");
         };
+
+        // The roll must be unlocked before `state` locks it again.
         let outcome = edit(&mut self.shared.roll(), body);
         match outcome {
             Ok(()) => self.shared.state(),
@@ -176,12 +177,10 @@ impl VoteSite {
         }
 
         let call = [&Vote::castCall::SELECTOR, arguments].concat();
-        self.shared
-            .deployed
-            .get()
-            .map_or_else(not_open, |deployed| {
-                deployed.relayer.relay(deployed.contract.address, &call)
-            })
+        match self.shared.deployed.get() {
+            Some(deployed) => deployed.relayer.relay(deployed.contract.address, &call),
+            None => not_open(),
+        }
     }
 }
 

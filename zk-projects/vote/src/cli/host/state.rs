@@ -64,6 +64,7 @@ impl Progress {
             (Some(_), Some(_)) => Stage::Voting,
             (Some(_), None) => Stage::Counting,
         };
+
         let ballots = vote.record.ballots.iter().map(|ballot| ballot.values);
         self.ballots = ballots
             .map(|ballot| (receipt(ballot.nullifier), receipt(ballot.ciphertexts[0])))
@@ -110,12 +111,14 @@ impl Shared {
 
     /// Returns the current [`State`].
     pub(super) fn state(&self) -> Response {
-        let (roll, progress) = (self.roll(), self.progress());
+        let roll = self.roll();
+        let progress = self.progress();
         let stage = match self.result_page.get() {
             Some(_) => Stage::Result,
             None if roll.is_closed => progress.stage,
             None => Stage::Registration,
         };
+
         json(&State {
             id: &roll.id,
             stage,
