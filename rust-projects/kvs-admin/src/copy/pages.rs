@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use commands::rdb;
-use commands::rdb::{Group, Pending, Stream, StreamId, Value};
+use commands::rdb::{Group, PendingEntry, Stream, StreamId, Value};
 use resp::Reply;
 use resp_server::connect::Connection;
 
@@ -176,7 +176,7 @@ impl Pages<'_> {
         let args = |start, count| vec![name.clone(), start, "+".into(), count];
         let pending = self.by_id("XPENDING", args, |entry| {
             let [entry_id, consumer, idle_ms, deliveries] = tuple(entry)?;
-            let pending = Pending {
+            let pending = PendingEntry {
                 consumer: string(consumer)?,
                 delivered_ms: ago(idle_ms)?,
                 deliveries: number(deliveries)?,

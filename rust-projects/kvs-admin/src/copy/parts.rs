@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn pending_entries_of_a_trimmed_stream_are_written_in_parts() {
-        let pending = commands::rdb::Pending {
+        let pending = commands::rdb::PendingEntry {
             consumer: "worker".into(),
             delivered_ms: 1,
             deliveries: 1,

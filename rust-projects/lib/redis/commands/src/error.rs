@@ -122,12 +122,12 @@ pub(crate) enum Stop {
     Fail(Error),
 }
 
-/// The outcome of one command.
-pub(crate) type Outcome<T = Reply> = std::result::Result<T, Stop>;
+/// The result of a command or of one of its steps.
+pub(crate) type CommandResult<T = Reply> = std::result::Result<T, Stop>;
 
 /// Turns a refusal into an ordinary reply, and returns failures of the engine as errors.
-pub(crate) fn settle(outcome: Outcome) -> Result<Reply> {
-    match outcome {
+pub(crate) fn into_reply(result: CommandResult) -> Result<Reply> {
+    match result {
         Ok(reply) | Err(Stop::Refuse(reply)) => Ok(reply),
         Err(Stop::Fail(error)) => Err(error),
     }
@@ -146,7 +146,7 @@ impl From<storage::Error> for Stop {
 }
 
 /// Refuses a command with `message`, which begins with an error code.
-pub(crate) fn refuse<T>(message: &'static str) -> Outcome<T> {
+pub(crate) fn refuse<T>(message: &'static str) -> CommandResult<T> {
     Err(Stop::Refuse(Reply::error(message)))
 }
 

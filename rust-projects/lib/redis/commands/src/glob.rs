@@ -60,7 +60,8 @@ impl Pattern {
 
     /// Compiles a pattern for texts of at most `max_len` bytes.
     pub(crate) fn for_texts(pattern: &[u8], case: Case, max_len: usize) -> Self {
-        let (mut sets, mut stars) = (Vec::new(), Vec::new());
+        let mut sets = Vec::new();
+        let mut stars = Vec::new();
         let mut rest = pattern;
         // Stop when the pattern has more items than any text has bytes: it can't match.
         while !rest.is_empty() && sets.len() <= max_len {
@@ -75,6 +76,7 @@ impl Pattern {
                 rest = &rest[len..];
             }
         }
+
         let words = sets.len() / 64 + 1;
         let mut compiled = Self {
             case,
@@ -86,11 +88,12 @@ impl Pattern {
         for state in stars {
             compiled.starred[state / 64] |= 1 << (state % 64);
         }
+
         // For an item such as `?`, it is faster to mark the bytes that it does not match, and to
         // invert all such states at the end.
         let mut inverted = vec![0; words];
         for (mut set, state) in sets.into_iter().zip(1..) {
-            if set.0.iter().map(|word| word.count_ones()).sum::<u32>() > 128 {
+            if set.len() > 128 {
                 set = set.complement();
                 inverted[state / 64] |= 1 << (state % 64);
             }
@@ -109,6 +112,7 @@ impl Pattern {
         if text.len() < self.items {
             return false;
         }
+
         let last = 1 << (self.items % 64);
         let last_starred = self.starred[self.items / 64] & last;
         // The possible states of the text read so far. Most patterns need only one word.
@@ -118,13 +122,16 @@ impl Pattern {
             &mut vec![0; self.words]
         };
         possible[0] = 1;
+
         for &byte in text {
             if possible[self.items / 64] & last_starred != 0 {
                 return true;
             }
+
             let row = usize::from(fold(byte, self.case)) * self.words;
             let reached = &self.reached_by[row..row + self.words];
-            let (mut carry, mut any) = (0, 0);
+            let mut carry = 0;
+            let mut any = 0;
             for ((states, reached), starred) in possible.iter_mut().zip(reached).zip(&self.starred)
             {
                 let next = (*states << 1 | carry) & reached | *states & starred;
@@ -170,7 +177,7 @@ pub(crate) fn literal_prefix(pattern: &[u8]) -> Vec<u8> {
 struct ByteSet([u64; 4]);
 
 impl ByteSet {
-    fn of(byte: u8) -> Self {
+    fn single(byte: u8) -> Self {
         let mut set = Self::default();
         set.insert(byte, byte);
         set
@@ -179,11 +186,16 @@ impl ByteSet {
     /// Adds the bytes from `from` to `to`, inclusive.
     fn insert(&mut self, from: u8, to: u8) {
         for (word, first) in self.0.iter_mut().zip((0..=192).step_by(64)) {
-            let (from, to) = (from.max(first), to.min(first + 63));
+            let from = from.max(first);
+            let to = to.min(first + 63);
             if from <= to {
                 *word |= u64::MAX >> (63 - (to - from)) << (from - first);
             }
         }
+    }
+
+    fn len(&self) -> u32 {
+        self.0.iter().map(|word| word.count_ones()).sum()
     }
 
     fn complement(self) -> Self {
@@ -216,8 +228,8 @@ fn first_item(pattern: &[u8], case: Case) -> (ByteSet, usize) {
             let (set, len) = parse_set(inside, case);
             (set, 1 + len)
         }
-        [b'\\', byte, ..] => (ByteSet::of(fold(*byte, case)), 2),
-        [byte, ..] => (ByteSet::of(fold(*byte, case)), 1),
+        [b'\\', byte, ..] => (ByteSet::single(fold(*byte, case)), 2),
+        [byte, ..] => (ByteSet::single(fold(*byte, case)), 1),
         [] => (ByteSet::default(), 0),
     }
 }
@@ -225,7 +237,8 @@ fn first_item(pattern: &[u8], case: Case) -> (ByteSet, usize) {
 /// Parses the set whose content begins at `inside`. Returns its length including the closing
 /// bracket, if there is one.
 fn parse_set(inside: &[u8], case: Case) -> (ByteSet, usize) {
-    let (mut set, mut at) = (ByteSet::default(), 0);
+    let mut set = ByteSet::default();
+    let mut at = 0;
     loop {
         let (from, to, len) = match &inside[at..] {
             [] => return (set, at),
@@ -234,7 +247,8 @@ fn parse_set(inside: &[u8], case: Case) -> (ByteSet, usize) {
             [from, b'-', to, ..] => (from, to, 3),
             [byte, ..] => (byte, byte, 1),
         };
-        let (from, to) = (fold(*from, case), fold(*to, case));
+        let from = fold(*from, case);
+        let to = fold(*to, case);
         set.insert(from.min(to), from.max(to));
         at += len;
     }

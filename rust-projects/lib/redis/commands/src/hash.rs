@@ -8,6 +8,7 @@ pub(crate) fn hash(bytes: &[u8]) -> u64 {
         state = (state ^ state >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
         state ^ state >> 31
     };
+
     let (words, rest) = bytes.as_chunks();
     let rest = rest
         .iter()

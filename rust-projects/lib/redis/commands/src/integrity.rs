@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use storage::{Engine, Reader};
 
-use crate::error::{Outcome, Stop};
+use crate::error::{CommandResult, Stop};
 use crate::keyspace::{Audit, Kind};
 pub use crate::keyspace::{Fault, Finding};
 use crate::types::{Collection, List, SortedSet, Stream, Table};
@@ -34,11 +34,12 @@ pub fn repair(engine: &dyn Engine, damaged: &[Bytes]) -> Result<Vec<Finding>> {
 
 fn examine(mut audit: Audit<'_>, damaged: &[Bytes]) -> Result<Vec<Finding>> {
     audit.examine_keys(damaged)?;
+
     let local = LocalState::default();
     for (database, key, kind) in std::mem::take(&mut audit.collections) {
         // A refusal would mean that the stored data exceeds a limit. Such a key stays as it is.
-        if let Err(Stop::Fail(error)) = examine_collection(&mut audit, &local, database, &key, kind)
-        {
+        let result = examine_collection(&mut audit, &local, database, &key, kind);
+        if let Err(Stop::Fail(error)) = result {
             return Err(error);
         }
     }
@@ -51,14 +52,15 @@ fn examine_collection(
     database: Database,
     key: &Bytes,
     kind: Kind,
-) -> Outcome<()> {
+) -> CommandResult<()> {
     // At time 0, no key has expired.
     let context = Context::unlimited(audit.reader, local).in_database(database);
     loop {
-        let (Some(fault), mut collection) = repair_records(Collection::open(&context, key, kind)?)?
-        else {
+        let (fault, mut collection) = repair_records(Collection::open(&context, key, kind)?)?;
+        let Some(fault) = fault else {
             return Ok(());
         };
+
         audit.report(database, Some(key), fault);
         collection.touch();
         collection.save(&mut audit.fixes, &[])?;

@@ -17,6 +17,7 @@ pub fn parse_i64(text: &[u8]) -> Option<i64> {
         [b'1'..=b'9', ..] => {}
         _ => return None,
     }
+
     // Sum negative numbers, because the smallest integer has no positive counterpart.
     let negated = digits.iter().try_fold(0_i64, |sum, &digit| {
         let digit = digit.is_ascii_digit().then(|| i64::from(digit - b'0'))?;
@@ -56,10 +57,12 @@ impl Decimal {
         if text.len() > MAX_TEXT_BYTES {
             return Err(NotDecimal::Malformed);
         }
+
         let (is_negative, unsigned) = split_sign(text);
         if unsigned.eq_ignore_ascii_case(b"inf") || unsigned.eq_ignore_ascii_case(b"infinity") {
             return Err(NotDecimal::Infinite);
         }
+
         let magnitude = parse_magnitude(unsigned).ok_or(NotDecimal::Malformed)?;
         Ok(Self {
             units: if is_negative { -magnitude } else { magnitude },
@@ -76,10 +79,9 @@ impl Decimal {
 impl std::fmt::Display for Decimal {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let magnitude = self.units.unsigned_abs();
-        let (whole, fraction) = (
-            magnitude / SCALE.unsigned_abs(),
-            magnitude % SCALE.unsigned_abs(),
-        );
+        let whole = magnitude / SCALE.unsigned_abs();
+        let fraction = magnitude % SCALE.unsigned_abs();
+
         let sign = if self.units < 0 { "-" } else { "" };
         write!(formatter, "{sign}{whole}")?;
         if fraction != 0 {
@@ -111,6 +113,7 @@ fn parse_magnitude(unsigned: &[u8]) -> Option<i128> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
+
     // Number of digits before the decimal point, after the exponent has moved the point.
     let point = i64::try_from(whole.len()).ok()? + exponent;
     scaled(whole.iter().chain(fraction).copied(), point)
@@ -120,7 +123,8 @@ fn parse_magnitude(unsigned: &[u8]) -> Option<i128> {
 /// digits. `None` if the value is too large, or if a byte is not a digit.
 fn scaled(digits: impl Iterator<Item = u8>, point: i64) -> Option<i128> {
     let wanted = point + SCALE_DIGITS as i64;
-    let (mut units, mut taken) = (0_i128, 0_i64);
+    let mut units = 0_i128;
+    let mut taken = 0_i64;
     for digit in digits {
         let digit = digit.is_ascii_digit().then(|| i128::from(digit - b'0'))?;
         if taken < wanted {
@@ -130,6 +134,7 @@ fn scaled(digits: impl Iterator<Item = u8>, point: i64) -> Option<i128> {
         }
         taken += 1;
     }
+
     if units == 0 {
         return Some(0);
     }

@@ -76,10 +76,12 @@ pub fn retry(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) ->
             reader.apply(&[Op::Delete { key }]);
         }
     }
+
     let context = Context {
         reader: &reader,
         ..*context
     };
+
     let before = batch.len();
     let reply = execute(command, &context, batch)?;
     // Even a write that only marks a consumer as seen would wake this client again.
@@ -94,6 +96,7 @@ pub fn last_id_markers<'a>(command: &Command<'a>) -> Vec<(usize, &'a Bytes)> {
     if command.name() != "XREAD" {
         return Vec::new();
     }
+
     let first_id = command.args.len() - command.keys().count();
     let ids = (first_id..).zip(command.keys());
     ids.filter(|&(at, _)| command.args[at] == "$").collect()
@@ -107,6 +110,7 @@ pub fn last_ids(command: &Command<'_>, context: &Context<'_>) -> Result<Reply> {
     if let Some(Err(refusal)) = context.user.map(|user| user.check(command)) {
         return Ok(refusal);
     }
+
     let last_id = |(_, key): (usize, &Bytes)| {
         let id = match Collection::open(context, key, Kind::Stream) {
             Ok(stream) => Stream::new(stream).last_id(),

@@ -68,6 +68,7 @@ impl Cursors {
                 None => search(reader, range, cursor)?,
             },
         };
+
         let Some(key) = reached else {
             return Ok(Some(range.clone()));
         };
@@ -96,6 +97,7 @@ impl Cursors {
             Some(old) => self.bytes -= cost(&old),
             None => self.order.push_back(cursor),
         }
+
         while self.bytes > MAX_BYTES
             && let Some(oldest) = self.order.pop_front()
         {

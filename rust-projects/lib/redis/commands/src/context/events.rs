@@ -32,13 +32,15 @@ impl FromStr for KeyspaceEvents {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut bits = text.chars().map(|letter| match letter {
-            'A' => Some(ALL_CLASSES),
-            _ => LETTERS.find(letter).map(|bit| 1 << bit),
-        });
-        let all = bits.try_fold(0, |all, bits| Some(all | bits?));
-        all.map(Self)
-            .ok_or_else(|| format!("expected some of the letters A{LETTERS}"))
+        let mut bits = 0;
+        for letter in text.chars() {
+            bits |= match LETTERS.find(letter) {
+                Some(bit) => 1 << bit,
+                None if letter == 'A' => ALL_CLASSES,
+                None => return Err(format!("expected some of the letters A{LETTERS}")),
+            };
+        }
+        Ok(Self(bits))
     }
 }
 
@@ -87,6 +89,7 @@ impl Context<'_> {
         if events == KeyspaceEvents::default() || !events.has(class.letter()) {
             return;
         }
+
         for (letter, space, name, payload) in [
             ('K', "keyspace", key, event.as_bytes()),
             ('E', "keyevent", event.as_bytes(), key),

@@ -103,6 +103,7 @@ fn find(reader: &dyn Reader, victim: &Bytes) -> Result<Option<(Database, Bytes, 
         let metadata = Metadata::read(reader, database, key)?;
         return Ok(metadata.map(|metadata| (database, victim.slice_ref(key), metadata)));
     }
+
     let Some(entry) = ExpiryEntry::decode(victim.clone()) else {
         return Ok(None);
     };
@@ -133,6 +134,7 @@ impl Evictor {
             Policy::VolatileLru => Some(Scope::ExpiringKeys),
             Policy::NoEviction | Policy::VolatileTtl => None,
         };
+
         Self {
             limit,
             recency: scope.map(|scope| recency.unwrap_or_default().restart(scope, limit.max_bytes)),
@@ -142,6 +144,7 @@ impl Evictor {
         }
     }
 
+    /// Counts the growth that `ops` cause, and marks their keys as used.
     pub(crate) fn record(&mut self, ops: &[Op]) {
         for op in ops {
             if matches!(op, Op::Put { .. }) {
@@ -151,6 +154,7 @@ impl Evictor {
                 self.room = None;
             }
         }
+
         if let Some(recency) = &mut self.recency {
             recency.record(ops);
         }
@@ -160,6 +164,7 @@ impl Evictor {
         self.room.is_none_or(|room| self.written > room)
     }
 
+    /// Measures the data if necessary, and chooses the next keys to remove.
     pub(crate) fn plan(&mut self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
         if !self.must_measure() {
             return Ok(Eviction {
@@ -167,11 +172,13 @@ impl Evictor {
                 is_full: self.is_full,
             });
         }
+
         // If a read fails, the data must not grow.
         self.is_full = true;
         let used = keyspace::used_bytes(reader)?;
         let excess = used.saturating_sub(self.limit.max_bytes);
         let goal = excess.min(STEP_BYTES + 2 * self.written);
+
         let (victims, freed) = match &mut self.recency {
             _ if goal == 0 => (Vec::new(), 0),
             Some(recency) => choose(reader, recency.oldest_first(reader), goal)?,
@@ -182,15 +189,18 @@ impl Evictor {
             }
             None => (Vec::new(), 0),
         };
+
         if victims.is_empty() {
             self.room = Some(self.limit.max_bytes.saturating_sub(used));
-            (self.written, self.is_full) = (0, excess > 0);
+            self.written = 0;
+            self.is_full = excess > 0;
         } else {
             // Refuse further growth until the next evictions have caught up.
             self.room = None;
             self.written = excess.min(self.written).saturating_sub(freed);
             self.is_full = self.written > 0;
         }
+
         let is_full = self.is_full;
         Ok(Eviction { victims, is_full })
     }
@@ -204,7 +214,10 @@ fn choose(
     candidates: impl Iterator<Item = Result<Bytes>>,
     goal_bytes: u64,
 ) -> Result<(Vec<Bytes>, u64)> {
-    let (mut victims, mut freed, mut keys_bytes) = (Vec::new(), 0, 0);
+    let mut victims = Vec::new();
+    let mut freed = 0;
+    let mut keys_bytes = 0;
+
     for victim in candidates {
         let victim = victim?;
         freed += match find(reader, &victim)? {
@@ -214,6 +227,7 @@ fn choose(
                 bytes: victim.len() as u64,
             }),
         };
+
         keys_bytes += victim.len();
         victims.push(victim);
         if freed >= goal_bytes || keys_bytes >= MAX_KEYS_BYTES {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use storage::Batch;
 
-use crate::error::{Outcome, WRONG_TYPE, refuse};
+use crate::error::{CommandResult, WRONG_TYPE, refuse};
 use crate::keyspace::{CHUNK_BYTES, Chunks, Content, Kind, Large, Metadata, Records, encode};
 use crate::{Context, Overlay, Result};
 
@@ -31,7 +31,7 @@ impl<'a> KeyEntry<'a> {
     }
 
     /// Works like [`KeyEntry::read`], but refuses the command if the value is not a string.
-    pub(crate) fn read_string(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Self> {
+    pub(crate) fn read_string(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Self> {
         let entry = Self::read(context, key)?;
         match entry.metadata().and_then(Metadata::collection) {
             Some(_) => refuse(WRONG_TYPE),
@@ -41,7 +41,7 @@ impl<'a> KeyEntry<'a> {
 
     /// Prepares to replace the value of `key`. Reads the metadata only if the key may have extra
     /// records, so [`KeyEntry::metadata`] can return `None` although the key exists.
-    pub(crate) fn blind(context: &'a Context<'a>, key: &'a [u8]) -> Result<Self> {
+    pub(crate) fn for_overwrite(context: &'a Context<'a>, key: &'a [u8]) -> Result<Self> {
         if context.local.may_have_extra_records(key) {
             return Self::read(context, key);
         }
@@ -81,6 +81,7 @@ impl<'a> KeyEntry<'a> {
         expires_at_ms: Option<u64>,
     ) -> Result<()> {
         self.remove_extra_records(batch)?;
+
         if expires_at_ms.is_some_and(|at| self.context.now.has_passed(at)) {
             batch.delete(self.value_key());
         } else if payload.len() > CHUNK_BYTES {
@@ -105,6 +106,7 @@ impl<'a> KeyEntry<'a> {
         let empty = Content::Inline(Bytes::new());
         let mut reader = Overlay::new(self.context.reader);
         let content = self.metadata().map_or(&empty, |metadata| &metadata.content);
+
         let mut chunks = match content {
             Content::Collection(_) => unreachable!("the entry comes from `read_string`"),
             Content::Chunks(chunks) => *chunks,
@@ -122,6 +124,7 @@ impl<'a> KeyEntry<'a> {
                 return Ok(len);
             }
         };
+
         chunks.write(&reader, offset, patch, batch)?;
         let metadata = Metadata {
             expires_at_ms: self.expires_at_ms(),
@@ -139,6 +142,7 @@ impl<'a> KeyEntry<'a> {
         let Some(metadata) = self.metadata() else {
             return Ok(());
         };
+
         metadata.unlist(self.context.database, self.key, batch);
         let content = self.reusable_content(batch, metadata)?;
         self.insert(batch, content, expires_at_ms);
@@ -160,8 +164,10 @@ impl<'a> KeyEntry<'a> {
         let Some(metadata) = source.metadata() else {
             return Ok(());
         };
+
         batch.delete(source.value_key());
         metadata.unlist(self.context.database, source.key, batch);
+
         self.remove_extra_records(batch)?;
         let content = self.reusable_content(batch, metadata)?;
         self.insert(batch, content, metadata.expires_at_ms);
@@ -181,12 +187,8 @@ impl<'a> KeyEntry<'a> {
                 let mut copy = descriptor.clone();
                 if let Records::Large(large) = &mut copy.records {
                     let Context { reader, limits, .. } = *self.context;
-                    *large = large.copy(
-                        reader,
-                        self.allocate(descriptor.kind)?,
-                        limits.batch_bytes,
-                        batch,
-                    )?;
+                    let target = self.allocate(descriptor.kind)?;
+                    *large = large.copy(reader, target, limits.batch_bytes, batch)?;
                 }
                 self.replace(batch, Content::Collection(copy), source.expires_at_ms)
             }
@@ -212,15 +214,12 @@ impl<'a> KeyEntry<'a> {
             content,
         };
         batch.put(self.value_key(), metadata.encode());
-        match (
-            self.metadata().is_some_and(Metadata::is_large),
-            metadata.is_large(),
-        ) {
-            (false, true) => self.list_large(batch, &metadata),
-            (true, false) => {
-                batch.delete(self.context.database.large_key(self.key));
-            }
-            _ => {}
+
+        let was_large = self.metadata().is_some_and(Metadata::is_large);
+        if metadata.is_large() && !was_large {
+            self.list_large(batch, &metadata);
+        } else if was_large && !metadata.is_large() {
+            batch.delete(self.context.database.large_key(self.key));
         }
     }
 
@@ -286,6 +285,7 @@ impl<'a> KeyEntry<'a> {
         self.list_large(batch, &metadata);
     }
 
+    /// Adds the key to the column `expiry` if it expires.
     fn list_expiry(&self, batch: &mut Batch, expires_at_ms: Option<u64>) {
         if let Some(at) = expires_at_ms {
             batch.put(self.context.database.expiry_key(at, self.key), "");
@@ -293,6 +293,7 @@ impl<'a> KeyEntry<'a> {
         }
     }
 
+    /// Adds the key to the column `large` if its value has records of its own.
     fn list_large(&self, batch: &mut Batch, metadata: &Metadata) {
         if let Some(id) = metadata.listing() {
             batch.put(self.context.database.large_key(self.key), id.to_vec());

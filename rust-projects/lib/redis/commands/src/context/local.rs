@@ -11,7 +11,7 @@ use crate::clock::StoreTime;
 use crate::context::cursors::Cursors;
 use crate::context::eviction::{Eviction, Evictor, MemoryLimit};
 use crate::context::messages::Message;
-use crate::context::recency::Recency;
+use crate::context::recency::{Recency, UseKind};
 use crate::hash::hash;
 use crate::keyspace::{Column, KEY_OVERHEAD_BYTES, Metadata};
 use crate::{Context, Database, KeyspaceEvents, Result};
@@ -179,7 +179,7 @@ impl LocalState {
     pub fn record_reads(&self, reader: &dyn Reader, engine_keys: &[Bytes]) -> Result<()> {
         for key in engine_keys {
             if Database::of_value_key(key).is_some() && reader.contains(key)? {
-                self.with_recency(|recency| recency.touch(key, false));
+                self.with_recency(|recency| recency.touch(key, UseKind::Other));
             }
         }
         Ok(())

@@ -142,10 +142,13 @@ pub fn extract(batch: &mut Batch, start: usize, messages: &mut Vec<u8>) {
     if !batch.ops()[start..].iter().any(is_message) {
         return;
     }
+
     for op in std::mem::take(batch) {
         match op {
             Op::Put { key, value } if key == MESSAGE_KEY => messages.extend_from_slice(&value),
-            change => drop(batch.push(change)),
+            change => {
+                batch.push(change);
+            }
         }
     }
 }

@@ -18,7 +18,7 @@ use resp::Reply;
 use storage::{Batch, Limits, Reader};
 
 use crate::clock::{ABSOLUTE, StoreTime};
-use crate::error::{Outcome, STRING_TOO_LONG, Stop, WRONG_TYPE, refuse};
+use crate::error::{CommandResult, STRING_TOO_LONG, Stop, WRONG_TYPE, refuse};
 use crate::keyspace::{self, Database, Metadata};
 use crate::{LocalState, Result};
 
@@ -66,7 +66,7 @@ impl Context<'_> {
 
     /// Works like [`Context::use_key`], but refuses the command if the value is not a string.
     #[inline]
-    pub(crate) fn use_string(&self, key: &[u8]) -> Outcome<Option<Metadata>> {
+    pub(crate) fn use_string(&self, key: &[u8]) -> CommandResult<Option<Metadata>> {
         match self.use_key(key)? {
             Some(metadata) if metadata.collection().is_some() => refuse(WRONG_TYPE),
             metadata => Ok(metadata),
@@ -92,13 +92,12 @@ impl Context<'_> {
         Ok(metadata)
     }
 
-    /// Returns the expiry time to store for `ms` milliseconds, counted from 1970 if `is_absolute`
-    /// and from now otherwise. Returns `None` if the time does not fit into an `i64`.
-    pub(crate) fn expiry(&self, ms: i64, is_absolute: bool) -> Option<u64> {
-        let (base_ms, flag) = if is_absolute {
-            (0, ABSOLUTE)
-        } else {
-            (self.now.steady_ms, 0)
+    /// Returns the expiry time to store for `ms` milliseconds after `base`. Returns `None` if the
+    /// time does not fit into an `i64`.
+    pub(crate) fn expiry(&self, ms: i64, base: TimeBase) -> Option<u64> {
+        let (base_ms, flag) = match base {
+            TimeBase::Epoch => (0, ABSOLUTE),
+            TimeBase::Now => (self.now.steady_ms, 0),
         };
         let at = ms.checked_add_unsigned(base_ms)?;
         Some(at.max(0).cast_unsigned() | flag)
@@ -109,7 +108,7 @@ impl Context<'_> {
     }
 
     /// Refuses the command if `key` is too long for the engine.
-    pub(crate) fn check_key(&self, key: &[u8]) -> Outcome<()> {
+    pub(crate) fn check_key(&self, key: &[u8]) -> CommandResult<()> {
         let max = self
             .limits
             .key_bytes
@@ -124,7 +123,7 @@ impl Context<'_> {
     }
 
     /// Refuses the command if a value of `len` bytes is too long for the engine.
-    pub(crate) fn check_len(&self, len: u64) -> Outcome<()> {
+    pub(crate) fn check_len(&self, len: u64) -> CommandResult<()> {
         let max = self
             .limits
             .value_bytes
@@ -147,7 +146,7 @@ impl Context<'_> {
     }
 
     /// Refuses the command if `key` or `value` is too long for the engine.
-    pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Outcome<()> {
+    pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> CommandResult<()> {
         self.check_key(key)?;
         self.check_len(value.len() as u64)
     }
@@ -168,6 +167,14 @@ impl<'a> Context<'a> {
             local,
         }
     }
+}
+
+/// The point from which a time is counted: now, or the start of 1970.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum TimeBase {
+    #[default]
+    Now,
+    Epoch,
 }
 
 /// An interpreter for the commands of kind [`crate::CommandKind::Script`]. Unlike all other

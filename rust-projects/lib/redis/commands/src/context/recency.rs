@@ -41,14 +41,23 @@ impl Scope {
     }
 }
 
+/// The way in which a key was used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UseKind {
+    /// A read on this server, which [`Recency::take_reads`] reports.
+    LocalRead,
+    /// A write, or a read that another replica has reported.
+    Other,
+}
+
 /// The keys in a scope that were used since the server started.
 #[derive(Debug, Default)]
 pub(crate) struct Recency {
     scope: Scope,
     /// For each key, the sequence number of its latest use.
     last_use: BTreeMap<Bytes, u64>,
-    /// The same keys, ordered by their last use. The flag is true if this use was a read.
-    by_use: BTreeMap<u64, (Bytes, bool)>,
+    /// The same keys, ordered by their last use.
+    by_use: BTreeMap<u64, (Bytes, UseKind)>,
     /// Number of uses so far.
     uses: u64,
     /// The value of `uses` at the last call of [`Recency::take_reads`].
@@ -89,12 +98,12 @@ impl Recency {
     /// Records a read of `key`, which has the expiry time `expires_at_ms`.
     pub(crate) fn note_read(&mut self, key: &[u8], expires_at_ms: Option<u64>) {
         if self.scope == Scope::AllKeys || expires_at_ms.is_some() {
-            self.touch(key, true);
+            self.touch(key, UseKind::LocalRead);
         }
     }
 
     /// Makes `key` the most recently used key.
-    pub(crate) fn touch(&mut self, key: &[u8], is_read: bool) {
+    pub(crate) fn touch(&mut self, key: &[u8], kind: UseKind) {
         self.uses += 1;
         let before = self
             .last_use
@@ -110,7 +119,8 @@ impl Recency {
                 key
             }
         };
-        self.by_use.insert(self.uses, (key, is_read));
+        self.by_use.insert(self.uses, (key, kind));
+
         while self.bytes > self.max_bytes
             && let Some((_, (oldest, _))) = self.by_use.pop_first()
         {
@@ -132,7 +142,7 @@ impl Recency {
             match op {
                 Op::Put { key, value } if Database::of_value_key(key).is_some() => {
                     if self.scope.contains(key, value) {
-                        self.touch(key, false);
+                        self.touch(key, UseKind::Other);
                     } else {
                         self.forget(key);
                     }
@@ -154,14 +164,18 @@ impl Recency {
     /// `MAX_READS_BYTES`, the oldest ones are left out.
     pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
         let first = std::mem::replace(&mut self.reported, self.uses) + 1;
-        let (mut keys, mut bytes) = (Vec::new(), 0);
-        for (_, (key, is_read)) in self.by_use.range(first..).rev() {
+        let mut keys = Vec::new();
+        let mut bytes = 0;
+        for (_, (key, kind)) in self.by_use.range(first..).rev() {
             bytes += size_of::<Bytes>() + key.len();
             if bytes > MAX_READS_BYTES {
                 break;
             }
-            keys.extend(is_read.then(|| key.clone()));
+            if *kind == UseKind::LocalRead {
+                keys.push(key.clone());
+            }
         }
+
         keys.reverse();
         keys
     }
@@ -179,6 +193,7 @@ impl Recency {
         let mut next_start = Some(&mut self.first_unused);
         let last_use = &self.last_use;
         let mut skipped = 0;
+
         let unused = std::iter::from_fn(move || {
             while skipped < MAX_SKIPPED {
                 let key = match stored.next().transpose() {
@@ -200,11 +215,11 @@ impl Recency {
         });
 
         // The order can be wrong about an expiry: a script may have set it, and then have failed.
-        let used = self.by_use.values().filter_map(move |(key, _)| {
-            let is_protected = is_outside(scope, reader, key);
-            is_protected
-                .map(|is_protected| (!is_protected).then(|| key.clone()))
-                .transpose()
+        let used_keys = self.by_use.values().map(|(key, _)| key);
+        let used = used_keys.filter_map(move |key| match is_outside(scope, reader, key) {
+            Ok(true) => None,
+            Ok(false) => Some(Ok(key.clone())),
+            Err(error) => Some(Err(error)),
         });
         unused.chain(used)
     }

@@ -24,7 +24,7 @@ const MAX_RECORD_BYTES: usize = 16 << 10;
 const SYNTAX: &str = "Syntax error";
 
 /// The result of a change; the error is a message for the client.
-pub(crate) type Checked<T = ()> = std::result::Result<T, &'static str>;
+pub(crate) type RuleResult<T = ()> = std::result::Result<T, &'static str>;
 
 /// The passwords and permissions of a user.
 #[derive(Default)]
@@ -59,7 +59,7 @@ pub(crate) fn engine_key(name: &[u8]) -> Vec<u8> {
 
 impl User {
     /// Returns a disabled user without passwords and permissions.
-    pub(crate) fn new(name: &[u8]) -> Checked<Self> {
+    pub(crate) fn new(name: &[u8]) -> RuleResult<Self> {
         let name = word(name).filter(|name| (1..=MAX_NAME_BYTES).contains(&name.len()));
         let name = name.ok_or("ERR Usernames can't contain spaces or null characters, and must have 1 to 256 bytes of UTF-8")?;
         Ok(Self {
@@ -96,6 +96,7 @@ impl User {
             words.try_for_each(|rule| user.apply(rule)).ok()?;
             Some(Self { generation, ..user })
         };
+
         let user = parse().ok_or(Error::InvalidUser)?;
         Ok(Self { record, ..user })
     }
@@ -105,7 +106,7 @@ impl User {
         &self.record
     }
 
-    pub(crate) fn encode(&self) -> Checked<String> {
+    pub(crate) fn encode(&self) -> RuleResult<String> {
         let record = format!("{} {self}", self.generation);
         if record.len() > MAX_RECORD_BYTES {
             return Err("ERR the rules of a user may take at most 16 KiB: use fewer patterns");
@@ -145,7 +146,7 @@ impl User {
     }
 
     /// Applies one rule of ACL SETUSER.
-    pub(crate) fn apply(&mut self, rule: &[u8]) -> Checked {
+    pub(crate) fn apply(&mut self, rule: &[u8]) -> RuleResult {
         match rule {
             [] => {}
             [b'>', password @ ..] => self.add_hash(hash(password)),
@@ -168,6 +169,7 @@ impl User {
             }
             [b'+' | b'-', ..] => {
                 let rule = word(rule).ok_or(SYNTAX)?.to_ascii_lowercase();
+                // Drop the rules that the new one overrides.
                 self.commands
                     .retain(|old| &rule[1..] != "@all" && old[1..] != rule[1..]);
                 self.commands.push(rule);
@@ -177,10 +179,11 @@ impl User {
             }
             _ => self.apply_keyword(&rule.to_ascii_lowercase())?,
         }
+
         Ok(())
     }
 
-    fn apply_keyword(&mut self, keyword: &[u8]) -> Checked {
+    fn apply_keyword(&mut self, keyword: &[u8]) -> RuleResult {
         match keyword {
             b"on" | b"off" => self.is_enabled = keyword == b"on",
             b"nopass" | b"resetpass" => {
@@ -213,11 +216,11 @@ impl User {
         }
     }
 
-    fn remove_hash(&mut self, hash: &str) -> Checked {
-        let position = self.hashes.iter().position(|known| known == hash);
-        self.hashes.remove(
-            position.ok_or("The password you are trying to remove from the user does not exist")?,
-        );
+    fn remove_hash(&mut self, hash: &str) -> RuleResult {
+        let Some(position) = self.hashes.iter().position(|known| known == hash) else {
+            return Err("The password you are trying to remove from the user does not exist");
+        };
+        self.hashes.remove(position);
         Ok(())
     }
 
@@ -257,7 +260,9 @@ impl fmt::Display for User {
         let mut words: Vec<_> = self.flags().collect();
         words.extend(self.hashes.iter().map(|hash| format!("#{hash}")));
         words.extend(rules(&self.keys, '~'));
-        words.extend((!covers_all(&self.channels)).then(|| "resetchannels".to_owned()));
+        if !covers_all(&self.channels) {
+            words.push("resetchannels".to_owned());
+        }
         words.extend(rules(&self.channels, '&'));
         write!(
             f,
@@ -285,19 +290,22 @@ fn covers_all(grants: &[Grant]) -> bool {
     matches!(grants, [only] if only.text == "*" && only.access == READ | WRITE)
 }
 
-fn grant(grants: &mut Vec<Grant>, pattern: &[u8], mut access: u8) -> Checked {
+/// Adds `access` for `pattern` to `grants`, and merges it with an earlier grant of this pattern.
+fn grant(grants: &mut Vec<Grant>, pattern: &[u8], mut access: u8) -> RuleResult {
     let text = word(pattern).ok_or(SYNTAX)?.to_owned();
     if covers_all(grants) && (text != "*" || access != READ | WRITE) {
         return Err(
             "A pattern after the pattern * has no effect: begin with resetkeys or resetchannels",
         );
     }
+
     if let Some(position) = grants.iter().position(|old| old.text == text) {
         access |= grants.remove(position).access;
     }
     if text == "*" && access == READ | WRITE {
         grants.clear();
     }
+
     let pattern = Pattern::new(pattern, Case::Sensitive);
     grants.push(Grant {
         text,
@@ -330,7 +338,7 @@ fn hash(password: &[u8]) -> String {
         .collect()
 }
 
-fn checked_hash(hash: &[u8]) -> Checked<&str> {
+fn checked_hash(hash: &[u8]) -> RuleResult<&str> {
     let is_valid = hash.len() == 64
         && hash
             .iter()

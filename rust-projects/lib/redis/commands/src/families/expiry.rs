@@ -5,91 +5,83 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::Context;
+use crate::context::TimeBase::{self, Epoch, Now};
 use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
-use crate::error::Outcome;
+use crate::error::CommandResult;
 use crate::parse::arguments::integer;
 use crate::parse::options::TimeUnit::{self, Milliseconds, Seconds};
 use crate::parse::options::{ExpireOptions, invalid_expire_time};
 
-use Base::{Epoch, Now};
-
-/// The point from which a time is counted: now, or the start of 1970.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Base {
-    Now,
-    Epoch,
-}
-
 /// `EXPIRE key seconds [NX | XX | GT | LT]`: sets the expiry, counted from now.
-pub(crate) fn expire(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    change(args, context, batch, (Seconds, Now), "expire")
+pub(crate) fn expire(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    change_expiry(args, context, batch, Seconds, Now, "expire")
 }
 
 /// `PEXPIRE key milliseconds [NX | XX | GT | LT]`: sets the expiry, counted from now.
-pub(crate) fn pexpire(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    change(args, context, batch, (Milliseconds, Now), "pexpire")
+pub(crate) fn pexpire(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    change_expiry(args, context, batch, Milliseconds, Now, "pexpire")
 }
 
 /// `EXPIREAT key seconds-since-1970 [NX | XX | GT | LT]`: sets the expiry.
-pub(crate) fn expireat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    change(args, context, batch, (Seconds, Epoch), "expireat")
+pub(crate) fn expireat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    change_expiry(args, context, batch, Seconds, Epoch, "expireat")
 }
 
 /// `PEXPIREAT key milliseconds-since-1970 [NX | XX | GT | LT]`: sets the expiry.
-pub(crate) fn pexpireat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    change(args, context, batch, (Milliseconds, Epoch), "pexpireat")
+pub(crate) fn pexpireat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    change_expiry(args, context, batch, Milliseconds, Epoch, "pexpireat")
 }
 
 /// `PERSIST key`: removes the expiry. Returns 1 if the key had an expiry, otherwise 0.
-pub(crate) fn persist(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+pub(crate) fn persist(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let entry = KeyEntry::read(context, &args[1])?;
     if entry.expires_at_ms().is_none() {
         return Ok(Reply::Integer(0));
     }
+
     entry.set_expiry(batch, None)?;
     context.notify(batch, Class::Generic, "persist", &args[1]);
     Ok(Reply::Integer(1))
 }
 
 /// `TTL key`: returns the remaining lifetime in seconds.
-pub(crate) fn ttl(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    tell(&args[1], context, Seconds, Now)
+pub(crate) fn ttl(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    expiry_reply(&args[1], context, Seconds, Now)
 }
 
 /// `PTTL key`: returns the remaining lifetime in milliseconds.
-pub(crate) fn pttl(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    tell(&args[1], context, Milliseconds, Now)
+pub(crate) fn pttl(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    expiry_reply(&args[1], context, Milliseconds, Now)
 }
 
 /// `EXPIRETIME key`: returns the expiry time in seconds since 1970.
-pub(crate) fn expiretime(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    tell(&args[1], context, Seconds, Epoch)
+pub(crate) fn expiretime(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    expiry_reply(&args[1], context, Seconds, Epoch)
 }
 
 /// `PEXPIRETIME key`: returns the expiry time in milliseconds since 1970.
-pub(crate) fn pexpiretime(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    tell(&args[1], context, Milliseconds, Epoch)
+pub(crate) fn pexpiretime(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    expiry_reply(&args[1], context, Milliseconds, Epoch)
 }
 
 /// Changes the expiry of a key. Returns 1 if the expiry was changed, otherwise 0. If the new expiry
 /// time is not in the future, the key is removed.
-fn change(
+fn change_expiry(
     args: &[Bytes],
     context: &Context<'_>,
     batch: &mut Batch,
-    (unit, base): (TimeUnit, Base),
+    unit: TimeUnit,
+    base: TimeBase,
     command: &str,
-) -> Outcome {
+) -> CommandResult {
     let key = &args[1];
     let options = ExpireOptions::parse(&args[3..])?;
     let number = integer(&args[2])?;
-    let Some(at) = unit
-        .in_ms(number)
-        .and_then(|ms| context.expiry(ms, base == Epoch))
-    else {
+    let Some(at) = unit.in_ms(number).and_then(|ms| context.expiry(ms, base)) else {
         return invalid_expire_time(command);
     };
+
     let entry = KeyEntry::read(context, key)?;
     let Some(old) = entry.metadata() else {
         return Ok(Reply::Integer(0));
@@ -98,6 +90,7 @@ fn change(
     if !options.allow(old.expires_at_ms.map(remaining_ms), remaining_ms(at)) {
         return Ok(Reply::Integer(0));
     }
+
     if remaining_ms(at) > 0 {
         entry.set_expiry(batch, Some(at))?;
         context.notify(batch, Class::Generic, "expire", key);
@@ -110,13 +103,19 @@ fn change(
 
 /// Returns the remaining lifetime of a key if `base` is `Now`, or its expiry time if `base` is
 /// `Epoch`; -2 if there is no key, -1 if the key does not expire.
-fn tell(key: &[u8], context: &Context<'_>, unit: TimeUnit, base: Base) -> Outcome {
+fn expiry_reply(
+    key: &[u8],
+    context: &Context<'_>,
+    unit: TimeUnit,
+    base: TimeBase,
+) -> CommandResult {
     let Some(value) = context.look_up(key)? else {
         return Ok(Reply::Integer(-2));
     };
     let Some(at) = value.expires_at_ms else {
         return Ok(Reply::Integer(-1));
     };
+
     let milliseconds = match base {
         Now => context.now.remaining_ms(at).unsigned_abs(),
         Epoch => context.now.expiry_unix_ms(at),

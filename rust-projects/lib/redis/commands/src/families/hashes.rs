@@ -5,7 +5,7 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::families::counters::{INFINITE, OVERFLOW, decimal};
 use crate::families::replies::{Items, count};
 use crate::families::scan;
@@ -14,35 +14,40 @@ use crate::number::{Decimal, parse_i64};
 use crate::parse::arguments::{integer, wrong_arity};
 use crate::types::{Collection, Table};
 
-fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
+fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Table<'a>> {
     Collection::read(context, key, Kind::Hash).map(Table::new)
 }
 
-fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
+fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Table<'a>> {
     Collection::open(context, key, Kind::Hash).map(Table::new)
 }
 
-pub(crate) fn hset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `HSET key field value ...`: sets fields and returns the number of new ones.
+pub(crate) fn hset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let (pairs, []) = args[2..].as_chunks() else {
         let name = String::from_utf8_lossy(&args[0]).to_ascii_lowercase();
         return Err(Stop::Refuse(wrong_arity(&name)));
     };
+
     let mut hash = open(context, &args[1])?;
     let before = hash.len();
     hash.prefetch(pairs.iter().map(|[field, _]| field));
     for [field, value] in pairs {
         hash.insert(field, value)?;
     }
+
     let added = hash.len() - before;
     hash.collection.save(batch, &["hset"])?;
     Ok(count(added))
 }
 
-pub(crate) fn hmset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `HMSET key field value ...`: works like HSET, but returns OK.
+pub(crate) fn hmset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     hset(args, context, batch).map(|_| Reply::OK)
 }
 
-pub(crate) fn hsetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `HSETNX key field value`: sets a field unless it exists. Returns 1 if it was set, otherwise 0.
+pub(crate) fn hsetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut hash = open(context, &args[1])?;
     let is_new = hash.insert_new(&args[2], &args[3])?;
     if is_new {
@@ -51,7 +56,8 @@ pub(crate) fn hsetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     Ok(count(is_new))
 }
 
-pub(crate) fn hdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `HDEL key field ...`: removes fields and returns how many existed.
+pub(crate) fn hdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     remove_names(open(context, &args[1])?, &args[2..], batch, "hdel")
 }
 
@@ -61,18 +67,20 @@ pub(crate) fn remove_names(
     names: &[Bytes],
     batch: &mut Batch,
     event: &str,
-) -> Outcome {
+) -> CommandResult {
     let before = table.len();
     table.prefetch(names.iter());
     for name in names {
         table.remove(name)?;
     }
+
     let removed = before - table.len();
     table.collection.save(batch, &[event])?;
     Ok(count(removed))
 }
 
-pub(crate) fn hincrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `HINCRBY key field increment`: adds an integer to a field and returns the sum.
+pub(crate) fn hincrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let increment = integer(&args[3])?;
     let mut hash = open(context, &args[1])?;
     let Some(number) = hash.get(&args[2])?.map_or(Some(0), |text| parse_i64(&text)) else {
@@ -81,12 +89,18 @@ pub(crate) fn hincrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
     let Some(sum) = number.checked_add(increment) else {
         return refuse(OVERFLOW);
     };
+
     hash.insert(&args[2], sum.to_string().as_bytes())?;
     hash.collection.save(batch, &["hincrby"])?;
     Ok(Reply::Integer(sum))
 }
 
-pub(crate) fn hincrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `HINCRBYFLOAT key field increment`: adds a decimal fraction to a field and returns the sum.
+pub(crate) fn hincrbyfloat(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     let increment = decimal(&args[3])?;
     let mut hash = open(context, &args[1])?;
     let Ok(number) = Decimal::parse(&hash.get(&args[2])?.unwrap_or_else(|| "0".into())) else {
@@ -95,17 +109,20 @@ pub(crate) fn hincrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Ba
     let Some(sum) = number.checked_add(increment).map(|sum| sum.to_string()) else {
         return refuse(INFINITE);
     };
+
     hash.insert(&args[2], sum.as_bytes())?;
     hash.collection.save(batch, &["hincrbyfloat"])?;
     Ok(Reply::bulk(sum))
 }
 
-pub(crate) fn hget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HGET key field`: returns the value of a field, or null.
+pub(crate) fn hget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let value = read(context, &args[1])?.get(&args[2])?;
     Ok(value.map_or(Reply::Null, Reply::Bulk))
 }
 
-pub(crate) fn hmget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HMGET key field ...`: returns the value of each field, or null for a missing one.
+pub(crate) fn hmget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let to_reply = |value: Option<Bytes>| value.map_or(Reply::Null, Reply::Bulk);
     look_up_names(&read(context, &args[1])?, &args[2..], to_reply)
 }
@@ -115,48 +132,58 @@ pub(crate) fn look_up_names(
     table: &Table<'_>,
     names: &[Bytes],
     to_reply: impl Fn(Option<Bytes>) -> Reply,
-) -> Outcome {
+) -> CommandResult {
     table.prefetch(names.iter());
     let values = names.iter().map(|name| table.get(name));
-    Ok(Items::of(table.collection.context, values, |value| [to_reply(value)])?.into_reply())
+    let items = Items::from_elements(table.collection.context, values, |value| [to_reply(value)])?;
+    Ok(items.into_reply())
 }
 
-pub(crate) fn hexists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HEXISTS key field`: returns 1 if the field exists, otherwise 0.
+pub(crate) fn hexists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     Ok(count(read(context, &args[1])?.contains(&args[2])?))
 }
 
-pub(crate) fn hstrlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HSTRLEN key field`: returns the length of a field's value in bytes.
+pub(crate) fn hstrlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let len = read(context, &args[1])?.value_len(&args[2])?;
     Ok(count(len.unwrap_or(0)))
 }
 
-pub(crate) fn hlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HLEN key`: returns the number of fields.
+pub(crate) fn hlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     Ok(count(read(context, &args[1])?.len()))
 }
 
-pub(crate) fn hgetall(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HGETALL key`: returns all fields with their values.
+pub(crate) fn hgetall(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let hash = read(context, &args[1])?;
-    let both = |(field, value)| [field, value].map(Reply::Bulk);
-    Ok(Reply::Map(
-        Items::of(context, hash.fields()?, both)?.into_pairs(),
-    ))
+    let to_items = |(field, value)| [field, value].map(Reply::Bulk);
+    let items = Items::from_elements(context, hash.fields()?, to_items)?;
+    Ok(Reply::Map(items.into_pairs()))
 }
 
-pub(crate) fn hkeys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HKEYS key`: returns the names of all fields.
+pub(crate) fn hkeys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let hash = read(context, &args[1])?;
-    Ok(Items::of(context, hash.fields()?, |(field, _)| [Reply::Bulk(field)])?.into_reply())
+    let items = Items::from_elements(context, hash.fields()?, |(field, _)| [Reply::Bulk(field)])?;
+    Ok(items.into_reply())
 }
 
-pub(crate) fn hvals(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HVALS key`: returns the values of all fields.
+pub(crate) fn hvals(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let hash = read(context, &args[1])?;
-    Ok(Items::of(context, hash.fields()?, |(_, value)| [Reply::Bulk(value)])?.into_reply())
+    let items = Items::from_elements(context, hash.fields()?, |(_, value)| [Reply::Bulk(value)])?;
+    Ok(items.into_reply())
 }
 
-pub(crate) fn hscan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HSCAN key cursor [options]`: returns the next cursor, and some fields with their values.
+pub(crate) fn hscan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     scan::scan_collection(args, context, Kind::Hash)
 }
 
-pub(crate) fn hrandfield(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `HRANDFIELD key [count [WITHVALUES]]`: returns random fields.
+pub(crate) fn hrandfield(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     random_names(args, context, Kind::Hash, Some(("WITHVALUES", Reply::Bulk)))
 }
 
@@ -169,13 +196,13 @@ pub(crate) fn random_names(
     context: &Context<'_>,
     kind: Kind,
     with_values: Option<WithValues>,
-) -> Outcome {
+) -> CommandResult {
     let Some(wanted) = args.get(2).map(|count| integer(count)).transpose()? else {
-        let field = Table::new(Collection::read(context, &args[1], kind)?)
-            .sample(1)?
-            .pop();
+        let table = Table::new(Collection::read(context, &args[1], kind)?);
+        let field = table.sample(1)?.pop();
         return Ok(field.map_or(Reply::Null, |(name, _)| Reply::Bulk(name)));
     };
+
     let to_reply = match (&args[3..], with_values) {
         ([], _) => None,
         ([given], Some((option, to_reply))) if given.eq_ignore_ascii_case(option.as_bytes()) => {
@@ -183,9 +210,12 @@ pub(crate) fn random_names(
         }
         _ => return refuse(SYNTAX),
     };
-    if wanted.unsigned_abs() > i64::MAX.cast_unsigned() >> u32::from(to_reply.is_some()) {
+    let items_per_name = if to_reply.is_some() { 2 } else { 1 };
+    if wanted.unsigned_abs() > i64::MAX.cast_unsigned() / items_per_name {
         return refuse("ERR value is out of range");
     }
+
+    // A negative count allows repetitions, so the table's length does not limit the reply.
     let table = Table::new(Collection::read(context, &args[1], kind)?);
     let fields = if wanted >= 0 {
         Box::new(table.sample(wanted.unsigned_abs())?.into_iter().map(Ok))
@@ -196,7 +226,8 @@ pub(crate) fn random_names(
         }
         table.draw(wanted.unsigned_abs())?
     };
-    let items = Items::of(context, fields, |(name, value)| {
+
+    let items = Items::from_elements(context, fields, |(name, value)| {
         std::iter::once(Reply::Bulk(name)).chain(to_reply.map(|to_reply| to_reply(value)))
     })?;
     Ok(match to_reply {

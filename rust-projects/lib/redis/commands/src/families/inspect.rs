@@ -7,7 +7,7 @@ use resp::Reply;
 use storage::{Batch, Direction, KeyRange};
 
 use crate::context::cursors::starting_at;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::keyspace::{Column, Kind, Metadata};
 use crate::number::parse_i64;
 use crate::parse::arguments::integer;
@@ -21,7 +21,7 @@ const MAX_EMBSTR_BYTES: usize = 44;
 const MAX_CHOICES: usize = 32;
 
 /// `TIME`: returns the time since 1970, as seconds and microseconds.
-pub(crate) fn time(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+pub(crate) fn time(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let unix_ms = context.now.unix_ms();
     let parts = [unix_ms / 1000, unix_ms % 1000 * 1000];
     Ok(Reply::Array(
@@ -30,11 +30,12 @@ pub(crate) fn time(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome
 }
 
 /// `RANDOMKEY`: returns any key, or null if the database is empty. The keys are not equally likely.
-pub(crate) fn randomkey(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+pub(crate) fn randomkey(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let all = context.database.range(Column::Metadata);
     let Some(start) = random_position(context, all.clone())? else {
         return Ok(Reply::Null);
     };
+
     // If the key has expired, take the next one. After the last key, continue with the first.
     for range in [starting_at(&all, &start), all] {
         for engine_key in context.reader.scan_keys(&range, Direction::Forward) {
@@ -58,16 +59,17 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
             .transpose()
     };
     let random_below = |end: u64| context.random() % end;
+
     for _ in 0..MAX_CHOICES {
         let ends = first_in(&range, Direction::Forward)?.zip(first_in(&range, Direction::Reverse)?);
         let Some((first, last)) = ends.filter(|(first, last)| first < last) else {
             break;
         };
+
         // Keep the range tight, so that no later step skips the same deleted keys again.
-        (range.start, range.end) = (
-            Bound::Included(first.clone()),
-            Bound::Included(last.clone()),
-        );
+        range.start = Bound::Included(first.clone());
+        range.end = Bound::Included(last.clone());
+
         let common = first.iter().zip(&last).take_while(|(a, b)| a == b).count();
         let Some(&lowest) = first.get(common) else {
             // The first key is a prefix of all other keys, like `key:1` and `key:10`. Choose it or
@@ -78,6 +80,7 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
             range.start = Bound::Excluded(first);
             continue;
         };
+
         let byte = lowest + random_below(u64::from(last[common] - lowest) + 1) as u8;
         let wanted = Bytes::from([&first[..common], &[byte]].concat());
         let found = first_in(&starting_at(&range, &wanted), Direction::Forward)?;
@@ -91,13 +94,14 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
 }
 
 /// `OBJECT ENCODING | REFCOUNT | IDLETIME | FREQ key`: describes a value.
-pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let Some(key) = key_of_subcommand("OBJECT", args)? else {
         return Ok(subcommand::help("OBJECT"));
     };
     let Some(metadata) = context.get(key)? else {
         return Ok(Reply::Null);
     };
+
     match &upper(&args[1])[..] {
         b"ENCODING" => Ok(Reply::bulk(encoding(&metadata))),
         // Keys never share a value.
@@ -126,7 +130,7 @@ fn encoding(metadata: &Metadata) -> &'static str {
 
 /// `MEMORY USAGE key [SAMPLES count]`: returns the size of a key as the memory limit counts it, in
 /// bytes.
-pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let Some(key) = key_of_subcommand("MEMORY", args)? else {
         return Ok(subcommand::help("MEMORY"));
     };
@@ -136,6 +140,7 @@ pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
             _ => return refuse(SYNTAX),
         }
     }
+
     match context.get(key)? {
         Some(metadata) => Ok(Reply::Integer(
             metadata.counted_bytes(context.reader, key)?.cast_signed(),
@@ -145,7 +150,7 @@ pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
 }
 
 /// Checks the subcommand and returns its key, or `None` for HELP.
-fn key_of_subcommand<'a>(command: &str, args: &'a [Bytes]) -> Outcome<Option<&'a Bytes>> {
+fn key_of_subcommand<'a>(command: &str, args: &'a [Bytes]) -> CommandResult<Option<&'a Bytes>> {
     subcommand::check(command, args).map_err(Stop::Refuse)?;
     Ok(args.get(2))
 }

@@ -5,7 +5,7 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::count;
 use crate::keyspace::Metadata;
 use crate::parse::arguments::integer;
@@ -18,38 +18,51 @@ const MAX_CELLS: usize = 1 << 25;
 /// The positions of a common byte in both strings.
 type Pair = [usize; 2];
 
-pub(crate) fn lcs(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `LCS key key [LEN] [IDX] ...`: returns the subsequence, its length, or its positions.
+pub(crate) fn lcs(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let values = [context.use_key(&args[1])?, context.use_key(&args[2])?];
     if values.iter().flatten().any(|it| it.collection().is_some()) {
         return refuse("ERR The specified keys must contain string values");
     }
-    let (mut wants_len, mut wants_matches, mut with_len, mut min_len) = (false, false, false, 0);
+
+    let mut wants_len = false;
+    let mut wants_matches = false;
+    let mut with_len = false;
+    let mut min_len = 0;
     let mut rest = &args[3..];
     while let Some(name) = rest.split_off_first() {
         match (&upper(name)[..], rest) {
             (b"LEN", _) => wants_len = true,
             (b"IDX", _) => wants_matches = true,
             (b"WITHMATCHLEN", _) => with_len = true,
-            (b"MINMATCHLEN", [len, after @ ..]) => (min_len, rest) = (integer(len)?, after),
+            (b"MINMATCHLEN", [len, after @ ..]) => {
+                min_len = integer(len)?;
+                rest = after;
+            }
             _ => return refuse(SYNTAX),
         }
     }
+
     let [rows, columns] = values
         .each_ref()
         .map(|it| it.as_ref().map_or(0, Metadata::len) + 1);
     if wants_len && wants_matches {
         return refuse("ERR If you want both the length and indexes, please just use IDX.");
-    } else if rows.saturating_mul(columns) > MAX_CELLS {
+    }
+    if rows.saturating_mul(columns) > MAX_CELLS {
         return refuse(
             "ERR the strings are too long: the product of their lengths must be below 2^25",
         );
     }
+
     let read = |value: Option<Metadata>, key: &[u8]| {
         value.map_or(Ok(Bytes::new()), |it| it.into_payload(context.reader, key))
     };
     let [a, b] = values;
-    let (a, b) = (read(a, &args[1])?, read(b, &args[2])?);
+    let a = read(a, &args[1])?;
+    let b = read(b, &args[2])?;
     let pairs = common_bytes(&a, &b);
+
     Ok(if wants_matches {
         let runs = pairs.chunk_by(|later, earlier| *later == earlier.map(|at| at + 1));
         let runs = runs.filter(|run| run.len() as i64 >= min_len);
@@ -79,10 +92,15 @@ fn common_bytes(a: &[u8], b: &[u8]) -> Vec<Pair> {
             };
         }
     }
-    let (mut i, mut j, mut pairs) = (a.len(), b.len(), Vec::new());
+
+    // Walk back from the last cell along the choices that gave its length.
+    let mut i = a.len();
+    let mut j = b.len();
+    let mut pairs = Vec::new();
     while i > 0 && j > 0 {
         if a[i - 1] == b[j - 1] {
-            (i, j) = (i - 1, j - 1);
+            i -= 1;
+            j -= 1;
             pairs.push([i, j]);
         } else if lengths[cell(i - 1, j)] > lengths[cell(i, j - 1)] {
             i -= 1;

@@ -5,7 +5,7 @@ use resp::Reply;
 use storage::{Batch, Direction};
 
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::families::replies::{Items, count};
 use crate::keyspace::Kind;
 use crate::parse::arguments::{
@@ -21,15 +21,15 @@ enum IfMissing {
     Skip,
 }
 
-fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<List<'a>> {
+fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<List<'a>> {
     Collection::read(context, key, Kind::List).map(List::new)
 }
 
-fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<List<'a>> {
+fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<List<'a>> {
     Collection::open(context, key, Kind::List).map(List::new)
 }
 
-fn parse_end(name: &[u8]) -> Outcome<End> {
+fn parse_end(name: &[u8]) -> CommandResult<End> {
     match &upper(name)[..] {
         b"LEFT" => Ok(End::Left),
         b"RIGHT" => Ok(End::Right),
@@ -45,19 +45,23 @@ fn pop_event(end: End) -> &'static str {
     if end == End::Left { "lpop" } else { "rpop" }
 }
 
-pub(crate) fn lpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `LPUSH key element ...`: prepends elements and returns the new length.
+pub(crate) fn lpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     push(args, context, batch, End::Left, IfMissing::Create)
 }
 
-pub(crate) fn rpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `RPUSH key element ...`: appends elements and returns the new length.
+pub(crate) fn rpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     push(args, context, batch, End::Right, IfMissing::Create)
 }
 
-pub(crate) fn lpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `LPUSHX key element ...`: prepends elements to an existing list. Returns its length, or 0.
+pub(crate) fn lpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     push(args, context, batch, End::Left, IfMissing::Skip)
 }
 
-pub(crate) fn rpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `RPUSHX key element ...`: appends elements to an existing list. Returns its length, or 0.
+pub(crate) fn rpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     push(args, context, batch, End::Right, IfMissing::Skip)
 }
 
@@ -67,7 +71,7 @@ fn push(
     batch: &mut Batch,
     end: End,
     if_missing: IfMissing,
-) -> Outcome {
+) -> CommandResult {
     let mut list = open(context, &args[1])?;
     if if_missing == IfMissing::Create || list.collection.exists() {
         list.push(end, &args[2..])?;
@@ -78,20 +82,23 @@ fn push(
     Ok(count(len))
 }
 
-pub(crate) fn lpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `LPOP key [count]`: removes and returns the first elements.
+pub(crate) fn lpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     pop(args, context, batch, End::Left)
 }
 
-pub(crate) fn rpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `RPOP key [count]`: removes and returns the last elements.
+pub(crate) fn rpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     pop(args, context, batch, End::Right)
 }
 
-fn pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, end: End) -> Outcome {
+fn pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, end: End) -> CommandResult {
     let wanted = match &args[2..] {
         [] => None,
         [count] => Some(pop_count(count)?),
         _ => return Err(Stop::Refuse(wrong_arity(pop_event(end)))),
     };
+
     let popped = pop_first(&args[1..2], context, batch, end, wanted.unwrap_or(1))?;
     Ok(match (popped, wanted) {
         (None, None) => Reply::Null,
@@ -101,15 +108,22 @@ fn pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, end: End) -> Ou
     })
 }
 
-pub(crate) fn blpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BLPOP key ... timeout`: executes LPOP on the first existing key. Returns key and element.
+pub(crate) fn blpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     blocking_pop(args, context, batch, End::Left)
 }
 
-pub(crate) fn brpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BRPOP key ... timeout`: executes RPOP on the first existing key. Returns key and element.
+pub(crate) fn brpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     blocking_pop(args, context, batch, End::Right)
 }
 
-fn blocking_pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, end: End) -> Outcome {
+fn blocking_pop(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    end: End,
+) -> CommandResult {
     let (keys, timeout) = args[1..].split_at(args.len() - 2);
     timeout_seconds(&timeout[0])?;
     match pop_first(keys, context, batch, end, 1)? {
@@ -118,7 +132,8 @@ fn blocking_pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, end: E
     }
 }
 
-pub(crate) fn lmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `LMPOP numkeys key ... end [COUNT count]`: pops from the first list. Returns key and elements.
+pub(crate) fn lmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let MultiPop { keys, side, count } = MultiPop::parse(&args[1..], parse_end)?;
     Ok(match pop_first(keys, context, batch, side, count)? {
         Some((key, elements)) => Reply::Array(vec![Reply::Bulk(key), array(context, elements)?]),
@@ -126,7 +141,8 @@ pub(crate) fn lmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     })
 }
 
-pub(crate) fn blmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BLMPOP timeout ...`: checks the timeout and executes LMPOP.
+pub(crate) fn blmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     timeout_seconds(&args[1])?;
     lmpop(&args[1..], context, batch)
 }
@@ -138,7 +154,7 @@ fn pop_first(
     batch: &mut Batch,
     end: End,
     count: u64,
-) -> Outcome<Option<(Bytes, Vec<Bytes>)>> {
+) -> CommandResult<Option<(Bytes, Vec<Bytes>)>> {
     for key in keys {
         let mut list = open(context, key)?;
         if list.len() > 0 {
@@ -150,30 +166,34 @@ fn pop_first(
     Ok(None)
 }
 
-fn array(context: &Context<'_>, elements: impl IntoIterator<Item = Bytes>) -> Outcome {
-    Ok(Items::of_strings(context, elements.into_iter().map(Ok))?.into_reply())
+fn array(context: &Context<'_>, elements: impl IntoIterator<Item = Bytes>) -> CommandResult {
+    Ok(Items::from_strings(context, elements.into_iter().map(Ok))?.into_reply())
 }
 
-pub(crate) fn lmove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    move_element(
-        args,
-        context,
-        batch,
-        parse_end(&args[3])?,
-        parse_end(&args[4])?,
-    )
+/// `LMOVE source target from to`: moves an element between the ends of lists, and returns it.
+pub(crate) fn lmove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let from = parse_end(&args[3])?;
+    let to = parse_end(&args[4])?;
+    move_element(args, context, batch, from, to)
 }
 
-pub(crate) fn blmove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BLMOVE source target from to timeout`: checks the timeout and executes LMOVE.
+pub(crate) fn blmove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     timeout_seconds(&args[5])?;
     lmove(args, context, batch)
 }
 
-pub(crate) fn rpoplpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `RPOPLPUSH source target`: works like LMOVE from the right to the left.
+pub(crate) fn rpoplpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     move_element(args, context, batch, End::Right, End::Left)
 }
 
-pub(crate) fn brpoplpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BRPOPLPUSH source target timeout`: checks the timeout and executes RPOPLPUSH.
+pub(crate) fn brpoplpush(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     timeout_seconds(&args[3])?;
     rpoplpush(args, context, batch)
 }
@@ -184,11 +204,13 @@ fn move_element(
     batch: &mut Batch,
     from: End,
     to: End,
-) -> Outcome {
+) -> CommandResult {
     let mut source = open(context, &args[1])?;
     let Some(element) = source.pop(from, 1)?.pop() else {
         return Ok(Reply::Null);
     };
+
+    // A command must not open the same key twice.
     if args[1] == args[2] {
         source.push(to, std::slice::from_ref(&element))?;
         source
@@ -203,11 +225,13 @@ fn move_element(
     Ok(Reply::Bulk(element))
 }
 
-pub(crate) fn llen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `LLEN key`: returns the number of elements.
+pub(crate) fn llen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     Ok(count(read(context, &args[1])?.len()))
 }
 
-pub(crate) fn lindex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `LINDEX key index`: returns the element at an index, or null.
+pub(crate) fn lindex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let list = read(context, &args[1])?;
     if !list.collection.exists() {
         return Ok(Reply::Null);
@@ -218,7 +242,8 @@ pub(crate) fn lindex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
     })
 }
 
-pub(crate) fn lset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `LSET key index element`: replaces the element at an index, and returns OK.
+pub(crate) fn lset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut list = open(context, &args[1])?;
     if !list.collection.exists() {
         return refuse("ERR no such key");
@@ -226,26 +251,33 @@ pub(crate) fn lset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
     let Some(index) = parse_index(&args[2], &list)? else {
         return refuse("ERR index out of range");
     };
+
     list.set(index, &args[3])?;
     list.collection.save(batch, &["lset"])?;
     Ok(Reply::OK)
 }
 
 /// Returns the index counted from the start, or `None` if the list has no such element.
-fn parse_index(text: &[u8], list: &List<'_>) -> Outcome<Option<u64>> {
+fn parse_index(text: &[u8], list: &List<'_>) -> CommandResult<Option<u64>> {
     let index = integer(text)?;
     Ok(indexes(index, index, list.len()).next())
 }
 
-pub(crate) fn lrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let (first, last) = (integer(&args[2])?, integer(&args[3])?);
+/// `LRANGE key first last`: returns the elements in an inclusive range of indexes.
+pub(crate) fn lrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    let first = integer(&args[2])?;
+    let last = integer(&args[3])?;
+
     let list = read(context, &args[1])?;
     let elements = list.range(indexes(first, last, list.len()), Direction::Forward);
-    Ok(Items::of_strings(context, elements)?.into_reply())
+    Ok(Items::from_strings(context, elements)?.into_reply())
 }
 
-pub(crate) fn ltrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let (first, last) = (integer(&args[2])?, integer(&args[3])?);
+/// `LTRIM key first last`: keeps only an inclusive range of indexes, and returns OK.
+pub(crate) fn ltrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let first = integer(&args[2])?;
+    let last = integer(&args[3])?;
+
     let mut list = open(context, &args[1])?;
     list.trim(indexes(first, last, list.len()))?;
     // As in Redis, this counts as a change even if no element is removed.
@@ -254,23 +286,19 @@ pub(crate) fn ltrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     Ok(Reply::OK)
 }
 
-pub(crate) fn linsert(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `LINSERT key BEFORE | AFTER pivot element`: inserts. Returns the length; -1 without the pivot.
+pub(crate) fn linsert(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let offset = match &upper(&args[2])[..] {
         b"BEFORE" => 0,
         b"AFTER" => 1,
         _ => return refuse(SYNTAX),
     };
+
     let mut list = open(context, &args[1])?;
-    let Some(pivot) = list
-        .find(&args[3], End::Left, u64::MAX)?
-        .next()
-        .transpose()?
-    else {
-        return Ok(Reply::Integer(if list.collection.exists() {
-            -1
-        } else {
-            0
-        }));
+    let first_match = list.find(&args[3], End::Left, u64::MAX)?.next();
+    let Some(pivot) = first_match.transpose()? else {
+        let code = if list.collection.exists() { -1 } else { 0 };
+        return Ok(Reply::Integer(code));
     };
 
     list.insert(pivot + offset, &args[4])?;
@@ -279,20 +307,26 @@ pub(crate) fn linsert(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
     Ok(count(len))
 }
 
-pub(crate) fn lrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `LREM key count element`: removes occurrences of an element and returns their number.
+pub(crate) fn lrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let (end, limit) = match integer(&args[2])? {
         0 => (End::Left, usize::MAX),
         limit @ 1.. => (End::Left, limit as usize),
         limit => (End::Right, limit.unsigned_abs() as usize),
     };
+
     let mut list = open(context, &args[1])?;
     let removed = list.remove(&args[3], end, limit)?;
     list.collection.save(batch, &["lrem"])?;
     Ok(count(removed))
 }
 
-pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let (mut rank, mut wanted, mut max_len) = (1, None, 0);
+/// `LPOS key element [RANK rank] [COUNT count] [MAXLEN len]`: returns indexes of an element.
+pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    let mut rank = 1;
+    let mut wanted = None;
+    let mut max_len = 0;
+
     for option in args[3..].chunks(2) {
         match (&upper(&option[0])[..], option.get(1)) {
             (b"RANK", Some(value)) => rank = integer(value)?,
@@ -308,6 +342,7 @@ pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
             return refuse("ERR RANK can't be zero: use 1 for the first match, or -1 for the last");
         }
     }
+
     let list = read(context, &args[1])?;
     let end = if rank < 0 { End::Right } else { End::Left };
     let or_all = |limit| if limit == 0 { u64::MAX } else { limit };
@@ -315,9 +350,10 @@ pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     for skipped in found.by_ref().take(rank.unsigned_abs() as usize - 1) {
         skipped?;
     }
+
     let Some(wanted) = wanted else {
         return Ok(found.next().transpose()?.map_or(Reply::Null, count));
     };
     let found = found.take(or_all(wanted) as usize);
-    Ok(Items::of(context, found, |index| [count(index)])?.into_reply())
+    Ok(Items::from_elements(context, found, |index| [count(index)])?.into_reply())
 }

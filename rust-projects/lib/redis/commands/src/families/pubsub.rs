@@ -5,33 +5,27 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::context::messages::{MESSAGE_KEY, Message, MessageKind, NEW_MASTER, NEW_REPLICA, SEND};
-use crate::error::{Outcome, refuse};
+use crate::error::{CommandResult, refuse};
 use crate::{CommandKind, Context};
 
 const MAX_CHANNEL_BYTES: usize = 64 << 10;
 
 /// `PUBLISH channel message`: sends a message, and returns the number of receivers.
-pub(crate) fn publish(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+pub(crate) fn publish(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     if args[1] == NEW_MASTER || args[1] == NEW_REPLICA {
         return refuse("ERR this channel announces the leader of a cluster: choose another one");
     }
-    send(
-        &Message::from_args(MessageKind::Plain, args),
-        context,
-        batch,
-    )
+    let message = Message::from_args(MessageKind::Plain, args);
+    send(&message, context, batch)
 }
 
 /// `SPUBLISH channel message`: works like PUBLISH, for the clients that have used SSUBSCRIBE.
-pub(crate) fn spublish(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    send(
-        &Message::from_args(MessageKind::Shard, args),
-        context,
-        batch,
-    )
+pub(crate) fn spublish(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let message = Message::from_args(MessageKind::Shard, args);
+    send(&message, context, batch)
 }
 
-fn send(message: &Message, context: &Context<'_>, batch: &mut Batch) -> Outcome {
+fn send(message: &Message, context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     if message.channel.len() > MAX_CHANNEL_BYTES {
         return refuse("ERR the name of a channel may have at most 64 KiB");
     }
@@ -50,7 +44,7 @@ pub(crate) fn kind(args: &[Bytes]) -> CommandKind {
 }
 
 /// Executes a [`crate::messages::send_command`], or PUBSUB for a script.
-pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     if kind(args) != CommandKind::Write {
         return super::scripts::ask_host(args, context, batch);
     }

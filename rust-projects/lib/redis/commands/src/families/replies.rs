@@ -4,15 +4,17 @@ use bytes::Bytes;
 use resp::Reply;
 
 use crate::Context;
-use crate::error::{Outcome, Stop};
+use crate::error::{CommandResult, Stop};
 
 /// A list of reply items. Refuses the command if the items take more memory than a reply may take.
 pub(crate) struct Items {
     items: Vec<Reply>,
     bytes: usize,
     max_bytes: usize,
-    /// A name for the result and advice for the client, both for the error message.
-    words: [&'static str; 2],
+    /// The name of the result in the error message.
+    subject: &'static str,
+    /// The advice for the client in the error message.
+    advice: &'static str,
 }
 
 impl Items {
@@ -23,11 +25,12 @@ impl Items {
             items: Vec::new(),
             bytes: 0,
             max_bytes: context.max_reply_bytes,
-            words: [subject, advice],
+            subject,
+            advice,
         }
     }
 
-    pub(crate) fn push(&mut self, item: Reply) -> Outcome<()> {
+    pub(crate) fn push(&mut self, item: Reply) -> CommandResult<()> {
         let bytes = item.memory_bytes();
         self.check_fits(bytes)?;
         self.bytes += bytes;
@@ -36,22 +39,22 @@ impl Items {
     }
 
     /// Refuses the command if `bytes` more bytes do not fit.
-    pub(crate) fn check_fits(&self, bytes: usize) -> Outcome<()> {
+    pub(crate) fn check_fits(&self, bytes: usize) -> CommandResult<()> {
         if bytes > self.max_bytes - self.bytes {
-            let ([subject, advice], max) = (self.words, self.max_bytes);
             return Err(Stop::Fail(crate::Error::OverBudget(format!(
-                "{subject} would take more than {max} bytes: {advice}"
+                "{} would take more than {} bytes: {}",
+                self.subject, self.max_bytes, self.advice
             ))));
         }
         Ok(())
     }
 
     /// Creates a list of the `elements` of a collection, each of which gives some items.
-    pub(crate) fn of<T, I: IntoIterator<Item = Reply>>(
+    pub(crate) fn from_elements<T, I: IntoIterator<Item = Reply>>(
         context: &Context<'_>,
         elements: impl IntoIterator<Item = crate::Result<T>>,
         to_items: impl Fn(T) -> I,
-    ) -> Outcome<Self> {
+    ) -> CommandResult<Self> {
         let mut items = Self::new(context, "the reply", "ask for fewer elements at a time");
         for element in elements {
             for item in to_items(element?) {
@@ -62,11 +65,11 @@ impl Items {
     }
 
     /// Creates a list of byte strings.
-    pub(crate) fn of_strings(
+    pub(crate) fn from_strings(
         context: &Context<'_>,
         strings: impl IntoIterator<Item = crate::Result<Bytes>>,
-    ) -> Outcome<Self> {
-        Self::of(context, strings, |string| [Reply::Bulk(string)])
+    ) -> CommandResult<Self> {
+        Self::from_elements(context, strings, |string| [Reply::Bulk(string)])
     }
 
     pub(crate) fn into_set(self) -> Reply {

@@ -5,7 +5,7 @@ use resp::Reply;
 use storage::{Batch, Direction, KeyRange};
 
 use crate::context::local::lock;
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::glob::{self, Case, Pattern};
 use crate::keyspace::{self, Kind};
@@ -24,11 +24,12 @@ const MAX_PAGE_BYTES: usize = 8 << 20;
 const MAX_EXTRA_STEPS: usize = 1 << 20;
 
 /// `KEYS pattern`: returns all keys that match the pattern.
-pub(crate) fn keys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+pub(crate) fn keys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let range = context
         .database
         .value_range(&glob::literal_prefix(&args[1]));
     let pattern = Pattern::new(&args[1], Case::Sensitive);
+
     let mut extra_steps = 0;
     let expired = keyspace::expired_keys(context.reader, context.database, context.now)?;
     let mut keys = Items::new(context, "the reply", "use SCAN");
@@ -47,11 +48,12 @@ pub(crate) fn keys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`: returns the next cursor and a part of
 /// the keys.
-pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let Some(cursor) = parse_cursor(&args[1]) else {
         return refuse(INVALID_CURSOR);
     };
     let options = ScanOptions::parse(&args[2..])?;
+
     let prefix = options.pattern.map(|pattern| glob::literal_prefix(pattern));
     let range = context.database.value_range(&prefix.unwrap_or_default());
     let rest = lock(&context.local.cursors).resume(context.reader, &range, cursor)?;
@@ -67,30 +69,36 @@ pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
 
 /// `HSCAN`, `SSCAN` or `ZSCAN key cursor [MATCH pattern] [COUNT count]`: returns the next cursor
 /// and a part of the elements.
-pub(crate) fn scan_collection(args: &[Bytes], context: &Context<'_>, kind: Kind) -> Outcome {
+pub(crate) fn scan_collection(args: &[Bytes], context: &Context<'_>, kind: Kind) -> CommandResult {
     let Some(cursor) = parse_cursor(&args[2]) else {
         return refuse(INVALID_CURSOR);
     };
     let table = Table::new(Collection::read(context, &args[1], kind)?);
+
     // As in Redis, the options for a missing key are not checked.
-    let options = ScanOptions::parse(if table.collection.exists() {
+    let option_args = if table.collection.exists() {
         &args[3..]
     } else {
         &[]
-    })?;
+    };
+    let options = ScanOptions::parse(option_args)?;
     if options.type_name.is_some() {
         return refuse(SYNTAX);
     }
     let pattern = options
         .pattern
         .map(|text| Pattern::new(text, Case::Sensitive));
-    let (mut count, mut bytes, mut extra_steps) = (0, 0, 0);
+
+    let mut count = 0;
+    let mut bytes = 0;
+    let mut extra_steps = 0;
     let (next, fields) = table.page(cursor, |(name, value)| {
         count += 1;
         bytes += 2 * size_of::<Reply>() + name.len() + value.len();
         extra_steps += pattern.as_ref().map_or(0, |it| it.extra_steps(name.len()));
         count >= options.count || bytes >= MAX_PAGE_BYTES || extra_steps >= MAX_EXTRA_STEPS
     })?;
+
     let mut items = Items::new(context, "the reply", "use a smaller COUNT");
     for (name, value) in fields {
         if pattern
@@ -107,6 +115,7 @@ pub(crate) fn scan_collection(args: &[Bytes], context: &Context<'_>, kind: Kind)
             }
         }
     }
+
     Ok(Reply::Array(vec![
         Reply::bulk(next.to_string()),
         items.into_reply(),
@@ -123,12 +132,13 @@ struct ScanOptions<'a> {
 }
 
 impl<'a> ScanOptions<'a> {
-    fn parse(args: &'a [Bytes]) -> Outcome<Self> {
+    fn parse(args: &'a [Bytes]) -> CommandResult<Self> {
         let mut options = Self {
             pattern: None,
             count: DEFAULT_COUNT,
             type_name: None,
         };
+
         let (pairs, rest) = args.as_chunks();
         for [name, value] in pairs {
             match &upper(name)[..] {
@@ -141,6 +151,7 @@ impl<'a> ScanOptions<'a> {
                 _ => return refuse(SYNTAX),
             }
         }
+
         if !rest.is_empty() {
             return refuse(SYNTAX);
         }
@@ -159,7 +170,10 @@ fn read_page(
         .pattern
         .map(|pattern| Pattern::new(pattern, Case::Sensitive));
     let max_bytes = context.max_reply_bytes.min(MAX_PAGE_BYTES);
-    let (mut bytes, mut extra_steps, mut keys) = (0, 0, Vec::new());
+
+    let mut bytes = 0;
+    let mut extra_steps = 0;
+    let mut keys = Vec::new();
     let engine_keys = context.reader.scan_keys(range, Direction::Forward);
     for (examined, engine_key) in engine_keys.enumerate() {
         let engine_key = engine_key?;
@@ -168,6 +182,7 @@ fn read_page(
         if examined == options.count || bytes >= max_bytes || extra_steps >= MAX_EXTRA_STEPS {
             return Ok((lock(&context.local.cursors).open(&engine_key), keys));
         }
+
         let key = engine_key.slice(1..);
         bytes += size_of::<Reply>() + key.len();
         let is_match = pattern.as_ref().is_none_or(|pattern| {
@@ -176,10 +191,10 @@ fn read_page(
         });
         if is_match && let Some(metadata) = context.get(&key)? {
             bytes += metadata.inline().map_or(0, Bytes::len);
-            let own = metadata.type_name().as_bytes();
+            let type_name = metadata.type_name().as_bytes();
             if options
                 .type_name
-                .is_none_or(|name| name.eq_ignore_ascii_case(own))
+                .is_none_or(|name| name.eq_ignore_ascii_case(type_name))
             {
                 keys.push(Reply::Bulk(key));
             }

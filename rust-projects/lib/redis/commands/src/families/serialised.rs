@@ -1,28 +1,29 @@
 //! Whole values of any type: DUMP, RESTORE, and the export of all keys.
 
-use crate::rdb;
-use crate::rdb::Value;
 use bytes::Bytes;
 use resp::Reply;
-use storage::{Batch, Direction, KeyRange, Limits, Op, Overlay, Reader};
+use storage::{Batch, Direction, KeyRange, Op, Overlay, Reader};
 
 use crate::clock::StoreTime;
+use crate::context::TimeBase;
 use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::keyspace::{Kind, Metadata};
 use crate::parse::arguments::integer;
 use crate::parse::options::upper;
+use crate::rdb::{self, Value};
 use crate::types::{
-    Collection, End, Group, Id, List, Pending, SortedSet, Stream, Table, decode_score,
+    Collection, End, Group, Id, List, PendingEntry, SortedSet, Stream, Table, decode_score,
 };
 use crate::{Context, Database, Error, LocalState, Result};
 
 /// `DUMP key`: returns the value in the format of Redis.
-pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let Some(metadata) = context.use_key(&args[1])? else {
         return Ok(Reply::Null);
     };
+
     let large = metadata.collection().and_then(|it| it.large());
     let max = context.max_reply_bytes;
     if large.map_or(metadata.len() as u64, |large| large.usage.bytes) > max as u64 {
@@ -35,21 +36,24 @@ pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ count]`: stores a result of
 /// DUMP.
-pub(crate) fn restore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let (key, options) = (&args[1], RestoreOptions::parse(&args[4..])?);
+pub(crate) fn restore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let key = &args[1];
+    let options = RestoreOptions::parse(&args[4..])?;
     let entry = KeyEntry::read(context, key)?;
     if entry.metadata().is_some() && !options.replaces {
         return refuse("BUSYKEY Target key name already exists.");
     }
+
     let expires_at_ms = match integer(&args[2])? {
         ..0 => return refuse("ERR Invalid TTL value, must be >= 0"),
         0 => None,
-        ms => match context.expiry(ms, options.is_absolute) {
+        ms => match context.expiry(ms, options.time_base) {
             None => return refuse("ERR invalid expire time in 'restore' command"),
             at => at,
         },
     };
     let value = decode(&args[3], context.limits.batch_bytes)?;
+
     if !expires_at_ms.is_some_and(|at| context.now.has_passed(at)) {
         store(context, key, &value, expires_at_ms, batch)?;
         context.notify(batch, Class::Generic, "restore", key);
@@ -62,19 +66,22 @@ pub(crate) fn restore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
 #[derive(Default)]
 struct RestoreOptions {
     replaces: bool,
-    is_absolute: bool,
+    time_base: TimeBase,
 }
 
 impl RestoreOptions {
     /// Only checks IDLETIME and FREQ, because the server does not store how a key is used.
-    fn parse(args: &[Bytes]) -> Outcome<Self> {
-        let (mut options, mut args) = (Self::default(), args.iter());
-        let (mut has_idle_time, mut has_frequency) = (false, false);
+    fn parse(args: &[Bytes]) -> CommandResult<Self> {
+        let mut options = Self::default();
+        let mut args = args.iter();
+        let mut has_idle_time = false;
+        let mut has_frequency = false;
+
         while let Some(option) = args.next() {
             let mut number = || args.next().map_or(refuse(SYNTAX), |text| integer(text));
             match &upper(option)[..] {
                 b"REPLACE" => options.replaces = true,
-                b"ABSTTL" => options.is_absolute = true,
+                b"ABSTTL" => options.time_base = TimeBase::Epoch,
                 b"IDLETIME" if !has_frequency => match number()? {
                     0.. => has_idle_time = true,
                     _ => return refuse("ERR Invalid IDLETIME value, must be >= 0"),
@@ -90,7 +97,7 @@ impl RestoreOptions {
     }
 }
 
-fn decode(payload: &[u8], max_bytes: usize) -> Outcome<Value> {
+fn decode(payload: &[u8], max_bytes: usize) -> CommandResult<Value> {
     Value::from_payload(payload, max_bytes).or_else(|error| match error {
         rdb::Error::Checksum => refuse("ERR DUMP payload version or checksum are wrong"),
         rdb::Error::Damaged(_) => refuse("ERR Bad data format"),
@@ -119,22 +126,19 @@ pub fn stored_pairs(reader: &dyn Reader, now: StoreTime) -> impl Iterator<Item =
     let local = LocalState::default();
     let read = move |database, (engine_key, value): (Bytes, Bytes)| {
         // With the metadata in the overlay, a small value needs no further read.
-        let (mut overlay, key) = (Overlay::new(reader), engine_key.slice(1..));
+        let mut overlay = Overlay::new(reader);
+        let key = engine_key.slice(1..);
         overlay.apply(&[Op::Put {
             key: engine_key,
             value,
         }]);
+
         let context = Context {
-            reader: &overlay,
             now,
-            limits: Limits::default(),
-            scripts: None,
-            max_reply_bytes: usize::MAX,
-            is_full: false,
-            user: None,
             database,
-            local: &local,
+            ..Context::unlimited(&overlay, &local)
         };
+
         let Some(metadata) = context.get(&key)? else {
             return Ok(None);
         };
@@ -145,6 +149,7 @@ pub fn stored_pairs(reader: &dyn Reader, now: StoreTime) -> impl Iterator<Item =
             key,
         }))
     };
+
     let records = Database::all().flat_map(move |database| {
         let range = KeyRange::prefix(&database.value_key(b""));
         std::iter::repeat(database).zip(reader.scan(&range, Direction::Forward))
@@ -160,10 +165,12 @@ fn load(context: &Context<'_>, key: &[u8], metadata: Metadata) -> Result<Value> 
             .into_payload(context.reader, key)
             .map(Value::String);
     };
+
     let collection = Collection::open(context, key, kind).map_err(|stop| match stop {
         Stop::Fail(error) => error,
         Stop::Refuse(_) => unreachable!("the metadata has this kind"),
     })?;
+
     Ok(match kind {
         Kind::List => {
             let list = List::new(collection);
@@ -199,7 +206,7 @@ fn store(
     value: &Value,
     expires_at_ms: Option<u64>,
     batch: &mut Batch,
-) -> Outcome<()> {
+) -> CommandResult<()> {
     let empty = |kind| Collection::replacing(context, key, kind);
     let mut collection = match value {
         Value::String(string) => {
@@ -238,6 +245,7 @@ fn store(
             stream.collection
         }
     };
+
     collection.expire_at(expires_at_ms);
     collection.save(batch, &[])
 }
@@ -253,6 +261,7 @@ fn load_stream(stream: &Stream<'_>) -> Result<rdb::Stream> {
         entries_added: stream.entries_added(),
         ..rdb::Stream::default()
     };
+
     for entry in stream.entries(Id::ALL, Direction::Forward) {
         let (id, fields) = entry?;
         content.entries.insert(convert(id), fields);
@@ -260,15 +269,17 @@ fn load_stream(stream: &Stream<'_>) -> Result<rdb::Stream> {
     if content.entries.len() as u64 != stream.len() {
         return Err(stream.collection.damaged());
     }
+
     for group in stream.groups()? {
         let copy = content.groups.entry(group.name.clone()).or_default();
-        (copy.last_id, copy.entries_read) = (convert(group.last_id), group.entries_read);
+        copy.last_id = convert(group.last_id);
+        copy.entries_read = group.entries_read;
         for consumer in stream.consumers(&group)? {
             copy.consumers.insert(consumer.name, consumer.seen_ms);
         }
         for pending in stream.pending(&group, None, Id::ALL) {
             let pending = pending?;
-            let delivery = rdb::Pending {
+            let delivery = rdb::PendingEntry {
                 consumer: pending.consumer,
                 delivered_ms: pending.delivered_ms,
                 deliveries: pending.deliveries,
@@ -284,16 +295,18 @@ fn fill_stream(stream: &mut Stream<'_>, content: &rdb::Stream) -> Result<()> {
     for (&id, fields) in &content.entries {
         stream.add(convert(id), fields)?;
     }
+
     stream.set_last_id(convert(content.last_id));
     stream.set_entries_added(content.entries_added);
     stream.set_max_deleted_id(convert(content.max_deleted_id))?;
+
     for (name, source) in &content.groups {
         let mut group = Group::new(name.clone(), convert(source.last_id), source.entries_read);
         for (name, &seen_ms) in &source.consumers {
-            stream.see_consumer(&mut group, name, seen_ms)?;
+            stream.touch_consumer(&mut group, name, seen_ms)?;
         }
         for (&id, pending) in &source.pending {
-            let pending = Pending {
+            let pending = PendingEntry {
                 id: convert(id),
                 consumer: pending.consumer.clone(),
                 delivered_ms: pending.delivered_ms,

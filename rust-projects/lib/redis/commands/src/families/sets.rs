@@ -5,7 +5,7 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::hashes::{look_up_names, random_names, remove_names};
 use crate::families::replies::{Items, count};
 use crate::families::scan;
@@ -13,39 +13,44 @@ use crate::keyspace::Kind;
 use crate::parse::arguments::{at_least, pop_count};
 use crate::types::{Collection, Operation, Table};
 
-fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
+fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Table<'a>> {
     Collection::read(context, key, Kind::Set).map(Table::new)
 }
 
-fn read_all<'a>(context: &'a Context<'a>, keys: &'a [Bytes]) -> Outcome<Vec<Table<'a>>> {
+fn read_all<'a>(context: &'a Context<'a>, keys: &'a [Bytes]) -> CommandResult<Vec<Table<'a>>> {
     keys.iter().map(|key| read(context, key)).collect()
 }
 
-fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
+fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Table<'a>> {
     Collection::open(context, key, Kind::Set).map(Table::new)
 }
 
-pub(crate) fn sadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SADD key member ...`: adds members and returns the number of new ones.
+pub(crate) fn sadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut set = open(context, &args[1])?;
     let before = set.len();
     set.prefetch(args[2..].iter());
     for member in &args[2..] {
         set.insert_new(member, b"")?;
     }
+
     let added = set.len() - before;
     set.collection.save(batch, &["sadd"])?;
     Ok(count(added))
 }
 
-pub(crate) fn srem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SREM key member ...`: removes members and returns how many existed.
+pub(crate) fn srem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     remove_names(open(context, &args[1])?, &args[2..], batch, "srem")
 }
 
-pub(crate) fn smove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SMOVE source target member`: moves a member. Returns 1 if the source had it, otherwise 0.
+pub(crate) fn smove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut source = open(context, &args[1])?;
     if !source.collection.exists() {
         return Ok(count(0));
     }
+
     let mut target = open(context, &args[2])?;
     let is_member = source.remove(&args[3])?;
     if is_member && args[1] != args[2] {
@@ -56,12 +61,14 @@ pub(crate) fn smove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     Ok(count(is_member))
 }
 
-pub(crate) fn spop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SPOP key [count]`: removes and returns random members.
+pub(crate) fn spop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let wanted = match &args[2..] {
         [] => None,
         [count] => Some(pop_count(count)?),
         _ => return refuse(SYNTAX),
     };
+
     let mut set = open(context, &args[1])?;
     let mut members = Vec::new();
     for (member, _) in set.sample(wanted.unwrap_or(1))? {
@@ -69,62 +76,88 @@ pub(crate) fn spop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         members.push(member);
     }
     set.collection.save(batch, &["spop"])?;
+
     Ok(match wanted {
         None => members.pop().map_or(Reply::Null, Reply::Bulk),
-        Some(_) => Items::of_strings(context, members.into_iter().map(Ok))?.into_set(),
+        Some(_) => Items::from_strings(context, members.into_iter().map(Ok))?.into_set(),
     })
 }
 
-pub(crate) fn srandmember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SRANDMEMBER key [count]`: returns random members.
+pub(crate) fn srandmember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     random_names(args, context, Kind::Set, None)
 }
 
-pub(crate) fn scard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SCARD key`: returns the number of members.
+pub(crate) fn scard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     Ok(count(read(context, &args[1])?.len()))
 }
 
-pub(crate) fn sismember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SISMEMBER key member`: returns 1 if the set has the member, otherwise 0.
+pub(crate) fn sismember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     Ok(count(read(context, &args[1])?.contains(&args[2])?))
 }
 
-pub(crate) fn smismember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SMISMEMBER key member ...`: returns the result of SISMEMBER for each member.
+pub(crate) fn smismember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let set = read(context, &args[1])?;
     look_up_names(&set, &args[2..], |value| count(value.is_some()))
 }
 
-pub(crate) fn sscan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SSCAN key cursor [options]`: returns the next cursor and some members.
+pub(crate) fn sscan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     scan::scan_collection(args, context, Kind::Set)
 }
 
-pub(crate) fn smembers(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SMEMBERS key`: returns all members, as the intersection of a single set.
+pub(crate) fn smembers(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     combine(args, context, Operation::Intersection)
 }
 
-pub(crate) fn sinter(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SINTER key ...`: returns the members that are in all sets.
+pub(crate) fn sinter(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     combine(args, context, Operation::Intersection)
 }
 
-pub(crate) fn sunion(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SUNION key ...`: returns the members that are in any of the sets.
+pub(crate) fn sunion(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     combine(args, context, Operation::Union)
 }
 
-pub(crate) fn sdiff(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SDIFF key ...`: returns the members that are only in the first set.
+pub(crate) fn sdiff(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     combine(args, context, Operation::Difference)
 }
 
-pub(crate) fn sinterstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SINTERSTORE target key ...`: stores the intersection and returns its length.
+pub(crate) fn sinterstore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     store(args, context, batch, Operation::Intersection, "sinterstore")
 }
 
-pub(crate) fn sunionstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SUNIONSTORE target key ...`: stores the union and returns its length.
+pub(crate) fn sunionstore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     store(args, context, batch, Operation::Union, "sunionstore")
 }
 
-pub(crate) fn sdiffstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SDIFFSTORE target key ...`: stores the difference and returns its length.
+pub(crate) fn sdiffstore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     store(args, context, batch, Operation::Difference, "sdiffstore")
 }
 
-pub(crate) fn sintercard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `SINTERCARD numkeys key ... [LIMIT limit]`: returns the length of the intersection.
+pub(crate) fn sintercard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let keys = at_least(1, &args[1], "ERR numkeys should be greater than 0")?;
     let Some((keys, options)) = args[2..].split_at_checked(keys as usize) else {
         return refuse("ERR Number of keys can't be greater than number of args");
@@ -134,7 +167,7 @@ pub(crate) fn sintercard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -
 }
 
 /// Parses `[LIMIT limit]`. A limit of 0 means none.
-pub(crate) fn intersection_limit(options: &[Bytes]) -> Outcome<usize> {
+pub(crate) fn intersection_limit(options: &[Bytes]) -> CommandResult<usize> {
     let mut limit = 0;
     for option in options.chunks(2) {
         match option {
@@ -152,17 +185,19 @@ pub(crate) fn intersection_limit(options: &[Bytes]) -> Outcome<usize> {
 }
 
 /// Counts the names that are in all `tables`, up to `limit`.
-pub(crate) fn count_intersection(tables: &[Table<'_>], limit: usize) -> Outcome {
-    let mut common = Table::combine(tables, Operation::Intersection)?.take(limit);
-    Ok(count(
-        common.try_fold(0, |sum, name| name.map(|_| sum + 1))?,
-    ))
+pub(crate) fn count_intersection(tables: &[Table<'_>], limit: usize) -> CommandResult {
+    let mut total = 0;
+    for name in Table::combine(tables, Operation::Intersection)?.take(limit) {
+        name?;
+        total += 1;
+    }
+    Ok(count(total))
 }
 
-fn combine(args: &[Bytes], context: &Context<'_>, operation: Operation) -> Outcome {
+fn combine(args: &[Bytes], context: &Context<'_>, operation: Operation) -> CommandResult {
     let sets = read_all(context, &args[1..])?;
     let members = Table::combine(&sets, operation)?;
-    Ok(Items::of(context, members, |(member, _)| [Reply::Bulk(member)])?.into_set())
+    Ok(Items::from_elements(context, members, |(member, _)| [Reply::Bulk(member)])?.into_set())
 }
 
 fn store(
@@ -171,11 +206,12 @@ fn store(
     batch: &mut Batch,
     operation: Operation,
     event: &str,
-) -> Outcome {
+) -> CommandResult {
     let sets = read_all(context, &args[2..])?;
     let mut target = Table::new(Collection::replacing(context, &args[1], Kind::Set)?);
-    for member in Table::combine(&sets, operation)? {
-        target.insert(&member?.0, b"")?;
+    for combined in Table::combine(&sets, operation)? {
+        let (member, _) = combined?;
+        target.insert(&member, b"")?;
         target.collection.check_size()?;
     }
     target.collection.save_result(batch, event)

@@ -9,12 +9,19 @@ use storage::{Batch, Direction};
 
 use crate::Context;
 use crate::context::user::User;
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::keyspace::Kind;
 use crate::parse::arguments::{float, integer};
 use crate::parse::options::upper;
 use crate::types::{Collection, Cut, End, List, SortedSet, Stored, Table};
+
+/// The treatment of the option STORE: SORT allows it, and SORT_RO refuses it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StoreOption {
+    Allowed,
+    Refused,
+}
 
 /// The options of SORT.
 #[derive(Default)]
@@ -32,8 +39,10 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(args: &'a [Bytes], may_store: bool) -> Outcome<Self> {
-        let (mut options, mut rest) = (Self::default(), &args[2..]);
+    fn parse(args: &'a [Bytes], store: StoreOption) -> CommandResult<Self> {
+        let mut options = Self::default();
+        let mut rest = &args[2..];
+
         while let Some(name) = rest.split_off_first() {
             match (&upper(name)[..], rest) {
                 (b"ASC", _) => options.is_descending = false,
@@ -41,14 +50,17 @@ impl<'a> Options<'a> {
                 (b"ALPHA", _) => options.compares_bytes = true,
                 (b"LIMIT", [offset, count, after @ ..]) => {
                     options.offset = integer(offset)?.try_into().unwrap_or(0);
-                    (options.count, rest) = (integer(count)?.try_into().ok(), after);
+                    options.count = integer(count)?.try_into().ok();
+                    rest = after;
                 }
-                (b"STORE", [_, after @ ..]) if may_store => {
-                    (options.target, rest) = (Some(args.len() - rest.len()), after);
+                (b"STORE", [_, after @ ..]) if store == StoreOption::Allowed => {
+                    options.target = Some(args.len() - rest.len());
+                    rest = after;
                 }
                 (b"BY", [pattern, after @ ..]) => {
                     options.keeps_order |= !pattern.contains(&b'*');
-                    (options.by, rest) = (Some(pattern), after);
+                    options.by = Some(pattern);
+                    rest = after;
                 }
                 (b"GET", [pattern, after @ ..]) => {
                     options.gets.push(pattern);
@@ -61,7 +73,7 @@ impl<'a> Options<'a> {
     }
 
     /// Refuses patterns unless the user may read all keys, because they can lead to any key.
-    fn check_access(&self, context: &Context<'_>) -> Outcome<()> {
+    fn check_access(&self, context: &Context<'_>) -> CommandResult<()> {
         if context.user.is_none_or(User::may_read_all_keys) {
             Ok(())
         } else if self.by.is_some_and(|pattern| pattern.contains(&b'*')) {
@@ -74,15 +86,21 @@ impl<'a> Options<'a> {
     }
 
     /// Sorts `elements`, and returns those within the limit.
-    fn select(&self, context: &Context<'_>, elements: Stored<'_, Bytes>) -> Outcome<Vec<Bytes>> {
+    fn select(
+        &self,
+        context: &Context<'_>,
+        elements: Stored<'_, Bytes>,
+    ) -> CommandResult<Vec<Bytes>> {
         let limit = Items::new(context, "sorting", "sort a smaller collection");
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         let count = self.count.unwrap_or(usize::MAX);
         let needed = if self.keeps_order {
             self.offset.saturating_add(count)
         } else {
             usize::MAX
         };
+
         for element in elements.take(needed) {
             let element = element?;
             let (number, text) = self.weight(context, &element)?;
@@ -94,17 +112,24 @@ impl<'a> Options<'a> {
                 element,
             });
         }
-        match (self.keeps_order, self.is_descending) {
-            (true, _) => {}
-            (false, false) => rows.sort_by(Row::compare),
-            (false, true) => rows.sort_by(|a, b| b.compare(a)),
+
+        if !self.keeps_order {
+            if self.is_descending {
+                rows.sort_by(|a, b| b.compare(a));
+            } else {
+                rows.sort_by(Row::compare);
+            }
         }
         let rows = rows.into_iter().skip(self.offset).take(count);
         Ok(rows.map(|row| row.element).collect())
     }
 
     /// Returns the number or the text by which `element` is sorted.
-    fn weight(&self, context: &Context<'_>, element: &Bytes) -> Outcome<(f64, Option<Bytes>)> {
+    fn weight(
+        &self,
+        context: &Context<'_>,
+        element: &Bytes,
+    ) -> CommandResult<(f64, Option<Bytes>)> {
         let text = match self.by {
             _ if self.keeps_order => None,
             Some(pattern) => look_up(context, pattern, element)?,
@@ -113,6 +138,7 @@ impl<'a> Options<'a> {
         match text {
             _ if self.compares_bytes => Ok((0.0, text)),
             Some(text) if !text.is_empty() => match float(text.trim_ascii_start()) {
+                // Adding 0 turns -0 into 0.
                 Ok(number) => Ok((number + 0.0, None)),
                 Err(_) => refuse("ERR One or more scores can't be converted into double"),
             },
@@ -137,19 +163,22 @@ impl Row {
 
 /// Returns the value that a pattern names for `element`: the element itself for `#`, a string for
 /// `a*b`, and a field of a hash for `a*b->field`.
-fn look_up(context: &Context<'_>, pattern: &[u8], element: &Bytes) -> Outcome<Option<Bytes>> {
+fn look_up(context: &Context<'_>, pattern: &[u8], element: &Bytes) -> CommandResult<Option<Bytes>> {
     let Some(star) = pattern.iter().position(|&byte| byte == b'*') else {
         return Ok((pattern == b"#").then(|| element.clone()));
     };
-    let (prefix, rest) = (&pattern[..star], &pattern[star + 1..]);
+    let prefix = &pattern[..star];
+    let rest = &pattern[star + 1..];
     let (suffix, field) = match rest.windows(3).position(|bytes| bytes.starts_with(b"->")) {
         Some(arrow) => (&rest[..arrow], Some(&rest[arrow + 2..])),
         None => (rest, None),
     };
+
     let key = [prefix, &element[..], suffix].concat();
     let Some(metadata) = context.use_key(&key)? else {
         return Ok(None);
     };
+
     Ok(match (metadata.collection().map(|it| it.kind), field) {
         (None, None) => {
             Items::new(context, "a value", "use smaller values").check_fits(metadata.len())?;
@@ -163,13 +192,18 @@ fn look_up(context: &Context<'_>, pattern: &[u8], element: &Bytes) -> Outcome<Op
 }
 
 /// Returns the elements of `key` that the options select, in their order.
-fn elements(context: &Context<'_>, key: &[u8], options: &mut Options<'_>) -> Outcome<Vec<Bytes>> {
+fn elements(
+    context: &Context<'_>,
+    key: &[u8],
+    options: &mut Options<'_>,
+) -> CommandResult<Vec<Bytes>> {
     let source = Collection::read_any(context, key, &[Kind::List, Kind::Set, Kind::SortedSet])?;
     let direction = if options.is_descending {
         Direction::Reverse
     } else {
         Direction::Forward
     };
+
     match source.kind {
         Kind::List => {
             let list = List::new(source);
@@ -183,18 +217,27 @@ fn elements(context: &Context<'_>, key: &[u8], options: &mut Options<'_>) -> Out
         _ => {
             // A set has no order to keep, and Redis stores its members in the order of their bytes.
             if options.keeps_order && options.target.is_some() {
-                (options.keeps_order, options.by, options.compares_bytes) = (false, None, true);
+                options.keeps_order = false;
+                options.by = None;
+                options.compares_bytes = true;
             }
             let set = Table::new(source);
-            options.select(context, Box::new(set.fields()?.map(|field| Ok(field?.0))))
+            let members = set.fields()?.map(|field| field.map(|(member, _)| member));
+            options.select(context, Box::new(members))
         }
     }
 }
 
-fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, may_store: bool) -> Outcome {
-    let mut options = Options::parse(args, may_store)?;
+fn run(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    store: StoreOption,
+) -> CommandResult {
+    let mut options = Options::parse(args, store)?;
     options.check_access(context)?;
     let elements = elements(context, &args[1], &mut options)?;
+
     let itself = Bytes::from("#");
     let gets = if options.gets.is_empty() {
         &[&itself]
@@ -205,6 +248,7 @@ fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, may_store: bool
         gets.iter()
             .map(move |pattern| look_up(context, pattern, element))
     });
+
     let Some(target) = options.target else {
         let mut items = Items::new(context, "the reply", "use LIMIT");
         for value in values {
@@ -227,16 +271,18 @@ fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, may_store: bool
     list.collection.save_result(batch, "sortstore")
 }
 
-pub(crate) fn sort(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    run(args, context, batch, true)
+/// `SORT key [options]`: returns the sorted elements, or stores them and returns their number.
+pub(crate) fn sort(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    run(args, context, batch, StoreOption::Allowed)
 }
 
-pub(crate) fn sort_ro(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    run(args, context, batch, false)
+/// `SORT_RO key [options]`: works like SORT, but cannot store the result.
+pub(crate) fn sort_ro(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    run(args, context, batch, StoreOption::Refused)
 }
 
 /// Finds the key after STORE.
 pub(crate) fn target_key(args: &[Bytes]) -> Option<Range<usize>> {
-    let target = Options::parse(args, true).ok()?.target;
+    let target = Options::parse(args, StoreOption::Allowed).ok()?.target;
     Some(target.map_or(0..0, |at| at..at + 1))
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Reader};
 
-use crate::error::Outcome;
+use crate::error::CommandResult;
 use crate::keyspace::SETTING_COLUMN;
 use crate::{CommandKind, Context, Result};
 
@@ -46,11 +46,13 @@ pub(crate) fn kind(args: &[Bytes]) -> CommandKind {
     }
 }
 
-pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// Executes a [`load_command`] or a [`store_command`].
+pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     match kind(args) {
         CommandKind::Read => Ok(read(context.reader, &args[2])?.map_or(Reply::Null, Reply::Bulk)),
         CommandKind::Write => {
-            for [name, value] in args[2..].as_chunks().0 {
+            let (pairs, _) = args[2..].as_chunks();
+            for [name, value] in pairs {
                 if value.is_empty() {
                     batch.delete(engine_key(name));
                 } else {

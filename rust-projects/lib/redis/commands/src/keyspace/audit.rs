@@ -335,8 +335,11 @@ impl<'a> Audit<'a> {
         collections: &BTreeMap<u64, Owner>,
     ) {
         let key_of = |engine_key: &Bytes| {
-            let (_, column, mut rest) =
-                Database::split(engine_key).filter(|it| it.0 == database)?;
+            let (key_database, column, mut rest) = Database::split(engine_key)?;
+            if key_database != database {
+                return None;
+            }
+
             let owners = match column {
                 Column::Metadata => return Some(engine_key.slice_ref(rest)),
                 Column::Chunks => strings,
@@ -371,6 +374,7 @@ impl<'a> Audit<'a> {
                 self.fixes.delete(database.value_key(key));
                 metadata.unlist(database, key, &mut self.fixes);
             }
+
             // The longest string includes the chunks of the others.
             let candidates = owners.into_iter().map(|(_, metadata)| metadata);
             let latest = candidates.max_by_key(|metadata| {
@@ -393,7 +397,10 @@ impl<'a> Audit<'a> {
     /// Checks that the records of each id belong either to a key that knows their size, or to a
     /// deleted collection.
     fn examine_records(&mut self, database: Database, owners: BTreeMap<u64, Owner>) -> Result<()> {
-        let (reader, mut stored) = (self.reader, measure_records(self.reader, database)?);
+        let reader = self.reader;
+        let mut stored = measure_records(self.reader, database)?;
+
+        // Each step removes from `stored` the ids that it can explain: first, deleted collections.
         for record in reader.scan(&database.range(Column::Garbage), Direction::Forward) {
             let (engine_key, value) = record?;
             let Some((Large { id, .. }, from)) = garbage::decode(&engine_key, value) else {
@@ -406,6 +413,8 @@ impl<'a> Audit<'a> {
                 stored.remove(&id);
             }
         }
+
+        // Then the collections of existing keys.
         for (id, (key, mut metadata)) in owners {
             let (usage, _) = stored.remove(&id).unwrap_or_default();
             if let Content::Collection(descriptor) = &mut metadata.content
@@ -421,6 +430,8 @@ impl<'a> Audit<'a> {
                 self.fixes.put(database.value_key(&key), metadata.encode());
             }
         }
+
+        // The remaining records have no owner.
         for (id, (usage, _)) in stored {
             self.report(database, None, Fault::Orphans(usage.keys));
             let orphans = Large {

@@ -48,6 +48,7 @@ impl Chunks {
     ) -> Result<Self> {
         let id = next_id(reader)?;
         batch.put(NEXT_ID_KEY, (id + 1).to_be_bytes().to_vec());
+
         let mut chunks = Self {
             database,
             id,
@@ -108,6 +109,7 @@ impl Chunks {
             let (chunk_key, chunk) = entry?;
             found += copy_overlap(&chunk, offset_of(&chunk_key), &mut bytes, range.start);
         }
+
         // A lost chunk looks like a gap, but the total length of the real gaps is known.
         if found + self.len < range.len() + self.stored {
             let key = String::from_utf8_lossy(key).into_owned();
@@ -127,12 +129,14 @@ impl Chunks {
         if patch.is_empty() {
             return Ok(());
         }
+
         let last_page_end = self.len.next_multiple_of(PAGE_BYTES);
         if offset >= last_page_end {
             // Fill the last page. Limits count bytes, so tiny chunks would let a command such as
             // COPY write millions of records.
             self.write(reader, self.len, &vec![0; last_page_end - self.len], batch)?;
         }
+
         let end = offset + patch.len();
         self.len = self.len.max(end);
         let pages = offset - offset % PAGE_BYTES..end.next_multiple_of(PAGE_BYTES).min(self.len);
@@ -143,6 +147,8 @@ impl Chunks {
             if copy_overlap(&chunk, at, &mut bytes, pages.start) == 0 {
                 continue;
             }
+
+            // Keep the parts of the old chunk that lie outside of the rewritten pages.
             self.stored -= chunk.len();
             if at < pages.start {
                 self.put(at, &chunk.slice(..pages.start - at), batch);
@@ -153,6 +159,7 @@ impl Chunks {
                 self.put(pages.end, &chunk.slice(pages.end - at..), batch);
             }
         }
+
         copy_overlap(patch, offset, &mut bytes, pages.start);
         self.put(pages.start, &bytes.into(), batch);
         Ok(())
@@ -171,6 +178,7 @@ impl Chunks {
             id,
             ..*self
         };
+
         for entry in reader.scan(&self.keys(0..self.len), Direction::Forward) {
             let (chunk_key, chunk) = entry?;
             batch.put(copy.key(offset_of(&chunk_key)), chunk);

@@ -66,7 +66,7 @@ impl Database {
     /// Returns the user's key if `op` writes or deletes the metadata of one key, in any database.
     pub fn changed_key(op: &Op) -> Option<&[u8]> {
         match op {
-            Op::Put { key, .. } | Op::Delete { key } => Some(Self::of_value_key(key)?.1),
+            Op::Put { key, .. } | Op::Delete { key } => Self::of_value_key(key).map(|(_, key)| key),
             Op::DeleteRange { .. } => None,
         }
     }

@@ -258,6 +258,7 @@ impl Large {
                 "the copy would write more than {max_bytes} bytes; nothing was done"
             )));
         }
+
         for record in reader.scan(&self.range(), Direction::Forward) {
             let (key, value) = record?;
             batch.put(target.engine_key(&key[RECORD_PREFIX_BYTES..]), value);

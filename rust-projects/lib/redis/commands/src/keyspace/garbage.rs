@@ -37,6 +37,7 @@ impl Large {
         put_number(self.usage.keys, &mut value);
         put_number(self.usage.bytes, &mut value);
         value.extend(first_key);
+
         let id = self.id.to_be_bytes();
         batch.put(self.database.engine_key(Column::Garbage, &id, b""), value);
     }

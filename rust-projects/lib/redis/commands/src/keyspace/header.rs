@@ -34,7 +34,7 @@ pub(crate) struct OuterPages {
 /// The place and the size of a page of a list or a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PageId {
-    pub(crate) place: Place,
+    pub(crate) place: PagePlace,
     /// Number of elements; at least 1.
     pub(crate) len: u64,
     /// Length of the page's record in bytes.
@@ -43,7 +43,7 @@ pub(crate) struct PageId {
 
 /// The place of a page among the others. Places compare in the order of their elements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Place {
+pub(crate) enum PagePlace {
     Head,
     /// An inner page, and its position.
     Inner(u128),
@@ -95,7 +95,7 @@ impl OuterPages {
 
             put_number(page.len, out);
             put_number(page.bytes as u64, out);
-            if let Place::Inner(position) = page.place {
+            if let PagePlace::Inner(position) = page.place {
                 put_wide_number(position, out);
             }
         }
@@ -103,22 +103,22 @@ impl OuterPages {
 
     fn decode(input: &mut Bytes) -> Option<Self> {
         // Without a `place`, the page's position follows its size.
-        let mut take_page = |place: Option<Place>| {
+        let mut take_page = |place: Option<PagePlace>| {
             let len = take_number(input)?;
             if len == 0 {
                 return Some(None);
             }
 
             let bytes = take_number(input)?.try_into().ok()?;
-            let place = place.or_else(|| take_wide_number(input).map(Place::Inner))?;
+            let place = place.or_else(|| take_wide_number(input).map(PagePlace::Inner))?;
             Some(Some(PageId { place, len, bytes }))
         };
 
         Some(Self {
-            head: take_page(Some(Place::Head))?,
+            head: take_page(Some(PagePlace::Head))?,
             first_inner: take_page(None)?,
             last_inner: take_page(None)?,
-            tail: take_page(Some(Place::Tail))?,
+            tail: take_page(Some(PagePlace::Tail))?,
         })
     }
 }

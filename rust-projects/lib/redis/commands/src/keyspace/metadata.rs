@@ -53,12 +53,14 @@ fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value
     let flags = envelope.try_get_u8().map_err(|_| truncated(key, len))?;
     if flags & !FLAG_EXPIRES == FLAG_OLD_COLLECTION {
         return Err(Error::OldFormat);
-    } else if flags & !known_flags != 0 {
+    }
+    if flags & !known_flags != 0 {
         return Err(Error::UnknownFlags {
             key: String::from_utf8_lossy(key).into_owned(),
             flags,
         });
     }
+
     let time = (flags & FLAG_EXPIRES != 0).then(|| envelope.try_get_u64());
     let value = Value {
         expires_at_ms: time.transpose().map_err(|_| truncated(key, len))?,
@@ -78,7 +80,10 @@ pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
 /// Announces reads of the first of `keys` to `reader`: see [`Reader::prefetch`].
 pub fn prefetch<'a>(reader: &dyn Reader, database: Database, keys: impl Iterator<Item = &'a [u8]>) {
     let mut buffer = [database.column(Column::Metadata); 4 * STACK_KEY_BYTES];
-    let (mut free, mut engine_keys, mut count) = (&mut buffer[..], [&[][..]; PREFETCH_KEYS], 0);
+    let mut free = &mut buffer[..];
+    let mut engine_keys = [&[][..]; PREFETCH_KEYS];
+    let mut count = 0;
+
     for key in keys.take(PREFETCH_KEYS) {
         let Some(engine_key) = free.split_off_mut(..=key.len()) else {
             break;
@@ -87,6 +92,7 @@ pub fn prefetch<'a>(reader: &dyn Reader, database: Database, keys: impl Iterator
         engine_keys[count] = engine_key;
         count += 1;
     }
+
     reader.prefetch(&engine_keys[..count]);
 }
 
@@ -187,6 +193,7 @@ impl Metadata {
     pub(super) fn decode(database: Database, key: &[u8], envelope: Bytes) -> Result<Self> {
         let len = envelope.len();
         let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS | FLAG_COLLECTION)?;
+
         let content = if flags & !FLAG_EXPIRES == 0 {
             Content::Inline(value.payload)
         } else if flags & FLAG_COLLECTION != 0 {
@@ -273,6 +280,7 @@ impl Metadata {
                 descriptor.encode().len()
             }
         };
+
         usage.change(key, None, self.listing().map(|id| 1 + id.len()));
         // Besides the key, each record has a column byte. The metadata also has the flags.
         let time_len = self.expires_at_ms.map_or(0, |_| TIME_BYTES);

@@ -53,7 +53,7 @@ pub(crate) use descriptor::{
     split_number, take_bytes, take_number,
 };
 pub use garbage::{is_garbage, reclaim};
-pub(crate) use header::{Header, Id, OuterPages, PageId, Place};
+pub(crate) use header::{Header, Id, OuterPages, PageId, PagePlace};
 pub(crate) use metadata::{Content, Metadata};
 pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch, stand_in};
 use sizes::TIME_BYTES;

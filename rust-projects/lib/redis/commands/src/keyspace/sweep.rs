@@ -40,7 +40,7 @@ pub fn expire_due(
 ) -> Result<Swept> {
     let times = due_times(now);
     let entries = ExpiryEntry::merged(reader, now, last_database(reader)?, times);
-    remove(reader, entries, (limit, max_bytes), batch)
+    remove(reader, entries, limit, max_bytes, batch)
 }
 
 /// Works like [`expire_due`], for the expiry entries with the engine keys `entries`. Leaves those
@@ -56,7 +56,7 @@ pub fn expire_entries<'a>(
 ) -> Result<Swept> {
     let entries = entries.cloned().filter_map(ExpiryEntry::decode);
     let due = entries.filter(|entry| now.has_passed(entry.at_ms));
-    remove(reader, due.map(Ok), (usize::MAX, usize::MAX), batch)
+    remove(reader, due.map(Ok), usize::MAX, usize::MAX, batch)
 }
 
 /// The expiry entries of one database with relative times, or those with absolute times. Their
@@ -97,17 +97,22 @@ impl ExpiryList {
 fn remove(
     reader: &dyn Reader,
     entries: impl Iterator<Item = Result<ExpiryEntry>>,
-    (limit, max_bytes): (usize, usize),
+    limit: usize,
+    max_bytes: usize,
     batch: &mut Batch,
 ) -> Result<Swept> {
     let mut swept = Swept::default();
-    let (mut removals, mut bytes) = (Batch::new(), 0);
+    let mut removals = Batch::new();
+    let mut bytes = 0;
+
     for entry in entries {
         if swept.entries == limit || bytes >= max_bytes {
             swept.has_more = true;
             break;
         }
-        let (entry, before) = (entry?, removals.len());
+
+        let entry = entry?;
+        let before = removals.len();
         if let Some(metadata) = entry.metadata(reader)? {
             metadata.remove(reader, entry.database, &entry.key, &mut removals)?;
             swept.keys += 1;
@@ -117,6 +122,7 @@ fn remove(
         swept.entries += 1;
         bytes += removals.ops()[before..].iter().map(op_bytes).sum::<usize>();
     }
+
     batch.extend(removals);
     Ok(swept)
 }
@@ -158,7 +164,7 @@ fn last_database(reader: &dyn Reader) -> Result<Database> {
     let last = reader.scan_keys(&columns, Direction::Reverse).next();
     let last = last
         .transpose()?
-        .and_then(|entry| Some(Database::split(&entry)?.0));
+        .and_then(|entry| Database::split(&entry).map(|(database, ..)| database));
     Ok(last.unwrap_or_default())
 }
 
@@ -239,6 +245,7 @@ impl ExpiryEntry {
             .flat_map(move |database| ranges.clone().map(|times| (database, times)))
             .map(|(database, times)| Self::within(reader, database, times).peekable())
             .collect();
+
         std::iter::from_fn(move || {
             let firsts = lists.iter_mut().filter_map(|list| {
                 // An error counts as the earliest entry.
@@ -246,7 +253,8 @@ impl ExpiryEntry {
                 let remaining_ms = first.map_or(i64::MIN, |entry| now.remaining_ms(entry.at_ms));
                 Some((remaining_ms, list))
             });
-            firsts.min_by_key(|(ms, _)| *ms)?.1.next()
+            let (_, earliest) = firsts.min_by_key(|(ms, _)| *ms)?;
+            earliest.next()
         })
     }
 

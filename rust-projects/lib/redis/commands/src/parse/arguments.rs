@@ -7,26 +7,27 @@ use bytes::Bytes;
 use resp::Reply;
 
 use crate::Database;
-use crate::error::{NOT_A_FLOAT, NOT_AN_INTEGER, Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, NOT_A_FLOAT, NOT_AN_INTEGER, SYNTAX, refuse};
 use crate::number::parse_i64;
 
 /// Maximum number of bytes of a request that an error message repeats.
 pub const MAX_QUOTED_BYTES: usize = 128;
 
-pub(crate) fn integer(text: &[u8]) -> Outcome<i64> {
+pub(crate) fn integer(text: &[u8]) -> CommandResult<i64> {
     parse_i64(text).map_or_else(|| refuse(NOT_AN_INTEGER), Ok)
 }
 
 /// Parses an integer that is at least `min`. Refuses everything else with `error`.
-pub(crate) fn at_least(min: u64, text: &[u8], error: &'static str) -> Outcome<u64> {
+pub(crate) fn at_least(min: u64, text: &[u8], error: &'static str) -> CommandResult<u64> {
     let number = parse_i64(text).and_then(|number| u64::try_from(number).ok());
-    number
-        .filter(|&number| number >= min)
-        .map_or_else(|| refuse(error), Ok)
+    match number {
+        Some(number) if number >= min => Ok(number),
+        _ => refuse(error),
+    }
 }
 
 /// Parses the number of elements to pop.
-pub(crate) fn pop_count(text: &[u8]) -> Outcome<u64> {
+pub(crate) fn pop_count(text: &[u8]) -> CommandResult<u64> {
     at_least(0, text, "ERR value is out of range, must be positive")
 }
 
@@ -37,7 +38,7 @@ pub(crate) fn parse_float(text: &[u8]) -> Option<f64> {
 }
 
 /// Like [`parse_float`], but also refuses digits whose value is too large or too small for `f64`.
-pub(crate) fn float(text: &[u8]) -> Outcome<f64> {
+pub(crate) fn float(text: &[u8]) -> CommandResult<f64> {
     let mut mantissa = text.iter().take_while(|byte| !matches!(byte, b'e' | b'E'));
     let has_digit = mantissa.any(|byte| matches!(byte, b'1'..=b'9'));
     match parse_float(text) {
@@ -47,7 +48,7 @@ pub(crate) fn float(text: &[u8]) -> Outcome<f64> {
 }
 
 /// Parses the timeout of a blocking command, in seconds. Returns milliseconds; `None` for ever.
-pub(crate) fn timeout_seconds(text: &[u8]) -> Outcome<Option<u64>> {
+pub(crate) fn timeout_seconds(text: &[u8]) -> CommandResult<Option<u64>> {
     match parse_float(text).map(|seconds| seconds * 1000.0) {
         None => refuse("ERR timeout is not a float or out of range"),
         Some(ms) if ms < 0.0 => refuse("ERR timeout is negative"),
@@ -74,11 +75,15 @@ pub(crate) struct MultiPop<'a, Side> {
 }
 
 impl<'a, Side> MultiPop<'a, Side> {
-    pub(crate) fn parse(args: &'a [Bytes], side: fn(&[u8]) -> Outcome<Side>) -> Outcome<Self> {
+    pub(crate) fn parse(
+        args: &'a [Bytes],
+        side: fn(&[u8]) -> CommandResult<Side>,
+    ) -> CommandResult<Self> {
         let keys = at_least(1, &args[0], "ERR numkeys should be greater than 0")?;
         let Some((keys, [name, options @ ..])) = args[1..].split_at_checked(keys as usize) else {
             return refuse(SYNTAX);
         };
+
         let side = side(name)?;
         let count = match options {
             [] => 1,
@@ -119,6 +124,7 @@ pub(crate) fn unknown_command(args: &[Bytes]) -> Reply {
     let mut message = b"ERR unknown command '".to_vec();
     message.extend(quoted(name, MAX_QUOTED_BYTES));
     message.extend(b"', with args beginning with: ");
+
     let before = message.len();
     for arg in args.iter().skip(1) {
         let used = message.len() - before;

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use resp::Reply;
 
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::context::TimeBase;
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::parse::arguments::{integer, one_line};
 
 /// The unit of a time.
@@ -30,7 +31,7 @@ impl TimeUnit {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Expiry<'a> {
     unit: TimeUnit,
-    is_absolute: bool,
+    base: TimeBase,
     text: &'a [u8],
 }
 
@@ -39,45 +40,41 @@ impl<'a> Expiry<'a> {
     pub(crate) fn after(unit: TimeUnit, text: &'a [u8]) -> Self {
         Self {
             unit,
-            is_absolute: false,
+            base: TimeBase::Now,
             text,
         }
     }
 
     /// Returns true for a point in time, false for a duration.
     pub(crate) fn is_absolute(&self) -> bool {
-        self.is_absolute
+        self.base == TimeBase::Epoch
     }
 
     /// Returns the expiry for the option called `name`, ignoring case.
     fn named(name: &[u8], text: &'a [u8]) -> Option<Self> {
-        let (unit, is_absolute) = match &upper(name)[..] {
-            b"EX" => (TimeUnit::Seconds, false),
-            b"PX" => (TimeUnit::Milliseconds, false),
-            b"EXAT" => (TimeUnit::Seconds, true),
-            b"PXAT" => (TimeUnit::Milliseconds, true),
+        let (unit, base) = match &upper(name)[..] {
+            b"EX" => (TimeUnit::Seconds, TimeBase::Now),
+            b"PX" => (TimeUnit::Milliseconds, TimeBase::Now),
+            b"EXAT" => (TimeUnit::Seconds, TimeBase::Epoch),
+            b"PXAT" => (TimeUnit::Milliseconds, TimeBase::Epoch),
             _ => return None,
         };
-        Some(Self {
-            unit,
-            is_absolute,
-            text,
-        })
+        Some(Self { unit, base, text })
     }
 
     /// Returns true if this expiry and `other` were given by the same option.
     fn is_same_option(&self, other: &Self) -> bool {
-        self.unit == other.unit && self.is_absolute == other.is_absolute
+        self.unit == other.unit && self.base == other.base
     }
 
     /// Returns the expiry time to store. Refuses a number that is not positive or out of range; the
     /// error message names `command`.
-    pub(crate) fn deadline_ms(&self, context: &Context<'_>, command: &str) -> Outcome<u64> {
+    pub(crate) fn deadline_ms(&self, context: &Context<'_>, command: &str) -> CommandResult<u64> {
         let number = integer(self.text)?;
         let at = self
             .unit
             .in_ms(number)
-            .and_then(|ms| context.expiry(ms, self.is_absolute));
+            .and_then(|ms| context.expiry(ms, self.base));
         match at {
             Some(at) if number > 0 => Ok(at),
             _ => invalid_expire_time(command),
@@ -85,7 +82,7 @@ impl<'a> Expiry<'a> {
     }
 }
 
-pub(crate) fn invalid_expire_time<T>(command: &str) -> Outcome<T> {
+pub(crate) fn invalid_expire_time<T>(command: &str) -> CommandResult<T> {
     Err(Stop::Refuse(Reply::error(format!(
         "ERR invalid expire time in '{command}' command"
     ))))
@@ -125,7 +122,8 @@ pub(crate) struct SetOptions<'a> {
 }
 
 impl<'a> SetOptions<'a> {
-    pub(crate) fn parse(mut args: &'a [Bytes]) -> Outcome<Self> {
+    /// Parses the arguments after the value. Refuses options that exclude each other.
+    pub(crate) fn parse(mut args: &'a [Bytes]) -> CommandResult<Self> {
         let mut options = Self::default();
         while let [name, rest @ ..] = args {
             args = rest;
@@ -166,8 +164,9 @@ pub(crate) enum GetexOptions<'a> {
 }
 
 impl<'a> GetexOptions<'a> {
-    pub(crate) fn parse(mut args: &'a [Bytes]) -> Outcome<Self> {
-        let (mut persists, mut expiry) = (false, None);
+    pub(crate) fn parse(mut args: &'a [Bytes]) -> CommandResult<Self> {
+        let mut persists = false;
+        let mut expiry = None;
         while let [name, rest @ ..] = args {
             if name.eq_ignore_ascii_case(b"PERSIST") && expiry.is_none() {
                 persists = true;
@@ -178,6 +177,7 @@ impl<'a> GetexOptions<'a> {
                 args = take_expiry(name, rest, &mut expiry)?;
             }
         }
+
         Ok(match expiry {
             Some(expiry) => Self::Expire(expiry),
             None if persists => Self::Persist,
@@ -192,7 +192,7 @@ fn take_expiry<'a>(
     name: &[u8],
     rest: &'a [Bytes],
     expiry: &mut Option<Expiry<'a>>,
-) -> Outcome<&'a [Bytes]> {
+) -> CommandResult<&'a [Bytes]> {
     let Some((text, rest)) = rest.split_first() else {
         return refuse(SYNTAX);
     };
@@ -216,7 +216,7 @@ pub(crate) struct ExpireOptions {
 }
 
 impl ExpireOptions {
-    pub(crate) fn parse(args: &[Bytes]) -> Outcome<Self> {
+    pub(crate) fn parse(args: &[Bytes]) -> CommandResult<Self> {
         let mut options = Self::default();
         for name in args {
             match &upper(name)[..] {
@@ -230,6 +230,7 @@ impl ExpireOptions {
                 }
             }
         }
+
         if options.if_none && (options.if_any || options.if_later || options.if_sooner) {
             return refuse("ERR NX and XX, GT or LT options at the same time are not compatible");
         }

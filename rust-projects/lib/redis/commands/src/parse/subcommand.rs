@@ -9,7 +9,7 @@ use crate::parse::syntax::Syntax;
 
 /// Returns the subcommands of `command`.
 pub(crate) fn all(command: &str) -> &'static [Syntax] {
-    Syntax::of(command).map_or(&[], |syntax| &syntax.subcommands)
+    Syntax::find(command).map_or(&[], |syntax| &syntax.subcommands)
 }
 
 /// Returns the subcommand of `command` that `args[1]` names. Refuses an unknown subcommand or a
@@ -20,6 +20,7 @@ pub(crate) fn check(command: &str, args: &[Bytes]) -> Result<&'static Syntax, Re
     let Some(subcommand) = all(command).iter().find(is_given) else {
         return Err(unknown(given, command));
     };
+
     let arity = subcommand.arity(2);
     let len = usize::from(arity.unsigned_abs());
     if args.len() < len || (arity > 0 && args.len() > len) {

@@ -68,7 +68,7 @@ pub(crate) static BY_NAME: LazyLock<HashMap<&str, Syntax>> = LazyLock::new(|| {
 
 impl Syntax {
     /// Returns the documentation of the command with this name in capitals.
-    pub(crate) fn of(name: &str) -> Option<&'static Self> {
+    pub(crate) fn find(name: &str) -> Option<&'static Self> {
         BY_NAME.get(name)
     }
 

@@ -46,6 +46,8 @@ impl<R: Read + Seek> File<R> {
     /// The file cannot be read, is not an RDB file, or has a wrong checksum.
     pub fn open(mut file: R) -> Result<Self> {
         const HEADER_BYTES: usize = "REDIS0010".len();
+        const CHECKSUM_BYTES: u64 = 8;
+
         let mut header = Vec::new();
         (&mut file)
             .take(HEADER_BYTES as u64)
@@ -53,18 +55,23 @@ impl<R: Read + Seek> File<R> {
         if !header.starts_with(b"REDIS0") && !header.starts_with(b"VALKEY") {
             return Err(Error::NotRdb);
         }
-        let len = file.seek(SeekFrom::End(0))?.saturating_sub(8);
+
+        let len = file.seek(SeekFrom::End(0))?.saturating_sub(CHECKSUM_BYTES);
         file.rewind()?;
-        let (mut checked, mut digest) = (BufReader::new((&mut file).take(len)), CRC.digest());
+        let mut checked = BufReader::new((&mut file).take(len));
+        let mut digest = CRC.digest();
         while let bytes @ [_, ..] = checked.fill_buf()? {
             digest.update(bytes);
             let len = bytes.len();
             checked.consume(len);
         }
+
         // With `rdbchecksum no`, Redis writes 0.
-        if ![0, digest.finalize()].contains(&u64::from_le_bytes(file.array()?)) {
+        let checksum = u64::from_le_bytes(file.array()?);
+        if checksum != 0 && checksum != digest.finalize() {
             return Err(Error::Checksum);
         }
+
         file.rewind()?;
         let mut rest = BufReader::new(file.take(len));
         rest.array::<HEADER_BYTES>()?;
@@ -95,6 +102,7 @@ impl<R: Read + Seek> File<R> {
             free_bytes: usize::MAX,
         };
         let mut expires_at_ms = None;
+
         loop {
             match input.bytes.byte()? {
                 END => break,
@@ -124,6 +132,7 @@ impl<R: Read + Seek> File<R> {
                 }
             }
         }
+
         ensure(self.rest.fill_buf()?.is_empty(), "bytes follow the end")?;
         Ok(None)
     }

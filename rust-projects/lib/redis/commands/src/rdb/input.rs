@@ -91,7 +91,8 @@ impl Input<'_> {
         let string = match self.bytes.byte()? {
             first @ 0xc0..=0xc2 => self.bytes.signed(1 << (first & 3))?.to_string().into(),
             0xc3 => {
-                let (len, original_len) = (self.length()?, self.length()?);
+                let len = self.length()?;
+                let original_len = self.length()?;
                 if original_len > self.free_bytes as u64 {
                     return Err(Error::TooLarge);
                 }
@@ -102,6 +103,7 @@ impl Input<'_> {
                 self.exactly(len)?
             }
         };
+
         self.charge(string.len())?;
         Ok(string.into())
     }
@@ -131,6 +133,7 @@ fn decompress(mut input: &[u8], len: usize) -> Result<Vec<u8>> {
             7 => 9 + usize::from(input.byte()?),
             short => 2 + short,
         };
+
         let distance = ((control & 0x1f) << 8) + usize::from(input.byte()?) + 1;
         ensure(distance <= output.len(), DAMAGE)?;
         // A repetition can overlap its own result.
@@ -138,6 +141,7 @@ fn decompress(mut input: &[u8], len: usize) -> Result<Vec<u8>> {
             output.push(output[output.len() - distance]);
         }
     }
+
     ensure(output.len() == len, DAMAGE)?;
     Ok(output)
 }

@@ -13,7 +13,7 @@ pub(super) const LIBRARY: u8 = 0xf5;
 pub fn libraries_to_payload(libraries: &[Bytes]) -> Vec<u8> {
     let mut out = Output::default();
     for code in libraries {
-        out.0.push(LIBRARY);
+        out.bytes.push(LIBRARY);
         out.string(code);
     }
     out.into_payload()

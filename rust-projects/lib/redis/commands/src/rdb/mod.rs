@@ -32,7 +32,7 @@ mod value;
 
 pub use file::{File, Record};
 pub use libraries::{libraries_from_payload, libraries_to_payload};
-pub use stream::{Group, Pending, Stream, StreamId};
+pub use stream::{Group, PendingEntry, Stream, StreamId};
 pub use value::Value;
 
 static CRC: crc::Crc<u64> = crc::Crc::<u64>::new(&crc::CRC_64_REDIS);
@@ -79,5 +79,9 @@ impl From<std::io::Error> for Error {
 
 /// Fails with [`Error::Damaged`] unless `is_valid`.
 fn ensure(is_valid: bool, damage: &'static str) -> Result<()> {
-    is_valid.then_some(()).ok_or(Error::Damaged(damage))
+    if is_valid {
+        Ok(())
+    } else {
+        Err(Error::Damaged(damage))
+    }
 }

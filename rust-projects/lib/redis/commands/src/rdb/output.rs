@@ -10,29 +10,31 @@ const VERSION: u16 = 10;
 
 /// A payload that is being written.
 #[derive(Default)]
-pub(super) struct Output(pub(super) Vec<u8>);
+pub(super) struct Output {
+    pub(super) bytes: Vec<u8>,
+}
 
 impl Output {
     pub(super) fn length(&mut self, len: u64) {
         match len {
-            0..0x40 => self.0.put_u8(len as u8),
-            0x40..0x4000 => self.0.put_u16(0x4000 | len as u16),
-            0x4000..0x1_0000_0000 => self.0.put_uint(0x80 << 32 | len, 5),
+            0..0x40 => self.bytes.put_u8(len as u8),
+            0x40..0x4000 => self.bytes.put_u16(0x4000 | len as u16),
+            0x4000..0x1_0000_0000 => self.bytes.put_uint(0x80 << 32 | len, 5),
             _ => {
-                self.0.put_u8(0x81);
-                self.0.put_u64(len);
+                self.bytes.put_u8(0x81);
+                self.bytes.put_u64(len);
             }
         }
     }
 
     pub(super) fn string(&mut self, string: &[u8]) {
         self.length(string.len() as u64);
-        self.0.extend_from_slice(string);
+        self.bytes.extend_from_slice(string);
     }
 
     /// Appends the version and the checksum.
     pub(super) fn into_payload(self) -> Vec<u8> {
-        let Self(mut payload) = self;
+        let mut payload = self.bytes;
         payload.put_u16_le(VERSION);
         payload.put_u64_le(CRC.checksum(&payload));
         payload

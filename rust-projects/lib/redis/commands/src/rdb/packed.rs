@@ -20,7 +20,8 @@ impl Input<'_> {
     pub(super) fn intset(&mut self) -> Result<Vec<Bytes>> {
         let packed = self.string()?;
         let mut rest = &packed[..];
-        let (width, count) = (rest.signed(4)?, rest.signed(4)?);
+        let width = rest.signed(4)?;
+        let count = rest.signed(4)?;
         let is_valid = matches!(width, 2 | 4 | 8) && width * count == rest.len() as i64;
         ensure(is_valid, WRONG_SIZE)?;
         self.items(rest, |rest| rest.signed(width as usize).map(digits))
@@ -47,6 +48,7 @@ impl Input<'_> {
         let count = u16::from_le_bytes(rest.array()?);
         let has_end = rest.split_off_last() == Some(&END);
         ensure(has_end && size as usize == packed.len(), WRONG_SIZE)?;
+
         let items = self.items(rest, item)?;
         // The highest count stands for any number of items.
         ensure(count == u16::MAX || items.len() == count.into(), WRONG_SIZE)?;
@@ -81,6 +83,7 @@ fn ziplist_item(rest: &mut &[u8]) -> Result<Bytes> {
     if rest.byte()? == 0xfe {
         split(rest, 4)?;
     }
+
     let len: u32 = match rest.byte()? {
         first @ 0x00..0x40 => first.into(),
         first @ 0x40..0x80 => u16::from_be_bytes([first & 0x3f, rest.byte()?]).into(),
@@ -115,6 +118,7 @@ fn listpack_item(rest: &mut &[u8]) -> Result<Bytes> {
         0xf4 => digits(rest.signed(8)?),
         _ => return Err(UNKNOWN_FORM),
     };
+
     // The size of the item has 7 bits in each byte. Some sizes have a leading zero byte.
     let size_bytes = (before - rest.len()).ilog2() as usize / 7 + 1;
     let padding = usize::from(rest.first() == Some(&0));
@@ -148,6 +152,7 @@ impl Listpack {
     fn item(&mut self, head: &[u8], body: &[u8]) {
         self.items.extend_from_slice(head);
         self.items.extend_from_slice(body);
+
         let size = head.len() + body.len();
         // Redis expects a leading zero byte if all of 14, 21 or 28 bits are set.
         let last = (size + usize::from(size > 0x7f)).ilog2() / 7;

@@ -64,12 +64,12 @@ pub struct Group {
     /// The name of each consumer, and the Unix time of its last request, in milliseconds.
     pub consumers: BTreeMap<Bytes, u64>,
     /// The entries that were delivered but not acknowledged.
-    pub pending: BTreeMap<StreamId, Pending>,
+    pub pending: BTreeMap<StreamId, PendingEntry>,
 }
 
 /// An entry that was delivered but not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pending {
+pub struct PendingEntry {
     /// The name of a consumer of the group.
     pub consumer: Bytes,
     /// Unix time of the last delivery, in milliseconds.
@@ -81,7 +81,8 @@ pub struct Pending {
 impl StreamId {
     fn from_bytes(bytes: [u8; 16]) -> Self {
         let both = u128::from_be_bytes(bytes);
-        let (ms, seq) = ((both >> 64) as u64, both as u64);
+        let ms = (both >> 64) as u64;
+        let seq = both as u64;
         Self { ms, seq }
     }
 
@@ -104,11 +105,13 @@ impl Stream {
 }
 
 /// The items of a node that have not been read yet.
-struct Items<'a>(&'a [Bytes]);
+struct Items<'a> {
+    rest: &'a [Bytes],
+}
 
 impl<'a> Items<'a> {
     fn take(&mut self, count: u64) -> Result<&'a [Bytes]> {
-        let items = self.0.split_off(..count as usize);
+        let items = self.rest.split_off(..count as usize);
         items.ok_or(Error::Damaged(INVALID_NODE))
     }
 
@@ -123,7 +126,7 @@ impl<'a> Items<'a> {
 }
 
 /// Fails unless `number` fits into a reply.
-fn small(number: u64) -> Result<u64> {
+fn within_i64(number: u64) -> Result<u64> {
     ensure(i64::try_from(number).is_ok(), "a number is too large")?;
     Ok(number)
 }
@@ -134,45 +137,53 @@ impl Input<'_> {
         for _ in 0..self.length()? {
             self.node(&mut stream)?;
         }
+
         let len = self.length()?;
-        (stream.last_id, stream.entries_added) = (self.id()?, len);
+        stream.last_id = self.id()?;
+        stream.entries_added = len;
         if version >= 2 {
             let _first_id = self.id()?;
             stream.max_deleted_id = self.id()?;
-            stream.entries_added = small(self.length()?)?;
+            stream.entries_added = within_i64(self.length()?)?;
         }
         let is_valid = len == stream.entries.len() as u64 && stream.highest_id() <= stream.last_id;
         ensure(is_valid, INVALID_NODE)?;
+
         for _ in 0..self.length()? {
-            let (name, group) = (self.string()?, self.group(version)?);
+            let name = self.string()?;
+            let group = self.group(version)?;
             ensure(stream.groups.insert(name, group).is_none(), INVALID_GROUP)?;
         }
         Ok(stream)
     }
 
     fn id(&mut self) -> Result<StreamId> {
-        let (ms, seq) = (self.length()?, self.length()?);
+        let ms = self.length()?;
+        let seq = self.length()?;
         Ok(StreamId { ms, seq })
     }
 
     fn time(&mut self) -> Result<u64> {
-        small(u64::from_le_bytes(self.bytes.array()?))
+        within_i64(u64::from_le_bytes(self.bytes.array()?))
     }
 
     fn node(&mut self, stream: &mut Stream) -> Result<()> {
         let base = self.string()?[..].try_into();
         let base = StreamId::from_bytes(base.or(Err(Error::Damaged(INVALID_NODE)))?);
         let items = self.listpack()?;
-        let mut items = Items(&items);
+        let mut items = Items { rest: &items };
+
         let _entry_counts = items.take(2)?;
         let common_fields = items.integer().and_then(|count| items.take(count))?;
         ensure(items.integer()? == 0, INVALID_NODE)?;
-        while !items.0.is_empty() {
+
+        while !items.rest.is_empty() {
             let flags = items.integer()?;
             let id = StreamId {
                 ms: base.ms.wrapping_add(items.integer()?),
                 seq: base.seq.wrapping_add(items.integer()?),
             };
+
             let mut fields = Vec::new();
             if flags & FLAG_COMMON_FIELDS == 0 {
                 let count = items.integer()?.saturating_mul(2);
@@ -183,6 +194,7 @@ impl Input<'_> {
                     fields.extend([field.clone(), items.take(1)?[0].clone()]);
                 }
             }
+
             let _item_count = items.integer()?;
             if flags & FLAG_DELETED == 0 {
                 ensure(id > stream.highest_id() && !fields.is_empty(), INVALID_NODE)?;
@@ -199,36 +211,43 @@ impl Input<'_> {
         };
         if version >= 2 {
             // An unknown number is stored as -1.
-            group.entries_read = small(self.length()?).ok();
+            group.entries_read = within_i64(self.length()?).ok();
         }
+
+        // The pending entries come first. Each consumer then lists the ids of its own.
         let mut unowned = BTreeMap::new();
         for _ in 0..self.length()? {
             let id = StreamId::from_bytes(self.bytes.array()?);
-            let delivery = (self.time()?, small(self.length()?)?);
+            let delivery = (self.time()?, within_i64(self.length()?)?);
             ensure(unowned.insert(id, delivery).is_none(), INVALID_GROUP)?;
         }
+
         for _ in 0..self.length()? {
-            let (name, seen_ms) = (self.string()?, self.time()?);
+            let name = self.string()?;
+            let seen_ms = self.time()?;
             if version >= 3 {
                 let _active_ms = self.bytes.signed(8)?;
             }
+
             for _ in 0..self.length()? {
                 let id = StreamId::from_bytes(self.bytes.array()?);
                 let delivery = unowned.remove(&id);
                 let (delivered_ms, deliveries) = delivery.ok_or(Error::Damaged(INVALID_GROUP))?;
                 self.charge(name.len())?;
-                let pending = Pending {
+                let pending = PendingEntry {
                     consumer: name.clone(),
                     delivered_ms,
                     deliveries,
                 };
                 group.pending.insert(id, pending);
             }
+
             ensure(
                 group.consumers.insert(name, seen_ms).is_none(),
                 INVALID_GROUP,
             )?;
         }
+
         ensure(unowned.is_empty(), INVALID_GROUP)?;
         Ok(group)
     }
@@ -239,7 +258,8 @@ type Entry<'a> = (&'a StreamId, &'a Vec<Bytes>);
 impl Output {
     /// Writes `stream` in version 2.
     pub(super) fn stream(&mut self, stream: &Stream) {
-        let (mut nodes, mut bytes) = (Vec::<Vec<Entry<'_>>>::new(), 0);
+        let mut nodes = Vec::<Vec<Entry<'_>>>::new();
+        let mut bytes = 0;
         for entry in &stream.entries {
             match nodes.last_mut() {
                 Some(node) if node.len() < NODE_ENTRIES && bytes < NODE_BYTES => node.push(entry),
@@ -248,15 +268,21 @@ impl Output {
                     bytes = 0;
                 }
             }
-            bytes += entry.1.iter().map(Bytes::len).sum::<usize>();
+            let (_, fields) = entry;
+            bytes += fields.iter().map(Bytes::len).sum::<usize>();
         }
+
         self.length(nodes.len() as u64);
-        nodes.iter().for_each(|node| self.node(node));
+        for node in &nodes {
+            self.node(node);
+        }
+
         self.length(stream.entries.len() as u64);
         self.id(stream.last_id);
         self.id(stream.entries.keys().next().copied().unwrap_or_default());
         self.id(stream.max_deleted_id);
         self.length(stream.entries_added);
+
         self.length(stream.groups.len() as u64);
         for (name, group) in &stream.groups {
             self.string(name);
@@ -271,17 +297,24 @@ impl Output {
 
     /// Writes a node without common fields.
     fn node(&mut self, entries: &[Entry<'_>]) {
-        let (base, mut items) = (entries[0].0, Listpack::default());
+        let (base, _) = entries[0];
+        let mut items = Listpack::default();
         for header in [entries.len() as u64, 0, 0, 0] {
             items.integer(header);
         }
+
         for (id, fields) in entries {
             let len = fields.len() as u64;
             let head = [0, id.ms - base.ms, id.seq.wrapping_sub(base.seq), len / 2];
-            head.into_iter().for_each(|number| items.integer(number));
-            fields.iter().for_each(|string| items.string(string));
+            for number in head {
+                items.integer(number);
+            }
+            for string in *fields {
+                items.string(string);
+            }
             items.integer(head.len() as u64 + len);
         }
+
         self.string(&base.to_bytes());
         self.string(&items.finish());
     }
@@ -289,21 +322,23 @@ impl Output {
     fn group(&mut self, group: &Group) {
         self.id(group.last_id);
         self.length(group.entries_read.unwrap_or(u64::MAX));
+
         self.length(group.pending.len() as u64);
         let mut owned = BTreeMap::<_, Vec<_>>::new();
         for (id, pending) in &group.pending {
-            self.0.extend(id.to_bytes());
-            self.0.put_u64_le(pending.delivered_ms);
+            self.bytes.extend(id.to_bytes());
+            self.bytes.put_u64_le(pending.delivered_ms);
             self.length(pending.deliveries);
             owned.entry(&pending.consumer).or_default().push(id);
         }
+
         self.length(group.consumers.len() as u64);
         for (name, seen_ms) in &group.consumers {
             self.string(name);
-            self.0.put_u64_le(*seen_ms);
+            self.bytes.put_u64_le(*seen_ms);
             let ids = owned.remove(name).unwrap_or_default();
             self.length(ids.len() as u64);
-            self.0.extend(ids.iter().flat_map(|id| id.to_bytes()));
+            self.bytes.extend(ids.iter().flat_map(|id| id.to_bytes()));
         }
     }
 }

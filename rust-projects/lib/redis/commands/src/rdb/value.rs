@@ -83,6 +83,7 @@ impl Value {
             free_bytes: max_bytes,
         };
         let value = input.value(kind)?;
+
         ensure(body.is_empty(), "bytes follow the value")?;
         ensure(!value.is_void(), "a collection is empty")?;
         Ok(value)
@@ -92,13 +93,14 @@ impl Value {
     pub fn to_payload(&self) -> Vec<u8> {
         let mut out = Output::default();
         let mut begin = |kind, len: usize| {
-            out.0.push(kind);
+            out.bytes.push(kind);
             out.length(len as u64);
         };
+
         match self {
             Self::String(string) => {
                 begin(STRING, string.len());
-                out.0.extend_from_slice(string);
+                out.bytes.extend_from_slice(string);
             }
             Self::List(elements) => {
                 begin(LIST, elements.len());
@@ -119,11 +121,11 @@ impl Value {
                 begin(SORTED_SET, scores.len());
                 for (member, score) in scores {
                     out.string(member);
-                    out.0.put_f64_le(*score);
+                    out.bytes.put_f64_le(*score);
                 }
             }
             Self::Stream(stream) => {
-                out.0.push(STREAM_2);
+                out.bytes.push(STREAM_2);
                 out.stream(stream);
             }
         }
@@ -200,7 +202,8 @@ fn list(nodes: Vec<Vec<Bytes>>) -> Value {
 }
 
 fn set(members: Vec<Bytes>) -> Result<Value> {
-    let (len, members) = (members.len(), BTreeSet::from_iter(members));
+    let len = members.len();
+    let members = BTreeSet::from_iter(members);
     ensure(members.len() == len, DUPLICATE)?;
     Ok(Value::Set(members))
 }
@@ -219,7 +222,8 @@ fn sorted_set(mut scores: Vec<(Bytes, f64)>) -> Result<Value> {
 }
 
 fn map<T>(pairs: Vec<(Bytes, T)>) -> Result<BTreeMap<Bytes, T>> {
-    let (len, map) = (pairs.len(), BTreeMap::from_iter(pairs));
+    let len = pairs.len();
+    let map = BTreeMap::from_iter(pairs);
     ensure(map.len() == len, DUPLICATE)?;
     Ok(map)
 }

@@ -15,7 +15,7 @@ use storage::{Batch, Direction, KeyRange};
 use super::permissions;
 use crate::context::messages::{Message, MessageKind};
 use crate::context::user;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::keyspace::USER_COLUMN;
 use crate::parse::arguments::{capitals, one_line};
 use crate::{Command, CommandKind, Context, Error, Result};
@@ -48,7 +48,7 @@ pub(crate) fn kind(args: &[Bytes]) -> CommandKind {
 }
 
 /// Executes the subcommands of ACL that need the data.
-pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let or_null =
         |user: Option<User>, show: fn(&User) -> Reply| user.as_ref().map_or(Reply::Null, show);
     match (&capitals(&args[1])[..], &args[2..]) {
@@ -73,28 +73,32 @@ fn find(name: &[u8], context: &Context<'_>) -> Result<Option<User>> {
 }
 
 /// `ACL SETUSER name [rule ...]`: creates or changes a user. One invalid rule refuses all.
-fn set(name: &[u8], rules: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+fn set(name: &[u8], rules: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     if name == DEFAULT_USER.as_bytes() {
         return refuse(
             "ERR The 'default' user cannot be changed: protect it with --password-file, and create other users for applications",
         );
     }
+
     let old = User::read(context.reader, name)?;
     let was_enabled = old.as_ref().is_some_and(|user| user.is_enabled);
     let mut user = old.map_or_else(|| User::new(name), Ok).or_else(refuse)?;
+
     for rule in rules {
         let applied = permissions::check_rule(rule).and_then(|()| user.apply(rule));
-        applied.map_err(|why| {
+        applied.map_err(|reason| {
+            // Do not repeat a password in the error.
             let rule = one_line(if rule.starts_with(b"<") {
                 b"<..."
             } else {
                 rule
             });
             Stop::Refuse(Reply::error(format!(
-                "ERR Error in ACL SETUSER modifier '{rule}': {why}"
+                "ERR Error in ACL SETUSER modifier '{rule}': {reason}"
             )))
         })?;
     }
+
     if user.is_enabled != was_enabled {
         user.generation = next_generation(context, batch)?;
     }
@@ -125,7 +129,7 @@ fn next_generation(context: &Context<'_>, batch: &mut Batch) -> Result<u64> {
 }
 
 /// `ACL DELUSER name ...`: deletes users, and returns how many existed.
-fn delete(names: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+fn delete(names: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut deleted = 0;
     for name in std::collections::BTreeSet::from_iter(names) {
         if name == DEFAULT_USER {
@@ -141,7 +145,7 @@ fn delete(names: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome 
 }
 
 /// Returns one line for each user, sorted by name.
-fn list(context: &Context<'_>, line: fn(&User) -> String) -> Outcome {
+fn list(context: &Context<'_>, line: fn(&User) -> String) -> CommandResult {
     let mut lines = vec![line(&User::built_in())];
     for entry in context
         .reader
@@ -152,18 +156,20 @@ fn list(context: &Context<'_>, line: fn(&User) -> String) -> Outcome {
             lines.push(line(&User::from_record(record)?));
         }
     }
+
     lines.sort();
     Ok(Reply::Array(lines.into_iter().map(Reply::bulk).collect()))
 }
 
 /// `ACL DRYRUN name command [arg ...]`: says whether a user may send a request.
-fn dry_run(name: &[u8], request: &[Bytes], context: &Context<'_>) -> Outcome {
+fn dry_run(name: &[u8], request: &[Bytes], context: &Context<'_>) -> CommandResult {
     let Some(user) = find(name, context)? else {
         return Ok(Reply::error(format!(
             "ERR User '{}' not found",
             one_line(name)
         )));
     };
+
     let command = Command::parse(request).map_err(Stop::Refuse)?;
     command.subcommand().map_err(Stop::Refuse)?;
     Ok(user.denied(&command).map_or(Reply::OK, |action| {

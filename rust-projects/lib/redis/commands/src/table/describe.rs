@@ -8,7 +8,9 @@ use crate::glob::{Case, Pattern};
 use crate::parse::arguments::capitals;
 use crate::parse::subcommand;
 use crate::parse::syntax::{Argument, Kind, Syntax};
-use crate::table::{COMMANDS, KeyAccess, SYNTAX, Spec, acl, find};
+use crate::table::{
+    COMMANDS, KeyAccess, KeyPositions, NO_KEYS, SUBCOMMAND_KEY, SYNTAX, Spec, acl, find,
+};
 use crate::{Command, CommandKind};
 
 /// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory
@@ -19,6 +21,7 @@ const MAX_NAMES: usize = 1024;
 pub fn describe(args: &[Bytes]) -> Reply {
     let subcommand = args.get(1).map(|name| capitals(name));
     let rest = args.get(2..).unwrap_or_default();
+
     match subcommand.as_deref() {
         Some("COUNT") => Reply::Integer(COMMANDS.len().try_into().unwrap_or(i64::MAX)),
         Some("LIST") => list(rest),
@@ -31,20 +34,7 @@ pub fn describe(args: &[Bytes]) -> Reply {
         _ if rest.len() > MAX_NAMES => Reply::error(format!(
             "ERR too many names: ask for at most {MAX_NAMES} commands at a time"
         )),
-        Some("DOCS") => {
-            let is_named = |name: &str| {
-                rest.iter()
-                    .any(|arg| arg.eq_ignore_ascii_case(name.as_bytes()))
-            };
-            let chosen = SYNTAX
-                .iter()
-                .filter(|command| rest.is_empty() || is_named(command.name));
-            Reply::Map(
-                chosen
-                    .map(|command| (lowercase(command.name), docs(command)))
-                    .collect(),
-            )
-        }
+        Some("DOCS") => named_docs(rest),
         _ if rest.is_empty() => Reply::Array(COMMANDS.iter().map(info).collect()),
         _ => Reply::Array(
             rest.iter()
@@ -52,6 +42,18 @@ pub fn describe(args: &[Bytes]) -> Reply {
                 .collect(),
         ),
     }
+}
+
+/// `COMMAND DOCS [name ...]`: returns the documentation of these commands, or of all.
+fn named_docs(names: &[Bytes]) -> Reply {
+    let mut entries = Vec::new();
+    for command in SYNTAX.iter() {
+        let is_command = |name: &Bytes| name.eq_ignore_ascii_case(command.name.as_bytes());
+        if names.is_empty() || names.iter().any(is_command) {
+            entries.push((lowercase(command.name), docs(command)));
+        }
+    }
+    Reply::Map(entries)
 }
 
 /// `COMMAND LIST [FILTERBY kind value]`: returns names of commands and subcommands.
@@ -63,6 +65,7 @@ fn list(args: &[Bytes]) -> Reply {
         }
         _ => return Reply::error(crate::error::SYNTAX),
     };
+
     let pattern = Pattern::new(value.as_bytes(), Case::Sensitive);
     let mut all = Vec::from_iter(acl::all_commands());
     match &kind[..] {
@@ -123,7 +126,7 @@ fn info(spec: &Spec) -> Reply {
     let is_read_only_script =
         spec.kind == CommandKind::Script && matches!(spec.access, KeyAccess::Read);
 
-    let entry = |name, syntax: &Syntax, arity: i8, keys: [i8; 3], subcommands| {
+    let entry = |name, syntax: &Syntax, arity: i8, keys: KeyPositions, subcommands| {
         let is_in = |category| acl::is_in(category, spec, syntax);
         let flags = flags(&[
             ("readonly", is_in("read") || is_read_only_script),
@@ -136,19 +139,23 @@ fn info(spec: &Spec) -> Reply {
             ("fast", is_in("fast")),
             ("movablekeys", spec.movable_keys.is_some()),
         ]);
+
         let mut entry = vec![name, Reply::Integer(arity.into()), flags];
-        entry.extend(keys.map(|position| Reply::Integer(position.into())));
+        for number in [keys.first, keys.last, keys.step] {
+            entry.push(Reply::Integer(number.into()));
+        }
         entry.push(acl::categories(spec, syntax));
         // The two empty lists: hints and key specifications.
         entry.extend((0..2).map(|_| Reply::Set(Vec::new())));
         entry.push(Reply::Array(subcommands));
         Reply::Array(entry)
     };
+
     let subcommands = subcommand::all(spec.name).iter().map(|subcommand| {
         let keys = if subcommand.begins_with_key() {
-            [2, 2, 1]
+            SUBCOMMAND_KEY
         } else {
-            [0; 3]
+            NO_KEYS
         };
         entry(
             subcommand_name(spec.name, subcommand),
@@ -158,11 +165,12 @@ fn info(spec: &Spec) -> Reply {
             Vec::new(),
         )
     });
+
     entry(
         lowercase(spec.name),
-        Syntax::of(spec.name).expect("every command has a line in syntax.txt"),
+        Syntax::find(spec.name).expect("every command has a line in syntax.txt"),
         spec.arity,
-        spec.keys.into(),
+        spec.keys,
         subcommands.collect(),
     )
 }
@@ -193,6 +201,7 @@ fn arguments_field(arguments: &[Argument]) -> (&'static str, Reply) {
             Kind::Sequence(parts) => ("sequence", "block", Some(arguments_field(parts))),
             Kind::OneOf(parts) => ("choice", "oneof", Some(arguments_field(parts))),
         };
+
         let flags = flags(&[
             ("optional", argument.is_optional),
             ("multiple", argument.is_repeated),

@@ -17,7 +17,7 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::context::messages::{Message, MessageKind};
-use crate::error::{OUT_OF_MEMORY, Outcome, Stop, settle};
+use crate::error::{CommandResult, OUT_OF_MEMORY, Stop, into_reply};
 use crate::families::{
     bitmaps, counters, expiry, generic, geo, hashes, hyperloglog, inspect, lcs, lists, pubsub,
     scan, scripts, serialised, sets, sort, sorted_sets, stored_settings, streams, strings,
@@ -31,7 +31,7 @@ use crate::{Blocking, CommandKind, Context, Database, Result};
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with
 /// the command's name, and their number is already checked.
-type Run = fn(&[Bytes], &Context<'_>, &mut Batch) -> Outcome;
+type Run = fn(&[Bytes], &Context<'_>, &mut Batch) -> CommandResult;
 
 /// A function that returns the positions of keys among the arguments; `None` if the arguments are
 /// invalid.
@@ -78,10 +78,7 @@ pub(crate) struct Spec {
     /// Number of arguments including the name. A negative number is a minimum.
     pub(crate) arity: i8,
     pub(crate) kind: CommandKind,
-    /// Position of the first key among the arguments, position of the last key, and distance
-    /// between two keys, as in Redis' COMMAND. A negative position is counted from the end.
-    /// All three are 0 if the command has no keys.
-    pub(crate) keys: (i8, i8, i8),
+    pub(crate) keys: KeyPositions,
     /// Finds the further keys, whose positions depend on the arguments.
     pub(crate) movable_keys: Option<FindKeys>,
     pub(crate) access: KeyAccess,
@@ -97,6 +94,28 @@ pub(crate) struct Spec {
     /// True if the first argument is one of the subcommands in `syntax.txt`.
     pub(crate) has_subcommands: bool,
     run: Run,
+}
+
+/// The fixed positions of keys among the arguments, as in Redis' COMMAND. All fields are 0 if the
+/// command has no such keys.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyPositions {
+    first: i8,
+    /// A negative position is counted from the end.
+    last: i8,
+    /// Distance between two keys.
+    step: i8,
+}
+
+impl KeyPositions {
+    /// Returns all positions from `first` to `last`, inclusive.
+    const fn between(first: i8, last: i8) -> Self {
+        Self {
+            first,
+            last,
+            step: 1,
+        }
+    }
 }
 
 /// The permissions that a command needs for its keys. As in Redis, reading means learning or
@@ -186,12 +205,21 @@ impl Spec {
     }
 }
 
-const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
-const ONE_KEY: (i8, i8, i8) = (1, 1, 1);
-const TWO_KEYS: (i8, i8, i8) = (1, 2, 1);
-const ALL_KEYS: (i8, i8, i8) = (1, -1, 1);
-const ALL_KEYS_BUT_LAST: (i8, i8, i8) = (1, -2, 1);
-const KEY_VALUE_PAIRS: (i8, i8, i8) = (1, -1, 2);
+const NO_KEYS: KeyPositions = KeyPositions {
+    first: 0,
+    last: 0,
+    step: 0,
+};
+const ONE_KEY: KeyPositions = KeyPositions::between(1, 1);
+const TWO_KEYS: KeyPositions = KeyPositions::between(1, 2);
+const ALL_KEYS: KeyPositions = KeyPositions::between(1, -1);
+const ALL_KEYS_BUT_LAST: KeyPositions = KeyPositions::between(1, -2);
+const ALL_KEYS_BUT_FIRST: KeyPositions = KeyPositions::between(2, -1);
+const SUBCOMMAND_KEY: KeyPositions = KeyPositions::between(2, 2);
+const KEY_VALUE_PAIRS: KeyPositions = KeyPositions {
+    step: 2,
+    ..ALL_KEYS
+};
 
 /// Finds the keys that follow their number, which is the argument at position `AT`.
 fn counted_keys<const AT: usize>(args: &[Bytes]) -> Option<Range<usize>> {
@@ -255,7 +283,7 @@ fn contains_any(args: &[Bytes], words: &[&str]) -> bool {
     })
 }
 
-const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
+const fn read(name: &'static str, arity: i8, keys: KeyPositions, run: Run) -> Spec {
     Spec {
         name,
         arity,
@@ -274,7 +302,7 @@ const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Sp
     }
 }
 
-const fn write(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
+const fn write(name: &'static str, arity: i8, keys: KeyPositions, run: Run) -> Spec {
     Spec {
         kind: CommandKind::Write,
         access: KeyAccess::ReadWrite,
@@ -291,11 +319,11 @@ const fn script(name: &'static str, arity: i8) -> Spec {
     }
 }
 
-const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
+const fn connection(name: &'static str, arity: i8, keys: KeyPositions) -> Spec {
     Spec {
         kind: CommandKind::Connection,
         access: KeyAccess::ReadWrite,
-        ..read(name, arity, keys, not_here)
+        ..read(name, arity, keys, needs_connection)
     }
 }
 
@@ -312,6 +340,7 @@ const fn status(name: &'static str, arity: i8) -> Spec {
     }
 }
 
+/// Returns a command about the server whose subcommands differ in their effect on the data.
 const fn server(name: &'static str, kind_of: fn(&[Bytes]) -> CommandKind, run: Run) -> Spec {
     Spec {
         kind_of: Some(kind_of),
@@ -664,7 +693,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("BITCOUNT", -2, ONE_KEY, bitmaps::bitcount),
     write("BITFIELD", -2, ONE_KEY, bitmaps::bitfield),
     read("BITFIELD_RO", -2, ONE_KEY, bitmaps::bitfield_ro),
-    write("BITOP", -4, (2, -1, 1), bitmaps::bitop).access(KeyAccess::WriteFirstReadRest),
+    write("BITOP", -4, ALL_KEYS_BUT_FIRST, bitmaps::bitop).access(KeyAccess::WriteFirstReadRest),
     read("BITPOS", -3, ONE_KEY, bitmaps::bitpos),
     write("GEOADD", -5, ONE_KEY, geo::geoadd).access(KeyAccess::Write),
     read("GEODIST", -4, ONE_KEY, geo::geodist),
@@ -700,7 +729,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
 
 /// The documentation of each command, in the order of [`COMMANDS`].
 pub(crate) static SYNTAX: LazyLock<Vec<&Syntax>> = LazyLock::new(|| {
-    let syntax = |spec: &Spec| Syntax::of(spec.name).expect("`syntax.txt` has every command");
+    let syntax = |spec: &Spec| Syntax::find(spec.name).expect("`syntax.txt` has every command");
     COMMANDS.iter().map(syntax).collect()
 });
 
@@ -759,6 +788,7 @@ impl<'a> Command<'a> {
         let Some(spec) = find(name) else {
             return Err(unsupported::refusal(name).unwrap_or_else(|| unknown_command(args)));
         };
+
         let wanted = usize::from(spec.arity.unsigned_abs());
         let fits = if spec.arity < 0 {
             args.len() >= wanted
@@ -917,25 +947,28 @@ impl<'a> Command<'a> {
     /// Returns the subcommand, if there is one. Fails like [`subcommand::check`].
     #[inline]
     pub(crate) fn subcommand(&self) -> std::result::Result<Option<&'static Syntax>, Reply> {
-        let has_one = self.spec.has_subcommands && self.args.len() > 1;
-        has_one
-            .then(|| subcommand::check(self.name(), self.args))
-            .transpose()
+        if !self.spec.has_subcommands || self.args.len() < 2 {
+            return Ok(None);
+        }
+        subcommand::check(self.name(), self.args).map(Some)
     }
 
     /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and
     /// FLUSHDB, have none.
     pub fn keys(&self) -> impl Iterator<Item = &'a Bytes> + use<'a> {
-        let (first, last, step) = self.spec.keys;
+        let KeyPositions { first, last, step } = self.spec.keys;
         let end = match last {
             0 => 0,
             last if last < 0 => self.args.len() + 1 - usize::from(last.unsigned_abs()),
             last => usize::from(last.unsigned_abs()) + 1,
         };
-        let (first, step) = (usize::from(first.unsigned_abs()), step.unsigned_abs());
+        let first = usize::from(first.unsigned_abs());
+        let step = step.unsigned_abs();
+
         let movable = self.spec.movable_keys.and_then(|find| find(self.args));
         let subcommand = self.subcommand().ok().flatten();
         let of_subcommand = subcommand.filter(|subcommand| subcommand.begins_with_key());
+
         self.args[..end]
             .iter()
             .skip(first)
@@ -968,14 +1001,15 @@ pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) 
     if context.is_full && command.adds_data() {
         return Ok(Reply::error(OUT_OF_MEMORY));
     }
+
     let before = batch.len();
-    let outcome = (command.spec.run)(command.args, context, batch);
-    if outcome.is_err() {
+    let result = (command.spec.run)(command.args, context, batch);
+    if result.is_err() {
         batch.truncate(before);
     } else if command.spec.flags & FREES_SPACE != 0 && batch.len() > before {
         batch.set_frees_space(true);
     }
-    settle(outcome)
+    into_reply(result)
 }
 
 /// Returns the command called `name`, ignoring case.
@@ -999,13 +1033,17 @@ pub(crate) fn position(name: &[u8]) -> Option<usize> {
 
 const MAX_NAME_BYTES: usize = 32;
 const SLOT_COUNT: usize = 1024;
+/// The content of an unused slot. It is not an index in [`COMMANDS`], so it ends a search.
+const EMPTY_SLOT: u16 = u16::MAX;
 
 /// A hash table with linear probing, from names to indexes in [`COMMANDS`].
 static SLOTS: [u16; SLOT_COUNT] = {
-    let (mut slots, mut index) = ([u16::MAX; SLOT_COUNT], 0);
+    let mut slots = [EMPTY_SLOT; SLOT_COUNT];
+    let mut index = 0;
+
     while index < COMMANDS.len() {
         let mut slot = first_slot(COMMANDS[index].name.as_bytes());
-        while slots[slot] != u16::MAX {
+        while slots[slot] != EMPTY_SLOT {
             slot = (slot + 1) % SLOT_COUNT;
         }
         slots[slot] = index as u16;
@@ -1025,7 +1063,7 @@ const fn first_slot(mut name: &[u8]) -> usize {
 
 /// Refuses a command about the connection, because [`crate::execute`] can't execute it: only
 /// the server can.
-fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
+fn needs_connection(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> CommandResult {
     Err(Stop::Refuse(Reply::error(format!(
         "ERR {} needs a connection",
         one_line(&args[0])
@@ -1045,7 +1083,7 @@ mod tests {
     #[test]
     fn syntax_agrees_with_the_table_of_commands() {
         for spec in COMMANDS {
-            let (name, syntax) = (spec.name, Syntax::of(spec.name).unwrap());
+            let (name, syntax) = (spec.name, Syntax::find(spec.name).unwrap());
             assert_eq!(
                 spec.has_subcommands,
                 !syntax.subcommands.is_empty(),

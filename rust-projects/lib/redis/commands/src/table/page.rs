@@ -33,6 +33,7 @@ fn tables() -> Result<String, std::fmt::Error> {
         counted.count(),
         NOT_COUNTED.map(|name| format!("`{name}`")).join(", "),
     );
+
     writeln!(
         text,
         "| group | commands, and their subcommands |\n|---|---|"
@@ -49,6 +50,7 @@ fn tables() -> Result<String, std::fmt::Error> {
         entries.sort_by_key(|entry| entry.replace('`', ""));
         writeln!(text, "| {group} | {} |", entries.join(" "))?;
     }
+
     writeln!(
         text,
         "\n| missing commands | advice in the error reply |\n|---|---|"

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use resp::Reply;
 
-use crate::context::user::{Checked, Grant, READ, User, WRITE};
+use crate::context::user::{Grant, READ, RuleResult, User, WRITE};
 use crate::parse::arguments::one_line;
 use crate::parse::syntax::Syntax;
 use crate::table::{COMMANDS, Channels, KeyAccess, NO_DATA, ONLY_TIME, SYNTAX, Spec};
@@ -97,6 +97,7 @@ pub fn list_category(category: Option<&Bytes>) -> Reply {
     if !CATEGORIES.contains(&&category[..]) {
         return Reply::error(format!("ERR Unknown category '{category}'"));
     }
+
     // A command that needs a subcommand is never executed by itself.
     let members = all_commands().filter(|(_, spec, syntax)| {
         is_in(&category, spec, syntax) && (syntax.subcommands.is_empty() || spec.arity == -1)
@@ -106,7 +107,7 @@ pub fn list_category(category: Option<&Bytes>) -> Reply {
 
 /// Refuses a new rule that names an unknown command or category, which is probably a typing error.
 /// Accepts all commands of Redis 7.0, because rules for Redis often forbid those that are missing.
-pub(super) fn check_rule(rule: &[u8]) -> Checked {
+pub(super) fn check_rule(rule: &[u8]) -> RuleResult {
     let is_known = match &rule.to_ascii_lowercase()[..] {
         [b'+' | b'-', b'@', name @ ..] => {
             name == b"all" || CATEGORIES.iter().any(|known| known.as_bytes() == name)
@@ -117,9 +118,10 @@ pub(super) fn check_rule(rule: &[u8]) -> Checked {
         }
         _ => true,
     };
-    is_known
-        .then_some(())
-        .ok_or("Unknown command or category name in ACL")
+    if !is_known {
+        return Err("Unknown command or category name in ACL");
+    }
+    Ok(())
 }
 
 impl User {
@@ -128,11 +130,11 @@ impl User {
     /// # Errors
     /// The reply `NOPERM`.
     pub fn check(&self, command: &Command<'_>) -> Result<(), Reply> {
-        self.denied(command).map_or(Ok(()), |action| {
-            Err(Reply::error(format!(
-                "NOPERM this user has no permissions to {action}"
-            )))
-        })
+        let Some(action) = self.denied(command) else {
+            return Ok(());
+        };
+        let message = format!("NOPERM this user has no permissions to {action}");
+        Err(Reply::error(message))
     }
 
     /// Returns true if `args` are a command that this user may send.
@@ -169,6 +171,7 @@ impl User {
                 full_name(command.spec, subcommand)
             ));
         }
+
         for (position, key) in command.keys().enumerate() {
             let needed = needed_access(command, position);
             let covers =
@@ -205,6 +208,7 @@ impl User {
                 name.eq_ignore_ascii_case(command.name()) && sub.eq_ignore_ascii_case(syntax.name)
             }
         };
+
         let last = self.commands.iter().rfind(|rule| covers(&rule[1..]));
         last.is_some_and(|rule| rule.starts_with('+'))
     }

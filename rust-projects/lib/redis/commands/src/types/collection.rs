@@ -12,7 +12,7 @@ use super::{Stored, visits};
 use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
 use crate::context::lookups;
-use crate::error::{Outcome, WRONG_TYPE, refuse};
+use crate::error::{CommandResult, WRONG_TYPE, refuse};
 use crate::keyspace::{
     Content, Descriptor, Header, InlineRecords, Kind, Large, RECORD_PREFIX_BYTES, Records,
 };
@@ -61,13 +61,13 @@ pub(crate) struct Collection<'a> {
 
 impl<'a> Collection<'a> {
     /// Opens `key` for a command that may write. Refuses it if the key has another type.
-    pub(crate) fn open(context: &'a Context<'a>, key: &'a [u8], kind: Kind) -> Outcome<Self> {
+    pub(crate) fn open(context: &'a Context<'a>, key: &'a [u8], kind: Kind) -> CommandResult<Self> {
         Self::open_any(context, key, &[kind])
     }
 
     /// Like [`Collection::open`], for a command that only reads the key. Counts a hit or a miss,
     /// and marks the key as recently used.
-    pub(crate) fn read(context: &'a Context<'a>, key: &'a [u8], kind: Kind) -> Outcome<Self> {
+    pub(crate) fn read(context: &'a Context<'a>, key: &'a [u8], kind: Kind) -> CommandResult<Self> {
         Self::read_any(context, key, &[kind])
     }
 
@@ -76,7 +76,7 @@ impl<'a> Collection<'a> {
         context: &'a Context<'a>,
         key: &'a [u8],
         kinds: &[Kind],
-    ) -> Outcome<Self> {
+    ) -> CommandResult<Self> {
         let collection = Self::open_any(context, key, kinds)?;
         lookups::count(collection.exists());
         if let Some(metadata) = collection.entry.metadata() {
@@ -85,12 +85,13 @@ impl<'a> Collection<'a> {
         Ok(collection)
     }
 
-    fn open_any(context: &'a Context<'a>, key: &'a [u8], kinds: &[Kind]) -> Outcome<Self> {
+    fn open_any(context: &'a Context<'a>, key: &'a [u8], kinds: &[Kind]) -> CommandResult<Self> {
         let mut collection = Self::replacing(context, key, kinds[0])?;
         collection.is_changed = false;
         let Some(metadata) = collection.entry.metadata() else {
             return Ok(collection);
         };
+
         let descriptor = match &metadata.content {
             Content::Collection(descriptor) if kinds.contains(&descriptor.kind) => descriptor,
             _ => return refuse(WRONG_TYPE),
@@ -102,6 +103,7 @@ impl<'a> Collection<'a> {
                 collection.changes = records.map(|(key, value)| (key, Some(value))).collect();
             }
         }
+
         Ok(Self {
             kind: descriptor.kind,
             len: descriptor.len,
@@ -236,7 +238,7 @@ impl<'a> Collection<'a> {
         let stored = stored.into_iter().flatten();
         let records = stored.map(|key| Ok((key?, Bytes::new())));
         let merged = self.merge(records, range, direction);
-        Box::new(merged.map(|record| Ok(record?.0)))
+        Box::new(merged.map(|record| record.map(|(key, _)| key)))
     }
 
     /// Adds a record. The caller must know that there is none with this key.
@@ -269,7 +271,10 @@ impl<'a> Collection<'a> {
     /// other record may lie between them. However many they are, this writes only a few bytes.
     pub(crate) fn delete_run(&mut self, records: impl ExactSizeIterator<Item = (Bytes, usize)>) {
         if self.large.is_none() || records.len() < MIN_RANGE_RECORDS {
-            return records.for_each(|(key, value_len)| self.delete(key, value_len));
+            for (key, value_len) in records {
+                self.delete(key, value_len);
+            }
+            return;
         }
 
         let mut range = KeyRange::all();
@@ -342,16 +347,19 @@ impl<'a> Collection<'a> {
     }
 
     /// Saves the result of a command such as SUNIONSTORE, and replies with its length.
-    pub(crate) fn save_result(self, batch: &mut Batch, event: &str) -> Outcome {
+    pub(crate) fn save_result(self, batch: &mut Batch, event: &str) -> CommandResult {
         let len = self.len;
-        self.save(batch, (len > 0).then_some(event).as_slice())?;
+        let events: &[&str] = if len > 0 { &[event] } else { &[] };
+        self.save(batch, events)?;
         Ok(Reply::Integer(len.cast_signed()))
     }
 
     /// Appends the changes to `batch`, and publishes `events` if there are any changes. Removes the
     /// key if no element is left, unless it is a stream.
-    pub(crate) fn save(mut self, batch: &mut Batch, events: &[&str]) -> Outcome<()> {
-        let (context, key, kind) = (self.context, self.key, self.kind);
+    pub(crate) fn save(mut self, batch: &mut Batch, events: &[&str]) -> CommandResult<()> {
+        let context = self.context;
+        let key = self.key;
+        let kind = self.kind;
         let is_empty = self.len == 0 && kind != Kind::Stream;
         if !self.is_changed || (is_empty && !self.exists()) {
             return Ok(());
@@ -446,7 +454,9 @@ impl<'a> Collection<'a> {
         self.is_changed = true;
     }
 
-    fn write_records(&mut self, batch: &mut Batch) -> Outcome<Records> {
+    /// Returns the records or their location, for the descriptor. Appends the changes of a large
+    /// collection to `batch`.
+    fn write_records(&mut self, batch: &mut Batch) -> CommandResult<Records> {
         let changes = std::mem::take(&mut self.changes);
         let mut large = if let Some(large) = self.large {
             large
@@ -470,10 +480,9 @@ impl<'a> Collection<'a> {
         };
 
         for range in &self.deleted_ranges {
-            batch.extend(
-                self.engine_range(range)
-                    .map(|range| Op::DeleteRange { range }),
-            );
+            if let Some(range) = self.engine_range(range) {
+                batch.push(Op::DeleteRange { range });
+            }
         }
         for (key, value) in changes {
             match value {
@@ -484,6 +493,7 @@ impl<'a> Collection<'a> {
                 None => batch.delete(large.engine_key(&key)),
             };
         }
+
         large.revision += 1;
         Ok(match large.usage.keys {
             0 => Records::Inline(InlineRecords::default()),

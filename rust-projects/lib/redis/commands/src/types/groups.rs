@@ -45,7 +45,7 @@ pub(crate) struct Consumer {
 }
 
 /// The last delivery of a pending entry. The entry itself may be deleted.
-pub(crate) struct Pending {
+pub(crate) struct PendingEntry {
     pub(crate) id: Id,
     pub(crate) consumer: Bytes,
     /// Unix time of the delivery.
@@ -99,7 +99,7 @@ impl Stream<'_> {
         let records = self
             .collection
             .scan(&KeyRange::prefix(&[GROUP]), Direction::Forward);
-        let groups = records.map(|record| self.decode_group(record?.1));
+        let groups = records.map(|record| record.and_then(|(_, value)| self.decode_group(value)));
         let mut groups: Vec<_> = Result::from_iter(groups)?;
         groups.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(groups)
@@ -112,6 +112,7 @@ impl Stream<'_> {
             let first = self.collection.scan_keys(&keys, Direction::Forward).next();
             group.first_pending = first.map_or(Ok(Id::MIN), |key| self.id_in(&key?))?;
         }
+
         let numbers = [
             group.last_id.ms(),
             group.last_id.seq(),
@@ -152,7 +153,8 @@ impl Stream<'_> {
     /// Returns how many entries `group` has not received, if that is known without counting them.
     /// A client can make it negative, by setting the counters.
     pub(crate) fn lag(&self, group: &Group) -> Result<Option<i64>> {
-        let (added, max_deleted) = (self.entries_added(), self.max_deleted_id()?);
+        let added = self.entries_added();
+        let max_deleted = self.max_deleted_id()?;
         let is_valid = added > 0 && !self.has_gap_from(group.last_id, max_deleted);
         let read = group.entries_read.filter(|_| is_valid);
         let read = read.or_else(|| self.added_up_to(group.last_id, max_deleted));
@@ -166,7 +168,9 @@ impl Stream<'_> {
 
     /// Returns how many entries were added up to `id`. This is known only at the ends.
     fn added_up_to(&self, id: Id, max_deleted: Id) -> Option<u64> {
-        let (added, first, last) = (self.entries_added(), self.first_id(), self.last_id());
+        let added = self.entries_added();
+        let first = self.first_id();
+        let last = self.last_id();
         if added == 0 || id == last || (self.len() == 0 && id < last) {
             return Some(added);
         }
@@ -183,14 +187,15 @@ impl Stream<'_> {
     pub(crate) fn consumers(&self, group: &Group) -> Result<Vec<Consumer>> {
         let keys = KeyRange::prefix(&group.key(CONSUMER));
         let records = self.collection.scan(&keys, Direction::Forward);
-        let consumers = records.map(|record| self.decode_consumer(record?.1));
+        let consumers =
+            records.map(|record| record.and_then(|(_, value)| self.decode_consumer(value)));
         let mut consumers: Vec<_> = Result::from_iter(consumers)?;
         consumers.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(consumers)
     }
 
     /// Records that the consumer `name` was active at `seen_ms`. Returns true if this created it.
-    pub(crate) fn see_consumer(
+    pub(crate) fn touch_consumer(
         &mut self,
         group: &mut Group,
         name: &[u8],
@@ -209,12 +214,13 @@ impl Stream<'_> {
         for pending in &owned {
             self.remove_pending(group, pending.id)?;
         }
+
         let existed = self.collection.remove(group.consumer_key(CONSUMER, name))?;
         group.consumers = group.consumers.saturating_sub(existed.into());
         Ok(owned.len())
     }
 
-    pub(crate) fn get_pending(&self, group: &Group, id: Id) -> Result<Option<Pending>> {
+    pub(crate) fn get_pending(&self, group: &Group, id: Id) -> Result<Option<PendingEntry>> {
         let record = self.collection.get(&id.key(&group.key(PENDING)))?;
         record.map(|it| self.decode_pending(id, it)).transpose()
     }
@@ -232,27 +238,22 @@ impl Stream<'_> {
         group: &'b Group,
         consumer: Option<&[u8]>,
         ids: RangeInclusive<Id>,
-    ) -> Stored<'b, Pending> {
+    ) -> Stored<'b, PendingEntry> {
         let Some(consumer) = consumer else {
             let keys = group.pending_keys(&group.key(PENDING), ids);
-            return Box::new(
-                self.collection
-                    .scan(&keys, Direction::Forward)
-                    .map(|record| {
-                        let (key, value) = record?;
-                        self.decode_pending(self.id_in(&key)?, value)
-                    }),
-            );
+            let records = self.collection.scan(&keys, Direction::Forward);
+            return Box::new(records.map(|record| {
+                let (key, value) = record?;
+                self.decode_pending(self.id_in(&key)?, value)
+            }));
         };
+
         let keys = group.pending_keys(&group.consumer_key(OWNER, consumer), ids);
-        Box::new(
-            self.collection
-                .scan_keys(&keys, Direction::Forward)
-                .map(move |key| {
-                    let pending = self.get_pending(group, self.id_in(&key?)?)?;
-                    pending.ok_or_else(|| self.collection.damaged())
-                }),
-        )
+        let owner_keys = self.collection.scan_keys(&keys, Direction::Forward);
+        Box::new(owner_keys.map(move |key| {
+            let pending = self.get_pending(group, self.id_in(&key?)?)?;
+            pending.ok_or_else(|| self.collection.damaged())
+        }))
     }
 
     /// Returns the smallest and the greatest pending id.
@@ -264,12 +265,15 @@ impl Stream<'_> {
     }
 
     /// Adds or replaces a pending entry. Its consumer must exist.
-    pub(crate) fn put_pending(&mut self, group: &mut Group, pending: &Pending) -> Result<()> {
-        let (id, consumer) = (pending.id, &pending.consumer);
+    pub(crate) fn put_pending(&mut self, group: &mut Group, pending: &PendingEntry) -> Result<()> {
+        let id = pending.id;
+        let consumer = &pending.consumer;
         self.remove_pending(group, id)?;
         if group.pending == 0 || id <= group.first_pending {
-            (group.first_pending, group.has_lost_first) = (id, false);
+            group.first_pending = id;
+            group.has_lost_first = false;
         }
+
         let record = encode([pending.delivered_ms, pending.deliveries], consumer);
         self.collection.insert(id.key(&group.key(PENDING)), record);
         let owner_key = id.key(&group.consumer_key(OWNER, consumer));
@@ -340,7 +344,10 @@ impl Stream<'_> {
 
     /// Returns the consumers and the pending entries of `group`, whatever its counts say. A pending
     /// entry of which only the owner is known counts as delivered once, long ago.
-    fn surviving_records(&self, group: &Group) -> Result<(Vec<Consumer>, BTreeMap<Id, Pending>)> {
+    fn surviving_records(
+        &self,
+        group: &Group,
+    ) -> Result<(Vec<Consumer>, BTreeMap<Id, PendingEntry>)> {
         let records_of = |tag| {
             let keys = KeyRange::prefix(&group.key(tag));
             self.collection.scan(&keys, Direction::Forward)
@@ -364,7 +371,7 @@ impl Stream<'_> {
             let owner = key.get(group.key(OWNER).len()..key.len() - size_of::<Id>());
             let owner = owner.ok_or_else(|| self.collection.damaged())?;
 
-            pending.entry(id).or_insert_with(|| Pending {
+            pending.entry(id).or_insert_with(|| PendingEntry {
                 id,
                 consumer: names
                     .get(owner)
@@ -419,9 +426,9 @@ impl Stream<'_> {
         })
     }
 
-    fn decode_pending(&self, id: Id, record: Bytes) -> Result<Pending> {
+    fn decode_pending(&self, id: Id, record: Bytes) -> Result<PendingEntry> {
         let ([delivered_ms, deliveries], consumer) = self.split(record)?;
-        Ok(Pending {
+        Ok(PendingEntry {
             id,
             consumer,
             delivered_ms,
@@ -444,7 +451,7 @@ impl Stream<'_> {
 fn recount(
     group: &mut Group,
     consumers: Vec<Consumer>,
-    pending: &BTreeMap<Id, Pending>,
+    pending: &BTreeMap<Id, PendingEntry>,
     records: &mut BTreeMap<Bytes, Bytes>,
 ) {
     let without_entries = |consumer: Consumer| {

@@ -8,7 +8,7 @@ use storage::Direction;
 
 use super::page::{PAGE_BYTES, Page};
 use super::{Collection, Stored, pages};
-use crate::keyspace::{Fault, PageId, Place};
+use crate::keyspace::{Fault, PageId, PagePlace};
 use crate::{Error, Result};
 
 /// An end of a list or a stream.
@@ -20,7 +20,7 @@ pub(crate) enum End {
 
 impl End {
     /// Returns the end at which a scan in `direction` begins.
-    pub(crate) fn behind(direction: Direction) -> Self {
+    pub(crate) fn start_of(direction: Direction) -> Self {
         match direction {
             Direction::Forward => Self::Left,
             Direction::Reverse => Self::Right,
@@ -43,7 +43,7 @@ impl End {
     }
 
     /// Orders `items`, which go from left to right, so that they begin at this end.
-    pub(crate) fn first<T>(self, mut items: Vec<T>) -> Vec<T> {
+    pub(crate) fn order<T>(self, mut items: Vec<T>) -> Vec<T> {
         if self == Self::Right {
             items.reverse();
         }
@@ -89,7 +89,7 @@ impl<'a> List<'a> {
 
     /// Returns the elements at `indexes`, which must lie within the list.
     pub(crate) fn range(&self, indexes: Range<u64>, direction: Direction) -> Stored<'_, Bytes> {
-        let end = End::behind(direction);
+        let end = End::start_of(direction);
         let pages = match self.pages_of(indexes.clone(), end) {
             Ok(pages) => pages::read_all(&self.collection, pages),
             Err(error) => return Box::new(std::iter::once(Err(error))),
@@ -103,7 +103,7 @@ impl<'a> List<'a> {
             let elements = (start..).zip(page.elements());
             let wanted = elements.filter(|(index, _)| indexes.contains(index));
             let wanted = wanted.map(|(index, element)| self.share(&page, element, index));
-            end.first(wanted.collect())
+            end.order(wanted.collect())
         }))
     }
 
@@ -151,7 +151,7 @@ impl<'a> List<'a> {
     /// Replaces the element at `index`, which must be below the length.
     pub(crate) fn set(&mut self, index: u64, element: &[u8]) -> Result<()> {
         let (id, offset) = pages::locate(&self.collection, index)?;
-        let mut new = Page::of(element);
+        let mut new = Page::single(element);
 
         // A single element can be large, so it is not read.
         if id.len > 1 {
@@ -164,13 +164,13 @@ impl<'a> List<'a> {
 
     /// Inserts `element` so that it gets `index`, which must not exceed the length.
     pub(crate) fn insert(&mut self, index: u64, element: &[u8]) -> Result<()> {
-        let new = Page::of(element);
+        let new = Page::single(element);
         if index == 0 {
             return pages::push(&mut self.collection, End::Left, &new);
         }
 
         let (id, offset) = pages::locate(&self.collection, index - 1)?;
-        if let Place::Inner(position) = id.place
+        if let PagePlace::Inner(position) = id.place
             && id.len == 1
             && id.bytes + new.bytes() > PAGE_BYTES
         {
@@ -286,7 +286,7 @@ impl<'a> List<'a> {
         end: End,
     ) -> Result<Stored<'b, Match>> {
         // The size of a page can show that reading it is useless.
-        let encoded = Page::of(wanted).encoded;
+        let encoded = Page::single(wanted).encoded;
         let wanted_bytes = encoded.len();
         let may_match = move |page: &Result<Numbered>| match page {
             Ok((id, _)) if id.len == 1 => id.bytes == wanted_bytes,
@@ -310,7 +310,7 @@ impl<'a> List<'a> {
                 id,
                 page,
                 start,
-                offsets: end.first(offsets),
+                offsets: end.order(offsets),
             })
         };
         let pages = pages::read_all(&self.collection, candidates);
@@ -364,7 +364,8 @@ fn merge_versions(one: &Page, other: &Page) -> Page {
     }
 
     let mut merged = Vec::new();
-    let (mut i, mut j) = (0, 0);
+    let mut i = 0;
+    let mut j = 0;
     while i < one.len() && j < other.len() {
         if one[i] == other[j] {
             merged.push(one[i]);

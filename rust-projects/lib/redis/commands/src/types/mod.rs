@@ -38,10 +38,10 @@ mod table;
 pub(crate) mod visits;
 
 pub(crate) use collection::Collection;
-pub(crate) use groups::{Group, Pending};
+pub(crate) use groups::{Group, PendingEntry};
 pub(crate) use list::{End, List};
 pub(crate) use sketch::Sketch;
-pub(crate) use sorted_set::{Cut, Entry, SortedSet, decode_score};
+pub(crate) use sorted_set::{Cut, Entry, Side, SortedSet, decode_score};
 pub(crate) use stream::{Stream, Threshold};
 pub(crate) use table::{Operation, Table};
 

@@ -52,7 +52,7 @@ impl Page {
     }
 
     /// Encodes one element.
-    pub(super) fn of(content: &[u8]) -> Self {
+    pub(super) fn single(content: &[u8]) -> Self {
         Self::new([Some(content)])
     }
 

@@ -25,7 +25,7 @@ use storage::{Direction, KeyRange};
 use super::page::{PAGE_BYTES, Page};
 use super::{Collection, End, Stored};
 use crate::Result;
-use crate::keyspace::{Id, Kind, OuterPages, PageId, Place, put_number, take_number};
+use crate::keyspace::{Id, Kind, OuterPages, PageId, PagePlace, put_number, take_number};
 
 const HEAD: &[u8] = b"e0";
 const INNER: &[u8] = b"e1";
@@ -55,13 +55,13 @@ pub(super) fn all<'a>(collection: &'a Collection<'_>, end: End) -> Stored<'a, Pa
 /// Returns the pages that follow `place` on the way inwards from `end`.
 pub(super) fn beyond<'a>(
     collection: &'a Collection<'_>,
-    place: Place,
+    place: PagePlace,
     end: End,
 ) -> Stored<'a, PageId> {
     let positions = match (place, end) {
         _ if place == end.opposite().place() => return Box::new(std::iter::empty()),
-        (Place::Inner(position), End::Left) => position.checked_add(1).map(|it| it..=u128::MAX),
-        (Place::Inner(position), End::Right) => position.checked_sub(1).map(|it| 0..=it),
+        (PagePlace::Inner(position), End::Left) => position.checked_add(1).map(|it| it..=u128::MAX),
+        (PagePlace::Inner(position), End::Right) => position.checked_sub(1).map(|it| 0..=it),
         _ => Some(0..=u128::MAX),
     };
 
@@ -118,7 +118,7 @@ pub(super) fn locate(list: &Collection<'_>, index: u64) -> Result<(PageId, u64)>
     Err(list.damaged())
 }
 
-/// Reads a page. Of a damaged one, returns what is left, if the engine provides its bytes.
+/// Reads a page. Returns the intact elements of a damaged page if the engine provides its bytes.
 pub(super) fn read(collection: &Collection<'_>, id: PageId) -> Result<Page> {
     let len = id.len;
     match collection.get(&key(id)) {
@@ -203,7 +203,7 @@ pub(super) fn discard(collection: &mut Collection<'_>, end: End, mut count: u64)
         rest.take(end, count);
 
         // Refill the head or the tail, so that the next removals are cheap.
-        if let Place::Inner(_) = id.place {
+        if let PagePlace::Inner(_) = id.place {
             let outermost = rest.take(end, rest.fitting(end, END_BYTES));
             write(collection, end.place(), outermost)?;
         }
@@ -217,16 +217,16 @@ pub(super) fn rewrite(collection: &mut Collection<'_>, old: PageId, elements: Pa
     erase(collection, &[old])?;
 
     match old.place {
-        Place::Head => write_end(collection, End::Left, elements),
-        Place::Tail => write_end(collection, End::Right, elements),
-        Place::Inner(position) if collection.kind == Kind::Stream => {
+        PagePlace::Head => write_end(collection, End::Left, elements),
+        PagePlace::Tail => write_end(collection, End::Right, elements),
+        PagePlace::Inner(position) if collection.kind == Kind::Stream => {
             for chunk in elements.into_chunks() {
                 let position = last_id(&chunk).unwrap_or(position);
-                write(collection, Place::Inner(position), chunk)?;
+                write(collection, PagePlace::Inner(position), chunk)?;
             }
             find_inner_ends(collection)
         }
-        Place::Inner(position) => {
+        PagePlace::Inner(position) => {
             let mut chunks = halve(elements).into_iter();
             write(collection, old.place, chunks.next().unwrap_or_default())?;
             find_inner_ends(collection)?;
@@ -269,7 +269,7 @@ pub(super) fn insert_after(
     erase(list, &moved)?;
 
     for (number, page) in (1..).zip(pages) {
-        write(list, Place::Inner(position + number * step), page)?;
+        write(list, PagePlace::Inner(position + number * step), page)?;
     }
     find_inner_ends(list)
 }
@@ -278,13 +278,13 @@ pub(super) fn insert_after(
 /// if they were wrong.
 pub(super) fn recount(collection: &mut Collection<'_>) -> Result<bool> {
     let pages = stored(collection)?;
-    let is_inner = |page: &&PageId| matches!(page.place, Place::Inner(_));
+    let is_inner = |page: &&PageId| matches!(page.place, PagePlace::Inner(_));
     let at = |place| pages.iter().find(|page| page.place == place).copied();
     let outer = OuterPages {
-        head: at(Place::Head),
+        head: at(PagePlace::Head),
         first_inner: pages.iter().find(is_inner).copied(),
         last_inner: pages.iter().rfind(is_inner).copied(),
-        tail: at(Place::Tail),
+        tail: at(PagePlace::Tail),
     };
     let len = pages.iter().map(|page| page.len).sum();
 
@@ -310,11 +310,11 @@ pub(super) fn stored(collection: &Collection<'_>) -> Result<Vec<PageId>> {
         Ok(page.map(|page| id_of(place, &page)))
     };
 
-    let mut pages = Vec::from_iter(end_page(Place::Head, HEAD)?);
+    let mut pages = Vec::from_iter(end_page(PagePlace::Head, HEAD)?);
     for page in scan_inner(collection, &KeyRange::prefix(INNER), Direction::Forward) {
         pages.push(page?);
     }
-    pages.extend(end_page(Place::Tail, TAIL)?);
+    pages.extend(end_page(PagePlace::Tail, TAIL)?);
     Ok(pages)
 }
 
@@ -358,7 +358,7 @@ fn attach(collection: &mut Collection<'_>, end: End, elements: Page) -> Result<(
             Kind::Stream => last_id(&merged).unwrap_or(collection.header.last_id.0),
             _ => position_of(neighbour),
         };
-        write(collection, Place::Inner(position), merged)?;
+        write(collection, PagePlace::Inner(position), merged)?;
         return find_inner_ends(collection);
     }
 
@@ -374,7 +374,7 @@ fn attach(collection: &mut Collection<'_>, end: End, elements: Page) -> Result<(
             (_, Some(first), End::Left) => first - GAP,
             (_, Some(last), End::Right) => last + GAP,
         };
-        write(collection, Place::Inner(position), chunk)?;
+        write(collection, PagePlace::Inner(position), chunk)?;
     }
     Ok(())
 }
@@ -390,7 +390,7 @@ fn halve(mut page: Page) -> Vec<Page> {
 }
 
 /// Stores `page` at a free `place`, unless it is empty.
-fn write(collection: &mut Collection<'_>, place: Place, page: Page) -> Result<()> {
+fn write(collection: &mut Collection<'_>, place: PagePlace, page: Page) -> Result<()> {
     if page.len == 0 {
         return Ok(());
     }
@@ -401,9 +401,9 @@ fn write(collection: &mut Collection<'_>, place: Place, page: Page) -> Result<()
 
     let outer = &mut collection.header.pages;
     match place {
-        Place::Head => outer.head = Some(id),
-        Place::Tail => outer.tail = Some(id),
-        Place::Inner(position) => {
+        PagePlace::Head => outer.head = Some(id),
+        PagePlace::Tail => outer.tail = Some(id),
+        PagePlace::Inner(position) => {
             if outer.first_inner.is_none_or(|first| place <= first.place) {
                 outer.first_inner = Some(id);
             }
@@ -464,7 +464,7 @@ fn find_inner_ends(collection: &mut Collection<'_>) -> Result<()> {
 
 /// Passes whole buckets on the way inwards from `end`, as long as they have at most `distance`
 /// elements, and subtracts these. Returns the place at which it has stopped.
-fn skip_buckets(list: &Collection<'_>, end: End, distance: &mut u64) -> Result<Place> {
+fn skip_buckets(list: &Collection<'_>, end: End, distance: &mut u64) -> Result<PagePlace> {
     let mut place = end.place();
     let Some(used) = used_positions(list) else {
         return Ok(place);
@@ -481,7 +481,7 @@ fn skip_buckets(list: &Collection<'_>, end: End, distance: &mut u64) -> Result<P
         key.advance(BUCKET.len());
         let bucket = key.try_get_u128().map_err(|_| list.damaged())?;
         *distance -= len;
-        place = Place::Inner(match end {
+        place = PagePlace::Inner(match end {
             End::Left => bucket + BUCKET_POSITIONS - 1,
             End::Right => bucket,
         });
@@ -513,7 +513,7 @@ fn count_in_bucket(collection: &mut Collection<'_>, bucket: u128, change: i64) -
 fn bucket_lengths(pages: &[PageId]) -> BTreeMap<u128, u64> {
     let mut lengths = BTreeMap::new();
     for page in pages {
-        if let Place::Inner(position) = page.place {
+        if let PagePlace::Inner(position) = page.place {
             *lengths.entry(bucket_of(position)).or_default() += page.len;
         }
     }
@@ -538,13 +538,13 @@ fn used_positions(collection: &Collection<'_>) -> Option<RangeInclusive<u128>> {
 
 fn position_of(page: PageId) -> u128 {
     match page.place {
-        Place::Head => 0,
-        Place::Inner(position) => position,
-        Place::Tail => u128::MAX,
+        PagePlace::Head => 0,
+        PagePlace::Inner(position) => position,
+        PagePlace::Tail => u128::MAX,
     }
 }
 
-fn id_of(place: Place, page: &Page) -> PageId {
+fn id_of(place: PagePlace, page: &Page) -> PageId {
     PageId {
         place,
         len: page.len,
@@ -564,9 +564,9 @@ fn scan_inner<'a>(
 /// Returns the key of the record of a page.
 fn key(id: PageId) -> Bytes {
     match id.place {
-        Place::Head => Bytes::from_static(HEAD),
-        Place::Tail => Bytes::from_static(TAIL),
-        Place::Inner(position) => {
+        PagePlace::Head => Bytes::from_static(HEAD),
+        PagePlace::Tail => Bytes::from_static(TAIL),
+        PagePlace::Inner(position) => {
             let mut key = numbered_key(INNER, position);
             put_number(id.len, &mut key);
             put_number(id.bytes as u64, &mut key);
@@ -578,7 +578,7 @@ fn key(id: PageId) -> Bytes {
 fn decode_key(mut key: Bytes) -> Option<PageId> {
     key.advance(INNER.len());
     Some(PageId {
-        place: Place::Inner(key.try_get_u128().ok()?),
+        place: PagePlace::Inner(key.try_get_u128().ok()?),
         len: take_number(&mut key)?,
         bytes: take_number(&mut key)?.try_into().ok()?,
     })
@@ -598,10 +598,10 @@ fn key_range(tag: &[u8], numbers: RangeInclusive<u128>) -> KeyRange {
 
 impl End {
     /// Returns the place of the head or of the tail.
-    fn place(self) -> Place {
+    fn place(self) -> PagePlace {
         match self {
-            Self::Left => Place::Head,
-            Self::Right => Place::Tail,
+            Self::Left => PagePlace::Head,
+            Self::Right => PagePlace::Tail,
         }
     }
 

@@ -49,6 +49,7 @@ pub(super) fn add(set: &mut Collection<'_>, key: &[u8]) -> Result<()> {
         let bucket = last_bucket(set, level, Bound::Included(key))?;
         resize(set, level, &bucket, bucket.size + 1)?;
     }
+
     let level = levels(set) + 1;
     if set.len > capacity(level) {
         set.header.rank_levels = level;
@@ -112,17 +113,20 @@ fn merge(set: &mut Collection<'_>, top: u8, bound: &[u8]) -> Result<()> {
 
 /// Returns the number of keys in the index that are less than `key`.
 pub(super) fn count_before(set: &Collection<'_>, key: &[u8]) -> Result<u64> {
-    let (mut from, mut count) = (Bytes::from_static(INDEX), 0);
+    let mut from = Bytes::from_static(INDEX);
+    let mut count = 0;
+
+    // On each level, count the buckets before the one that contains `key`, and descend into it.
     for level in (1..=levels(set)).rev() {
         let mut last_size = 0;
         for bucket in buckets(set, level, &from, Bound::Included(key), Direction::Forward) {
+            let bucket = bucket?;
             count += last_size;
-            Bucket {
-                bound: from,
-                size: last_size,
-            } = bucket?;
+            from = bucket.bound;
+            last_size = bucket.size;
         }
     }
+
     let mut keys = buckets(set, 0, &from, Bound::Excluded(key), Direction::Forward);
     keys.try_fold(count, |count, key| Ok(count + key?.size))
 }
@@ -147,19 +151,23 @@ pub(super) fn repair(set: &mut Collection<'_>) -> Result<bool> {
     if is_sound {
         return Ok(false);
     }
+
     for key in records {
         set.remove(key)?;
     }
     set.header.rank_levels = 0;
+
     while set.len > capacity(levels(set) + 1) {
         set.header.rank_levels += 1;
         // Each step is a multiple of the one below, so the levels share their bounds.
-        let (level, step) = (levels(set), capacity(levels(set)) / 2);
+        let level = levels(set);
+        let step = capacity(level) / 2;
         let keys = whole_level(set, 0).step_by(step as usize);
         let mut firsts: Vec<_> = keys.collect::<Result<_>>()?;
         if let Some(first) = firsts.first_mut() {
             first.bound = Bytes::from_static(INDEX);
         }
+
         for (index, first) in (0..).zip(firsts) {
             let size = step.min(set.len.saturating_sub(index * step));
             set.insert(record_key(level, &first.bound), encode(size));
@@ -173,13 +181,16 @@ fn agrees_with_level_below(set: &Collection<'_>, level: u8) -> Result<bool> {
     if upper.first().is_none_or(|first| first.bound != INDEX) {
         return Ok(false);
     }
-    let (mut sizes, mut shared_bounds) = (vec![0; upper.len()], 0);
+
+    let mut sizes = vec![0; upper.len()];
+    let mut shared_bounds = 0;
     for lower in whole_level(set, level - 1) {
         let lower = lower?;
         let index = upper.partition_point(|bucket| bucket.bound <= lower.bound) - 1;
         sizes[index] += lower.size;
         shared_bounds += usize::from(upper[index].bound == lower.bound);
     }
+
     let has_right_sizes = upper.iter().map(|bucket| bucket.size).eq(sizes);
     Ok(has_right_sizes && (level == 1 || shared_bounds == upper.len()))
 }
@@ -240,6 +251,7 @@ fn buckets<'a>(
             _ => end.map(|end| record_key(level, end)),
         },
     };
+
     if level == 0 {
         let keys = set.scan_keys(&range, direction);
         return Box::new(keys.map(|key| key.map(|bound| Bucket { bound, size: 1 })));

@@ -34,11 +34,15 @@ const DAMAGED: &str = "INVALIDOBJ Corrupted HLL object detected";
 /// A summary of a set. Each element belongs to one register, which holds the highest position of
 /// the lowest set bit among the hashes of its elements.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Sketch(Vec<u8>);
+pub(crate) struct Sketch {
+    registers: Vec<u8>,
+}
 
 impl Default for Sketch {
     fn default() -> Self {
-        Self(vec![0; REGISTERS])
+        Self {
+            registers: vec![0; REGISTERS],
+        }
     }
 }
 
@@ -71,13 +75,11 @@ impl Sketch {
 
     fn from_dense(bits: &[u8]) -> Self {
         let mut sketch = Self::default();
-        for (registers, &[a, b, c]) in sketch
-            .0
-            .as_chunks_mut()
-            .0
-            .iter_mut()
-            .zip(bits.as_chunks().0)
-        {
+        let (quadruples, _) = sketch.registers.as_chunks_mut();
+        let (triples, _) = bits.as_chunks();
+
+        // Three bytes hold four registers.
+        for (registers, &[a, b, c]) in quadruples.iter_mut().zip(triples) {
             *registers = [a, a >> 6 | b << 2, b >> 4 | c << 4, c >> 2].map(|byte| byte & 0x3f);
         }
         sketch
@@ -85,12 +87,13 @@ impl Sketch {
 
     fn to_dense(&self) -> Vec<u8> {
         let pack = |&[a, b, c, d]: &[u8; 4]| [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
-        self.0.as_chunks().0.iter().flat_map(pack).collect()
+        let (quadruples, _) = self.registers.as_chunks();
+        quadruples.iter().flat_map(pack).collect()
     }
 
     fn from_sparse(mut runs: &[u8]) -> Option<Self> {
         let mut sketch = Self::default();
-        let mut rest = &mut sketch.0[..];
+        let mut rest = &mut sketch.registers[..];
         while let Some(&code) = runs.split_off_first() {
             let (value, last) = match code >> 6 {
                 0 => (0, code.into()),
@@ -108,7 +111,7 @@ impl Sketch {
     /// Returns `None` if the sparse form is too long, or cannot hold a value.
     fn to_sparse(&self) -> Option<Vec<u8>> {
         let mut runs = Vec::new();
-        for run in self.0.chunk_by(u8::eq) {
+        for run in self.registers.chunk_by(u8::eq) {
             match (run[0], run.len() as u16 - 1) {
                 (0, last @ ..64) => runs.push(last as u8),
                 (0, last) => runs.extend((0x4000 | last).to_be_bytes()),
@@ -118,6 +121,7 @@ impl Sketch {
                 }
                 _ => return None,
             }
+
             if HEADER_BYTES + runs.len() > MAX_SPARSE_BYTES {
                 return None;
             }
@@ -128,13 +132,13 @@ impl Sketch {
     pub(crate) fn add(&mut self, element: &[u8]) {
         let hash = murmur_hash_64a(element);
         let position = (hash >> INDEX_BITS | 1 << VALUE_BITS).trailing_zeros() as u8 + 1;
-        let register = &mut self.0[hash as usize % REGISTERS];
+        let register = &mut self.registers[hash as usize % REGISTERS];
         *register = position.max(*register);
     }
 
     /// Adds the elements of `other`.
     pub(crate) fn merge(&mut self, other: &Self) {
-        for (register, &value) in self.0.iter_mut().zip(&other.0) {
+        for (register, &value) in self.registers.iter_mut().zip(&other.registers) {
             *register = value.max(*register);
         }
     }
@@ -143,10 +147,12 @@ impl Sketch {
     /// algorithms for HyperLogLog sketches", arXiv:1702.01284.
     pub(crate) fn estimate(&self) -> u64 {
         let mut counts = [0_u32; 64];
-        for &value in &self.0 {
+        for &value in &self.registers {
             counts[usize::from(value)] += 1;
         }
-        let (counts, m) = (counts.map(f64::from), REGISTERS as f64);
+
+        let counts = counts.map(f64::from);
+        let m = REGISTERS as f64;
         let highest = m * tau(1.0 - counts[VALUE_BITS + 1] / m);
         let middle = counts[1..=VALUE_BITS].iter();
         let z = middle.rfold(highest, |z, count| 0.5 * (z + count)) + m * sigma(counts[0] / m);
@@ -178,6 +184,7 @@ fn murmur_hash_64a(bytes: &[u8]) -> u64 {
     const SEED: u64 = 0xadc8_3b19;
     let multiply = |word: u64| word.wrapping_mul(0xc6a4_a793_5bd1_e995);
     let fold = |word: u64| word ^ word >> 47;
+
     let (words, rest) = bytes.as_chunks();
     let mut hash = SEED ^ multiply(bytes.len() as u64);
     for &word in words {

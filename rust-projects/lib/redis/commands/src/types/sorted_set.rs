@@ -18,12 +18,29 @@ use crate::Result;
 use crate::keyspace::Fault;
 
 const SCORE_END: usize = INDEX.len() + size_of::<f64>();
+const SIGN_BIT: u64 = 1 << 63;
 
 /// A member and its score, which is never NaN.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Entry {
     pub(crate) member: Bytes,
     pub(crate) score: f64,
+}
+
+/// The side of a score or a member on which a [`Cut`] lies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Side {
+    Before,
+    After,
+}
+
+impl Side {
+    pub(crate) fn opposite(self) -> Self {
+        match self {
+            Self::Before => Self::After,
+            Self::After => Self::Before,
+        }
+    }
 }
 
 /// A point in the order of a sorted set: directly before the entry with this score and member.
@@ -44,23 +61,26 @@ impl Cut {
     }
 
     /// Returns the point before all members with this score, or after them.
-    pub(crate) fn at_score(score: f64, is_after: bool) -> Self {
-        Self::at(ordered(score) + u64::from(is_after))
+    pub(crate) fn at_score(score: f64, side: Side) -> Self {
+        match side {
+            Side::Before => Self::at(ordered(score)),
+            Side::After => Self::at(ordered(score) + 1),
+        }
     }
 
     /// Returns the point before a member with this score, or after it.
-    pub(crate) fn at_member(score: f64, member: &Bytes, is_after: bool) -> Self {
+    pub(crate) fn at_member(score: f64, member: &Bytes, side: Side) -> Self {
         Self {
             score: ordered(score),
-            member: match is_after {
-                true => storage::successor(member).into(),
-                false => member.clone(),
+            member: match side {
+                Side::Before => member.clone(),
+                Side::After => storage::successor(member).into(),
             },
         }
     }
 
     fn before(entry: &Entry) -> Self {
-        Self::at_member(entry.score, &entry.member, false)
+        Self::at_member(entry.score, &entry.member, Side::Before)
     }
 
     fn is_long(&self) -> bool {
@@ -75,9 +95,10 @@ impl Cut {
 
     /// Returns the key in the index of `set`; for a long member, its group.
     fn prefix(&self, set: &Collection<'_>) -> Result<Bytes> {
-        match self.is_long() {
-            true => long_members::group_of(set, &self.start(), &self.member),
-            false => Ok(self.start()),
+        if self.is_long() {
+            long_members::group_of(set, &self.start(), &self.member)
+        } else {
+            Ok(self.start())
         }
     }
 
@@ -88,10 +109,12 @@ impl Cut {
 
     /// Works like [`Cut::record`] for a member that is about to be added.
     fn new_record(&self, set: &mut Collection<'_>) -> Result<(Bytes, Bytes)> {
-        Ok(self.record_with(match self.is_long() {
-            true => long_members::new_group(set, &self.start(), &self.member)?,
-            false => self.start(),
-        }))
+        let prefix = if self.is_long() {
+            long_members::new_group(set, &self.start(), &self.member)?
+        } else {
+            self.start()
+        };
+        Ok(self.record_with(prefix))
     }
 
     fn record_with(&self, prefix: Bytes) -> (Bytes, Bytes) {
@@ -165,12 +188,12 @@ impl<'a> SortedSet<'a> {
         self.members.insert(member, &score.to_be_bytes())?;
         let collection = &mut self.members.collection;
         if let Some(old) = old {
-            let (key, value) = Cut::at_member(old, member, false).record(collection)?;
+            let (key, value) = Cut::at_member(old, member, Side::Before).record(collection)?;
             collection.delete(key.clone(), value.len());
             finish_removal(collection, &[key])?;
         }
 
-        let (key, value) = Cut::at_member(score, member, false).new_record(collection)?;
+        let (key, value) = Cut::at_member(score, member, Side::Before).new_record(collection)?;
         collection.insert(key.clone(), value);
         ranks::add(collection, &key)
     }
@@ -179,9 +202,9 @@ impl<'a> SortedSet<'a> {
     pub(crate) fn remove(&mut self, member: &Bytes) -> Result<bool> {
         let key = match self.score(member) {
             Ok(Some(score)) => {
-                Cut::at_member(score, member, false)
-                    .record(self.records())?
-                    .0
+                let (key, _) =
+                    Cut::at_member(score, member, Side::Before).record(self.records())?;
+                key
             }
             Ok(None) => return Ok(false),
             Err(error) if error.damaged_value().is_some() => self.search_index(member)?,
@@ -312,7 +335,11 @@ impl<'a> SortedSet<'a> {
             Ok(keys) => keys,
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };
-        let is_inside = move |entry: &Result<Entry>| !matches!(entry, Ok(entry) if !cuts.contains(&Cut::before(entry)));
+
+        let is_inside = move |entry: &Result<Entry>| match entry {
+            Ok(entry) => cuts.contains(&Cut::before(entry)),
+            Err(_) => true,
+        };
         Box::new(self.entries(&keys, direction).filter(is_inside))
     }
 
@@ -326,6 +353,7 @@ impl<'a> SortedSet<'a> {
         if ranks.is_empty() {
             return Ok(Box::new(std::iter::empty()));
         }
+
         let cuts = match direction {
             Direction::Forward => self.cut_at(ranks.start)?..Cut::LAST,
             Direction::Reverse => Cut::FIRST..self.cut_at(ranks.end)?,
@@ -356,7 +384,7 @@ impl<'a> SortedSet<'a> {
         let mut index = BTreeMap::new();
         for field in self.members.fields()? {
             let (member, score) = field?;
-            let cut = Cut::at_member(decode_score(&score), &member, false);
+            let cut = Cut::at_member(decode_score(&score), &member, Side::Before);
             index.extend([cut.record(self.records())?]);
         }
         let collection = &mut self.members.collection;
@@ -375,19 +403,22 @@ impl<'a> SortedSet<'a> {
     pub(crate) fn cut_at(&self, rank: u64) -> Result<Cut> {
         if rank == 0 {
             return Ok(Cut::FIRST);
-        } else if rank == self.len() {
+        }
+        if rank == self.len() {
             return Ok(Cut::LAST);
         }
+
         let key = ranks::key_at(self.records(), rank)?;
         let Some(group) = group_in(&key) else {
             return Ok(Cut::before(&self.decode(&key)?));
         };
+
+        // The keys of a group are not in the order of its members.
         let before = ranks::count_before(self.records(), group)?;
         let mut entries = self.entries(&KeyRange::prefix(group), Direction::Forward);
         let entry = entries.nth(rank.saturating_sub(before) as usize);
-        Ok(Cut::before(
-            &entry.ok_or_else(|| self.records().damaged())??,
-        ))
+        let entry = entry.ok_or_else(|| self.records().damaged())??;
+        Ok(Cut::before(&entry))
     }
 
     /// Returns the entries of the index in `keys`, which must not divide a group.
@@ -419,6 +450,7 @@ impl<'a> SortedSet<'a> {
         while let Some(key) = keys.next_if(is_alike) {
             group.push(key.and_then(|key| self.decode(&key)));
         }
+
         group.sort_by_key(|entry| entry.as_ref().ok().map(|entry| entry.member.clone()));
         if direction == Direction::Forward {
             group.reverse();
@@ -432,12 +464,7 @@ impl<'a> SortedSet<'a> {
             None => (key.len() >= SCORE_END).then(|| key.slice(SCORE_END..)),
         };
         let member = member.ok_or_else(|| self.records().damaged())?;
-        let bits = (&key[INDEX.len()..]).get_u64();
-        let score = f64::from_bits(if bits >> 63 == 1 {
-            bits ^ 1 << 63
-        } else {
-            !bits
-        });
+        let score = from_ordered((&key[INDEX.len()..]).get_u64());
         Ok(Entry { member, score })
     }
 }
@@ -447,9 +474,10 @@ fn index_range(set: &Collection<'_>, cuts: &Range<Cut>) -> Result<KeyRange> {
     let end = cuts.end.prefix(set)?;
     Ok(KeyRange {
         start: Bound::Included(cuts.start.prefix(set)?),
-        end: match cuts.end.is_long() {
-            true => KeyRange::prefix(&end).end,
-            false => Bound::Excluded(end),
+        end: if cuts.end.is_long() {
+            KeyRange::prefix(&end).end
+        } else {
+            Bound::Excluded(end)
         },
     })
 }
@@ -468,11 +496,21 @@ pub(crate) fn decode_score(value: &[u8]) -> f64 {
 /// Maps scores to integers with the same order. Both zeros give the same result.
 fn ordered(score: f64) -> u64 {
     let bits = (score + 0.0).to_bits();
-    if bits >> 63 == 0 {
-        bits ^ 1 << 63
+    if bits & SIGN_BIT == 0 {
+        bits ^ SIGN_BIT
     } else {
         !bits
     }
+}
+
+/// Undoes [`ordered`].
+fn from_ordered(number: u64) -> f64 {
+    let bits = if number & SIGN_BIT != 0 {
+        number ^ SIGN_BIT
+    } else {
+        !number
+    };
+    f64::from_bits(bits)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use storage::Direction;
 
 use super::page::Page;
 use super::{Collection, End, Stored, pages};
-use crate::keyspace::{Fault, Id, PageId, Place, put_bytes, take_bytes};
+use crate::keyspace::{Fault, Id, PageId, PagePlace, put_bytes, take_bytes};
 use crate::{Error, Result};
 
 /// Key of the record with the greatest id that XDEL has deleted.
@@ -32,7 +32,7 @@ pub(crate) struct Stream<'a> {
 
 /// An entry of a page.
 struct Slot {
-    /// The entry's id. Of a damaged entry, all ids that its neighbours allow.
+    /// The entry's id. For a damaged entry, all ids that its neighbours allow.
     ids: RangeInclusive<Id>,
     /// The encoded contents; `None` if the entry is damaged.
     contents: Option<Bytes>,
@@ -96,8 +96,11 @@ impl<'a> Stream<'a> {
         }
 
         let slots = self.read_slots(page)?;
-        let slot = slots.into_iter().find(|slot| slot.ids.contains(&id));
-        slot.map(|slot| Ok(self.decode(slot)?.1)).transpose()
+        let Some(slot) = slots.into_iter().find(|slot| slot.ids.contains(&id)) else {
+            return Ok(None);
+        };
+        let (_, contents) = self.decode(slot)?;
+        Ok(Some(contents))
     }
 
     /// Returns true if the entry `id` exists. Does not read a large entry.
@@ -114,7 +117,7 @@ impl<'a> Stream<'a> {
         ids: RangeInclusive<Id>,
         direction: Direction,
     ) -> Stored<'_, (Id, Vec<Bytes>)> {
-        let end = End::behind(direction);
+        let end = End::start_of(direction);
         let pages = match self.pages_of(ids.clone(), end) {
             Ok(pages) => pages.map(|page| page.map(|page| (page, page))),
             Err(error) => return Box::new(std::iter::once(Err(error))),
@@ -123,7 +126,7 @@ impl<'a> Stream<'a> {
         let pages = pages::read_all(&self.collection, pages);
         let pages = pages.map(|page| page.and_then(|(page, id)| self.slots(id, &page)));
         let slots = pages.flat_map(move |slots| match slots {
-            Ok(slots) => end.first(slots.into_iter().map(Ok).collect()),
+            Ok(slots) => end.order(slots.into_iter().map(Ok).collect()),
             Err(error) => vec![Err(error)],
         });
         let is_wanted = move |slot: &Result<Slot>| match slot {
@@ -149,7 +152,7 @@ impl<'a> Stream<'a> {
         if self.len() == 0 {
             self.collection.header.first_id = id;
         }
-        pages::push(&mut self.collection, End::Right, &Page::of(&entry))?;
+        pages::push(&mut self.collection, End::Right, &Page::single(&entry))?;
         self.set_last_id(id);
         self.set_entries_added(self.entries_added().saturating_add(1));
         Ok(true)
@@ -239,7 +242,7 @@ impl<'a> Stream<'a> {
         let (id, _) = pages::split_entry(entry).ok_or_else(|| self.collection.damaged())?;
         self.collection.header.last_id = self.last_id().max(id);
 
-        let new = Page::of(entry);
+        let new = Page::single(entry);
         let Some(old) = self.page_for(id)? else {
             return pages::push(&mut self.collection, End::Right, &new);
         };
@@ -249,6 +252,7 @@ impl<'a> Stream<'a> {
         if slots.iter().any(|slot| slot.ids.contains(&id)) {
             return Ok(());
         }
+
         let offset = slots.partition_point(|slot| *slot.ids.end() < id);
         let (before, after) = page.split_at(offset as u64);
         pages::rewrite(
@@ -306,8 +310,8 @@ impl<'a> Stream<'a> {
         for page in pages::all(&self.collection, End::Left) {
             let page = page?;
             let older = match page.place {
-                Place::Inner(last) if Id(last) < min_id => page.len,
-                Place::Inner(_) if page.len == 1 => 0,
+                PagePlace::Inner(last) if Id(last) < min_id => page.len,
+                PagePlace::Inner(_) if page.len == 1 => 0,
                 _ => {
                     let slots = self.read_slots(page)?;
                     slots.partition_point(|slot| *slot.ids.end() < min_id) as u64
@@ -342,7 +346,7 @@ impl<'a> Stream<'a> {
         let outer = self.collection.header.pages;
         let is_near_start = outer
             .first_inner
-            .is_none_or(|it| Place::Inner(id.0) <= it.place);
+            .is_none_or(|it| PagePlace::Inner(id.0) <= it.place);
         if !is_near_start {
             let positions = id.0..=u128::MAX;
             let mut inner = pages::inner_pages(&self.collection, positions, Direction::Forward);
@@ -378,10 +382,16 @@ impl<'a> Stream<'a> {
         // The position of a page is the id of its last entry.
         let mut is_finished = false;
         let pages = std::iter::from_fn(move || {
-            let page = if is_finished { None } else { pages.next() }?;
+            if is_finished {
+                return None;
+            }
+
+            let page = pages.next()?;
             match (page.as_ref().map(|page| page.place), end) {
-                (Ok(Place::Inner(position)), End::Left) => is_finished = Id(position) >= last,
-                (Ok(Place::Inner(position)), End::Right) if Id(position) < first => return None,
+                (Ok(PagePlace::Inner(position)), End::Left) => is_finished = Id(position) >= last,
+                (Ok(PagePlace::Inner(position)), End::Right) if Id(position) < first => {
+                    return None;
+                }
                 _ => {}
             }
             Some(page)
@@ -434,9 +444,9 @@ impl<'a> Stream<'a> {
 
         // A damaged entry ends before the next intact one, or where its page ends.
         let mut highest = match id.place {
-            Place::Head => self.end_of_head()?.max(lowest),
-            Place::Inner(position) => Id(position),
-            Place::Tail => self.last_id(),
+            PagePlace::Head => self.end_of_head()?.max(lowest),
+            PagePlace::Inner(position) => Id(position),
+            PagePlace::Tail => self.last_id(),
         };
         for slot in slots.iter_mut().rev() {
             match slot.contents {
@@ -449,7 +459,7 @@ impl<'a> Stream<'a> {
 
     /// Returns the greatest id that an entry of the head can have.
     fn end_of_head(&self) -> Result<Id> {
-        let Some(next) = pages::beyond(&self.collection, Place::Head, End::Left).next() else {
+        let Some(next) = pages::beyond(&self.collection, PagePlace::Head, End::Left).next() else {
             return Ok(self.last_id());
         };
 
@@ -476,7 +486,7 @@ impl<'a> Stream<'a> {
 /// Returns the id of the entry in an inner page that has only one.
 fn only_id(page: PageId) -> Option<Id> {
     match page.place {
-        Place::Inner(position) if page.len == 1 => Some(Id(position)),
+        PagePlace::Inner(position) if page.len == 1 => Some(Id(position)),
         _ => None,
     }
 }

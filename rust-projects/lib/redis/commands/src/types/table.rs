@@ -56,8 +56,11 @@ impl<'a> Table<'a> {
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>> {
-        let record = self.collection.get(&key(name))?;
-        record.map(|record| Ok(self.decode(record)?.1)).transpose()
+        let Some(record) = self.collection.get(&key(name))? else {
+            return Ok(None);
+        };
+        let (_, value) = self.decode(record)?;
+        Ok(Some(value))
     }
 
     /// Returns the length of the value of `name` in bytes, without reading it.
@@ -113,10 +116,12 @@ impl<'a> Table<'a> {
 
     /// Returns all fields.
     pub(crate) fn fields(&self) -> Result<Stored<'_, Field>> {
-        let fields = self.records_from(0).map(|record| self.decode(record?.1));
+        let records = self.records_from(0);
+        let fields = records.map(|record| record.and_then(|(_, value)| self.decode(value)));
         if self.len() > SMALL_LEN {
             return Ok(Box::new(fields));
         }
+
         let mut fields: Vec<_> = fields.collect::<Result<_>>()?;
         fields.sort_unstable();
         Ok(Box::new(fields.into_iter().map(Ok)))
@@ -132,15 +137,21 @@ impl<'a> Table<'a> {
         if cursor == 0 && self.len() <= SMALL_LEN && self.collection.stored_bytes() <= SMALL_BYTES {
             return Ok((0, self.fields()?.collect::<Result<_>>()?));
         }
-        let (mut fields, mut last) = (Vec::new(), None);
+
+        // A full page still takes the fields that share the cursor of its last one.
+        let mut fields = Vec::new();
+        let mut last = None;
         for record in self.records_from(cursor << CURSOR_SHIFT) {
             let (key, value) = record?;
             let cursor = key.slice(1..).get_u64() >> CURSOR_SHIFT;
             if last.is_some_and(|last| cursor > last) {
                 return Ok((cursor, fields));
             }
+
             let field = self.decode(value)?;
-            last = last.or(is_full(&field).then_some(cursor));
+            if is_full(&field) && last.is_none() {
+                last = Some(cursor);
+            }
             fields.push(field);
         }
         Ok((0, fields))
@@ -151,6 +162,7 @@ impl<'a> Table<'a> {
         if self.is_cheaper_to_read_all(count) {
             let mut fields: Vec<_> = self.fields()?.collect::<Result<_>>()?;
             let count = fields.len().min(count.try_into().unwrap_or(usize::MAX));
+            // These are the first steps of a Fisher-Yates shuffle.
             for index in 0..count {
                 let other = index + self.random_below(fields.len() - index);
                 fields.swap(index, other);
@@ -158,10 +170,12 @@ impl<'a> Table<'a> {
             fields.truncate(count);
             return Ok(fields);
         }
+
         let mut fields = BTreeMap::new();
         // The limit on the attempts only matters if records are missing.
         for _ in 0..count * 64 {
-            fields.extend([self.random_field()?]);
+            let (name, value) = self.random_field()?;
+            fields.insert(name, value);
             if fields.len() as u64 == count {
                 break;
             }
@@ -174,6 +188,7 @@ impl<'a> Table<'a> {
         if !self.is_cheaper_to_read_all(count) {
             return Ok(Box::new((0..count).map(|_| self.random_field())));
         }
+
         let all: Vec<_> = self.fields()?.collect::<Result<_>>()?;
         let count = if all.is_empty() { 0 } else { count };
         let choose = move |_| Ok(all[self.random_below(all.len())].clone());
@@ -191,6 +206,7 @@ impl<'a> Table<'a> {
         if operation == Operation::Union {
             return Self::union(tables, order);
         }
+
         let fields = tables[order[0]].fields()?;
         let look_up = move |field: Result<Field>| {
             let (name, value) = field?;
@@ -213,12 +229,19 @@ impl<'a> Table<'a> {
             .collection
             .scan_keys(&range_from(0), Direction::Forward);
         let len = names.map(|name| name.map(|_| 1)).sum::<Result<u64>>()?;
-        Ok((std::mem::replace(&mut self.collection.len, len) != len).then_some(Fault::Length))
+        if len == self.collection.len {
+            return Ok(None);
+        }
+
+        self.collection.len = len;
+        Ok(Some(Fault::Length))
     }
 
     fn union(tables: &[Self], order: Vec<usize>) -> Result<Stored<'_, Combined>> {
-        let (mut union, mut bytes) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        let mut union = BTreeMap::<_, Vec<_>>::new();
+        let mut bytes = 0;
         let max_bytes = tables[0].collection.context.max_reply_bytes;
+
         for index in order {
             for field in tables[index].fields()? {
                 let (name, value) = field?;
@@ -244,10 +267,13 @@ impl<'a> Table<'a> {
             self.collection
                 .scan_keys(&range_from(start), Direction::Forward)
         };
+
+        // After the last digest, continue with the first.
         let around = [self.collection.context.random(), 0]
             .into_iter()
             .flat_map(keys);
         let neighbours: Vec<_> = around.take(skipped + 1).collect::<Result<_>>()?;
+
         let record = neighbours
             .last()
             .map(|key| self.collection.get(key))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Cursor;
 
 use bytes::Bytes;
-use commands::rdb::{Error, File, Group, Pending, Record, Stream, StreamId, Value};
+use commands::rdb::{Error, File, Group, PendingEntry, Record, Stream, StreamId, Value};
 use proptest::prelude::*;
 use proptest::sample::Index;
 
@@ -43,7 +43,7 @@ fn map<T>(names: &str, values: impl IntoIterator<Item = T>) -> BTreeMap<Bytes, T
 
 fn expected_stream(has_counters: bool) -> Stream {
     let id = |ms, seq| StreamId { ms, seq };
-    let pending = Pending {
+    let pending = PendingEntry {
         consumer: "worker".into(),
         delivered_ms: 1000,
         deliveries: 4,

@@ -10,7 +10,7 @@ use storage::Batch;
 use super::Bitmap;
 use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::keyspace::PAGE_BYTES;
 use crate::number::parse_i64;
 use crate::parse::arguments::integer;
@@ -43,16 +43,18 @@ type Step = (Field, Action);
 
 impl Field {
     /// Parses a type such as `u8`, and an offset in bits or, after `#`, in fields of this type.
-    fn parse(name: &[u8], offset: &[u8]) -> Outcome<Self> {
+    fn parse(name: &[u8], offset: &[u8]) -> CommandResult<Self> {
         let (is_signed, bits) = match name.split_first().map(|(c, bits)| (*c, parse_i64(bits))) {
             Some((b'i', Some(bits @ 1..=64))) => (true, bits),
             Some((b'u', Some(bits @ 1..=63))) => (false, bits),
             _ => return refuse(INVALID_TYPE),
         };
+
         let offset = match offset {
             [b'#', index @ ..] => parse_i64(index).and_then(|index| index.checked_mul(bits)),
             _ => parse_i64(offset),
         };
+
         Ok(Self {
             bits: bits as usize,
             is_signed,
@@ -61,7 +63,7 @@ impl Field {
     }
 
     /// Returns the field of one bit. `offset` is `None` if the argument is not an integer.
-    fn bit(offset: Option<i64>) -> Outcome<Self> {
+    fn bit(offset: Option<i64>) -> CommandResult<Self> {
         let Some(Ok(offset)) = offset.map(u32::try_from) else {
             return refuse("ERR bit offset is not an integer or out of range");
         };
@@ -109,8 +111,10 @@ impl Field {
 
 const INVALID_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";
 
-fn parse(mut args: &[Bytes]) -> Outcome<Vec<Step>> {
-    let (mut steps, mut overflow) = (Vec::new(), Overflow::Wrap);
+fn parse(mut args: &[Bytes]) -> CommandResult<Vec<Step>> {
+    let mut steps = Vec::new();
+    let mut overflow = Overflow::Wrap;
+
     while let Some(name) = args.split_off_first() {
         args = match (&upper(name)[..], args) {
             (b"GET", [kind, offset, rest @ ..]) => {
@@ -168,18 +172,22 @@ impl Editor<'_> {
         let bytes = self.bytes(field.bytes())?;
         let word = (bytes.iter()).fold(0, |word, &byte| word << 8 | i128::from(byte));
         let old = field.wrap(word >> field.shift());
+
         let new = match *action {
             Action::Get => return Ok(Reply::Integer(old as i64)),
             Action::Set(number, overflow) if field.is_signed => field.fit(number.into(), overflow),
             Action::Set(number, overflow) => field.fit(number.cast_unsigned().into(), overflow),
             Action::Add(number, overflow) => field.fit(old + i128::from(number), overflow),
         };
+
+        // `word` holds all bytes of the field. Flip only the bits that change.
         let flipped = (old ^ new.unwrap_or(old)) & ((1 << field.bits) - 1);
         let word = (word ^ flipped << field.shift()).to_le_bytes();
         // As in Redis, even a step that fails extends the value.
         if flipped != 0 || field.bytes().end > self.bitmap.len() {
             self.changes.extend(field.bytes().rev().zip(word));
         }
+
         Ok(match (new, action) {
             (None, _) => Reply::Null,
             (Some(_), Action::Set(..)) => Reply::Integer(old as i64),
@@ -188,16 +196,19 @@ impl Editor<'_> {
     }
 
     /// Writes the changes, with one write for each page of the value.
-    fn save(&self, batch: &mut Batch) -> Outcome<()> {
+    fn save(&self, batch: &mut Batch) -> CommandResult<()> {
         let Bitmap { context, key, .. } = self.bitmap;
         let Some((last, _)) = self.changes.last_key_value() else {
             return Ok(());
         };
+
         context.check_key(key)?;
         context.check_len(*last as u64 + 1)?;
+
         let indexes = Vec::from_iter(self.changes.keys().copied());
         let pages = indexes.chunk_by(|a, b| a / PAGE_BYTES == b / PAGE_BYTES);
         context.check_written(pages.clone().skip(1).count() * PAGE_BYTES)?;
+
         let mut overlay = Overlay::new(context.reader);
         for page in pages {
             let patch = self.bytes(page[0]..page[page.len() - 1] + 1)?;
@@ -209,30 +220,40 @@ impl Editor<'_> {
             KeyEntry::read_string(&context, key)?.write_at(batch, page[0], &patch)?;
             overlay.apply(&batch.ops()[before..]);
         }
+
         context.notify(batch, Class::String, "setbit", key);
         Ok(())
     }
 }
 
-pub(crate) fn getbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GETBIT key offset`: returns one bit; 0 after the end of the value.
+pub(crate) fn getbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let step = (Field::bit(parse_i64(&args[2]))?, Action::Get);
     Ok(run(&args[1], &[step], context, batch)?.remove(0))
 }
 
-pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `SETBIT key offset bit`: sets one bit and returns the old one.
+pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let field = Field::bit(parse_i64(&args[2]))?;
     let Some(bit @ (0 | 1)) = parse_i64(&args[3]) else {
         return refuse("ERR bit is not an integer or out of range");
     };
+
     let step = (field, Action::Set(bit, Overflow::Wrap));
     Ok(run(&args[1], &[step], context, batch)?.remove(0))
 }
 
-pub(crate) fn bitfield(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BITFIELD key step ...`: reads, sets or increments integers. Returns one item for each.
+pub(crate) fn bitfield(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     run(&args[1], &parse(&args[2..])?, context, batch).map(Reply::Array)
 }
 
-pub(crate) fn bitfield_ro(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BITFIELD_RO key step ...`: works like BITFIELD, but accepts only GET.
+pub(crate) fn bitfield_ro(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     let steps = parse(&args[2..])?;
     if !only_read(&steps) {
         return refuse("ERR BITFIELD_RO only supports the GET subcommand");
@@ -250,12 +271,13 @@ fn run(
     steps: &[Step],
     context: &Context<'_>,
     batch: &mut Batch,
-) -> Outcome<Vec<Reply>> {
+) -> CommandResult<Vec<Reply>> {
     let metadata = if only_read(steps) {
         context.use_string(key)?
     } else {
         KeyEntry::read_string(context, key)?.metadata().cloned()
     };
+
     let mut editor = Editor {
         bitmap: Bitmap {
             context,
@@ -264,6 +286,7 @@ fn run(
         },
         changes: BTreeMap::new(),
     };
+
     let replies = steps
         .iter()
         .map(|(field, action)| editor.apply(field, action));

@@ -10,7 +10,7 @@ use storage::Batch;
 
 use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::count;
 use crate::families::strings::range_within;
 use crate::keyspace::{CHUNK_BYTES, Metadata};
@@ -23,6 +23,12 @@ pub(crate) use fields::{bitfield, bitfield_ro, getbit, setbit};
 /// Number of bytes of a value that are read at a time.
 const BLOCK_BYTES: usize = 4 * CHUNK_BYTES;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Bit {
+    Zero,
+    One,
+}
+
 /// A string. It is read in parts, because it can be far larger than a command needs.
 struct Bitmap<'a> {
     context: &'a Context<'a>,
@@ -32,7 +38,7 @@ struct Bitmap<'a> {
 }
 
 impl<'a> Bitmap<'a> {
-    fn read(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Self> {
+    fn read(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Self> {
         let metadata = context.use_string(key)?;
         Ok(Self {
             context,
@@ -63,14 +69,17 @@ impl<'a> Bitmap<'a> {
     fn matches(
         &self,
         bits: Range<usize>,
-        wanted: bool,
+        wanted: Bit,
     ) -> impl Iterator<Item = Result<(usize, Vec<u8>)>> {
-        let (first, end) = (bits.start / 8, bits.end.div_ceil(8));
+        let first = bits.start / 8;
+        let end = bits.end.div_ceil(8);
         (first..end).step_by(BLOCK_BYTES).map(move |start| {
             let mut block = self.bytes(start..end.min(start + BLOCK_BYTES))?;
-            if !wanted {
+            if wanted == Bit::Zero {
                 invert(&mut block);
             }
+
+            // Clear the bits before and after the range.
             if start == first {
                 block[0] &= 0xff >> (bits.start % 8);
             }
@@ -97,7 +106,7 @@ fn invert(bytes: &mut [u8]) {
 }
 
 /// Parses `[BYTE | BIT]`, and returns the number of bits in this unit.
-fn unit(name: Option<&Bytes>) -> Outcome<usize> {
+fn unit(name: Option<&Bytes>) -> CommandResult<usize> {
     match name.map(|name| upper(name)).as_deref() {
         None | Some(b"BYTE") => Ok(8),
         Some(b"BIT") => Ok(1),
@@ -105,7 +114,8 @@ fn unit(name: Option<&Bytes>) -> Outcome<usize> {
     }
 }
 
-pub(crate) fn bitcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `BITCOUNT key [start end [BYTE | BIT]]`: returns the number of set bits.
+pub(crate) fn bitcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let bitmap = Bitmap::read(context, &args[1])?;
     let (first, last) = match &args[2..] {
         _ if bitmap.metadata.is_none() => return Ok(count(0)),
@@ -116,29 +126,38 @@ pub(crate) fn bitcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
     if last < first && first < 0 {
         return Ok(count(0));
     }
+
+    let bits = bitmap.bit_range(first, last, unit(args.get(4))?);
     let mut total = 0_u64;
-    for block in bitmap.matches(bitmap.bit_range(first, last, unit(args.get(4))?), true) {
-        let ones: u32 = block?.1.iter().map(|byte| byte.count_ones()).sum();
+    for block in bitmap.matches(bits, Bit::One) {
+        let (_, block) = block?;
+        let ones: u32 = block.iter().map(|byte| byte.count_ones()).sum();
         total += u64::from(ones);
     }
     Ok(count(total))
 }
 
-pub(crate) fn bitpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `BITPOS key bit [start [end [BYTE | BIT]]]`: returns the first position of the bit, or -1.
+pub(crate) fn bitpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let wanted = match integer(&args[2])? {
-        bit @ (0 | 1) => bit == 1,
+        0 => Bit::Zero,
+        1 => Bit::One,
         _ => return refuse("ERR The bit argument must be 1 or 0."),
     };
+
     let bitmap = Bitmap::read(context, &args[1])?;
     if bitmap.metadata.is_none() {
-        return Ok(Reply::Integer(if wanted { -1 } else { 0 }));
-    } else if args.len() > 6 {
+        return Ok(Reply::Integer(if wanted == Bit::One { -1 } else { 0 }));
+    }
+    if args.len() > 6 {
         return refuse(SYNTAX);
     }
+
     let first = args.get(3).map_or(Ok(0), |first| integer(first))?;
     let unit = unit(args.get(5))?;
     let last = args.get(4).map(|last| integer(last)).transpose()?;
     let bits = bitmap.bit_range(first, last.unwrap_or(-1), unit);
+
     for block in bitmap.matches(bits.clone(), wanted) {
         let (start, block) = block?;
         if let Some(index) = block.iter().position(|&byte| byte != 0) {
@@ -146,16 +165,19 @@ pub(crate) fn bitpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
             return Ok(count(start + index * 8 + within_byte));
         }
     }
+
     // A range without an end includes the zeros after the value.
-    Ok(if !wanted && last.is_none() && !bits.is_empty() {
-        count(bits.end)
+    if wanted == Bit::Zero && last.is_none() && !bits.is_empty() {
+        Ok(count(bits.end))
     } else {
-        Reply::Integer(-1)
-    })
+        Ok(Reply::Integer(-1))
+    }
 }
 
-pub(crate) fn bitop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let (key, sources) = (&args[2], &args[3..]);
+/// `BITOP operation target key ...`: stores a bitwise combination and returns its length.
+pub(crate) fn bitop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let key = &args[2];
+    let sources = &args[3..];
     let result = match &upper(&args[1])[..] {
         b"AND" => combine(context, sources, 0xff, |a, b| a & b),
         b"OR" => combine(context, sources, 0, |a, b| a | b),
@@ -164,6 +186,7 @@ pub(crate) fn bitop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
         b"NOT" => refuse("ERR BITOP NOT must be called with a single source key."),
         _ => refuse(SYNTAX),
     }?;
+
     context.check(key, &result)?;
     let target = KeyEntry::read(context, key)?;
     if !result.is_empty() {
@@ -182,12 +205,13 @@ fn combine(
     keys: &[Bytes],
     initial: u8,
     operation: impl Fn(u8, u8) -> u8,
-) -> Outcome<Bytes> {
+) -> CommandResult<Bytes> {
     let mut len = 0;
     for key in keys {
         len = len.max(Bitmap::read(context, key)?.len());
     }
     context.check_written(len)?;
+
     let mut result = vec![initial; len];
     // Read the metadata again, because it can contain the value, and there can be many keys.
     for key in keys {
@@ -197,10 +221,8 @@ fn combine(
             key,
             metadata,
         };
-        for (start, block) in (0..)
-            .step_by(BLOCK_BYTES)
-            .zip(result.chunks_mut(BLOCK_BYTES))
-        {
+        let starts = (0..).step_by(BLOCK_BYTES);
+        for (start, block) in starts.zip(result.chunks_mut(BLOCK_BYTES)) {
             let bytes = source.bytes(start..start + block.len())?;
             for (byte, other) in block.iter_mut().zip(bytes) {
                 *byte = operation(*byte, other);

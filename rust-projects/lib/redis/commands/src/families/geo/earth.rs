@@ -14,23 +14,27 @@ const STEPS: i64 = 1 << 26;
 /// A search reads at most this many cells in each direction.
 const MAX_CELLS: i64 = 4;
 
-/// A coordinate that ranges from minus this limit to this limit, in degrees.
+/// A coordinate that ranges from `-limit` to `limit`, in degrees.
 #[derive(Clone, Copy)]
-struct Axis(f64);
+struct Axis {
+    limit: f64,
+}
 
-const LONGITUDE: Axis = Axis(180.0);
+const LONGITUDE: Axis = Axis { limit: 180.0 };
 /// The latitudes of the Web Mercator projection.
-const LATITUDE: Axis = Axis(85.051_128_78);
+const LATITUDE: Axis = Axis {
+    limit: 85.051_128_78,
+};
 
 impl Axis {
     /// Returns the step that contains `degrees`. The upper limit has a step of its own, [`STEPS`].
     fn step(self, degrees: f64) -> i64 {
-        ((degrees + self.0) / (2.0 * self.0) * STEPS as f64).floor() as i64
+        ((degrees + self.limit) / (2.0 * self.limit) * STEPS as f64).floor() as i64
     }
 
     fn middle(self, step: i64) -> f64 {
-        let edge = |step: i64| step as f64 / STEPS as f64 * (2.0 * self.0) - self.0;
-        ((edge(step) + edge(step + 1)) / 2.0).min(self.0)
+        let edge = |step: i64| step as f64 / STEPS as f64 * (2.0 * self.limit) - self.limit;
+        ((edge(step) + edge(step + 1)) / 2.0).min(self.limit)
     }
 }
 
@@ -49,7 +53,7 @@ pub(super) struct Point {
 impl Point {
     /// Returns true if the point lies within the grid.
     pub(super) fn is_valid(self) -> bool {
-        self.longitude.abs() <= LONGITUDE.0 && self.latitude.abs() <= LATITUDE.0
+        self.longitude.abs() <= LONGITUDE.limit && self.latitude.abs() <= LATITUDE.limit
     }
 
     pub(super) fn from_score(score: f64) -> Self {
@@ -71,7 +75,7 @@ impl Point {
         const DIGITS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = interleave(
             LONGITUDE.step(self.longitude),
-            Axis(90.0).step(self.latitude),
+            Axis { limit: 90.0 }.step(self.latitude),
         );
         let digits = (1..=10).map(|count| DIGITS[(bits >> (52 - 5 * count)) as usize % 32]);
         digits.chain([b'0']).collect()
@@ -84,6 +88,7 @@ impl Point {
         if east == 0.0 {
             return EARTH_RADIUS * (to - from).abs();
         }
+
         let north = ((to - from) / 2.0).sin();
         let haversine = north * north + from.cos() * to.cos() * east * east;
         2.0 * EARTH_RADIUS * haversine.sqrt().min(1.0).asin()
@@ -120,7 +125,9 @@ impl Shape {
         };
         let north = (north / EARTH_RADIUS).to_degrees().min(180.0);
         // The area spans the most longitudes at the latitude that is nearest to a pole.
-        let latitude = (center.latitude.abs() + north).min(LATITUDE.0).to_radians();
+        let latitude = (center.latitude.abs() + north)
+            .min(LATITUDE.limit)
+            .to_radians();
         let sine = (east / EARTH_RADIUS / 2.0).min(FRAC_PI_2).sin() / latitude.cos();
         (2.0 * sine.min(1.0).asin().to_degrees(), north)
     }
@@ -128,14 +135,17 @@ impl Shape {
     /// Returns the scores of a few cells that cover the area, in ascending order.
     pub(super) fn score_ranges(self, center: Point) -> impl Iterator<Item = Range<i64>> {
         let (east, north) = self.extent(center);
+
         // One more step on each side allows for rounding.
         let steps = |axis: Axis, at: f64, by: f64| [axis.step(at - by) - 1, axis.step(at + by) + 1];
         let [left, right] = steps(LONGITUDE, center.longitude, east);
         let [low, high] = steps(LATITUDE, center.latitude, north).map(|row| row.clamp(0, STEPS));
+
         let mut scale = 0;
         while (right - left).max(high - low) >> scale >= MAX_CELLS - 1 {
             scale += 1;
         }
+
         // Longitudes wrap around, and 180 degrees east is the same as 180 degrees west.
         let columns = (left >> scale..=right >> scale).map(|at| at.rem_euclid(STEPS >> scale));
         let columns = columns.flat_map(|at| [at, if at == 0 { STEPS >> scale } else { at }]);
@@ -156,8 +166,8 @@ mod tests {
     /// Returns points anywhere, and often on the edges of the grid.
     fn points() -> impl Strategy<Value = Point> {
         (-200.0..200.0_f64, -95.0..95.0_f64).prop_map(|(longitude, latitude)| Point {
-            longitude: longitude.clamp(-LONGITUDE.0, LONGITUDE.0),
-            latitude: latitude.clamp(-LATITUDE.0, LATITUDE.0),
+            longitude: longitude.clamp(-LONGITUDE.limit, LONGITUDE.limit),
+            latitude: latitude.clamp(-LATITUDE.limit, LATITUDE.limit),
         })
     }
 

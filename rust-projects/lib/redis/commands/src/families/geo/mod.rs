@@ -7,7 +7,7 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::Batch;
 
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::families::replies::Items;
 use crate::families::sorted_sets::{read, zadd};
 use crate::parse::arguments::float;
@@ -18,8 +18,9 @@ use earth::Point;
 
 pub(crate) use search::*;
 
-fn parse_point(longitude: &[u8], latitude: &[u8]) -> Outcome<Point> {
-    let (longitude, latitude) = (float(longitude)?, float(latitude)?);
+fn parse_point(longitude: &[u8], latitude: &[u8]) -> CommandResult<Point> {
+    let longitude = float(longitude)?;
+    let latitude = float(latitude)?;
     let point = Point {
         longitude,
         latitude,
@@ -33,7 +34,7 @@ fn parse_point(longitude: &[u8], latitude: &[u8]) -> Outcome<Point> {
 }
 
 /// Returns the length of a unit in metres.
-fn parse_unit(name: &[u8]) -> Outcome<f64> {
+fn parse_unit(name: &[u8]) -> CommandResult<f64> {
     match &upper(name)[..] {
         b"M" => Ok(1.0),
         b"KM" => Ok(1000.0),
@@ -57,8 +58,8 @@ fn point_reply(point: Point) -> Reply {
     Reply::Array(vec![round(point.longitude), round(point.latitude)])
 }
 
-/// Converts the points to scores, and executes ZADD.
-pub(crate) fn geoadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GEOADD key [NX | XX] [CH] longitude latitude member ...`: executes ZADD with points as scores.
+pub(crate) fn geoadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let is_option = |arg: &&Bytes| matches!(&upper(arg)[..], b"NX" | b"XX" | b"CH");
     let (head, rest) = args.split_at(2 + args[2..].iter().take_while(is_option).count());
     let has = |name: &[u8]| head[2..].iter().any(|arg| arg.eq_ignore_ascii_case(name));
@@ -66,6 +67,7 @@ pub(crate) fn geoadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     if !remainder.is_empty() || (has(b"NX") && has(b"XX")) {
         return refuse(SYNTAX);
     }
+
     let mut args = head.to_vec();
     for [longitude, latitude, member] in places {
         let score = parse_point(longitude, latitude)?.score();
@@ -74,32 +76,41 @@ pub(crate) fn geoadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     zadd(&args, context, batch)
 }
 
-pub(crate) fn geopos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `GEOPOS key member ...`: returns the longitude and the latitude of each member.
+pub(crate) fn geopos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     describe(args, context, |point| {
         point.map_or(Reply::NullArray, point_reply)
     })
 }
 
-pub(crate) fn geohash(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `GEOHASH key member ...`: returns the geohash of each member.
+pub(crate) fn geohash(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     describe(args, context, |point| {
         point.map_or(Reply::Null, |point| Reply::bulk(point.geohash()))
     })
 }
 
 /// Returns one item for each of the members in `args`.
-fn describe(args: &[Bytes], context: &Context<'_>, item: fn(Option<Point>) -> Reply) -> Outcome {
-    let (set, members) = (read(context, &args[1])?, args[2..].iter());
+fn describe(
+    args: &[Bytes],
+    context: &Context<'_>,
+    item: fn(Option<Point>) -> Reply,
+) -> CommandResult {
+    let set = read(context, &args[1])?;
+    let members = args[2..].iter();
     set.members.prefetch(members.clone());
     let points = members.map(|member| locate(&set, member));
-    Ok(Items::of(context, points, |point| [item(point)])?.into_reply())
+    Ok(Items::from_elements(context, points, |point| [item(point)])?.into_reply())
 }
 
-pub(crate) fn geodist(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `GEODIST key member member [unit]`: returns the distance, or null if a member is missing.
+pub(crate) fn geodist(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let unit = match &args[4..] {
         [] => 1.0,
         [name] => parse_unit(name)?,
         _ => return refuse(SYNTAX),
     };
+
     let set = read(context, &args[1])?;
     let ends = locate(&set, &args[2])?.zip(locate(&set, &args[3])?);
     Ok(ends.map_or(Reply::Null, |(from, to)| {

@@ -9,12 +9,12 @@ use storage::{Batch, Direction};
 use super::earth::{Point, Shape};
 use super::{distance_reply, locate, parse_point, parse_unit, point_reply};
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::families::replies::Items;
 use crate::families::sorted_sets::{read, store};
 use crate::parse::arguments::{float, integer, one_line};
 use crate::parse::options::upper;
-use crate::types::{Cut, Entry, SortedSet};
+use crate::types::{Cut, Entry, Side, SortedSet};
 
 /// The commands differ in the options that they accept.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,43 +46,51 @@ struct Query<'a> {
     stores_distance: bool,
 }
 
-/// An entry, and its distance from the center in metres.
-type Found = (Entry, f64);
+/// An entry within the area.
+struct Match {
+    entry: Entry,
+    /// Distance from the center in metres.
+    distance: f64,
+}
 
 impl<'a> Query<'a> {
-    fn set_point(&mut self, longitude: &[u8], latitude: &[u8]) -> Outcome<()> {
+    fn set_point(&mut self, longitude: &[u8], latitude: &[u8]) -> CommandResult<()> {
         self.center = Some(parse_point(longitude, latitude)?);
         self.is_from_member = Some(false);
         Ok(())
     }
 
-    fn set_member(&mut self, set: &SortedSet<'_>, member: &[u8]) -> Outcome<()> {
-        (self.center, self.is_from_member) = (locate(set, member)?, Some(true));
+    fn set_member(&mut self, set: &SortedSet<'_>, member: &[u8]) -> CommandResult<()> {
+        self.center = locate(set, member)?;
+        self.is_from_member = Some(true);
         if self.center.is_none() && set.len() > 0 {
             return refuse("ERR could not decode requested zset member");
         }
         Ok(())
     }
 
-    fn set_circle(&mut self, radius: &[u8], unit: &[u8]) -> Outcome<()> {
+    fn set_circle(&mut self, radius: &[u8], unit: &[u8]) -> CommandResult<()> {
         let radius = float(radius).or_else(|_| refuse("ERR need numeric radius"))?;
         if radius < 0.0 {
             return refuse("ERR radius cannot be negative");
         }
+
         self.unit = parse_unit(unit)?;
         let radius = radius * self.unit;
         self.shape = Some(Shape::Circle { radius });
         Ok(())
     }
 
-    fn set_box(&mut self, width: &[u8], height: &[u8], unit: &[u8]) -> Outcome<()> {
+    fn set_box(&mut self, width: &[u8], height: &[u8], unit: &[u8]) -> CommandResult<()> {
         let width = float(width).or_else(|_| refuse("ERR need numeric width"))?;
         let height = float(height).or_else(|_| refuse("ERR need numeric height"))?;
         if width < 0.0 || height < 0.0 {
             return refuse("ERR height or width cannot be negative");
         }
+
         self.unit = parse_unit(unit)?;
-        let (width, height) = (width * self.unit, height * self.unit);
+        let width = width * self.unit;
+        let height = height * self.unit;
         self.shape = Some(Shape::Box { width, height });
         Ok(())
     }
@@ -92,7 +100,7 @@ impl<'a> Query<'a> {
         mut args: &'a [Bytes],
         form: Form,
         set: &SortedSet<'_>,
-    ) -> Outcome<()> {
+    ) -> CommandResult<()> {
         while let Some(name) = args.split_off_first() {
             match (&upper(name)[..], args) {
                 (b"WITHDIST", _) => self.with_distance = true,
@@ -102,11 +110,15 @@ impl<'a> Query<'a> {
                 (b"ASC", _) => self.order = Some(Direction::Forward),
                 (b"DESC", _) => self.order = Some(Direction::Reverse),
                 (b"COUNT", [count, rest @ ..]) => match usize::try_from(integer(count)?) {
-                    Ok(count @ 1..) => (self.count, args) = (Some(count), rest),
+                    Ok(count @ 1..) => {
+                        self.count = Some(count);
+                        args = rest;
+                    }
                     _ => return refuse("ERR COUNT must be > 0"),
                 },
                 (name @ (b"STORE" | b"STOREDIST"), [key, rest @ ..]) if form == Form::Radius => {
-                    (self.target, self.stores_distance) = (Some(key), name == b"STOREDIST");
+                    self.target = Some(key);
+                    self.stores_distance = name == b"STOREDIST";
                     args = rest;
                 }
                 (b"STOREDIST", _) if form == Form::SearchStore => self.stores_distance = true,
@@ -125,7 +137,7 @@ impl<'a> Query<'a> {
         name: &[u8],
         args: &'a [Bytes],
         set: &SortedSet<'_>,
-    ) -> Outcome<&'a [Bytes]> {
+    ) -> CommandResult<&'a [Bytes]> {
         match (name, args, self.is_from_member, self.shape) {
             (b"FROMMEMBER", [member, rest @ ..], None | Some(true), _) => {
                 self.set_member(set, member).map(|()| rest)
@@ -148,7 +160,7 @@ impl<'a> Query<'a> {
     }
 
     /// Refuses options that are missing or that exclude each other.
-    fn check(&self, form: Form, command: &[u8]) -> Outcome<()> {
+    fn check(&self, form: Form, command: &[u8]) -> CommandResult<()> {
         let is_search = matches!(form, Form::Search | Form::SearchStore);
         let one_of = |options| {
             format!(
@@ -156,7 +168,8 @@ impl<'a> Query<'a> {
                 one_line(command)
             )
         };
-        let why = if self.target.is_some() && self.has_details() {
+
+        let reason = if self.target.is_some() && self.has_details() {
             let subject = if is_search {
                 "GEOSEARCHSTORE"
             } else {
@@ -172,52 +185,64 @@ impl<'a> Query<'a> {
         } else {
             return Ok(());
         };
-        Err(Stop::Refuse(Reply::error(format!("ERR {why}"))))
+        Err(Stop::Refuse(Reply::error(format!("ERR {reason}"))))
     }
 
-    fn find(&self, context: &Context<'_>, set: &SortedSet<'_>) -> Outcome<Vec<Found>> {
+    fn find(&self, context: &Context<'_>, set: &SortedSet<'_>) -> CommandResult<Vec<Match>> {
         let Some((center, shape)) = self.center.zip(self.shape) else {
             return Ok(Vec::new());
         };
-        let cut = |score: i64| Cut::at_score(score as f64, false);
+
+        let cut = |score: i64| Cut::at_score(score as f64, Side::Before);
         let cell = |scores: Range<i64>| {
             set.between(cut(scores.start)..cut(scores.end), Direction::Forward)
         };
+
         let limit = Items::new(context, "the result", "search a smaller area");
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut bytes = 0;
         for entry in shape.score_ranges(center).flat_map(cell) {
             let entry = entry?;
             let point = Point::from_score(entry.score);
             if shape.contains(center, point) {
-                bytes += size_of::<Found>() + entry.member.len();
+                bytes += size_of::<Match>() + entry.member.len();
                 limit.check_fits(bytes)?;
-                found.push((entry, center.distance(point)));
+                let distance = center.distance(point);
+                found.push(Match { entry, distance });
                 if self.takes_any && self.count == Some(found.len()) {
                     break;
                 }
             }
         }
+
         let wants_nearest = self.count.is_some() && !self.takes_any;
         match self.order.or(wants_nearest.then_some(Direction::Forward)) {
-            Some(Direction::Forward) => found.sort_by(|a, b| a.1.total_cmp(&b.1)),
-            Some(Direction::Reverse) => found.sort_by(|a, b| b.1.total_cmp(&a.1)),
+            Some(Direction::Forward) => found.sort_by(|a, b| a.distance.total_cmp(&b.distance)),
+            Some(Direction::Reverse) => found.sort_by(|a, b| b.distance.total_cmp(&a.distance)),
             None => {}
         }
         found.truncate(self.count.unwrap_or(usize::MAX));
         Ok(found)
     }
 
-    fn item(&self, (Entry { member, score }, distance): Found) -> Reply {
+    fn item(&self, found: Match) -> Reply {
+        let Entry { member, score } = found.entry;
         if !self.has_details() {
             return Reply::Bulk(member);
         }
-        let parts = [
-            Some(Reply::Bulk(member)),
-            (self.with_distance).then(|| distance_reply(distance / self.unit)),
-            self.with_score.then_some(Reply::Integer(score as i64)),
-            (self.with_point).then(|| point_reply(Point::from_score(score))),
-        ];
-        Reply::Array(parts.into_iter().flatten().collect())
+
+        let mut parts = Vec::with_capacity(4);
+        parts.push(Reply::Bulk(member));
+        if self.with_distance {
+            parts.push(distance_reply(found.distance / self.unit));
+        }
+        if self.with_score {
+            parts.push(Reply::Integer(score as i64));
+        }
+        if self.with_point {
+            parts.push(point_reply(Point::from_score(score)));
+        }
+        Reply::Array(parts)
     }
 }
 
@@ -228,23 +253,29 @@ fn run<'a>(
     context: &Context<'_>,
     batch: &mut Batch,
     form: Form,
-    parse_start: fn(&mut Query<'a>, &'a [Bytes], &SortedSet<'_>) -> Outcome<&'a [Bytes]>,
-) -> Outcome {
+    parse_start: fn(&mut Query<'a>, &'a [Bytes], &SortedSet<'_>) -> CommandResult<&'a [Bytes]>,
+) -> CommandResult {
     let (key, event) = match form {
         Form::SearchStore => (&args[2], "geosearchstore"),
         _ => (&args[1], "georadiusstore"),
     };
-    let (set, mut query) = (read(context, key)?, Query::default());
+    let set = read(context, key)?;
+
+    let mut query = Query::default();
     let options = parse_start(&mut query, args, &set)?;
     query.parse_options(options, form, &set)?;
     query.check(form, &args[0])?;
+
     let found = query.find(context, &set)?.into_iter();
     let Some(target) = query.target else {
-        return Ok(Items::of(context, found.map(Ok), |found| [query.item(found)])?.into_reply());
+        let items = Items::from_elements(context, found.map(Ok), |found| [query.item(found)])?;
+        return Ok(items.into_reply());
     };
-    let entries = found.map(|(mut entry, distance)| {
+
+    let entries = found.map(|found| {
+        let mut entry = found.entry;
         if query.stores_distance {
-            entry.score = distance / query.unit;
+            entry.score = found.distance / query.unit;
         }
         Ok(entry)
     });
@@ -255,7 +286,7 @@ fn around_point<'a>(
     query: &mut Query<'a>,
     args: &'a [Bytes],
     _: &SortedSet<'_>,
-) -> Outcome<&'a [Bytes]> {
+) -> CommandResult<&'a [Bytes]> {
     query.set_point(&args[2], &args[3])?;
     query.set_circle(&args[4], &args[5])?;
     Ok(&args[6..])
@@ -265,7 +296,7 @@ fn around_member<'a>(
     query: &mut Query<'a>,
     args: &'a [Bytes],
     set: &SortedSet<'_>,
-) -> Outcome<&'a [Bytes]> {
+) -> CommandResult<&'a [Bytes]> {
     if set.len() > 0 {
         query.set_member(set, &args[2])?;
         query.set_circle(&args[3], &args[4])?;
@@ -273,39 +304,58 @@ fn around_member<'a>(
     Ok(&args[5..])
 }
 
-pub(crate) fn geosearch(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GEOSEARCH key center shape [options]`: returns the members in a circle or a box.
+pub(crate) fn geosearch(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     run(args, context, batch, Form::Search, |_, args, _| {
         Ok(&args[2..])
     })
 }
 
-pub(crate) fn geosearchstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GEOSEARCHSTORE target key ...`: stores the result of GEOSEARCH and returns its length.
+pub(crate) fn geosearchstore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     run(args, context, batch, Form::SearchStore, |query, args, _| {
         query.target = Some(&args[1]);
         Ok(&args[3..])
     })
 }
 
-pub(crate) fn georadius(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GEORADIUS key longitude latitude radius unit ...`: returns or stores the members in a circle.
+pub(crate) fn georadius(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     run(args, context, batch, Form::Radius, around_point)
 }
 
-pub(crate) fn georadius_ro(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GEORADIUS_RO`: works like GEORADIUS, but cannot store the result.
+pub(crate) fn georadius_ro(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     run(args, context, batch, Form::RadiusReadOnly, around_point)
 }
 
-pub(crate) fn by_member(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GEORADIUSBYMEMBER key member radius unit ...`: works like GEORADIUS, around a member.
+pub(crate) fn by_member(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     run(args, context, batch, Form::Radius, around_member)
 }
 
-pub(crate) fn by_member_ro(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `GEORADIUSBYMEMBER_RO`: works like GEORADIUSBYMEMBER, but cannot store the result.
+pub(crate) fn by_member_ro(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     run(args, context, batch, Form::RadiusReadOnly, around_member)
 }
 
 /// Finds the key after the last STORE or STOREDIST of GEORADIUS and GEORADIUSBYMEMBER. In a valid
 /// command, only such a key can look like one of these options.
 pub(crate) fn target_key(args: &[Bytes]) -> Option<Range<usize>> {
-    let (mut options, mut found) = (5..args.len(), 0..0);
+    let mut options = 5..args.len();
+    let mut found = 0..0;
     while let Some(at) = options.next() {
         if matches!(&upper(&args[at])[..], b"STORE" | b"STOREDIST") {
             found = options.next().map(|at| at..at + 1)?;

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use storage::Batch;
 
-use super::{entries_reply, store};
+use super::{Scores, entries_reply, store};
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::families::sets::{count_intersection, intersection_limit};
 use crate::keyspace::Kind;
@@ -17,16 +17,17 @@ use crate::types::{Collection, Entry, Operation, Table, decode_score};
 fn read_inputs<'a>(
     args: &'a [Bytes],
     context: &'a Context<'a>,
-) -> Outcome<(Vec<Table<'a>>, &'a [Bytes])> {
+) -> CommandResult<(Vec<Table<'a>>, &'a [Bytes])> {
     let Ok(count @ 1..) = usize::try_from(integer(&args[0])?) else {
         return refuse("ERR at least 1 input key is needed");
     };
     let Some((keys, options)) = args[1..].split_at_checked(count) else {
         return refuse(SYNTAX);
     };
+
     let read = |key: &'a Bytes| Collection::read_any(context, key, &[Kind::SortedSet, Kind::Set]);
     let tables = keys.iter().map(|key| read(key).map(Table::new));
-    Ok((tables.collect::<Outcome<_>>()?, options))
+    Ok((tables.collect::<CommandResult<_>>()?, options))
 }
 
 /// Combines the sets of `numkeys key ... [options]`. Returns the entries in the order of their
@@ -35,13 +36,16 @@ fn combine(
     args: &[Bytes],
     context: &Context<'_>,
     operation: Operation,
-) -> Outcome<(Vec<Entry>, bool)> {
+) -> CommandResult<(Vec<Entry>, Scores)> {
     let (tables, mut rest) = read_inputs(args, context)?;
+
     let sum: fn(f64, f64) -> f64 = |one, other| zero_if_nan(one + other);
-    let (mut weights, mut aggregate, mut with_scores) = (vec![1.0; tables.len()], sum, false);
+    let mut weights = vec![1.0; tables.len()];
+    let mut aggregate = sum;
+    let mut reply_scores = Scores::Omit;
     while let Some(name) = rest.split_off_first() {
         match &upper(name)[..] {
-            b"WITHSCORES" => with_scores = true,
+            b"WITHSCORES" => reply_scores = Scores::Include,
             _ if operation == Operation::Difference => return refuse(SYNTAX),
             b"WEIGHTS" if rest.len() >= tables.len() => {
                 for (weight, text) in weights.iter_mut().zip(rest) {
@@ -60,27 +64,32 @@ fn combine(
             _ => return refuse(SYNTAX),
         }
     }
+
     let limit = Items::new(context, "the result", "combine smaller sets");
-    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
     for combined in Table::combine(&tables, operation)? {
         let (member, values) = combined?;
         bytes += size_of::<Entry>() + member.len();
         limit.check_fits(bytes)?;
+
         let scores = values.iter().enumerate().map(|(position, (table, value))| {
             let score = weights[*table] * decode_score(value);
             // An intersection of Redis replaces only the first NaN before it aggregates.
             let keeps_nan = operation == Operation::Intersection && position > 0;
             if keeps_nan { score } else { zero_if_nan(score) }
         });
+        // Adding 0 turns -0 into 0.
         let score = scores.reduce(aggregate).unwrap_or_default() + 0.0;
         entries.push(Entry { member, score });
     }
+
     entries.sort_unstable_by(|a, b| {
         a.score
             .total_cmp(&b.score)
             .then_with(|| a.member.cmp(&b.member))
     });
-    Ok((entries, with_scores))
+    Ok((entries, reply_scores))
 }
 
 /// Replaces the result of adding both infinities, or of multiplying one by 0.
@@ -88,9 +97,9 @@ fn zero_if_nan(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }
 
-fn reply(args: &[Bytes], context: &Context<'_>, operation: Operation) -> Outcome {
-    let (entries, with_scores) = combine(&args[1..], context, operation)?;
-    entries_reply(context, entries.into_iter().map(Ok), with_scores)
+fn reply(args: &[Bytes], context: &Context<'_>, operation: Operation) -> CommandResult {
+    let (entries, reply_scores) = combine(&args[1..], context, operation)?;
+    entries_reply(context, entries.into_iter().map(Ok), reply_scores)
 }
 
 fn save(
@@ -99,38 +108,59 @@ fn save(
     batch: &mut Batch,
     operation: Operation,
     event: &str,
-) -> Outcome {
+) -> CommandResult {
     match combine(&args[2..], context, operation)? {
-        (entries, false) => store(context, &args[1], entries.into_iter().map(Ok), batch, event),
-        (_, true) => refuse(SYNTAX),
+        (entries, Scores::Omit) => {
+            store(context, &args[1], entries.into_iter().map(Ok), batch, event)
+        }
+        (_, Scores::Include) => refuse(SYNTAX),
     }
 }
 
-pub(crate) fn zunion(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZUNION numkeys key ... [options]`: returns the members that are in any of the sets.
+pub(crate) fn zunion(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     reply(args, context, Operation::Union)
 }
 
-pub(crate) fn zinter(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZINTER numkeys key ... [options]`: returns the members that are in all sets.
+pub(crate) fn zinter(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     reply(args, context, Operation::Intersection)
 }
 
-pub(crate) fn zdiff(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZDIFF numkeys key ... [WITHSCORES]`: returns the members that are only in the first set.
+pub(crate) fn zdiff(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     reply(args, context, Operation::Difference)
 }
 
-pub(crate) fn zunionstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZUNIONSTORE target numkeys key ... [options]`: stores the union and returns its length.
+pub(crate) fn zunionstore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     save(args, context, batch, Operation::Union, "zunionstore")
 }
 
-pub(crate) fn zinterstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZINTERSTORE target numkeys key ... [options]`: stores the intersection and returns its length.
+pub(crate) fn zinterstore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     save(args, context, batch, Operation::Intersection, "zinterstore")
 }
 
-pub(crate) fn zdiffstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZDIFFSTORE target numkeys key ...`: stores the difference and returns its length.
+pub(crate) fn zdiffstore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     save(args, context, batch, Operation::Difference, "zdiffstore")
 }
 
-pub(crate) fn zintercard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZINTERCARD numkeys key ... [LIMIT limit]`: returns the length of the intersection.
+pub(crate) fn zintercard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let (tables, options) = read_inputs(&args[1..], context)?;
     count_intersection(&tables, intersection_limit(options)?)
 }

@@ -7,24 +7,24 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Direction};
 
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::hashes::{look_up_names, random_names};
 use crate::families::replies::{Items, count};
 use crate::families::scan;
 use crate::keyspace::Kind;
 use crate::parse::arguments::{MultiPop, float, pop_count, timeout_seconds};
 use crate::parse::options::upper;
-use crate::types::{Collection, Cut, Entry, SortedSet, decode_score};
+use crate::types::{Collection, Cut, Entry, Side, SortedSet, decode_score};
 use crate::{Context, Result};
 
 pub(crate) use combine::*;
 pub(crate) use range::*;
 
-pub(crate) fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<SortedSet<'a>> {
+pub(crate) fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<SortedSet<'a>> {
     Collection::read(context, key, Kind::SortedSet).map(SortedSet::new)
 }
 
-fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<SortedSet<'a>> {
+fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<SortedSet<'a>> {
     Collection::open(context, key, Kind::SortedSet).map(SortedSet::new)
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn store(
     entries: impl IntoIterator<Item = Result<Entry>>,
     batch: &mut Batch,
     event: &str,
-) -> Outcome {
+) -> CommandResult {
     let mut target = SortedSet::new(Collection::replacing(context, key, Kind::SortedSet)?);
     for entry in entries {
         let Entry { member, score } = entry?;
@@ -45,19 +45,26 @@ pub(crate) fn store(
     target.into_collection().save_result(batch, event)
 }
 
+/// The treatment of the scores in a reply, which the option WITHSCORES selects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scores {
+    Include,
+    Omit,
+}
+
 fn entries_reply(
     context: &Context<'_>,
     entries: impl IntoIterator<Item = Result<Entry>>,
-    with_scores: bool,
-) -> Outcome {
-    Ok(if with_scores {
-        Reply::Pairs(Items::of(context, entries, both)?.into_pairs())
+    reply_scores: Scores,
+) -> CommandResult {
+    Ok(if reply_scores == Scores::Include {
+        Reply::Pairs(Items::from_elements(context, entries, member_and_score)?.into_pairs())
     } else {
-        Items::of(context, entries, |entry| [Reply::Bulk(entry.member)])?.into_reply()
+        Items::from_elements(context, entries, |entry| [Reply::Bulk(entry.member)])?.into_reply()
     })
 }
 
-fn both(entry: Entry) -> [Reply; 2] {
+fn member_and_score(entry: Entry) -> [Reply; 2] {
     [Reply::Bulk(entry.member), Reply::Double(entry.score)]
 }
 
@@ -72,160 +79,223 @@ struct AddOptions {
     increments: bool,
 }
 
-pub(crate) fn zadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let (mut options, mut rest) = (AddOptions::default(), &args[2..]);
-    while let [name, after @ ..] = rest {
-        match &upper(name)[..] {
-            b"NX" => options.only_new = true,
-            b"XX" => options.only_existing = true,
-            b"GT" => options.only_greater = true,
-            b"LT" => options.only_less = true,
-            b"CH" => options.counts_changes = true,
-            b"INCR" => options.increments = true,
-            _ => break,
+impl AddOptions {
+    /// Parses the options at the start of `args`. Also returns the arguments after them.
+    fn parse(args: &[Bytes]) -> (Self, &[Bytes]) {
+        let mut options = Self::default();
+        let mut rest = args;
+
+        while let [name, after @ ..] = rest {
+            match &upper(name)[..] {
+                b"NX" => options.only_new = true,
+                b"XX" => options.only_existing = true,
+                b"GT" => options.only_greater = true,
+                b"LT" => options.only_less = true,
+                b"CH" => options.counts_changes = true,
+                b"INCR" => options.increments = true,
+                _ => break,
+            }
+            rest = after;
         }
-        rest = after;
+        (options, rest)
     }
-    let (pairs @ [_, ..], []) = rest.as_chunks() else {
-        return refuse(SYNTAX);
-    };
-    let exclusive = [options.only_new, options.only_greater, options.only_less];
-    if options.only_new && options.only_existing {
-        refuse("ERR XX and NX options at the same time are not compatible")
-    } else if exclusive.iter().filter(|&&is_set| is_set).count() > 1 {
-        refuse("ERR GT, LT, and/or NX options at the same time are not compatible")
-    } else if options.increments && pairs.len() > 1 {
-        refuse("ERR INCR option supports a single increment-element pair")
-    } else {
-        add(&args[1], pairs, &options, context, batch)
+
+    /// Refuses options that exclude each other.
+    fn check(&self) -> CommandResult<()> {
+        if self.only_new && self.only_existing {
+            return refuse("ERR XX and NX options at the same time are not compatible");
+        }
+
+        let exclusive = [self.only_new, self.only_greater, self.only_less];
+        if exclusive.iter().filter(|&&is_set| is_set).count() > 1 {
+            return refuse("ERR GT, LT, and/or NX options at the same time are not compatible");
+        }
+        Ok(())
     }
 }
 
-pub(crate) fn zincrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZADD key [options] score member ...`: sets scores. Returns the number of new members; with CH,
+/// of new or changed members; with INCR, the new score.
+pub(crate) fn zadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let (options, rest) = AddOptions::parse(&args[2..]);
+    let (pairs, remainder) = rest.as_chunks();
+    if pairs.is_empty() || !remainder.is_empty() {
+        return refuse(SYNTAX);
+    }
+
+    options.check()?;
+    if options.increments && pairs.len() > 1 {
+        return refuse("ERR INCR option supports a single increment-element pair");
+    }
+
+    add(&args[1], pairs, &options, context, batch)
+}
+
+/// `ZINCRBY key increment member`: adds to the score of a member and returns the sum.
+pub(crate) fn zincrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let options = AddOptions {
         increments: true,
         ..AddOptions::default()
     };
-    add(&args[1], args[2..].as_chunks().0, &options, context, batch)
+    let (pairs, _) = args[2..].as_chunks();
+    add(&args[1], pairs, &options, context, batch)
 }
 
+/// Implements ZADD and ZINCRBY. Each of `pairs` is a score and a member.
 fn add(
     key: &[u8],
     pairs: &[[Bytes; 2]],
     options: &AddOptions,
     context: &Context<'_>,
     batch: &mut Batch,
-) -> Outcome {
+) -> CommandResult {
+    // As in Redis, an invalid score is reported before a wrong type.
     let scores = pairs.iter().map(|[score, _]| float(score));
-    let scores = scores.collect::<Outcome<Vec<_>>>()?;
+    let scores = scores.collect::<CommandResult<Vec<_>>>()?;
+
     let mut set = open(context, key)?;
     set.prefetch_changes(pairs.iter().map(|[_, member]| member))?;
-    let (mut counted, mut last_score) = (0, Reply::Null);
+
+    let mut counted = 0_u64;
+    let mut last_score = Reply::Null;
     for ([_, member], mut score) in pairs.iter().zip(scores) {
         let old = set.score(member)?;
         if (old.is_some() && options.only_new) || (old.is_none() && options.only_existing) {
             continue;
         }
+
         if let Some(old) = old {
-            score += if options.increments { old } else { 0.0 };
+            if options.increments {
+                score += old;
+            }
             if score.is_nan() {
                 return refuse("ERR resulting score is not a number (NaN)");
-            } else if (options.only_greater && score <= old) || (options.only_less && score >= old)
-            {
+            }
+            if (options.only_greater && score <= old) || (options.only_less && score >= old) {
                 continue;
             }
         }
+
         set.replace(member, old, score)?;
-        counted += u64::from(old.is_none() || (options.counts_changes && old != Some(score)));
+        if old.is_none() || (options.counts_changes && old != Some(score)) {
+            counted += 1;
+        }
+        // Adding 0 turns -0 into 0.
         last_score = Reply::Double(score + 0.0);
     }
-    let (event, reply) = match options.increments {
-        true => ("zincr", last_score),
-        false => ("zadd", count(counted)),
-    };
-    set.into_collection().save(batch, &[event])?;
-    Ok(reply)
+
+    if options.increments {
+        set.into_collection().save(batch, &["zincr"])?;
+        Ok(last_score)
+    } else {
+        set.into_collection().save(batch, &["zadd"])?;
+        Ok(count(counted))
+    }
 }
 
-pub(crate) fn zrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZREM key member ...`: removes members and returns how many existed.
+pub(crate) fn zrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut set = open(context, &args[1])?;
     set.prefetch_changes(args[2..].iter())?;
+
     let mut removed = 0;
     for member in &args[2..] {
         removed += u64::from(set.remove(member)?);
     }
+
     set.into_collection().save(batch, &["zrem"])?;
     Ok(count(removed))
 }
 
-pub(crate) fn zcard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZCARD key`: returns the number of members.
+pub(crate) fn zcard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     Ok(count(read(context, &args[1])?.len()))
 }
 
-pub(crate) fn zscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZSCORE key member`: returns the score of a member, or null.
+pub(crate) fn zscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let score = read(context, &args[1])?.score(&args[2])?;
     Ok(score.map_or(Reply::Null, Reply::Double))
 }
 
-pub(crate) fn zmscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZMSCORE key member ...`: returns the score of each member, or null for a missing one.
+pub(crate) fn zmscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     look_up_names(&read(context, &args[1])?.members, &args[2..], |value| {
         value.map_or(Reply::Null, |value| Reply::Double(decode_score(&value)))
     })
 }
 
-pub(crate) fn zrank(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    rank(args, context, |rank, _| rank)
+/// `ZRANK key member`: returns the position of a member from the lowest score, or null.
+pub(crate) fn zrank(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    rank(args, context, Direction::Forward)
 }
 
-pub(crate) fn zrevrank(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    rank(args, context, |rank, len| len.saturating_sub(rank + 1))
+/// `ZREVRANK key member`: returns the position of a member from the highest score, or null.
+pub(crate) fn zrevrank(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    rank(args, context, Direction::Reverse)
 }
 
-fn rank(args: &[Bytes], context: &Context<'_>, convert: fn(u64, u64) -> u64) -> Outcome {
+fn rank(args: &[Bytes], context: &Context<'_>, direction: Direction) -> CommandResult {
     let set = read(context, &args[1])?;
     let Some(score) = set.score(&args[2])? else {
         return Ok(Reply::Null);
     };
-    let rank = set.rank(&Cut::at_member(score, &args[2], false))?;
-    Ok(count(convert(rank, set.len())))
+
+    let rank = set.rank(&Cut::at_member(score, &args[2], Side::Before))?;
+    Ok(match direction {
+        Direction::Forward => count(rank),
+        Direction::Reverse => count(set.len().saturating_sub(rank + 1)),
+    })
 }
 
-pub(crate) fn zrandmember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZRANDMEMBER key [count [WITHSCORES]]`: returns random members.
+pub(crate) fn zrandmember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let score = |value: Bytes| Reply::Double(decode_score(&value));
     random_names(args, context, Kind::SortedSet, Some(("WITHSCORES", score)))
 }
 
-pub(crate) fn zscan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZSCAN key cursor [options]`: returns the next cursor, and some members with their scores.
+pub(crate) fn zscan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     scan::scan_collection(args, context, Kind::SortedSet)
 }
 
-pub(crate) fn zpopmin(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZPOPMIN key [count]`: removes and returns the entries with the lowest scores.
+pub(crate) fn zpopmin(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     pop(args, context, batch, Direction::Forward)
 }
 
-pub(crate) fn zpopmax(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZPOPMAX key [count]`: removes and returns the entries with the highest scores.
+pub(crate) fn zpopmax(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     pop(args, context, batch, Direction::Reverse)
 }
 
-fn pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, direction: Direction) -> Outcome {
+fn pop(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    direction: Direction,
+) -> CommandResult {
     let wanted = match &args[2..] {
         [] => None,
         [count] => Some(pop_count(count)?),
         _ => return refuse(SYNTAX),
     };
+
     let popped = pop_first(&args[1..2], context, batch, direction, wanted.unwrap_or(1))?;
     let entries = popped.into_iter().flat_map(|(_, entries)| entries);
     match wanted {
-        Some(_) => entries_reply(context, entries.map(Ok), true),
-        None => Ok(Reply::Array(entries.flat_map(both).collect())),
+        Some(_) => entries_reply(context, entries.map(Ok), Scores::Include),
+        None => Ok(Reply::Array(entries.flat_map(member_and_score).collect())),
     }
 }
 
-pub(crate) fn bzpopmin(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BZPOPMIN key ... timeout`: executes ZPOPMIN on the first existing key. Returns key and entry.
+pub(crate) fn bzpopmin(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     blocking_pop(args, context, batch, Direction::Forward)
 }
 
-pub(crate) fn bzpopmax(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BZPOPMAX key ... timeout`: executes ZPOPMAX on the first existing key. Returns key and entry.
+pub(crate) fn bzpopmax(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     blocking_pop(args, context, batch, Direction::Reverse)
 }
 
@@ -234,34 +304,38 @@ fn blocking_pop(
     context: &Context<'_>,
     batch: &mut Batch,
     direction: Direction,
-) -> Outcome {
+) -> CommandResult {
     let (keys, timeout) = args[1..].split_at(args.len() - 2);
     timeout_seconds(&timeout[0])?;
+
     let Some((key, entries)) = pop_first(keys, context, batch, direction, 1)? else {
         return Ok(Reply::NullArray);
     };
-    let entry = entries.into_iter().flat_map(both);
+    let entry = entries.into_iter().flat_map(member_and_score);
     Ok(Reply::Array(
         [Reply::Bulk(key)].into_iter().chain(entry).collect(),
     ))
 }
 
-pub(crate) fn zmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZMPOP numkeys key ... end [COUNT count]`: pops from the first set. Returns key and entries.
+pub(crate) fn zmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let MultiPop { keys, side, count } =
         MultiPop::parse(&args[1..], |name| match &upper(name)[..] {
             b"MIN" => Ok(Direction::Forward),
             b"MAX" => Ok(Direction::Reverse),
             _ => refuse(SYNTAX),
         })?;
+
     let Some((key, entries)) = pop_first(keys, context, batch, side, count)? else {
         return Ok(Reply::NullArray);
     };
-    let nested = |entry| [Reply::Array(both(entry).into())];
-    let entries = Items::of(context, entries.into_iter().map(Ok), nested)?;
+    let nested = |entry| [Reply::Array(member_and_score(entry).into())];
+    let entries = Items::from_elements(context, entries.into_iter().map(Ok), nested)?;
     Ok(Reply::Array(vec![Reply::Bulk(key), entries.into_reply()]))
 }
 
-pub(crate) fn bzmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `BZMPOP timeout ...`: checks the timeout and executes ZMPOP.
+pub(crate) fn bzmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     timeout_seconds(&args[1])?;
     zmpop(&args[1..], context, batch)
 }
@@ -273,13 +347,14 @@ fn pop_first(
     batch: &mut Batch,
     direction: Direction,
     count: u64,
-) -> Outcome<Option<(Bytes, Vec<Entry>)>> {
+) -> CommandResult<Option<(Bytes, Vec<Entry>)>> {
     for key in keys {
         let mut set = open(context, key)?;
         if set.len() > 0 {
             let entries = set.between(Cut::FIRST..Cut::LAST, direction);
             let entries = entries.take(count as usize).collect::<Result<Vec<_>>>()?;
             set.remove_all(&entries)?;
+
             let event = match direction {
                 Direction::Forward => "zpopmin",
                 Direction::Reverse => "zpopmax",

@@ -7,12 +7,12 @@ use resp::Reply;
 use storage::Batch;
 use storage::Direction::{self, Forward, Reverse};
 
-use super::{entries_reply, open, read, store};
-use crate::error::{Outcome, SYNTAX, refuse};
+use super::{Scores, entries_reply, open, read, store};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::count;
 use crate::parse::arguments::{indexes, integer, parse_float};
 use crate::parse::options::upper;
-use crate::types::{Cut, Entry, SortedSet, Stored};
+use crate::types::{Cut, Entry, Side, SortedSet, Stored};
 use crate::{Context, Result};
 
 /// The unit of the two bounds of a range.
@@ -34,16 +34,21 @@ enum Bounds {
 enum MemberBound {
     First,
     Last,
-    /// A member, and true for the point after it.
-    At(Bytes, bool),
+    /// The point directly before or after a member.
+    At(Bytes, Side),
 }
 
 impl Bounds {
-    fn parse(by: By, min: &Bytes, max: &Bytes) -> Outcome<Self> {
+    fn parse(by: By, min: &Bytes, max: &Bytes) -> CommandResult<Self> {
         Ok(match by {
             By::Rank => Self::Ranks(integer(min)?, integer(max)?),
-            By::Score => Self::Scores(score_bound(min, false)?..score_bound(max, true)?),
-            By::Member => Self::Members(member_bound(min, false)?, member_bound(max, true)?),
+            By::Score => {
+                Self::Scores(score_bound(min, Side::Before)?..score_bound(max, Side::After)?)
+            }
+            By::Member => Self::Members(
+                member_bound(min, Side::Before)?,
+                member_bound(max, Side::After)?,
+            ),
         })
     }
 
@@ -59,8 +64,8 @@ impl Bounds {
         let cut = |bound: &MemberBound| match (bound, score) {
             (MemberBound::First, _) => Ok(Cut::FIRST),
             (MemberBound::Last, _) => Ok(Cut::LAST),
-            (MemberBound::At(member, is_after), Some(score)) => {
-                Ok(Cut::at_member(score, member, *is_after))
+            (MemberBound::At(member, side), Some(score)) => {
+                Ok(Cut::at_member(score, member, *side))
             }
             (MemberBound::At(..), None) => bound.search(set),
         };
@@ -97,12 +102,14 @@ impl Bounds {
     /// Returns the ranks of the entries in the range, counted from the lowest score.
     fn ranks(&self, set: &SortedSet<'_>, direction: Direction) -> Result<Range<u64>> {
         if let Self::Ranks(first, last) = *self {
-            let (ranks, len) = (indexes(first, last, set.len()), set.len());
+            let ranks = indexes(first, last, set.len());
+            let len = set.len();
             return Ok(match direction {
                 Forward => ranks,
                 Reverse => len - ranks.end..len - ranks.start,
             });
         }
+
         match self.cuts(set)?.filter(|cuts| !cuts.is_empty()) {
             Some(cuts) => Ok(set.rank(&cuts.start)?..set.rank(&cuts.end)?),
             None => Ok(0..0),
@@ -142,8 +149,8 @@ impl MemberBound {
         match self {
             Self::First => true,
             Self::Last => false,
-            Self::At(bound, true) => bound < member,
-            Self::At(bound, false) => bound <= member,
+            Self::At(bound, Side::After) => bound < member,
+            Self::At(bound, Side::Before) => bound <= member,
         }
     }
 
@@ -178,22 +185,27 @@ fn common_score(set: &SortedSet<'_>) -> Result<Option<f64>> {
     Ok((lowest == score_at(Reverse)?).then_some(lowest))
 }
 
-fn score_bound(text: &[u8], is_max: bool) -> Outcome<Cut> {
-    let number = text.strip_prefix(b"(").unwrap_or(text);
-    let is_inclusive = number.len() == text.len();
+/// Parses an end of a range of scores. It lies on `inclusive_side`, unless it begins with `(`.
+fn score_bound(text: &[u8], inclusive_side: Side) -> CommandResult<Cut> {
+    let (number, side) = match text.strip_prefix(b"(") {
+        Some(number) => (number, inclusive_side.opposite()),
+        None => (text, inclusive_side),
+    };
+
     // Redis reads an empty number as 0.
     match parse_float(if number.is_empty() { b"0" } else { number }) {
-        Some(score) => Ok(Cut::at_score(score, is_inclusive == is_max)),
+        Some(score) => Ok(Cut::at_score(score, side)),
         None => refuse("ERR min or max is not a float"),
     }
 }
 
-fn member_bound(text: &Bytes, is_max: bool) -> Outcome<MemberBound> {
+/// Works like [`score_bound`], for a range of members.
+fn member_bound(text: &Bytes, inclusive_side: Side) -> CommandResult<MemberBound> {
     match &text[..] {
         b"-" => Ok(MemberBound::First),
         b"+" => Ok(MemberBound::Last),
-        [b'[', ..] => Ok(MemberBound::At(text.slice(1..), is_max)),
-        [b'(', ..] => Ok(MemberBound::At(text.slice(1..), !is_max)),
+        [b'[', ..] => Ok(MemberBound::At(text.slice(1..), inclusive_side)),
+        [b'(', ..] => Ok(MemberBound::At(text.slice(1..), inclusive_side.opposite())),
         _ => refuse("ERR min or max not valid string range item"),
     }
 }
@@ -204,37 +216,46 @@ struct Query {
     direction: Direction,
     offset: u64,
     limit: usize,
-    with_scores: bool,
+    reply_scores: Scores,
 }
 
 impl Query {
     /// Parses `args`. The older commands have a `fixed` order, and accept no option for it.
-    fn parse(args: &[Bytes], fixed: Option<(By, Direction)>) -> Outcome<Self> {
+    fn parse(args: &[Bytes], fixed: Option<(By, Direction)>) -> CommandResult<Self> {
         let (mut by, mut direction) = fixed.unzip();
-        let (mut offset, mut limit, mut with_scores, mut rest) = (0, -1, false, &args[2..]);
+        let mut offset = 0;
+        let mut limit = -1;
+        let mut reply_scores = Scores::Omit;
+        let mut rest = &args[2..];
+
         while let Some(name) = rest.split_off_first() {
             match (&upper(name)[..], rest) {
-                (b"WITHSCORES", _) => with_scores = true,
+                (b"WITHSCORES", _) => reply_scores = Scores::Include,
                 (b"REV", _) if direction.is_none() => direction = Some(Reverse),
                 (b"BYSCORE", _) if by.is_none() => by = Some(By::Score),
                 (b"BYLEX", _) if by.is_none() => by = Some(By::Member),
                 (b"LIMIT", [first, count, after @ ..]) => {
-                    (offset, limit, rest) = (integer(first)?, integer(count)?, after);
+                    offset = integer(first)?;
+                    limit = integer(count)?;
+                    rest = after;
                 }
                 _ => return refuse(SYNTAX),
             }
         }
-        let (by, direction) = (by.unwrap_or(By::Rank), direction.unwrap_or(Forward));
+
+        let by = by.unwrap_or(By::Rank);
+        let direction = direction.unwrap_or(Forward);
         let bounds = match (by, direction) {
             (By::Rank, _) if limit != -1 => {
                 return refuse("ERR syntax error, LIMIT needs BYSCORE or BYLEX");
             }
-            (By::Member, _) if with_scores => {
+            (By::Member, _) if reply_scores == Scores::Include => {
                 return refuse("ERR syntax error, WITHSCORES cannot be combined with BYLEX");
             }
             (By::Rank, _) | (_, Forward) => Bounds::parse(by, &args[0], &args[1])?,
             (_, Reverse) => Bounds::parse(by, &args[1], &args[0])?,
         };
+
         Ok(Self {
             bounds,
             direction,
@@ -245,7 +266,7 @@ impl Query {
                 offset.try_into().unwrap_or(u64::MAX)
             },
             limit: limit.try_into().unwrap_or(usize::MAX),
-            with_scores,
+            reply_scores,
         })
     }
 
@@ -255,78 +276,106 @@ impl Query {
     }
 }
 
-fn range(args: &[Bytes], context: &Context<'_>, fixed: Option<(By, Direction)>) -> Outcome {
+fn range(args: &[Bytes], context: &Context<'_>, fixed: Option<(By, Direction)>) -> CommandResult {
     let query = Query::parse(&args[2..], fixed)?;
     let set = read(context, &args[1])?;
-    entries_reply(context, query.entries(&set)?, query.with_scores)
+    entries_reply(context, query.entries(&set)?, query.reply_scores)
 }
 
-pub(crate) fn zrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZRANGE key start stop [options]`: returns the members in a range of ranks, scores or names.
+pub(crate) fn zrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     range(args, context, None)
 }
 
-pub(crate) fn zrevrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZREVRANGE key start stop [WITHSCORES]`: works like ZRANGE with REV.
+pub(crate) fn zrevrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     range(args, context, Some((By::Rank, Reverse)))
 }
 
-pub(crate) fn zrangebyscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZRANGEBYSCORE key min max [options]`: works like ZRANGE with BYSCORE.
+pub(crate) fn zrangebyscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     range(args, context, Some((By::Score, Forward)))
 }
 
-pub(crate) fn zrevrangebyscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZREVRANGEBYSCORE key max min [options]`: works like ZRANGE with BYSCORE and REV.
+pub(crate) fn zrevrangebyscore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    _: &mut Batch,
+) -> CommandResult {
     range(args, context, Some((By::Score, Reverse)))
 }
 
-pub(crate) fn zrangebylex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZRANGEBYLEX key min max [options]`: works like ZRANGE with BYLEX.
+pub(crate) fn zrangebylex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     range(args, context, Some((By::Member, Forward)))
 }
 
-pub(crate) fn zrevrangebylex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZREVRANGEBYLEX key max min [options]`: works like ZRANGE with BYLEX and REV.
+pub(crate) fn zrevrangebylex(
+    args: &[Bytes],
+    context: &Context<'_>,
+    _: &mut Batch,
+) -> CommandResult {
     range(args, context, Some((By::Member, Reverse)))
 }
 
-pub(crate) fn zrangestore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZRANGESTORE target key ...`: stores the result of ZRANGE and returns its length.
+pub(crate) fn zrangestore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     let query = Query::parse(&args[3..], None)?;
-    if query.with_scores {
+    if query.reply_scores == Scores::Include {
         return refuse(SYNTAX);
     }
+
     let set = read(context, &args[2])?;
-    store(
-        context,
-        &args[1],
-        query.entries(&set)?,
-        batch,
-        "zrangestore",
-    )
+    let entries = query.entries(&set)?;
+    store(context, &args[1], entries, batch, "zrangestore")
 }
 
-pub(crate) fn zcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZCOUNT key min max`: returns the number of members in a range of scores.
+pub(crate) fn zcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     count_range(args, context, By::Score)
 }
 
-pub(crate) fn zlexcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `ZLEXCOUNT key min max`: returns the number of members in a range of names.
+pub(crate) fn zlexcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     count_range(args, context, By::Member)
 }
 
-fn count_range(args: &[Bytes], context: &Context<'_>, by: By) -> Outcome<Reply> {
+fn count_range(args: &[Bytes], context: &Context<'_>, by: By) -> CommandResult<Reply> {
     let bounds = Bounds::parse(by, &args[2], &args[3])?;
     let ranks = bounds.ranks(&read(context, &args[1])?, Forward)?;
     Ok(count(ranks.end.saturating_sub(ranks.start)))
 }
 
-pub(crate) fn zremrangebyrank(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZREMRANGEBYRANK key start stop`: removes a range of ranks. Returns the number of its members.
+pub(crate) fn zremrangebyrank(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     remove_range(args, context, batch, By::Rank, "zremrangebyrank")
 }
 
+/// `ZREMRANGEBYSCORE key min max`: removes a range of scores. Returns the number of its members.
 pub(crate) fn zremrangebyscore(
     args: &[Bytes],
     context: &Context<'_>,
     batch: &mut Batch,
-) -> Outcome {
+) -> CommandResult {
     remove_range(args, context, batch, By::Score, "zremrangebyscore")
 }
 
-pub(crate) fn zremrangebylex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `ZREMRANGEBYLEX key min max`: removes a range of names. Returns the number of its members.
+pub(crate) fn zremrangebylex(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> CommandResult {
     remove_range(args, context, batch, By::Member, "zremrangebylex")
 }
 
@@ -336,7 +385,7 @@ fn remove_range(
     batch: &mut Batch,
     by: By,
     event: &str,
-) -> Outcome {
+) -> CommandResult {
     let bounds = Bounds::parse(by, &args[2], &args[3])?;
     let mut set = open(context, &args[1])?;
     let removed = bounds.remove(&mut set)?;

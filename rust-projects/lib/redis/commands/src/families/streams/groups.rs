@@ -6,7 +6,7 @@ use storage::Batch;
 
 use super::{error, open, parse_bound, parse_id};
 use crate::Context;
-use crate::error::{Outcome, Stop, refuse};
+use crate::error::{CommandResult, Stop, refuse};
 use crate::families::replies::count;
 use crate::parse::arguments::{integer, one_line};
 use crate::parse::options::upper;
@@ -15,7 +15,8 @@ use crate::types::{Group, Stream};
 
 /// Returns the error of XGROUP and XINFO for a missing group.
 pub(super) fn no_group(stream: &Stream<'_>, group: &[u8]) -> Stop {
-    let (key, group) = (one_line(stream.collection.key), one_line(group));
+    let key = one_line(stream.collection.key);
+    let group = one_line(group);
     error(format!(
         "NOGROUP No such consumer group '{group}' for key name '{key}'"
     ))
@@ -23,7 +24,8 @@ pub(super) fn no_group(stream: &Stream<'_>, group: &[u8]) -> Stop {
 
 /// Returns the error of the other commands for a missing group. It ends with `suffix`.
 pub(super) fn no_key_or_group(stream: &Stream<'_>, group: &[u8], suffix: &str) -> Stop {
-    let (key, group) = (one_line(stream.collection.key), one_line(group));
+    let key = one_line(stream.collection.key);
+    let group = one_line(group);
     error(format!(
         "NOGROUP No such key '{key}' or consumer group '{group}'{suffix}"
     ))
@@ -38,22 +40,24 @@ pub(super) fn invalid_options(command: &str, args: &[Bytes]) -> Stop {
 }
 
 /// Records that a consumer is active now. Returns the event to publish if the consumer is new.
-pub(super) fn see_consumer(
+pub(super) fn touch_consumer(
     stream: &mut Stream<'_>,
     group: &mut Group,
     name: &[u8],
 ) -> crate::Result<Option<&'static str>> {
-    let is_new = stream.see_consumer(group, name, stream.collection.context.now.unix_ms())?;
+    let is_new = stream.touch_consumer(group, name, stream.collection.context.now.unix_ms())?;
     Ok(is_new.then_some("xgroup-createconsumer"))
 }
 
-pub(crate) fn xgroup(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `XGROUP subcommand key group ...`: changes a group or a consumer. Returns OK or a count.
+pub(crate) fn xgroup(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let name = subcommand::check("XGROUP", args)
         .map_err(Stop::Refuse)?
         .name;
     if name == "HELP" {
         return Ok(subcommand::help("XGROUP"));
     }
+
     let (creates_stream, entries_read) = parse_options(name, args)?;
     let mut stream = open(context, &args[2])?;
     if !stream.collection.exists() && !creates_stream {
@@ -62,6 +66,7 @@ pub(crate) fn xgroup(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
              want to use the MKSTREAM option to create an empty stream automatically.",
         );
     }
+
     let reply = match (name, stream.group(&args[3])?) {
         ("CREATE", old) => {
             let last_id = match &args[4][..] {
@@ -92,25 +97,29 @@ pub(crate) fn xgroup(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
         }
         ("CREATECONSUMER", Some(group)) if stream.consumer(&group, &args[4])?.is_some() => count(0),
         ("CREATECONSUMER", Some(mut group)) => {
-            see_consumer(&mut stream, &mut group, &args[4])?;
+            touch_consumer(&mut stream, &mut group, &args[4])?;
             stream.put_group(group)?;
             count(1)
         }
+        // Only DELCONSUMER is left.
         (_, Some(mut group)) => {
             let pending = stream.remove_consumer(&mut group, &args[4])?;
             stream.put_group(group)?;
             count(pending)
         }
     };
+
     let event = format!("xgroup-{}", name.to_ascii_lowercase());
     stream.collection.save(batch, &[&event])?;
     Ok(reply)
 }
 
 /// Returns whether MKSTREAM is given, and the value of ENTRIESREAD.
-fn parse_options(subcommand: &str, args: &[Bytes]) -> Outcome<(bool, Option<u64>)> {
-    let (mut creates_stream, mut entries_read) = (false, None);
+fn parse_options(subcommand: &str, args: &[Bytes]) -> CommandResult<(bool, Option<u64>)> {
+    let mut creates_stream = false;
+    let mut entries_read = None;
     let invalid = || invalid_options("XGROUP", args);
+
     let mut options = args.iter().skip(5);
     while let Some(name) = options.next() {
         match &upper(name)[..] {

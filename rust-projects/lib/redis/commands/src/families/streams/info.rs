@@ -7,7 +7,7 @@ use storage::{Batch, Direction};
 use super::groups::{invalid_options, no_group};
 use super::{NO_SUCH_KEY, entries_reply, entry_reply, id_reply, read};
 use crate::Context;
-use crate::error::{Outcome, Stop, refuse};
+use crate::error::{CommandResult, Stop, refuse};
 use crate::families::replies::{Items, count};
 use crate::parse::arguments::integer;
 use crate::parse::subcommand;
@@ -18,15 +18,18 @@ const FULL_COUNT: usize = 10;
 
 type Field = (&'static str, Reply);
 
-pub(crate) fn xinfo(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `XINFO STREAM | GROUPS | CONSUMERS key ...`: returns a description as fields and values.
+pub(crate) fn xinfo(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let name = subcommand::check("XINFO", args).map_err(Stop::Refuse)?.name;
     if name == "HELP" {
         return Ok(subcommand::help("XINFO"));
     }
+
     let stream = &read(context, &args[2])?;
     if !stream.collection.exists() {
         return refuse(NO_SUCH_KEY);
     }
+
     let is = |arg: &Bytes, word: &str| arg.eq_ignore_ascii_case(word.as_bytes());
     match (name, &args[3..]) {
         ("CONSUMERS", [group]) => consumers(stream, group),
@@ -52,20 +55,24 @@ pub(crate) fn xinfo(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
     }
 }
 
-/// Returns an array with a description of each of `things`.
-fn list<T>(stream: &Stream<'_>, things: Vec<T>, describe: impl Fn(T) -> Outcome) -> Outcome {
+/// Returns an array with a description of each of `elements`.
+fn list<T>(
+    stream: &Stream<'_>,
+    elements: Vec<T>,
+    describe: impl Fn(T) -> CommandResult,
+) -> CommandResult {
     let mut items = Items::new(
         stream.collection.context,
         "the reply",
         "ask for fewer details",
     );
-    for thing in things {
-        items.push(describe(thing)?)?;
+    for element in elements {
+        items.push(describe(element)?)?;
     }
     Ok(items.into_reply())
 }
 
-fn consumers(stream: &Stream<'_>, name: &[u8]) -> Outcome {
+fn consumers(stream: &Stream<'_>, name: &[u8]) -> CommandResult {
     let group = stream.group(name)?.ok_or_else(|| no_group(stream, name))?;
     let now_ms = stream.collection.context.now.unix_ms();
     list(stream, stream.consumers(&group)?, |consumer| {
@@ -77,7 +84,7 @@ fn consumers(stream: &Stream<'_>, name: &[u8]) -> Outcome {
     })
 }
 
-fn progress(stream: &Stream<'_>, group: &Group) -> Outcome<[Field; 3]> {
+fn progress(stream: &Stream<'_>, group: &Group) -> CommandResult<[Field; 3]> {
     let lag = stream.lag(group)?;
     Ok([
         ("last-delivered-id", id_reply(group.last_id)),
@@ -90,7 +97,7 @@ fn progress(stream: &Stream<'_>, group: &Group) -> Outcome<[Field; 3]> {
 }
 
 /// Returns the fields with which both forms of XINFO STREAM begin, and `more`.
-fn describe_stream<const N: usize>(stream: &Stream<'_>, more: [Field; N]) -> Outcome {
+fn describe_stream<const N: usize>(stream: &Stream<'_>, more: [Field; N]) -> CommandResult {
     let head = [
         ("length", count(stream.len())),
         // There is no such tree, but clients expect these fields.
@@ -104,8 +111,8 @@ fn describe_stream<const N: usize>(stream: &Stream<'_>, more: [Field; N]) -> Out
     Ok(Reply::map(head.into_iter().chain(more)))
 }
 
-fn overview(stream: &Stream<'_>) -> Outcome {
-    let end = |direction| -> Outcome {
+fn overview(stream: &Stream<'_>) -> CommandResult {
+    let end = |direction| -> CommandResult {
         let entry = stream.entries(Id::ALL, direction).next().transpose()?;
         Ok(entry.map_or(Reply::Null, entry_reply))
     };
@@ -117,23 +124,26 @@ fn overview(stream: &Stream<'_>) -> Outcome {
     describe_stream(stream, fields)
 }
 
-fn full(stream: &Stream<'_>, max: usize) -> Outcome {
+fn full(stream: &Stream<'_>, max: usize) -> CommandResult {
     let entries = entries_reply(stream, Id::ALL, Direction::Forward, max)?;
     let groups = list(stream, stream.groups()?, |it| full_group(stream, &it, max))?;
     describe_stream(stream, [("entries", entries), ("groups", groups)])
 }
 
-fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> Outcome {
-    let pending_of = |consumer: Option<&[u8]>| -> Outcome {
+fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> CommandResult {
+    let pending_of = |consumer: Option<&[u8]>| -> CommandResult {
         let pending = stream.pending(group, consumer, Id::ALL).take(max);
-        let items = Items::of(stream.collection.context, pending, |pending| {
+        let items = Items::from_elements(stream.collection.context, pending, |pending| {
             let mut parts = vec![id_reply(pending.id)];
-            parts.extend(consumer.is_none().then_some(Reply::Bulk(pending.consumer)));
+            if consumer.is_none() {
+                parts.push(Reply::Bulk(pending.consumer));
+            }
             parts.extend([pending.delivered_ms, pending.deliveries].map(count));
             [Reply::Array(parts)]
         });
         Ok(items?.into_reply())
     };
+
     let consumers = list(stream, stream.consumers(group)?, |consumer| {
         Ok(Reply::map([
             ("name", Reply::Bulk(consumer.name.clone())),
@@ -142,6 +152,7 @@ fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> Outcome {
             ("pending", pending_of(Some(&consumer.name))?),
         ]))
     })?;
+
     let mut fields = vec![("name", Reply::Bulk(group.name.clone()))];
     fields.extend(progress(stream, group)?);
     fields.extend([

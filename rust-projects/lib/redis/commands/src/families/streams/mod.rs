@@ -17,7 +17,7 @@ pub(crate) use pending::{xack, xautoclaim, xclaim, xpending};
 pub(crate) use read::{Read, xread};
 
 use crate::Context;
-use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::families::replies::{Items, count};
 use crate::keyspace::Kind;
 use crate::parse::arguments::{integer, wrong_arity};
@@ -29,11 +29,11 @@ const NO_SUCH_KEY: &str = "ERR no such key";
 /// Maximum number of entries that an approximate trim without LIMIT removes.
 const DEFAULT_TRIM_LIMIT: u64 = 1000;
 
-fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Stream<'a>> {
+fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Stream<'a>> {
     Collection::read(context, key, Kind::Stream).map(Stream::new)
 }
 
-fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Stream<'a>> {
+fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Stream<'a>> {
     Collection::open(context, key, Kind::Stream).map(Stream::new)
 }
 
@@ -42,7 +42,7 @@ fn error(message: String) -> Stop {
 }
 
 /// Parses `ms-seq`, or `ms` alone, which gets the sequence number `default_seq`.
-fn parse_id_or(text: &[u8], default_seq: u64) -> Outcome<Id> {
+fn parse_id_or(text: &[u8], default_seq: u64) -> CommandResult<Id> {
     let id = std::str::from_utf8(text).ok().and_then(|text| {
         Some(match text.split_once('-') {
             Some((ms, seq)) => Id::new(ms.parse().ok()?, seq.parse().ok()?),
@@ -52,16 +52,16 @@ fn parse_id_or(text: &[u8], default_seq: u64) -> Outcome<Id> {
     id.map_or_else(|| refuse(INVALID_ID), Ok)
 }
 
-fn parse_id(text: &[u8]) -> Outcome<Id> {
+fn parse_id(text: &[u8]) -> CommandResult<Id> {
     parse_id_or(text, 0)
 }
 
-fn parse_ids(texts: &[Bytes]) -> Outcome<Vec<Id>> {
+fn parse_ids(texts: &[Bytes]) -> CommandResult<Vec<Id>> {
     texts.iter().map(|text| parse_id(text)).collect()
 }
 
 /// Like [`parse_id_or`], but also accepts `-` and `+` for the smallest and the greatest id.
-fn parse_bound(text: &[u8], default_seq: u64) -> Outcome<Id> {
+fn parse_bound(text: &[u8], default_seq: u64) -> CommandResult<Id> {
     match text {
         b"-" => Ok(Id::MIN),
         b"+" => Ok(Id::MAX),
@@ -70,7 +70,7 @@ fn parse_bound(text: &[u8], default_seq: u64) -> Outcome<Id> {
 }
 
 /// Parses the ends of a range. `(` excludes an end.
-fn parse_range(start: &[u8], end: &[u8]) -> Outcome<RangeInclusive<Id>> {
+fn parse_range(start: &[u8], end: &[u8]) -> CommandResult<RangeInclusive<Id>> {
     let start = match start.strip_prefix(b"(") {
         Some(id) => parse_id(id)?.next(),
         None => Some(parse_bound(start, 0)?),
@@ -78,6 +78,7 @@ fn parse_range(start: &[u8], end: &[u8]) -> Outcome<RangeInclusive<Id>> {
     let Some(start) = start else {
         return refuse("ERR invalid start ID for the interval");
     };
+
     let end = match end.strip_prefix(b"(") {
         Some(id) => parse_id_or(id, u64::MAX)?.previous(),
         None => Some(parse_bound(end, u64::MAX)?),
@@ -89,11 +90,11 @@ fn parse_range(start: &[u8], end: &[u8]) -> Outcome<RangeInclusive<Id>> {
 }
 
 /// Parses a number of entries. A negative one counts as 0.
-fn parse_count(text: &[u8]) -> Outcome<usize> {
+fn parse_count(text: &[u8]) -> CommandResult<usize> {
     Ok(integer(text)?.max(0) as usize)
 }
 
-fn not_negative(text: &[u8], error: &'static str) -> Outcome<u64> {
+fn not_negative(text: &[u8], error: &'static str) -> CommandResult<u64> {
     u64::try_from(integer(text)?).or_else(|_| refuse(error))
 }
 
@@ -112,12 +113,18 @@ fn entries_reply(
     ids: RangeInclusive<Id>,
     direction: Direction,
     max: usize,
-) -> Outcome {
+) -> CommandResult {
     let entries = stream.entries(ids, direction).take(max);
-    Ok(Items::of(stream.collection.context, entries, |entry| {
-        [entry_reply(entry)]
-    })?
-    .into_reply())
+    let context = stream.collection.context;
+    let items = Items::from_elements(context, entries, |entry| [entry_reply(entry)])?;
+    Ok(items.into_reply())
+}
+
+/// The commands that can trim a stream.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TrimCommand {
+    Xadd,
+    Xtrim,
 }
 
 /// The options of XADD and XTRIM.
@@ -131,11 +138,12 @@ struct Options {
 
 impl Options {
     /// Takes the options from the start of `args`.
-    fn parse(args: &mut &[Bytes], is_add: bool) -> Outcome<Self> {
+    fn parse(args: &mut &[Bytes], command: TrimCommand) -> CommandResult<Self> {
         let mut options = Self::default();
+
         while let [name, rest @ ..] = *args {
             *args = match (&upper(name)[..], rest) {
-                (b"NOMKSTREAM", _) if is_add => {
+                (b"NOMKSTREAM", _) if command == TrimCommand::Xadd => {
                     options.must_exist = true;
                     rest
                 }
@@ -168,12 +176,12 @@ impl Options {
         Ok(options)
     }
 
-    fn check(&self, is_add: bool) -> Outcome<()> {
+    fn check(&self, command: TrimCommand) -> CommandResult<()> {
         match (self.threshold, self.limit) {
             (None, Some(1..)) => refuse(
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
             ),
-            (None, _) if !is_add => {
+            (None, _) if command == TrimCommand::Xtrim => {
                 refuse("ERR syntax error, XTRIM must be called with a trimming strategy")
             }
             (_, Some(_)) if !self.is_approximate => {
@@ -207,7 +215,7 @@ enum NewId {
 }
 
 impl NewId {
-    fn parse(text: &[u8]) -> Outcome<Self> {
+    fn parse(text: &[u8]) -> CommandResult<Self> {
         Ok(match text.strip_suffix(b"-*") {
             _ if text == b"*" => Self::Now,
             Some(ms) if !ms.contains(&b'-') => Self::At(parse_id(ms)?.ms()),
@@ -226,21 +234,26 @@ impl NewId {
     }
 }
 
-pub(crate) fn xadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `XADD key [options] id field value ...`: appends an entry and returns its id.
+pub(crate) fn xadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut rest = &args[2..];
-    let options = Options::parse(&mut rest, true)?;
+    let options = Options::parse(&mut rest, TrimCommand::Xadd)?;
     let id = rest.first().map(|id| NewId::parse(id)).transpose()?;
-    options.check(true)?;
+    options.check(TrimCommand::Xadd)?;
+
+    // At least one field with its value must follow the id.
     let Some(id) = id.filter(|_| rest.len() >= 3 && rest.len() % 2 == 1) else {
         return Err(Stop::Refuse(wrong_arity("xadd")));
     };
     if id == NewId::Exact(Id::MIN) {
         return refuse("ERR The ID specified in XADD must be greater than 0-0");
     }
+
     let mut stream = open(context, &args[1])?;
     if options.must_exist && !stream.collection.exists() {
         return Ok(Reply::Null);
     }
+
     let Some(next) = stream.last_id().next() else {
         return refuse(
             "ERR The stream has exhausted the last possible ID, unable to add more items",
@@ -252,6 +265,7 @@ pub(crate) fn xadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
             "ERR The ID specified in XADD is equal or smaller than the target stream top item",
         );
     }
+
     let events: &[_] = match options.trim(&mut stream)? {
         0 => &["xadd"],
         _ => &["xadd", "xtrim"],
@@ -260,20 +274,23 @@ pub(crate) fn xadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
     Ok(id_reply(id))
 }
 
-pub(crate) fn xtrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `XTRIM key MAXLEN | MINID ...`: removes the oldest entries and returns their number.
+pub(crate) fn xtrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut rest = &args[2..];
-    let options = Options::parse(&mut rest, false)?;
+    let options = Options::parse(&mut rest, TrimCommand::Xtrim)?;
     if !rest.is_empty() {
         return refuse(SYNTAX);
     }
-    options.check(false)?;
+    options.check(TrimCommand::Xtrim)?;
+
     let mut stream = open(context, &args[1])?;
     let removed = options.trim(&mut stream)?;
     stream.collection.save(batch, &["xtrim"])?;
     Ok(count(removed))
 }
 
-pub(crate) fn xdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `XDEL key id ...`: removes entries and returns how many existed.
+pub(crate) fn xdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut stream = open(context, &args[1])?;
     if !stream.collection.exists() {
         return Ok(count(0));
@@ -283,16 +300,19 @@ pub(crate) fn xdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
     Ok(count(removed))
 }
 
-pub(crate) fn xlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `XLEN key`: returns the number of entries.
+pub(crate) fn xlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     Ok(count(read(context, &args[1])?.len()))
 }
 
-pub(crate) fn xrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `XRANGE key start end [COUNT count]`: returns the entries in a range of ids, the oldest first.
+pub(crate) fn xrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let ids = parse_range(&args[2], &args[3])?;
     range(args, context, ids, Direction::Forward)
 }
 
-pub(crate) fn xrevrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+/// `XREVRANGE key end start [COUNT count]`: works like XRANGE, but returns the newest entry first.
+pub(crate) fn xrevrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let ids = parse_range(&args[3], &args[2])?;
     range(args, context, ids, Direction::Reverse)
 }
@@ -302,7 +322,7 @@ fn range(
     context: &Context<'_>,
     ids: RangeInclusive<Id>,
     direction: Direction,
-) -> Outcome {
+) -> CommandResult {
     let mut max = usize::MAX;
     for option in args[4..].chunks(2) {
         match option {
@@ -310,6 +330,7 @@ fn range(
             _ => return refuse(SYNTAX),
         }
     }
+
     let stream = read(context, &args[1])?;
     if max == 0 && stream.collection.exists() {
         return Ok(Reply::NullArray);
@@ -317,8 +338,12 @@ fn range(
     entries_reply(&stream, ids, direction, max)
 }
 
-pub(crate) fn xsetid(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let (last_id, mut added, mut max_deleted) = (parse_id(&args[2])?, None, Id::MIN);
+/// `XSETID key id [options]`: sets the last id and the counters of a stream, and returns OK.
+pub(crate) fn xsetid(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let last_id = parse_id(&args[2])?;
+    let mut added = None;
+    let mut max_deleted = Id::MIN;
+
     for option in args[3..].chunks(2) {
         match (&upper(&option[0])[..], option.get(1)) {
             (b"ENTRIESADDED", Some(count)) => {
@@ -333,10 +358,12 @@ pub(crate) fn xsetid(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
             );
         }
     }
+
     let mut stream = open(context, &args[1])?;
     if !stream.collection.exists() {
         return refuse(NO_SUCH_KEY);
     }
+
     let later = stream.entries(last_id.above(), Direction::Forward).next();
     if later.transpose()?.is_some() {
         return refuse("ERR The ID specified in XSETID is smaller than the target stream top item");
@@ -346,6 +373,7 @@ pub(crate) fn xsetid(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         );
     }
+
     stream.set_last_id(last_id);
     stream.set_entries_added(added.unwrap_or(stream.entries_added()));
     if max_deleted != Id::MIN {

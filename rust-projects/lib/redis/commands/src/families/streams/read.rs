@@ -7,13 +7,13 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Direction};
 
-use super::groups::{no_key_or_group, see_consumer};
+use super::groups::{no_key_or_group, touch_consumer};
 use super::{entry_reply, id_reply, open, parse_count, parse_id, read};
-use crate::error::{Outcome, SYNTAX, refuse};
+use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::number::parse_i64;
 use crate::parse::options::upper;
-use crate::types::{Group, Id, Pending, Stream};
+use crate::types::{Group, Id, PendingEntry, Stream};
 use crate::{Blocking, Context, Error};
 
 /// A reply is never shortened below this size, in bytes. A caller that sets a lower limit expects
@@ -35,9 +35,11 @@ pub(crate) struct Read<'a> {
 }
 
 impl<'a> Read<'a> {
-    pub(crate) fn parse(args: &'a [Bytes]) -> Outcome<Self> {
+    pub(crate) fn parse(args: &'a [Bytes]) -> CommandResult<Self> {
         let has_group = args[0].eq_ignore_ascii_case(b"XREADGROUP");
-        let (mut read, mut rest) = (Self::default(), &args[1..]);
+        let mut read = Self::default();
+        let mut rest = &args[1..];
+
         let streams = loop {
             let Some((name, after)) = rest.split_first() else {
                 return refuse(SYNTAX);
@@ -70,6 +72,7 @@ impl<'a> Read<'a> {
                 _ => return refuse(SYNTAX),
             };
         };
+
         if streams.len() % 2 == 1 {
             return refuse(
                 "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be \
@@ -79,6 +82,7 @@ impl<'a> Read<'a> {
         if has_group && read.member.is_none() {
             return refuse("ERR Missing GROUP option for XREADGROUP");
         }
+
         read.keys = args.len() - streams.len()..args.len() - streams.len() / 2;
         Ok(read)
     }
@@ -98,13 +102,13 @@ impl<'a> Read<'a> {
 
 /// The room that is left in a request. A consumer with a large backlog gets the entries that fit,
 /// and the others with its next calls.
-struct Room {
+struct ReadBudget {
     reply_bytes: usize,
     /// Number of entries that can still become pending.
     deliveries: usize,
 }
 
-impl Room {
+impl ReadBudget {
     /// Takes half of each limit, so that a script or a transaction can go on.
     fn new(context: &Context<'_>, request: &Read<'_>) -> Self {
         // A pending entry has two records, and one of them has the consumer's name.
@@ -123,7 +127,7 @@ impl Room {
     fn fill<T>(
         &mut self,
         entries: impl Iterator<Item = crate::Result<(T, Reply)>>,
-    ) -> Outcome<(Vec<T>, Vec<Reply>)> {
+    ) -> CommandResult<(Vec<T>, Vec<Reply>)> {
         let mut notes = Vec::new();
         let mut replies = Vec::new();
 
@@ -147,7 +151,7 @@ impl Room {
     }
 }
 
-fn parse_timeout(text: &[u8]) -> Outcome<Blocking> {
+fn parse_timeout(text: &[u8]) -> CommandResult<Blocking> {
     let timeout_ms = match parse_i64(text) {
         None => return refuse("ERR timeout is not an integer or out of range"),
         Some(..0) => return refuse("ERR timeout is negative"),
@@ -156,11 +160,11 @@ fn parse_timeout(text: &[u8]) -> Outcome<Blocking> {
     Ok(Blocking { timeout_ms })
 }
 
-/// Executes XREAD or XREADGROUP.
-pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// `XREAD` or `XREADGROUP ... STREAMS key ... id ...`: returns the entries after each id, or null.
+pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let request = Read::parse(args)?;
     let mut found = Items::new(context, "the reply", "ask for fewer entries with COUNT");
-    let mut room = Room::new(context, &request);
+    let mut budget = ReadBudget::new(context, &request);
 
     // A key can occur twice, but must be opened and saved only once.
     let mut streams = BTreeMap::new();
@@ -170,15 +174,16 @@ pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert((open(context, key)?, Vec::new())),
             };
-            read_in_group(stream, id, member, &request, &mut room, events)?
+            read_in_group(stream, id, member, &request, &mut budget, events)?
         } else {
-            read_after(&read(context, key)?, id, &request, &mut room)?
+            read_after(&read(context, key)?, id, &request, &mut budget)?
         };
         if let Some(entries) = entries {
             found.push(Reply::Bulk(key.clone()))?;
             found.push(entries)?;
         }
     }
+
     for (stream, events) in streams.into_values() {
         stream.collection.save(batch, &events)?;
     }
@@ -193,8 +198,8 @@ fn read_after(
     stream: &Stream<'_>,
     id: &[u8],
     request: &Read<'_>,
-    room: &mut Room,
-) -> Outcome<Option<Reply>> {
+    budget: &mut ReadBudget,
+) -> CommandResult<Option<Reply>> {
     let ids = match id {
         b"$" => return Ok(None),
         b">" => {
@@ -206,7 +211,7 @@ fn read_after(
         _ => parse_id(id)?.above(),
     };
 
-    let (_, entries) = room.fill(entries_in(stream, ids, request))?;
+    let (_, entries) = budget.fill(entries_in(stream, ids, request))?;
     Ok((!entries.is_empty()).then_some(Reply::Array(entries)))
 }
 
@@ -229,20 +234,21 @@ fn read_in_group(
     id: &[u8],
     (group, consumer): (&Bytes, &Bytes),
     request: &Read<'_>,
-    room: &mut Room,
+    budget: &mut ReadBudget,
     events: &mut Vec<&str>,
-) -> Outcome<Option<Reply>> {
+) -> CommandResult<Option<Reply>> {
     let missing = || no_key_or_group(stream, group, " in XREADGROUP with GROUP option");
     let mut group = stream.group(group)?.ok_or_else(missing)?;
     let (deliveries, entries) = match id {
         b"$" => return refuse("ERR The $ ID is meaningless in the context of XREADGROUP: use >"),
-        b">" => match deliver_new(stream, &mut group, consumer, request, room)? {
+        b">" => match deliver_new(stream, &mut group, consumer, request, budget)? {
             Some(delivered) => delivered,
             None => return Ok(None),
         },
-        _ => deliver_again(stream, &group, consumer, parse_id(id)?, request, room)?,
+        _ => deliver_again(stream, &group, consumer, parse_id(id)?, request, budget)?,
     };
-    events.extend(see_consumer(stream, &mut group, consumer)?);
+
+    events.extend(touch_consumer(stream, &mut group, consumer)?);
     for pending in &deliveries {
         stream.put_pending(&mut group, pending)?;
     }
@@ -256,18 +262,20 @@ fn deliver_new(
     group: &mut Group,
     consumer: &Bytes,
     request: &Read<'_>,
-    room: &mut Room,
-) -> Outcome<Option<(Vec<Pending>, Vec<Reply>)>> {
-    let (mut ids, entries) = room.fill(entries_in(stream, group.last_id.above(), request))?;
+    budget: &mut ReadBudget,
+) -> CommandResult<Option<(Vec<PendingEntry>, Vec<Reply>)>> {
+    let (mut ids, entries) = budget.fill(entries_in(stream, group.last_id.above(), request))?;
     if ids.is_empty() {
         return Ok(None);
     }
+
     stream.advance(group, &ids)?;
     if request.no_ack {
         ids.clear();
     }
     stream.prefetch_pending(group, &ids);
-    let delivery = |id| Pending {
+
+    let delivery = |id| PendingEntry {
         id,
         consumer: consumer.clone(),
         delivered_ms: stream.collection.context.now.unix_ms(),
@@ -283,8 +291,8 @@ fn deliver_again(
     consumer: &[u8],
     id: Id,
     request: &Read<'_>,
-    room: &mut Room,
-) -> Outcome<(Vec<Pending>, Vec<Reply>)> {
+    budget: &mut ReadBudget,
+) -> CommandResult<(Vec<PendingEntry>, Vec<Reply>)> {
     let owned = stream.pending(group, Some(consumer), id.above());
     let entries = owned.take(request.max_entries()).map(|pending| {
         let pending = pending?;
@@ -293,7 +301,7 @@ fn deliver_again(
             return Ok((None, Reply::Array(vec![id_reply(id), Reply::NullArray])));
         };
 
-        let delivery = Pending {
+        let delivery = PendingEntry {
             delivered_ms: stream.collection.context.now.unix_ms(),
             deliveries: pending.deliveries.saturating_add(1),
             ..pending
@@ -301,6 +309,6 @@ fn deliver_again(
         Ok((Some(delivery), entry_reply((id, contents))))
     });
 
-    let (deliveries, entries) = room.fill(entries)?;
+    let (deliveries, entries) = budget.fill(entries)?;
     Ok((deliveries.into_iter().flatten().collect(), entries))
 }
