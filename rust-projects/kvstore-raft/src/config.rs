@@ -152,36 +152,34 @@ pub(crate) struct CommonSettings(pub(crate) String);
 
 impl CommonSettings {
     pub(crate) fn of(config: &Config) -> Self {
-        let access = &config.access;
+        let clients = &config.clients;
         let is_set = |is_set| if is_set { "set" } else { "unset" };
+
         let settings = [
             format!(
                 "--election-timeout-ms={}",
                 config.election_timeout.as_millis()
             ),
-            format!("--max-memory={}", config.clients.max_memory),
-            format!(
-                "--max-memory-policy={}",
-                config.clients.max_memory_policy.name()
-            ),
-            format!("--max-script-size={}", config.clients.max_script_size),
-            format!("--max-script-memory={}", config.clients.max_script_memory),
-            format!("--max-script-time-ms={}", config.clients.max_script_time_ms),
+            format!("--max-memory={}", clients.max_memory),
+            format!("--max-memory-policy={}", clients.max_memory_policy.name()),
+            format!("--max-script-size={}", clients.max_script_size),
+            format!("--max-script-memory={}", clients.max_script_memory),
+            format!("--max-script-time-ms={}", clients.max_script_time_ms),
             format!(
                 "--password-file={}",
-                is_set(config.clients.password_file.is_some())
+                is_set(clients.password_file.is_some())
             ),
             format!(
                 "--client-tls-cert={}",
-                is_set(config.clients.client_tls_cert.is_some())
+                is_set(clients.client_tls_cert.is_some())
             ),
             format!(
                 "--client-tls-ca={}",
-                is_set(config.clients.client_tls_ca.is_some())
+                is_set(clients.client_tls_ca.is_some())
             ),
             format!(
                 "--tikv-without-password={}",
-                is_set(access.tikv_without_password)
+                is_set(config.access.tikv_without_password)
             ),
         ];
         Self(settings.join(" "))
@@ -222,10 +220,11 @@ impl TikvOptions {
             Some(path) => format!("--imitate-tikv={}", path.display()),
             None => "--imitate-tikv".to_owned(),
         });
-        keys.chain(imitation).chain(
-            self.split_interval_ms
-                .map(|ms| format!("--split-interval-ms={ms}")),
-        )
+        let interval = self
+            .split_interval_ms
+            .map(|ms| format!("--split-interval-ms={ms}"));
+
+        keys.chain(imitation).chain(interval)
     }
 
     /// Returns the boundaries of `--split-at`, for clients without a keyspace and for both kinds of
@@ -272,6 +271,7 @@ fn unescape(text: &str) -> Result<Vec<u8>, String> {
         key.push(byte.ok_or("expected two hexadecimal digits after %, as in %00")?);
         key.extend(&part.as_bytes()[2..]);
     }
+
     match key.first() {
         None | Some(0xff) => {
             Err("expected a key that is not empty and does not begin with %ff".into())

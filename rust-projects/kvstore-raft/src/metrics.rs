@@ -10,7 +10,7 @@ use resp_server::prometheus::{Counter, Durations};
 
 /// The outcome of a client's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum RequestOutcome {
     /// The request was executed. The reply may still be an error, such as WRONGTYPE.
     Answered,
     /// Not executed: a queue was full.
@@ -44,23 +44,23 @@ pub(crate) enum Consistency {
 }
 
 /// Possible outcomes of Redis requests, and their names in the metrics.
-pub(crate) const OUTCOMES: [(Outcome, &str); 5] = [
-    (Outcome::Answered, "answered"),
-    (Outcome::Busy, "busy"),
-    (Outcome::NoLeader, "no_leader"),
-    (Outcome::Refused, "refused"),
-    (Outcome::Unknown, "unknown"),
+pub(crate) const OUTCOMES: [(RequestOutcome, &str); 5] = [
+    (RequestOutcome::Answered, "answered"),
+    (RequestOutcome::Busy, "busy"),
+    (RequestOutcome::NoLeader, "no_leader"),
+    (RequestOutcome::Refused, "refused"),
+    (RequestOutcome::Unknown, "unknown"),
 ];
 
 /// Possible outcomes of TiKV requests, and their names in the metrics.
-pub(crate) const TIKV_OUTCOMES: [(Outcome, &str); 7] = [
-    (Outcome::Answered, "answered"),
-    (Outcome::Busy, "busy"),
-    (Outcome::Unknown, "unknown"),
-    (Outcome::KeyError, "key_error"),
-    (Outcome::RegionError, "region_error"),
-    (Outcome::Failed, "failed"),
-    (Outcome::Cancelled, "cancelled"),
+pub(crate) const TIKV_OUTCOMES: [(RequestOutcome, &str); 7] = [
+    (RequestOutcome::Answered, "answered"),
+    (RequestOutcome::Busy, "busy"),
+    (RequestOutcome::Unknown, "unknown"),
+    (RequestOutcome::KeyError, "key_error"),
+    (RequestOutcome::RegionError, "region_error"),
+    (RequestOutcome::Failed, "failed"),
+    (RequestOutcome::Cancelled, "cancelled"),
 ];
 
 /// Kinds of requests, and their names in the metrics.
@@ -70,7 +70,7 @@ pub(crate) const KINDS: [(Consistency, &str); 3] = [
     (Consistency::StaleRead, "stale_read"),
 ];
 
-impl Outcome {
+impl RequestOutcome {
     pub(crate) fn of(answer: &Answer) -> Self {
         match answer {
             Answer::Replies(_)
@@ -89,12 +89,12 @@ impl Outcome {
 /// Number, outcomes and durations of the requests of one kind.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
-    outcomes: [Counter; Outcome::Cancelled as usize + 1],
+    outcomes: [Counter; RequestOutcome::Cancelled as usize + 1],
     pub(crate) seconds: Durations,
 }
 
 impl Requests {
-    pub(crate) fn of(&self, outcome: Outcome) -> &Counter {
+    pub(crate) fn of(&self, outcome: RequestOutcome) -> &Counter {
         &self.outcomes[outcome as usize]
     }
 
@@ -102,8 +102,8 @@ impl Requests {
     pub(crate) fn begin(&self) -> RequestTimer<'_> {
         RequestTimer {
             requests: self,
-            came: Instant::now(),
-            outcome: Outcome::Cancelled,
+            arrived: Instant::now(),
+            outcome: RequestOutcome::Cancelled,
         }
     }
 }
@@ -111,15 +111,15 @@ impl Requests {
 /// The timer of a request. When the timer is dropped, the request is counted.
 pub(crate) struct RequestTimer<'a> {
     requests: &'a Requests,
-    came: Instant,
+    arrived: Instant,
     /// The outcome to count. It stays `Cancelled` if the client closes the request.
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: RequestOutcome,
 }
 
 impl Drop for RequestTimer<'_> {
     fn drop(&mut self) {
         self.requests.of(self.outcome).inc();
-        self.requests.seconds.observe(self.came.elapsed());
+        self.requests.seconds.observe(self.arrived.elapsed());
     }
 }
 
@@ -139,7 +139,7 @@ pub(crate) struct Metrics {
     tikv_requests: OnceLock<Vec<(&'static str, Requests)>>,
     /// Number of client requests that this node refused because too many client requests were
     /// waiting. Requests that were accepted first and refused later are not included.
-    pub(crate) no_headroom: Counter,
+    pub(crate) requests_rejected: Counter,
     pub(crate) snapshots_delivered: Counter,
     pub(crate) snapshots_failed: Counter,
     pub(crate) snapshots_installed: Counter,
@@ -147,7 +147,7 @@ pub(crate) struct Metrics {
     pub(crate) clients: Arc<resp_server::Stats>,
     /// Number of write conflicts that were reported to TiKV clients.
     pub(crate) write_conflicts: Counter,
-    pub(crate) locks_met: Counter,
+    pub(crate) lock_conflicts: Counter,
     pub(crate) deadlocks: Counter,
     /// Number of connections and requests that were refused because the token was wrong or
     /// missing.
@@ -186,7 +186,7 @@ impl Metrics {
     /// Counts a client's request that has ended.
     pub(crate) fn answered(&self, kind: Consistency, answer: &Answer, took: Duration) {
         let requests = self.requests(kind);
-        requests.of(Outcome::of(answer)).inc();
+        requests.of(RequestOutcome::of(answer)).inc();
         requests.seconds.observe(took);
     }
 }
@@ -209,9 +209,9 @@ mod tests {
         let replies = Answer::Replies(Vec::new());
         metrics.answered(Consistency::Write, &replies, Duration::ZERO);
         let count = |kind, outcome| metrics.requests(kind).of(outcome).get();
-        assert_eq!(count(Consistency::Read, Outcome::Busy), 1);
-        assert_eq!(count(Consistency::Write, Outcome::Busy), 0);
-        assert_eq!(count(Consistency::Write, Outcome::Answered), 1);
+        assert_eq!(count(Consistency::Read, RequestOutcome::Busy), 1);
+        assert_eq!(count(Consistency::Write, RequestOutcome::Busy), 0);
+        assert_eq!(count(Consistency::Write, RequestOutcome::Answered), 1);
     }
 
     #[test]
@@ -219,9 +219,9 @@ mod tests {
         let metrics = Metrics::default();
         metrics.add_tikv(&["raw_put"]);
         let requests = &metrics.tikv()[0].1;
-        requests.begin().outcome = Outcome::Answered;
+        requests.begin().outcome = RequestOutcome::Answered;
         drop(requests.begin());
-        assert_eq!(requests.of(Outcome::Answered).get(), 1);
-        assert_eq!(requests.of(Outcome::Cancelled).get(), 1);
+        assert_eq!(requests.of(RequestOutcome::Answered).get(), 1);
+        assert_eq!(requests.of(RequestOutcome::Cancelled).get(), 1);
     }
 }

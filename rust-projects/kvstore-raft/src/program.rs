@@ -8,12 +8,8 @@ use resp_server::LogThread;
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
+use crate::run::{FAILURE, MISUSE};
 use crate::{Config, Dev, runtime};
-
-/// Exit code for an invalid command line.
-const MISUSE: u8 = 2;
-/// Exit code for other errors.
-const FAILURE: u8 = 1;
 
 const DEV_HELP: &str = "\
 Examples:
@@ -101,6 +97,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(MISUSE);
         }
     };
+
     // A development cluster ends with its terminal.
     if matches!(verb, Verb::Run(_)) {
         resp_server::ignore_hangup();
@@ -111,17 +108,24 @@ pub fn main() -> ExitCode {
             std::process::exit(0);
         });
     }
+
     let runtime = runtime();
     let result = match &runtime {
         Ok(runtime) => runtime.block_on(run(verb, &log_level)),
         Err(error) => Err((FAILURE, format!("cannot start threads: {error}"))),
     };
-    let (code, mut error) = result.err().unzip();
-    if let Some(error) = error.take_if(|_| format == LogFormat::Json) {
+
+    let Err((code, error)) = result else {
+        log.finish(None);
+        return ExitCode::SUCCESS;
+    };
+    if format == LogFormat::Json {
         tracing::error!(%error, "the node stopped with an error");
+        log.finish(None);
+    } else {
+        log.finish(Some(format!("kvs-node: {error}")));
     }
-    log.finish(error.map(|error| format!("kvs-node: {error}")));
-    ExitCode::from(code.unwrap_or(0))
+    ExitCode::from(code)
 }
 
 fn log_to_stderr(filter: &str, format: LogFormat) -> Result<LogThread, ParseError> {
@@ -129,6 +133,7 @@ fn log_to_stderr(filter: &str, format: LogFormat) -> Result<LogThread, ParseErro
     // can turn them on by name.
     let filter = format!("rustls=off,h2=off,hyper=off,tonic=off,{filter}");
     let filtered = tracing_subscriber::registry().with(filter.parse::<Targets>()?);
+
     let (log, writer) = LogThread::start();
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
     match format {

@@ -35,6 +35,7 @@ use crate::transport::addresses::Listeners;
 use ports::Services;
 
 pub use error::RunError;
+pub(crate) use error::{FAILURE, MISUSE};
 
 /// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, an open
 /// file, and a buffer outside of the memory budget. Long reads must leave some threads free,
@@ -103,7 +104,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     storage::file::RealFs.wait_until_unlocked(&config.data_dir, || {
         tracing::info!("waiting for another process to release the data directory");
     });
-    let shared = view(&config, &authenticator);
+
+    let shared = initial_state(&config, &authenticator);
     let (inbox, incoming) = NodeHandle::within(config.clients.client_memory_bytes());
     let tikv = ClientRuntime::new(worker_threads())?;
     let mut services = Services {
@@ -111,6 +113,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         shared: shared.clone(),
         inbox: inbox.clone(),
     };
+
     // Health checks and Redis clients get answers while the node waits for DNS or loads its data.
     services.watch_certificates(&config);
     let addr = services.serve_redis(&mut config)?;
@@ -119,6 +122,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         () = &mut stop => return Ok(()),
         listeners = Listeners::open(&mut config, &authenticator.credentials) => listeners?,
     };
+
     let (claim, identity) = Claim::new(&config)?;
     shared.set_identity(&identity);
     let starts_alone =
@@ -128,6 +132,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     services.serve_grpc(&config, listeners, peer, &tikv.handle);
     tracing::info!(id = config.id, %addr, peer_addr = %config.peer_addr, tikv_addr = config.tikv_addr, "listening");
     let mut services = services.tasks;
+
     let member = tokio::select! {
             () = &mut stop => return Ok(()),
             member = bootstrap_or_join(&config, identity, &authenticator) => member,
@@ -137,6 +142,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     }
     let (identity, token) = member?;
     shared.settle(&identity, &token);
+
     let opened = open_states(
         inbox.timed_files(),
         &config.data_dir,
@@ -156,6 +162,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     supervisor.spawn_watchers(&mut services);
     let mut ended = std::pin::pin!(on_new_thread(|| supervisor.run()));
     services.spawn(serve_committee(shared.clone(), inbox.clone()));
+
     // The services keep running until the node has handed over leadership.
     let failed = tokio::select! {
         () = stop => None,
@@ -163,6 +170,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         () = shared.until(|view| view.is_expected_elsewhere), if starts_alone => Some(record_conflict(&config.data_dir).into()),
         joined = &mut ended => return ended_with(joined, config.id),
     };
+
     inbox.stop();
     let ended = ended_with(ended.await, config.id);
     services.shutdown().await;
@@ -179,6 +187,7 @@ fn authenticator(config: &Config) -> Result<Authenticator, RunError> {
             .check_address(address)
             .map_err(AccessError::from)?;
     }
+
     let authenticator = Authenticator::new(credentials);
     if let Some(file) = &config.token_file {
         let previous = config
@@ -191,7 +200,7 @@ fn authenticator(config: &Config) -> Result<Authenticator, RunError> {
     Ok(authenticator)
 }
 
-fn view(config: &Config, authenticator: &Authenticator) -> Shared {
+fn initial_state(config: &Config, authenticator: &Authenticator) -> Shared {
     Shared::new(ClusterState {
         founders: config.peers().into_keys().chain([config.id]).collect(),
         authenticator: authenticator.clone(),

@@ -40,6 +40,7 @@ fn result_on<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
         let _entered = runtime.enter();
         let _ = sender.send(work());
     });
+
     async move {
         started.map_err(|error| io::Error::other(format!("cannot start a thread: {error}")))?;
         receiver

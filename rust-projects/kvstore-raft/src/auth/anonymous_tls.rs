@@ -23,6 +23,7 @@ pub(super) static ACCEPTOR: LazyLock<TlsAcceptor> = LazyLock::new(|| {
     let key = rustls::crypto::ring::sign::any_eddsa_type(&key.as_ref().into())
         .expect("ring reads its own keys");
     let key = SingleCertAndKey::from(CertifiedKey::new(vec![vec![0].into()], key));
+
     let mut config = server_builder()
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(key));

@@ -146,9 +146,11 @@ impl Authenticator {
         let (host, port) = self.credentials.check_address(address)?;
         let origin = self.credentials.url(address).parse();
         let origin = origin.map_err(|_| AddressError::NotAnAddress(address.to_owned()))?;
+
         let this = self.clone();
         let connector = tower::service_fn(move |_| {
-            let (this, host) = (this.clone(), host.clone());
+            let this = this.clone();
+            let host = host.clone();
             async move {
                 // The resolver has its own timeouts. If the first name server is down, each lookup
                 // takes several seconds.
@@ -157,6 +159,7 @@ impl Authenticator {
                 stream.map(TokioIo::new)
             }
         });
+
         // The connector ignores this URL. With `https`, tonic would add a second layer of TLS.
         let endpoint = Endpoint::from_static("http://localhost")
             .origin(origin)
@@ -170,7 +173,9 @@ impl Authenticator {
     async fn resolve(&self, host: &ServerName<'_>, port: u16) -> io::Result<Vec<SocketAddr>> {
         let name = host.to_str().into_owned();
         let found = crate::system::on_new_thread(move || (name, port).to_socket_addrs()).await??;
-        let is_allowed = |addr: &SocketAddr| self.credentials.are_there() || is_local(addr.ip());
+
+        let is_allowed =
+            |addr: &SocketAddr| self.credentials.has_certificates() || is_local(addr.ip());
         let addrs: Vec<_> = found.filter(is_allowed).collect();
         if addrs.is_empty() {
             return Err(io::Error::other(AddressError::Unguarded(
@@ -186,9 +191,10 @@ impl Authenticator {
         addrs: &[SocketAddr],
     ) -> io::Result<Box<dyn Stream>> {
         let socket = connect_tcp(addrs).await?;
-        let has_certificates = self.credentials.are_there();
+        let has_certificates = self.credentials.has_certificates();
         let connector = self.credentials.connector();
         let offering = |protocol: &[u8]| connector.with_alpn(vec![protocol.to_vec()]);
+
         let tokens = match self.tokens.get() {
             Some(tokens) => tokens,
             None if has_certificates => {
@@ -196,6 +202,7 @@ impl Authenticator {
             }
             None => return Ok(Box::new(socket)),
         };
+
         match offering(MEMBER_PROTOCOL).connect(host, socket).await {
             Ok(mut stream) if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) => {
                 prove(&mut stream, tokens).await?;
@@ -217,12 +224,14 @@ impl Authenticator {
         let tokens = self.tokens.get();
         send(stream, &[tokens.is_some().into()]).await?;
         let tokens = tokens.ok_or(ProofError::NoTokenYet)?;
+
         let session = Session::of(stream.get_ref().1)?;
         let mut proofs = [0; 2 * PROOF_BYTES];
         stream.read_exact(&mut proofs).await?;
         let token = proofs
             .chunks(PROOF_BYTES)
             .find_map(|proof| session.find_token(tokens, CLIENT, proof));
+
         let reply = token.map_or(vec![0; PROOF_BYTES], |token| session.proof(token, SERVER));
         // Ignore a failed write, so that a wrong token is reported even if the client has
         // disconnected. If the token is right, the next write reports the broken
@@ -237,9 +246,11 @@ async fn prove(stream: &mut client::TlsStream<impl Stream>, tokens: &[Token; 2])
     if stream.read_u8().await? == 0 {
         return Err(ProofError::NoTokenYet.into());
     }
+
     let session = Session::of(stream.get_ref().1)?;
     let proofs = tokens.each_ref().map(|token| session.proof(token, CLIENT));
     send(stream, &proofs.concat()).await?;
+
     let mut reply = [0; PROOF_BYTES];
     stream.read_exact(&mut reply).await?;
     session

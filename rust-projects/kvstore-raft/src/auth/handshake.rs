@@ -16,9 +16,9 @@ const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
 const MAX_LINES: usize = 16;
 
-/// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that
-/// the same line was logged recently.
-pub(crate) fn refused(from: SocketAddr, error: &io::Error, lines: &LogRateLimiter) {
+/// Logs why the TLS handshake with the node or client at `from` failed, unless `log_limiter` shows
+/// that the same line was logged recently.
+pub(crate) fn log_refusal(from: SocketAddr, error: &io::Error, log_limiter: &LogRateLimiter) {
     let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_) | rustls::Error::NoCertificatesPresented) => {
             "the node or client has no certificate: was it started without --tls-cert?".to_owned()
@@ -26,13 +26,14 @@ pub(crate) fn refused(from: SocketAddr, error: &io::Error, lines: &LogRateLimite
         Some(error) => error.to_string(),
         None => error.to_string(),
     };
-    if lines.lets_through(&why) {
+
+    if log_limiter.allows(&why) {
         tracing::warn!(%from, why, "refused the TLS handshake of a node or client");
     }
 }
 
 /// Returns the TLS error that made a request fail, if there is one.
-pub(crate) fn distrust(status: &Status) -> Option<String> {
+pub(crate) fn tls_error(status: &Status) -> Option<String> {
     let mut next = status.source();
     while let Some(error) = next {
         let inner = error
@@ -40,7 +41,7 @@ pub(crate) fn distrust(status: &Status) -> Option<String> {
             .and_then(io::Error::get_ref);
         let found = inner.and_then(|inner| inner.downcast_ref::<rustls::Error>());
         if let Some(found) = error.downcast_ref().or(found) {
-            return Some(explained(found));
+            return Some(describe(found));
         }
         next = error.source();
     }
@@ -59,14 +60,16 @@ pub(crate) fn is_cut(status: &Status) -> bool {
 /// a certificate and the connection was cut, returns the message that the server may have rejected
 /// the certificate.
 pub(crate) fn likely_tls_error(status: &Status, shows_certificate: bool) -> Option<String> {
-    let may_be = || {
-        (shows_certificate && is_cut(status))
-            .then(|| "the other side closed the connection; its log shows if it rejected this certificate".to_owned())
-    };
-    distrust(status).or_else(may_be)
+    if let Some(error) = tls_error(status) {
+        return Some(error);
+    }
+
+    let hint =
+        "the other side closed the connection; its log shows if it rejected this certificate";
+    (shows_certificate && is_cut(status)).then(|| hint.to_owned())
 }
 
-fn explained(error: &rustls::Error) -> String {
+fn describe(error: &rustls::Error) -> String {
     match error {
         rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRequired) => {
             "the other side requires a certificate".to_owned()
@@ -88,7 +91,7 @@ pub(crate) struct LogRateLimiter(Mutex<BTreeMap<String, Instant>>);
 
 impl LogRateLimiter {
     /// Returns whether `line` may be logged now, given the lines that were logged recently.
-    pub(crate) fn lets_through(&self, line: &str) -> bool {
+    pub(crate) fn allows(&self, line: &str) -> bool {
         // The map is consistent at any time, even if another thread has panicked while it held the
         // lock.
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -107,11 +110,11 @@ mod tests {
 
     #[test]
     fn log_rate_limiter_drops_repeated_and_excess_lines() {
-        let lines = LogRateLimiter::default();
-        assert!(lines.lets_through("a"));
-        assert!(lines.lets_through("b"));
-        assert!(!lines.lets_through("a"));
-        let others = (0..2 * MAX_LINES).filter(|n| lines.lets_through(&n.to_string()));
+        let log_limiter = LogRateLimiter::default();
+        assert!(log_limiter.allows("a"));
+        assert!(log_limiter.allows("b"));
+        assert!(!log_limiter.allows("a"));
+        let others = (0..2 * MAX_LINES).filter(|n| log_limiter.allows(&n.to_string()));
         assert_eq!(others.count(), MAX_LINES - 2);
     }
 }

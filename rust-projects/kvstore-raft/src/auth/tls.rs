@@ -114,14 +114,17 @@ impl Mutual {
         let verifier = tls::client_verifier("--tls-ca", ca)?;
         let chain = tls::certificates("--tls-cert", cert)?;
         let private = tls::private_key("--tls-key", key)?;
+
         // Check the certificate now: otherwise only the logs of the other nodes would say that it
         // is invalid.
         tls::check_length(&chain[1..]).map_err(|why| format!("--tls-cert: {why}"))?;
-        let held = verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now());
-        held.map_err(|why| {
-            let (cert, ca) = (cert.display(), ca.display());
+        let verified = verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now());
+        verified.map_err(|why| {
+            let cert = cert.display();
+            let ca = ca.display();
             format!("the certificate in {cert} was not issued by the CA in {ca}, or is not valid now: {why}")
         })?;
+
         let certificate = chain[0].clone();
         let unfit = |error| tls::unfit(&error, "--tls-key", cert, key);
         let client = client_builder()
@@ -129,9 +132,11 @@ impl Mutual {
             .with_custom_certificate_verifier(tls::server_verifier("--tls-ca", ca)?)
             .with_client_auth_cert(chain.clone(), private.clone_key())
             .map_err(unfit)?;
+
         let builder = server_builder().with_client_cert_verifier(verifier);
         let mut server = builder.with_single_cert(chain, private).map_err(unfit)?;
         server.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec(), HTTP2.to_vec()];
+
         Ok(Self {
             server: tls::acceptor(server),
             client: member_connector(client),
@@ -143,13 +148,17 @@ impl Mutual {
 impl Credentials {
     /// Returns whether this node or operator has certificates. Connections to other machines need
     /// them.
-    pub(crate) fn are_there(&self) -> bool {
+    pub(crate) fn has_certificates(&self) -> bool {
         self.0.is_some()
     }
 
     /// Returns the URL of a node's services.
     pub(crate) fn url(&self, address: &str) -> String {
-        let scheme = if self.are_there() { "https" } else { "http" };
+        let scheme = if self.has_certificates() {
+            "https"
+        } else {
+            "http"
+        };
         format!("{scheme}://{address}")
     }
 
@@ -171,7 +180,7 @@ impl Credentials {
         address: &str,
     ) -> Result<(ServerName<'static>, u16), AddressError> {
         match split_address(address)? {
-            (ServerName::IpAddress(ip), _) if !self.are_there() && !is_local(ip.into()) => {
+            (ServerName::IpAddress(ip), _) if !self.has_certificates() && !is_local(ip.into()) => {
                 Err(AddressError::Unguarded(address.to_owned()))
             }
             parts => Ok(parts),
@@ -180,9 +189,13 @@ impl Credentials {
 
     /// Returns true if this node has a certificate that is not valid for the host of `address`.
     pub(crate) fn name_missing(&self, address: &str) -> bool {
-        let (Some(mutual), Ok((host, _))) = (&self.0, split_address(address)) else {
+        let Some(mutual) = &self.0 else {
             return false;
         };
+        let Ok((host, _)) = split_address(address) else {
+            return false;
+        };
+
         ParsedCertificate::try_from(&mutual.get().certificate)
             .and_then(|parsed| verify_server_name(&parsed, &host))
             .is_err()

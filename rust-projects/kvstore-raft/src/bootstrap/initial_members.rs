@@ -30,7 +30,7 @@ use crate::transport::peer_protocol::{number, read_number};
 const PAUSE: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of failed attempts between two lines in the log.
-const TRIES_A_REPORT: u32 = 100;
+const ATTEMPTS_PER_LOG_LINE: u32 = 100;
 
 /// The settings with which an initial member creates a cluster together with the other initial
 /// members.
@@ -63,11 +63,14 @@ impl Bootstrap {
         let mut incarnations = BTreeMap::from([(self.identity.node, self.identity.incarnation)]);
         for (&peer, address) in &self.peers {
             let answer = self.ask(peer, address).await?;
-            let drawn = read_number(&answer.incarnation)
+            let incarnation = read_number(&answer.incarnation)
                 .map_err(|error| BootstrapError::Refused(error.to_string()))?;
-            incarnations.insert(peer, drawn);
+            incarnations.insert(peer, incarnation);
         }
-        let cluster = incarnations.values().fold(0, |all, drawn| all ^ drawn);
+
+        let cluster = incarnations
+            .values()
+            .fold(0, |all, incarnation| all ^ incarnation);
         Ok(Identity {
             founders: incarnations,
             cluster: Some(cluster),
@@ -75,13 +78,15 @@ impl Bootstrap {
         })
     }
 
+    /// Introduces this node to `peer`, and retries until the peer accepts or refuses it.
     async fn ask(&self, peer: NodeId, address: &str) -> Result<pb::Founder, BootstrapError> {
         let channel = self
             .authenticator
             .channel(address)
             .map_err(BootstrapError::PeerAddress)?;
         let mut client = PeerClient::new(channel);
-        let lines = LogRateLimiter::default();
+        let log_limiter = LogRateLimiter::default();
+
         for attempt in 1_u32.. {
             let mut request = tonic::Request::new(self.introduction(peer));
             request.set_timeout(TIMEOUT);
@@ -89,7 +94,7 @@ impl Bootstrap {
                 Ok(answer) => return Ok(answer.into_inner()),
                 // Any program on that port can give this answer, so it must not stop this node.
                 Err(status) if ProofError::of(&status) == Some(ProofError::WrongToken) => {
-                    if lines.lets_through("token") {
+                    if log_limiter.allows("token") {
                         tracing::warn!(
                             peer,
                             address,
@@ -101,8 +106,11 @@ impl Bootstrap {
                     return Err(BootstrapError::Refused(status.message().to_owned()));
                 }
                 Err(status) => {
-                    match likely_tls_error(&status, self.authenticator.credentials.are_there()) {
-                        Some(why) if lines.lets_through(&why) => {
+                    match likely_tls_error(
+                        &status,
+                        self.authenticator.credentials.has_certificates(),
+                    ) {
+                        Some(why) if log_limiter.allows(&why) => {
                             tracing::warn!(
                                 peer,
                                 address,
@@ -110,7 +118,7 @@ impl Bootstrap {
                                 "TLS handshake with an initial member failed"
                             );
                         }
-                        None if attempt % TRIES_A_REPORT == 0 => {
+                        None if attempt % ATTEMPTS_PER_LOG_LINE == 0 => {
                             tracing::info!(
                                 peer,
                                 address,
@@ -122,6 +130,7 @@ impl Bootstrap {
                     }
                 }
             }
+
             tokio::time::sleep(PAUSE).await;
         }
         unreachable!("the loop ends only with a return")
@@ -182,10 +191,11 @@ pub(crate) fn answer(
         );
         return Err(Status::failed_precondition(message));
     }
-    let drawn = read_number(&asked.incarnation)
+
+    let incarnation = read_number(&asked.incarnation)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     if own.cluster.is_some() {
-        if own.founders.get(&from) != Some(&drawn) {
+        if own.founders.get(&from) != Some(&incarnation) {
             return Err(Status::failed_precondition(format!(
                 "the cluster already exists, and node {} does not recognize the data directory of node {from}; if node {from} lost its directory, \
                  remove node {from} from the cluster, and start a node with a new id and --join",
@@ -198,6 +208,7 @@ pub(crate) fn answer(
             own.node, asked.founders
         )));
     }
+
     let mut answer = introduction(own, from, founders.clone());
     answer.founders.clear();
     Ok(answer)

@@ -19,7 +19,7 @@ use crate::auth::token::{Token, TokenError, write_private};
 use crate::config::Config;
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::Identity;
-use crate::data_dir::open::{keep_token, new_token, token_file};
+use crate::data_dir::open::{new_token, store_token, token_file};
 use crate::transport::addresses::{advertised_peer_addr, advertised_tikv_addr};
 use crate::transport::admin_client::{AdminError, Operator};
 use crate::transport::peer_protocol::{number, read_number};
@@ -44,8 +44,10 @@ pub(crate) async fn bootstrap_or_join(
     identity: Identity,
     authenticator: &Authenticator,
 ) -> Result<(Identity, Token), BootstrapError> {
-    let (given, credentials) = (authenticator.token().cloned(), &authenticator.credentials);
+    let given = authenticator.token().cloned();
+    let credentials = &authenticator.credentials;
     let is_new = identity.cluster.is_none();
+
     let conflict = config.data_dir.join(CONFLICT_FILE);
     if RealFs.exists(&conflict).map_err(DataDirError::from)? {
         return Err(BootstrapError::Conflict(conflict));
@@ -53,6 +55,7 @@ pub(crate) async fn bootstrap_or_join(
     if given.as_ref().is_some_and(Token::is_short) && config.join.is_none() {
         return Err(BootstrapError::ShortToken);
     }
+
     let (identity, token) = match (is_new, &config.join) {
         (false, _) => {
             let token = match given {
@@ -65,16 +68,16 @@ pub(crate) async fn bootstrap_or_join(
         }
         (true, Some(addr)) => {
             let token = given.ok_or(BootstrapError::TokenNeeded)?;
-            (
-                join(config, identity, &token, addr, credentials).await?,
-                token,
-            )
+            let identity = join(config, identity, &token, addr, credentials).await?;
+            (identity, token)
         }
         // This is more likely a member that has lost its directory. As a new cluster, it would
         // serve an empty store on its old address.
         (true, None) if config.peers().is_empty() && config.id != 1 => {
-            let (dir, id) = (config.data_dir.clone(), config.id);
-            return Err(BootstrapError::NoData { dir, id });
+            return Err(BootstrapError::NoData {
+                dir: config.data_dir.clone(),
+                id: config.id,
+            });
         }
         (true, None) => {
             let token = match given {
@@ -91,7 +94,8 @@ pub(crate) async fn bootstrap_or_join(
             (identity, token)
         }
     };
-    keep_token(&config.data_dir, &token)?;
+
+    store_token(&config.data_dir, &token)?;
     if is_new {
         identity.write(&config.data_dir)?;
         tracing::info!(cluster = identity.cluster_text(), "joined the cluster");
@@ -134,19 +138,21 @@ fn set_default_token(
 ) -> Result<Token, BootstrapError> {
     // With certificates, the nodes may run on several machines, which have no common home
     // directory.
-    if authenticator.credentials.are_there() {
+    if authenticator.credentials.has_certificates() {
         return Err(BootstrapError::NewTokenNeeded);
     }
+
     let home = std::env::home_dir();
     let (token, previous) = if config.peers().is_empty() {
         // Accept the user's token too, so that a cluster in which this node has lost its directory
         // can report the conflict.
-        let of_user = home.and_then(|home| Token::read(&home.join(USER_TOKEN_FILE)).ok());
-        (new_token()?, of_user)
+        let user_token = home.and_then(|home| Token::read(&home.join(USER_TOKEN_FILE)).ok());
+        (new_token()?, user_token)
     } else {
         let home = home.ok_or(BootstrapError::NewTokenNeeded)?;
         (user_token(&home)?, None)
     };
+
     authenticator.set_token(token.clone(), previous);
     Ok(token)
 }
@@ -160,6 +166,7 @@ fn user_token(home: &Path) -> Result<Token, BootstrapError> {
         let text = format!("{}\n", new_token()?.as_str());
         secrets::write_new(&temporary, text.as_bytes())
             .map_err(|_| BootstrapError::NewTokenNeeded)?;
+
         // A link never replaces a file. So if several nodes start together, all read the token of
         // the first one.
         let _ = std::fs::hard_link(&temporary, &path);
@@ -180,6 +187,7 @@ async fn check_join_option(
     let Some(addr) = config.join.clone() else {
         return Ok(());
     };
+
     let dir = config.data_dir.clone();
     let operator = Operator::new(addr.clone(), Some(token.clone()), credentials.clone());
     let is_same = match tokio::time::timeout(CHECK_TIMEOUT, operator.status()).await {
@@ -191,6 +199,7 @@ async fn check_join_option(
     if !is_same {
         return Err(BootstrapError::OtherCluster { dir, addr });
     }
+
     tracing::info!(
         cluster = identity.cluster_text(),
         "--join has no effect, because this node already belongs to a cluster"
@@ -228,20 +237,22 @@ async fn join(
         format: member.format.into(),
         incarnation: number(member.incarnation),
     });
+
     let began = Instant::now();
-    let let_in = loop {
+    let reply = loop {
         let mut operator = Operator::new(addr.to_owned(), Some(token.clone()), credentials.clone());
         match operator.execute(add.clone()).await {
-            Ok(let_in) => break let_in,
+            Ok(reply) => break reply,
             Err(AdminError::Unreachable { .. } | AdminError::NotNow(_))
                 if began.elapsed() < JOIN_TIMEOUT => {}
             Err(error) => return Err(BootstrapError::Join(error)),
         }
         tokio::time::sleep(PAUSE).await;
     };
+
     let cluster =
-        read_number(&let_in.cluster).map_err(|error| BootstrapError::Refused(error.to_string()))?;
-    let addresses = let_in
+        read_number(&reply.cluster).map_err(|error| BootstrapError::Refused(error.to_string()))?;
+    let addresses = reply
         .addresses
         .into_iter()
         .filter(|address| {

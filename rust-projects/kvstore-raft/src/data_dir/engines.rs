@@ -40,11 +40,18 @@ struct Inner {
 
 #[derive(Debug)]
 struct Directories {
-    /// Number of the engine in use, and the engine itself or the damage that prevents opening it.
-    live: (u32, storage::Result<LogEngine>),
+    live: LiveEngine,
     /// Numbers of the engines whose directories may contain files: the engine in use, and those
     /// that are being filled or emptied.
     taken: BTreeSet<u32>,
+}
+
+/// The engine in use.
+#[derive(Debug)]
+struct LiveEngine {
+    number: u32,
+    /// The engine, or the damage that prevents opening it.
+    engine: storage::Result<LogEngine>,
 }
 
 /// An error when the state machine's engine is opened.
@@ -69,12 +76,14 @@ fn pointer(dir: &Path) -> PathBuf {
     dir.join("STATE")
 }
 
+/// Returns the number of the engine in use.
 fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     let named = read_pointer(files, dir)?;
     let has_engine = |number| files.exists(&dir.join(name(number)).join("KEYPROOF"));
     if has_engine(named)? {
         return Ok(named);
     }
+
     // A switch of engines writes the file STATE before it empties the old engine. So if only other
     // engines exist, STATE is lost or damaged, and they must not be deleted as leftovers.
     let mut number = 0;
@@ -93,6 +102,7 @@ fn read_pointer(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     if !files.exists(&path)? {
         return Ok(0);
     }
+
     let text = files.read(&path)?;
     let text = String::from_utf8_lossy(&text);
     let number = match text.trim_end() {
@@ -110,6 +120,7 @@ fn empty(files: &dyn FileSystem, dir: &Path) -> storage::Result<()> {
     if !files.exists(dir)? {
         return Ok(());
     }
+
     for path in files.list(dir)? {
         if is_engine_file(&path) {
             files.remove(&path)?;
@@ -128,6 +139,7 @@ impl StateDirs {
         let files = Arc::clone(&options.files);
         let reserve = Reserve::open(&files, dir, options.reserve_bytes);
         options.shared_reserve = Some(Arc::clone(&reserve));
+
         let number = in_use(&*files, dir)?;
         // An earlier process may have ended before it synced the directory. Make the entry of
         // `STATE` durable before the files of other engines are deleted.
@@ -136,6 +148,7 @@ impl StateDirs {
             Err(damage) if damage.is_damage() => Err(damage),
             opened => Ok(opened?),
         };
+
         for other in 0.. {
             let path = dir.join(name(other));
             if !files.exists(&path)? && other > number {
@@ -145,8 +158,9 @@ impl StateDirs {
                 empty(&*files, &path)?;
             }
         }
+
         let directories = Directories {
-            live: (number, engine),
+            live: LiveEngine { number, engine },
             taken: [number].into(),
         };
         Ok(Self(Arc::new(Inner {
@@ -162,12 +176,12 @@ impl StateDirs {
     /// # Errors
     /// The engine is too damaged to be opened.
     pub(crate) fn engine(&self) -> storage::Result<Arc<dyn StateEngine>> {
-        Ok(Arc::new(self.0.directories().live.1.clone()?))
+        Ok(Arc::new(self.0.directories().live.engine.clone()?))
     }
 
     /// Returns the damage that the engine in use has found in the background.
     pub(crate) fn damage(&self) -> Option<storage::Error> {
-        self.0.directories().live.1.as_ref().ok()?.damage()
+        self.0.directories().live.engine.as_ref().ok()?.damage()
     }
 
     /// Adapts the reserve to the amount of data, and measures the disk space.
@@ -178,7 +192,8 @@ impl StateDirs {
             reserve,
             ..
         } = &*self.0;
-        let engine = self.0.directories().live.1.clone();
+
+        let engine = self.0.directories().live.engine.clone();
         let (data_bytes, unused_bytes) = engine.as_ref().map_or((0, 0), |engine| {
             (engine.stats().live_bytes, engine.unused_bytes())
         });
@@ -186,6 +201,7 @@ impl StateDirs {
             Err(storage::Error::DiskFull { .. }) => 0,
             _ => options.files.space(dir).available,
         };
+
         // The reserve cannot pay for a new file. A deletion that needs one would block all reads,
         // so deletions must fit into the current files.
         let max_deleted_bytes = if available == 0 && RealFs.lacks_inodes(dir) {
@@ -195,6 +211,7 @@ impl StateDirs {
         } else {
             u64::MAX
         };
+
         Space {
             available,
             reserved: reserve.usable_bytes(Purpose::Essential),
@@ -233,6 +250,7 @@ impl StateDirs {
             Err(raft_log::Error::DiskFull { .. }) => {}
             appended => return appended.map(|_| true),
         }
+
         let available = self.0.options.files.space(&self.0.dir).available;
         let usable = available.saturating_add(self.0.reserve.usable_bytes(Purpose::Essential));
         let may_fit = bytes <= LAST_RESERVE_BYTES || bytes + LAST_RESERVE_BYTES <= usable;
@@ -251,6 +269,7 @@ impl StateDirs {
             LogEngine::open(&inner.path(number), inner.options.clone())
         });
         let engine = opened.inspect_err(|_| inner.release(number))?;
+
         Ok(Box::new(StagedEngine {
             inner,
             number,
@@ -285,7 +304,7 @@ impl Inner {
 
     /// Closes an engine that is not in use, and empties its directory. This is slow, so it usually
     /// runs on another thread.
-    fn put_away(self: Arc<Self>, number: u32, engine: Option<LogEngine>) {
+    fn discard(self: Arc<Self>, number: u32, engine: Option<LogEngine>) {
         let is_background = self.options.background;
         let work = move || {
             // The data is deleted next, so an error does not matter.
@@ -296,6 +315,7 @@ impl Inner {
             }
             self.release(number);
         };
+
         if is_background {
             crate::system::run_in_background(work);
         } else {
@@ -323,16 +343,22 @@ impl Staging for StagedEngine {
         let engine = self.engine.take();
         let inner = Arc::clone(&self.inner);
         let text = format!("{}\n", name(self.number));
+
         // If the file `STATE` cannot be written, a restart may open the old or the new engine, so
         // both are kept.
-        let (files, path) = (&inner.options.files, pointer(&inner.dir));
+        let files = &inner.options.files;
+        let path = pointer(&inner.dir);
         inner.reserve.retry(Purpose::Essential, || {
             files.write_durably(&path, text.as_bytes())
         })?;
+
         if let Some(engine) = engine {
-            let former =
-                std::mem::replace(&mut inner.directories().live, (self.number, Ok(engine)));
-            inner.put_away(former.0, former.1.ok());
+            let live = LiveEngine {
+                number: self.number,
+                engine: Ok(engine),
+            };
+            let former = std::mem::replace(&mut inner.directories().live, live);
+            inner.discard(former.number, former.engine.ok());
         }
         Ok(Arc::clone(&self.shared))
     }
@@ -341,7 +367,7 @@ impl Staging for StagedEngine {
 impl Drop for StagedEngine {
     fn drop(&mut self) {
         if let Some(engine) = self.engine.take() {
-            Arc::clone(&self.inner).put_away(self.number, Some(engine));
+            Arc::clone(&self.inner).discard(self.number, Some(engine));
         }
     }
 }
@@ -428,7 +454,7 @@ mod tests {
             let engine = staging.switch().unwrap();
             assert_eq!(found(&*engine).as_deref(), Some(text));
             assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some(text));
-            assert_eq!(states.0.directories().live.0, number);
+            assert_eq!(states.0.directories().live.number, number);
             assert_eq!(files_in(&files, 1 - number), 0);
         }
         assert_eq!(found(&*view).as_deref(), Some("old"));
@@ -472,6 +498,7 @@ mod tests {
         let before = rehearsal.operations();
         two_switches(&rehearsal).unwrap();
         let operations = rehearsal.operations() - before;
+
         let mut seen = BTreeSet::new();
         for operation in 1..=operations {
             let modes = [
@@ -485,6 +512,7 @@ mod tests {
                 // Ignore the result: the simulated power failure may have interrupted the
                 // replacements.
                 let _ = two_switches(&files);
+
                 // Also test a case in which first only the process ends, and the power fails after
                 // the next start.
                 let killed = files.fork();
@@ -493,7 +521,7 @@ mod tests {
                     let states = open(&files).unwrap();
                     let text =
                         found(&*states.engine().unwrap()).expect("the directory contains a state");
-                    let live = states.0.directories().live.0;
+                    let live = states.0.directories().live.number;
                     assert!((0..3).all(|other| other == live || files_in(&files, other) == 0));
                     // Check that the engine can still be replaced after the power failure.
                     drop(states);
@@ -502,6 +530,7 @@ mod tests {
                 }
             }
         }
+
         let all = ["old", "new", "newer"].map(str::to_owned);
         assert_eq!(seen, all.into());
     }

@@ -69,6 +69,7 @@ impl Claim {
         let created = paths
             .filter(|path| matches!(path.try_exists(), Ok(false)))
             .collect();
+
         RealFs.create_own_dir(dir)?;
         let _lock = Box::new(RealFs.lock_dir(dir)?);
         Ok((Self { _lock, created }, Identity::claim(config)?))
@@ -100,11 +101,13 @@ impl Identity {
             if RealFs.exists(&log_dir(dir))? {
                 return Err(DataDirError::NoIdentity(dir.clone()));
             }
+
             let name = config.cluster.as_deref().unwrap_or(DEFAULT_CLUSTER);
             let new = Self::new(name, config.id)?;
             new.write(dir)?;
             return Ok(new);
         };
+
         if found.node != config.id {
             return Err(DataDirError::OtherNode {
                 dir: dir.clone(),
@@ -146,6 +149,7 @@ impl Identity {
         if !RealFs.exists(&path)? {
             return Ok(None);
         }
+
         let text = RealFs.read(&path)?;
         let text = String::from_utf8_lossy(&text);
         if OLD_MAGICS.iter().any(|magic| text.starts_with(magic)) {
@@ -169,14 +173,16 @@ impl Identity {
             format!("node {}", self.node),
             format!("incarnation {:032x}", self.incarnation),
         ];
-        let founders = self.founders.iter();
-        lines.extend(founders.map(|(node, drawn)| format!("founder {node} {drawn:032x}")));
-        let addresses = self.addresses.iter();
-        lines.extend(addresses.map(|(node, address)| format!("address {node} {address}")));
-        lines.extend(
-            self.cluster
-                .map(|cluster| format!("cluster {cluster:032x}")),
-        );
+        for (node, incarnation) in &self.founders {
+            lines.push(format!("founder {node} {incarnation:032x}"));
+        }
+        for (node, address) in &self.addresses {
+            lines.push(format!("address {node} {address}"));
+        }
+        if let Some(cluster) = self.cluster {
+            lines.push(format!("cluster {cluster:032x}"));
+        }
+
         lines.join("\n") + "\n"
     }
 
@@ -186,6 +192,7 @@ impl Identity {
         if lines.next()? != MAGIC {
             return None;
         }
+
         let hex = |text| u128::from_str_radix(text, 16).ok();
         for line in lines {
             let (what, rest) = line.split_once(' ')?;
@@ -195,8 +202,10 @@ impl Identity {
                 "incarnation" => identity.incarnation = hex(rest)?,
                 "cluster" => identity.cluster = Some(hex(rest)?),
                 "founder" => {
-                    let (node, drawn) = rest.split_once(' ')?;
-                    identity.founders.insert(node.parse().ok()?, hex(drawn)?);
+                    let (node, incarnation) = rest.split_once(' ')?;
+                    identity
+                        .founders
+                        .insert(node.parse().ok()?, hex(incarnation)?);
                 }
                 "address" => {
                     let (node, address) = rest.split_once(' ')?;
@@ -207,6 +216,7 @@ impl Identity {
                 _ => return None,
             }
         }
+
         (identity.node != 0 && identity.incarnation != 0).then_some(identity)
     }
 

@@ -42,7 +42,7 @@ fn is_stored(dir: &Path, token: &Token) -> bool {
 ///
 /// # Errors
 /// I/O errors.
-pub(crate) fn keep_token(dir: &Path, token: &Token) -> Result<(), DataDirError> {
+pub(crate) fn store_token(dir: &Path, token: &Token) -> Result<(), DataDirError> {
     if is_stored(dir, token) {
         return Ok(());
     }
@@ -62,6 +62,7 @@ pub(crate) fn open_states(
     if let Some(warning) = RealFs.access_warning(dir) {
         tracing::warn!("{warning}");
     }
+
     let options = storage::kvs::Options {
         sync: SyncPolicy::Never,
         segment_bytes,
@@ -91,10 +92,12 @@ pub(crate) fn open(
     for damage in &found.damage {
         tracing::warn!("{damage}; no data is lost, but check the disk");
     }
+
     let recovered = recovered(identity, found);
     let boot = next_boot(dir)?;
-    let (replica, anew) = Replica::open(settings, engine, recovered, boot, Now::default(), seed)?;
-    if let Some(snapshot) = anew {
+    let (replica, new_base) =
+        Replica::open(settings, engine, recovered, boot, Now::default(), seed)?;
+    if let Some(snapshot) = new_base {
         let write = raft::Write {
             snapshot: Some(snapshot),
             ..raft::Write::default()
@@ -102,6 +105,7 @@ pub(crate) fn open(
         log.append(&[write])?;
         log.sync()?;
     }
+
     // Remove the segments that were kept for a follower before the restart. Later, this would block
     // the node's thread.
     match log.reclaim() {
@@ -175,6 +179,7 @@ fn next_boot(data_dir: &Path) -> Result<u64, DataDirError> {
     } else {
         0
     };
+
     let boot: u64 = before + 1;
     let line = format!("{boot}\n");
     match RealFs.write_durably(&path, line.as_bytes()) {

@@ -12,7 +12,7 @@ use storage::file::{FileSystem, PartialDir, RealFs};
 
 use super::error::DataDirError;
 use super::identity::{self, Identity, log_dir};
-use super::open::{keep_token, new_token, open, open_states};
+use super::open::{new_token, open, open_states, store_token};
 use crate::auth::token::random;
 
 /// Size of new log and state files in bytes. The node may create later files with another size.
@@ -40,6 +40,7 @@ pub fn restore(
     Ok(last)
 }
 
+/// Writes the state, the log and the identity of the restored node to the directory `partial`.
 fn fill(
     partial: &Path,
     node: NodeId,
@@ -57,6 +58,8 @@ fn fill(
     }
     let base = filling.finish(node)?;
     drop(engine);
+
+    // The log begins after the last entry that the backup contains.
     let last = base.last;
     let write = Write {
         hard_state: Some(HardState {
@@ -73,10 +76,11 @@ fn fill(
     let (mut log, _) = RaftLog::open(Arc::new(RealFs), &log_dir(partial), options)?;
     log.append(&[write])?;
     log.close()?;
+
     let mut identity = Identity::new(name, node)?;
     identity.founders = [(node, identity.incarnation)].into();
     identity.cluster = Some(identity.incarnation);
-    keep_token(partial, &new_token()?)?;
+    store_token(partial, &new_token()?)?;
     identity.write(partial)?;
     Ok(last)
 }
@@ -104,16 +108,19 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     let identity = Identity::read(dir)?.filter(|identity| identity.cluster.is_some());
     let identity = identity.ok_or_else(|| DataDirError::NoNode(dir.to_owned()))?;
     let _lock = RealFs.lock_dir(dir)?;
+
     let node = identity.node;
     let engine = open_states(Arc::new(RealFs), dir, SEGMENT_BYTES, 0)?.engine()?;
     let settings = Settings::new(node);
     let (replica, mut log) = open(dir, &identity, settings, SEGMENT_BYTES, Arc::clone(&engine))?;
+
     let core = replica.core();
     let members: Vec<_> = core.configuration().1.members().collect();
     // A node that applies its own removal stops, so it could never start again.
     if !members.contains(&node) {
         return Err(DataDirError::NotMember(node));
     }
+
     let last = core.last();
     let term = core.hard_state().term.max(last.term) + 1;
     let alone = Configuration::of_voters([node]);
@@ -134,12 +141,14 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
         entries: entries.collect(),
         ..Write::default()
     };
+
     let identity = Identity {
         founders: [(node, identity.incarnation)].into(),
         addresses: Default::default(),
         cluster: Some(random().map_err(DataDirError::Random)?),
         ..identity
     };
+
     // Write the identity before the log. In the other order, a crash in between would leave a node
     // that still accepts messages of the old cluster. If the process ends after this line, the
     // recovery can be repeated.
@@ -147,6 +156,7 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     log.append(&[write])?;
     log.close()?;
     engine.sync()?;
+
     Ok(RecoveryReport {
         node,
         members,

@@ -56,11 +56,13 @@ impl Cluster {
                 ));
             }
         };
+
         if matches!(verb, Verb::Start | Verb::Restart) {
             self.stopped_leaders.retain(|&stopped| stopped != index);
         } else if node == "leader" {
             self.stopped_leaders.push(index);
         }
+
         let process = &mut self.processes[index];
         match apply(*verb, process).await {
             Ok(()) => Ok((process.node.id, process.pid())),

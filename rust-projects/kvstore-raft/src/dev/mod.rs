@@ -23,7 +23,7 @@ use tokio::process::{Child, Command};
 use crate::auth::token::{Token, random};
 use crate::config::TikvOptions;
 use crate::data_dir::identity::Identity;
-use crate::data_dir::open::{keep_token, new_token, token_file};
+use crate::data_dir::open::{new_token, store_token, token_file};
 use cluster::{Cluster, wait_until_ready};
 use control::{Action, Socket, Verb};
 use node::{CLUSTER, Node};
@@ -88,12 +88,14 @@ impl Dev {
         if let Some((verb, node)) = self.action.zip(self.node.clone()) {
             return self.request(&Action { verb, node }).await;
         }
+
         let (nodes, _reserved_ports) = self.reserve_ports()?;
         let temporary = self.ephemeral.then(TemporaryDir::new).transpose()?;
         let dir = temporary.as_ref().map_or(&self.data_dir, |dir| &dir.path);
         RealFs.create_own_dir(dir)?;
         let _lock = RealFs.lock_dir(dir)?;
         let page = Arc::new(Page::new(&nodes, prepare(dir, &nodes)?));
+
         // The nodes exit when this pipe is closed. The operating system closes it even if this
         // process is killed.
         let (input, _keep_running) = io::pipe()?;
@@ -108,6 +110,7 @@ impl Dev {
             }
             processes.push(Process::new(*node, command));
         }
+
         let mut cluster = Cluster {
             processes,
             page,
@@ -119,6 +122,7 @@ impl Dev {
             () = stop => Ok(()),
             result = self.supervise(&mut cluster, dir) => result,
         };
+
         for mut process in cluster.processes {
             process.stop(Signal::TERM).await?;
         }
@@ -134,7 +138,9 @@ impl Dev {
         let peer_port =
             self.peer_port
                 .unwrap_or(if self.port == 0 { 0 } else { DEFAULT_PEER_PORT });
-        let (mut nodes, mut sockets) = (Vec::new(), Vec::new());
+
+        let mut nodes = Vec::new();
+        let mut sockets = Vec::new();
         for index in 0..self.nodes {
             let mut next = |first: u16, option| {
                 let port = if first == 0 {
@@ -148,6 +154,7 @@ impl Dev {
                     source,
                 })
             };
+
             nodes.push(Node {
                 id: index + 1,
                 addr: next(self.port, "--port")?,
@@ -158,6 +165,7 @@ impl Dev {
                     .transpose()?,
             });
         }
+
         // Only Linux lets a node listen on a port that another socket has bound.
         if !cfg!(target_os = "linux") {
             sockets.clear();
@@ -175,6 +183,7 @@ impl Dev {
                 command.env_remove(name);
             }
         }
+
         command
             .args([
                 "run",
@@ -189,16 +198,13 @@ impl Dev {
             .arg(format!("--id={}", node.id))
             .arg(format!("--addr={}", node.addr))
             .arg(format!("--peer-addr={}", node.peer_addr))
-            .args(self.tikv.arguments())
-            .args(
-                node.metrics_addr
-                    .map(|addr| format!("--metrics-addr={addr}")),
-            )
-            .args(
-                nodes
-                    .iter()
-                    .map(|peer| format!("--peer={}={}", peer.id, peer.peer_addr)),
-            );
+            .args(self.tikv.arguments());
+        if let Some(addr) = node.metrics_addr {
+            command.arg(format!("--metrics-addr={addr}"));
+        }
+        for peer in nodes {
+            command.arg(format!("--peer={}={}", peer.id, peer.peer_addr));
+        }
         Ok(command)
     }
 
@@ -211,6 +217,7 @@ impl Dev {
             listener,
             Arc::clone(&cluster.page),
         ));
+
         cluster.processes.iter_mut().try_for_each(Process::start)?;
         // Printing fails if the reader of the output has exited, as `head` does.
         if !self.json && print_text(&cluster.processes, dir, page).is_err() {
@@ -220,6 +227,7 @@ impl Dev {
         if self.json && print_json(&cluster.processes, dir, page).is_err() {
             return Ok(());
         }
+
         cluster.supervise(&socket).await
     }
 
@@ -251,13 +259,14 @@ fn prepare(dir: &Path, nodes: &[Node]) -> Result<Token, DevError> {
     {
         return Err(DevError::OtherSize(dir.to_owned(), first.founders.len()));
     }
+
     if !token_file(&first_dir).exists() {
         RealFs.create_dir_all(&first_dir)?;
         // The other nodes have a token if only the directory of node 1 is missing.
         let stored = nodes
             .iter()
             .find_map(|node| Token::read(&token_file(&node_dir(dir, node.id))).ok());
-        keep_token(&first_dir, &stored.map_or_else(new_token, Ok)?)?;
+        store_token(&first_dir, &stored.map_or_else(new_token, Ok)?)?;
     }
     Ok(Token::read(&token_file(&first_dir))?)
 }
@@ -293,6 +302,7 @@ fn print_text(processes: &[Process], dir: &Path, page: SocketAddr) -> io::Result
             process.pid().unwrap_or(0)
         );
     }
+
     text += &format!("status page: http://{page}/\nto watch an election: kvs-node dev kill leader");
     if dir != DEFAULT_DIR {
         text += &format!(" --data-dir {dir:?}");
@@ -338,6 +348,7 @@ impl TemporaryDir {
         created.map_err(|error| {
             io::Error::other(format!("cannot create {}: {error}", path.display()))
         })?;
+
         let (input, in_use) = io::pipe()?;
         let remover = Command::new("/bin/sh")
             .args(["-c", "cat; rm -rf -- \"$0\""])

@@ -38,7 +38,8 @@ impl Process {
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
-        self.running.as_ref()?.0.id()
+        let (child, _log) = self.running.as_ref()?;
+        child.id()
     }
 
     /// Starts the node unless it is running.
@@ -78,6 +79,7 @@ impl Process {
             // A node that the user has paused with SIGSTOP would never exit.
             let _ = kill_process(pid, Signal::CONT);
         }
+
         if let Some((child, log)) = &mut self.running {
             child.wait().await?;
             let _ = log.await;
@@ -89,9 +91,12 @@ impl Process {
 
 /// Returns the first bytes of the reply to PING.
 async fn ping(addr: SocketAddr) -> io::Result<[u8; 5]> {
-    let (mut stream, mut start) = (TcpStream::connect(addr).await?, [0; 5]);
+    let mut stream = TcpStream::connect(addr).await?;
     stream.write_all(b"PING\r\n").await?;
-    stream.read_exact(&mut start).await.map(|_| start)
+
+    let mut start = [0; 5];
+    stream.read_exact(&mut start).await?;
+    Ok(start)
 }
 
 async fn copy_log(id: u16, output: ChildStderr) {

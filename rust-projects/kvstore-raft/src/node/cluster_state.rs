@@ -115,7 +115,7 @@ impl Shared {
     }
 
     /// Returns the state. It stays locked until the result is dropped, so drop the result soon.
-    pub(crate) fn look(&self) -> watch::Ref<'_, ClusterState> {
+    pub(crate) fn read(&self) -> watch::Ref<'_, ClusterState> {
         self.0.borrow()
     }
 
@@ -128,14 +128,14 @@ impl Shared {
 
     /// Stores this node's identity and the cluster's token, once the node belongs to a cluster.
     pub(crate) fn settle(&self, identity: &Identity, token: &Token) {
-        self.look().authenticator.set_token(token.clone(), None);
+        self.read().authenticator.set_token(token.clone(), None);
         self.set_identity(identity);
     }
 
     /// Waits until the state fulfils a condition.
-    pub(crate) async fn until(&self, is_so: impl FnMut(&ClusterState) -> bool) {
+    pub(crate) async fn until(&self, condition: impl FnMut(&ClusterState) -> bool) {
         // The sender lives as long as `self`, so waiting cannot fail.
-        let _ = self.0.subscribe().wait_for(is_so).await;
+        let _ = self.0.subscribe().wait_for(condition).await;
     }
 
     /// Records that a node of another cluster has proved the token and sent a message to this
@@ -148,8 +148,10 @@ impl Shared {
     }
 
     pub(crate) fn set_leadership(&self, leadership: Leadership) {
-        self.0
-            .send_modify(|view| (view.leadership, view.hidden_leader) = (leadership, None));
+        self.0.send_modify(|view| {
+            view.leadership = leadership;
+            view.hidden_leader = None;
+        });
     }
 
     pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
@@ -160,7 +162,7 @@ impl Shared {
 
     /// Returns true if the cluster has other members.
     pub(crate) fn has_peers(&self) -> bool {
-        self.look().registry.members().count() > 1
+        self.read().registry.members().count() > 1
     }
 
     /// Shows no leader to the services, or shows the last one again. [`Shared::set_leadership`]

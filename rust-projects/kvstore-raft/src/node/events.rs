@@ -9,7 +9,7 @@ use crate::metrics::Metrics;
 
 /// Values of the replica whose changes are logged or counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Seen {
+struct ObservedState {
     term: Term,
     voted_for: Option<NodeId>,
     role: Role,
@@ -18,7 +18,7 @@ struct Seen {
     configured: Index,
 }
 
-impl Seen {
+impl ObservedState {
     fn of(core: &Core) -> Self {
         let hard_state = core.hard_state();
         Self {
@@ -33,19 +33,19 @@ impl Seen {
 
 pub(crate) struct Observer {
     metrics: Arc<Metrics>,
-    seen: Seen,
+    seen: ObservedState,
     /// The last known leader and its term.
-    led: Option<(Term, NodeId)>,
+    last_leader: Option<(Term, NodeId)>,
     members: Configuration,
     is_clock_wrong: bool,
 }
 
 impl Observer {
     pub(crate) fn new(core: &Core, metrics: Arc<Metrics>) -> Self {
-        let seen = Seen::of(core);
+        let seen = ObservedState::of(core);
         Self {
             metrics,
-            led: seen.leader.map(|leader| (seen.term, leader)),
+            last_leader: seen.leader.map(|leader| (seen.term, leader)),
             members: core.configuration().1.clone(),
             seen,
             is_clock_wrong: false,
@@ -54,11 +54,12 @@ impl Observer {
 
     /// Logs and counts what has changed in the replica since the last call. Must be called after
     /// each step of the replica.
-    pub(crate) fn look(&mut self, core: &Core) {
-        let now = Seen::of(core);
+    pub(crate) fn observe(&mut self, core: &Core) {
+        let now = ObservedState::of(core);
         if now == self.seen {
             return;
         }
+
         let before = std::mem::replace(&mut self.seen, now);
         // Compaction changes the index `configured`, but not the members.
         if now.configured != before.configured && *core.configuration().1 != self.members {
@@ -110,29 +111,33 @@ impl Observer {
         counter.inc();
     }
 
-    fn election(&mut self, own: NodeId, before: Seen, now: Seen) {
-        let Seen { term, leader, .. } = now;
+    fn election(&mut self, own: NodeId, before: ObservedState, now: ObservedState) {
+        let ObservedState { term, leader, .. } = now;
         if term > before.term && now.voted_for == Some(own) {
             self.metrics.elections_started.inc();
             tracing::info!(term, "starting election");
         }
-        let (led, leads) = (before.role == Role::Leader, now.role == Role::Leader);
-        if led && !(leads && term == before.term) {
+
+        let was_leader = before.role == Role::Leader;
+        let is_leader = now.role == Role::Leader;
+        let keeps_leading = was_leader && is_leader && term == before.term;
+        if was_leader && !keeps_leading {
             tracing::info!(term, led_term = before.term, ?leader, "stepped down");
         }
-        if leads && !(led && term == before.term) {
+        if is_leader && !keeps_leading {
             self.metrics.elections_won.inc();
             tracing::info!(term, "became leader");
         }
+
         match leader {
-            Some(leader) if self.led != Some((term, leader)) => {
-                self.led = Some((term, leader));
+            Some(leader) if self.last_leader != Some((term, leader)) => {
+                self.last_leader = Some((term, leader));
                 self.metrics.leader_changes.inc();
                 if leader != own {
                     tracing::info!(term, leader, "following a leader");
                 }
             }
-            None if before.leader.is_some() && !led => {
+            None if before.leader.is_some() && !was_leader => {
                 tracing::info!(term, was = ?before.leader, "lost contact with the leader");
             }
             _ => {}
@@ -169,7 +174,7 @@ mod tests {
 
         fn step(&mut self, input: Input) -> Outputs {
             let out = self.core.step(self.now, input);
-            self.observer.look(&self.core);
+            self.observer.observe(&self.core);
             out
         }
 

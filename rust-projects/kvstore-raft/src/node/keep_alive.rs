@@ -29,7 +29,7 @@ pub(super) async fn send(
     loop {
         tokio::time::sleep(election_timeout / PER_ELECTION_TIMEOUT).await;
         let alive = {
-            let view = shared.look();
+            let view = shared.read();
             pb::Alive {
                 cluster: view.cluster.clone(),
                 from: view.identity.node,
@@ -38,6 +38,7 @@ pub(super) async fn send(
                 has_fast_disk: inbox.disk_speeds().is_fast(Instant::now()),
             }
         };
+
         if alive.leader == alive.from || alive.leader == peer {
             // Raft's timeouts deal with a peer that does not answer.
             let _ = tokio::time::timeout(election_timeout, client.keep_alive(alive)).await;
@@ -64,23 +65,27 @@ pub(super) mod tests {
     /// Returns the state of a member of a cluster that node 1 leads in term 7.
     pub(crate) fn member(node: NodeId) -> Shared {
         let mut state = ClusterState::default();
-        (state.identity.node, state.identity.cluster) = (node, Some(1));
-        (state.leadership.term, state.leadership.leader) = (7, Some(1));
-        let (identity, shared) = (state.identity.clone(), Shared::new(state));
+        state.identity.node = node;
+        state.identity.cluster = Some(1);
+        state.leadership.term = 7;
+        state.leadership.leader = Some(1);
+
+        let identity = state.identity.clone();
+        let shared = Shared::new(state);
         shared.settle(&identity, &Token::of(1));
         shared
     }
 
     /// Serves `service` on a free port, and returns its address.
     pub(crate) async fn listen(service: Service) -> String {
-        let authenticator = service.shared.look().authenticator.clone();
+        let authenticator = service.shared.read().authenticator.clone();
         let port = Port {
             members: Routes::new(service.server()).into_axum_router(),
             authenticator,
             tikv: Err("only for members"),
             max_connections: 100,
             metrics: Arc::default(),
-            lines: Default::default(),
+            log_limiter: Default::default(),
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

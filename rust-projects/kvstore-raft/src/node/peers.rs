@@ -29,7 +29,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{keep_alive, snapshots};
 use crate::auth::authentication::ProofError;
-use crate::auth::handshake::{LogRateLimiter, distrust};
+use crate::auth::handshake::{LogRateLimiter, tls_error};
 use crate::auth::tls::AddressError;
 use crate::bootstrap::initial_members as founding;
 use crate::data_dir::engines::StateDirs;
@@ -43,6 +43,8 @@ const QUEUE: usize = RAFT_QUEUE + replica::WINDOW as usize;
 const RAFT_QUEUE: usize = 4096;
 /// Maximum size of the forwarded requests and reports of used keys that wait for a peer.
 const FORWARD_BYTES: usize = 64 << 20;
+/// Used part of [`FORWARD_BYTES`] above which the connection to a peer counts as congested.
+const CONGESTED_BYTES: usize = 256 << 10;
 /// Maximum number of messages that wait to be sent in one stream.
 const STREAM_QUEUE: usize = 64;
 /// Maximum size of a message. An entry of the log must fit into it, and so must a transaction.
@@ -100,7 +102,7 @@ impl Link {
     }
 
     fn is_congested(&self) -> bool {
-        FORWARD_BYTES - self.forward_bytes.available_permits() > 256 << 10
+        FORWARD_BYTES - self.forward_bytes.available_permits() > CONGESTED_BYTES
     }
 }
 
@@ -117,14 +119,15 @@ impl Peers {
         given: &BTreeMap<NodeId, String>,
         election_timeout: Duration,
     ) -> Result<Self, AddressError> {
-        let identity = shared.look().identity.clone();
-        let settings = shared.look().settings.0.clone();
+        let identity = shared.read().identity.clone();
+        let settings = shared.read().settings.0.clone();
         let mut metadata = MetadataMap::new();
         for (key, text) in [(SETTINGS, &settings[..]), (ADDRESS, own_address)] {
             if let Ok(value) = text.parse() {
                 metadata.insert(key, value);
             }
         }
+
         let mut peers = Self {
             metadata,
             cluster: identity.cluster_text(),
@@ -143,27 +146,32 @@ impl Peers {
         Ok(peers)
     }
 
+    /// Starts sending messages and keep-alives to `peer`, and replaces its previous link.
     fn link(&mut self, peer: NodeId, address: &str) -> Result<(), AddressError> {
         let _in_runtime = self.runtime.enter();
-        let view = self.shared.look();
+        let view = self.shared.read();
+
         let channel = view.authenticator.channel(address)?;
         let (queue, receiver) = mpsc::channel(QUEUE);
-        let (inbox, metadata) = (self.inbox.clone(), self.metadata.clone());
+        let inbox = self.inbox.clone();
+        let metadata = self.metadata.clone();
         let messages = keep_sending(peer, channel, receiver, inbox, metadata);
-        let (separate, shared) = (view.authenticator.channel(address)?, self.shared.clone());
         let keep_alives = keep_alive::send(
             peer,
-            separate,
-            shared,
+            view.authenticator.channel(address)?,
+            self.shared.clone(),
             self.inbox.clone(),
             self.election_timeout,
         );
+
+        // Dropping the link closes its queue, and so ends the keep-alives too.
         tokio::spawn(async {
             tokio::select! {
                 () = messages => {}
                 () = keep_alives => {}
             }
         });
+
         let link = Link {
             address: address.to_owned(),
             queue,
@@ -179,7 +187,8 @@ impl Peers {
     pub(crate) fn learn(&mut self, registry: &Registry) {
         self.links.retain(|&peer, _| !registry.is_removed(peer));
         self.transfers.retain(|&peer, _| !registry.is_removed(peer));
-        let addresses = self.shared.look().addresses(registry);
+
+        let addresses = self.shared.read().addresses(registry);
         for (peer, address) in addresses {
             let is_known = self
                 .links
@@ -206,11 +215,16 @@ impl Peers {
             PeerMessage::Forward { .. } | PeerMessage::UsedKeys(_) => true,
             _ => false,
         };
+
         let message = convert::encode(&self.cluster, self.id, to, message);
-        let permit = match is_limited.then(|| link.reserve(message.encoded_len())) {
-            Some(None) => return busy,
-            reserved => reserved.flatten(),
-        };
+        let mut permit = None;
+        if is_limited {
+            permit = link.reserve(message.encoded_len());
+            if permit.is_none() {
+                return busy;
+            }
+        }
+
         if link.queue.try_send((message, permit)).is_err() {
             tracing::debug!(to, "dropped a message: the queue of the peer is full");
             return busy;
@@ -230,14 +244,15 @@ impl Peers {
         inbox: NodeHandle,
     ) {
         self.transfers.remove(&to);
-        let way = self
+        let client = self
             .links
             .get(&to)
             .map(|link| client(link.snapshots.clone()));
-        let (Some(client), Some(data)) = (way, data) else {
+        let (Some(client), Some(data)) = (client, data) else {
             inbox.send(NodeRequest::SnapshotSent(to, false));
             return;
         };
+
         let message = convert::encode(&self.cluster, self.id, to, message);
         let transfer = async move {
             let sent = snapshots::send(client, message, data).await;
@@ -289,13 +304,14 @@ async fn keep_sending(
     inbox: NodeHandle,
     metadata: MetadataMap,
 ) {
-    let lines = LogRateLimiter::default();
+    let log_limiter = LogRateLimiter::default();
     while let Some(first) = queue.recv().await {
         let (stream, receiver) = mpsc::channel(STREAM_QUEUE);
         let mut client = client(channel.clone());
-        let messages = ReceiverStream::new(receiver).map(|(message, _place): Queued| message);
+        let messages = ReceiverStream::new(receiver).map(|(message, _permit): Queued| message);
         let mut request = Request::new(messages);
         *request.metadata_mut() = metadata.clone();
+
         let forward = async {
             let mut next = Some(first);
             while let Some(message) = next {
@@ -305,27 +321,51 @@ async fn keep_sending(
                 next = queue.recv().await;
             }
         };
+
         tokio::select! {
             ended = client.messages(request) => {
                 if let Err(status) = ended {
-                    tracing::debug!(%status, "the stream to a peer ended");
-                    let proof = ProofError::of(&status).filter(|&error| error != ProofError::NoTokenYet);
-                    let why = distrust(&status).or(proof.map(|error| error.to_string()));
-                    if let Some(why) = why.filter(|why| lines.lets_through(why)) {
-                        tracing::warn!(peer, why, "authentication with a peer failed");
-                    }
-                    if status.metadata().contains_key(REMOVED) {
-                        inbox.send(NodeRequest::Removed);
-                    } else if matches!(status.code(), Code::InvalidArgument | Code::PermissionDenied) && lines.lets_through("refused") {
-                        tracing::warn!(peer, why = status.message(), "the node at a peer's address refuses messages: check --peer and --peer-addr");
-                    }
+                    report_stream_error(peer, &status, &inbox, &log_limiter);
                 }
             }
             () = forward => {}
         }
+
         tokio::time::sleep(PAUSE).await;
         // Messages that waited during the pause are outdated.
         while queue.try_recv().is_ok() {}
+    }
+}
+
+/// Logs why the stream to `peer` has ended, and tells the node's thread if this node was removed.
+fn report_stream_error(
+    peer: NodeId,
+    status: &Status,
+    inbox: &NodeHandle,
+    log_limiter: &LogRateLimiter,
+) {
+    tracing::debug!(%status, "the stream to a peer ended");
+
+    let proof = ProofError::of(status).filter(|&error| error != ProofError::NoTokenYet);
+    let why = tls_error(status).or(proof.map(|error| error.to_string()));
+    if let Some(why) = why
+        && log_limiter.allows(&why)
+    {
+        tracing::warn!(peer, why, "authentication with a peer failed");
+    }
+
+    let is_refused = matches!(
+        status.code(),
+        Code::InvalidArgument | Code::PermissionDenied
+    );
+    if status.metadata().contains_key(REMOVED) {
+        inbox.send(NodeRequest::Removed);
+    } else if is_refused && log_limiter.allows("refused") {
+        tracing::warn!(
+            peer,
+            why = status.message(),
+            "the node at a peer's address refuses messages: check --peer and --peer-addr"
+        );
     }
 }
 
@@ -338,7 +378,7 @@ pub(crate) struct Service {
     states: Weak<OnceLock<StateDirs>>,
     /// Held while a snapshot is received, so that the node receives only one at a time.
     turn: tokio::sync::Mutex<()>,
-    lines: LogRateLimiter,
+    log_limiter: LogRateLimiter,
 }
 
 impl Service {
@@ -352,7 +392,7 @@ impl Service {
             inbox,
             states: Arc::downgrade(states),
             turn: tokio::sync::Mutex::new(()),
-            lines: LogRateLimiter::default(),
+            log_limiter: LogRateLimiter::default(),
         }
     }
 
@@ -363,10 +403,10 @@ impl Service {
     }
 
     /// Logs the options in which a peer differs from this node.
-    fn compare_settings(&self, peer: NodeId, of_peer: &str) {
-        let own = self.shared.look().settings.clone();
-        for [option, here, there] in own.differences(of_peer) {
-            if self.lines.lets_through(&format!("{peer} {option}")) {
+    fn compare_settings(&self, peer: NodeId, peer_settings: &str) {
+        let own = self.shared.read().settings.clone();
+        for [option, here, there] in own.differences(peer_settings) {
+            if self.log_limiter.allows(&format!("{peer} {option}")) {
                 tracing::warn!(
                     peer,
                     option,
@@ -380,7 +420,7 @@ impl Service {
 
     /// Refuses a request unless it comes from a member of this cluster.
     fn check_member(&self, cluster: &str, from: NodeId) -> Result<(), Status> {
-        let view = self.shared.look();
+        let view = self.shared.read();
         if cluster == view.cluster && !view.registry.is_removed(from) {
             Ok(())
         } else {
@@ -390,8 +430,10 @@ impl Service {
         }
     }
 
+    /// Checks the cluster, sender, receiver and format of a message. Returns its sender and
+    /// content.
     fn accept(&self, message: pb::Message) -> Result<(NodeId, PeerMessage), Status> {
-        let view = self.shared.look();
+        let view = self.shared.read();
         if view.identity.cluster.is_none() {
             return Err(Status::unavailable(
                 "this node does not belong to a cluster yet",
@@ -401,7 +443,7 @@ impl Service {
             if message.to == view.identity.node {
                 drop(view);
                 self.shared.report_other_cluster();
-                if self.lines.lets_through("cluster") {
+                if self.log_limiter.allows("cluster") {
                     tracing::warn!(
                         peer = message.from,
                         "a node of another cluster expects a member with this node's id at this address: check --data-dir and --peer-addr"
@@ -412,6 +454,7 @@ impl Service {
                 "this node belongs to another cluster",
             ));
         }
+
         if view.registry.is_removed(message.from) {
             let mut status = Status::permission_denied("the sender was removed from the cluster");
             let removed = tonic::metadata::MetadataValue::from_static("yes");
@@ -430,6 +473,7 @@ impl Service {
                 "{from} is not the id of another node"
             )));
         }
+
         if message.format != u32::from(replica::FORMAT) {
             return Err(Status::invalid_argument(format!(
                 "node {from} uses data format {}, but node {} uses format {}; run the same version of kvs-node on all nodes",
@@ -438,6 +482,7 @@ impl Service {
                 replica::FORMAT
             )));
         }
+
         let message = convert::decode(message)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         Ok((from, message))
@@ -469,7 +514,7 @@ fn stopped() -> Status {
 #[tonic::async_trait]
 impl Peer for Service {
     async fn found(&self, request: Request<pb::Founder>) -> Result<Response<pb::Founder>, Status> {
-        let view = self.shared.look();
+        let view = self.shared.read();
         founding::answer(&view.identity, &view.founders, request.get_ref()).map(Response::new)
     }
 
@@ -490,11 +535,13 @@ impl Peer for Service {
     ) -> Result<Response<Self::FetchStream>, Status> {
         let request = request.get_ref();
         self.check_member(&request.cluster, request.from)?;
+
         let snapshot = self.inbox.export().await.ok_or_else(stopped)?;
         let snapshot = snapshot.map_err(|error| Status::internal(error.to_string()))?;
         if snapshot.meta.last.index < request.min_index {
             return Err(Status::unavailable("the node lacks too many log entries"));
         }
+
         let chunk = |data| pb::Chunk {
             message: None,
             data,
@@ -540,18 +587,21 @@ impl Peer for Service {
             address,
             inbox: &self.inbox,
         };
+
         while let Some(message) = stream.message().await? {
             let bytes = message.encoded_len();
             let (from, message) = self.accept(message)?;
-            if sender.node.replace(from).is_none()
-                && let Some(address) = &sender.address
-            {
+
+            // Only the first message tells which node has opened the stream.
+            let is_first = sender.node.replace(from).is_none();
+            if is_first && let Some(address) = &sender.address {
                 self.shared.learn_address(from, address);
                 self.inbox.send(NodeRequest::Connected);
             }
             if let Some(settings) = settings.take() {
                 self.compare_settings(from, settings.to_str().unwrap_or_default());
             }
+
             if !self.inbox.peer(from, message, bytes).await {
                 return Err(stopped());
             }
@@ -580,10 +630,12 @@ impl Peer for Service {
                 "the snapshot does not begin with an InstallSnapshot message",
             ));
         };
+
         let states = self.states.upgrade();
         let states = states.and_then(|states| states.get().cloned());
         let states =
             states.ok_or_else(|| Status::unavailable("this node is starting or stopping"))?;
+
         // Two snapshots at the same time would need twice the disk space.
         let _turn = self.turn.lock().await;
         tracing::info!(from, index = snapshot.last.index, "receiving a snapshot");
@@ -594,6 +646,7 @@ impl Peer for Service {
                     .send(NodeRequest::NoSpaceForSnapshot(snapshot.last.index));
             }
         })?;
+
         if self.inbox.send(NodeRequest::Snapshot(envelope, staged)) {
             Ok(Response::new(pb::End {}))
         } else {
@@ -618,7 +671,8 @@ mod tests {
         given: &BTreeMap<NodeId, String>,
     ) -> Peers {
         let mut state = crate::node::cluster_state::ClusterState::default();
-        (state.identity.node, state.identity.addresses) = (1, addresses);
+        state.identity.node = 1;
+        state.identity.addresses = addresses;
         Peers::connect(Shared::new(state), inbox, "", given, Duration::from_secs(1)).unwrap()
     }
 
@@ -657,7 +711,8 @@ mod tests {
     #[tokio::test]
     async fn address_from_an_open_stream_overrides_the_stored_address() {
         let mut peers = connect(NodeHandle::new().0, BTreeMap::new(), &BTreeMap::new());
-        let (stored, current) = (registry(&[(2, "127.0.0.1:2")]), Arc::from("127.0.0.1:72"));
+        let stored = registry(&[(2, "127.0.0.1:2")]);
+        let current = Arc::from("127.0.0.1:72");
         peers.shared.learn_address(2, &current);
         peers.learn(&stored);
         assert_eq!(peers.links[&2].address, "127.0.0.1:72");
@@ -669,7 +724,7 @@ mod tests {
     #[test]
     fn message_of_another_format_is_refused() {
         let service = Service::new(member(2), NodeHandle::new().0, &Arc::default());
-        let cluster = service.shared.look().cluster.clone();
+        let cluster = service.shared.read().cluster.clone();
         let mut message = convert::encode(&cluster, 1, 2, PeerMessage::Removed);
         assert!(service.accept(message.clone()).is_ok());
 
@@ -698,6 +753,7 @@ mod tests {
         let (inbox, _incoming) = NodeHandle::new();
         let none = BTreeMap::new();
         let mut peers = connect(inbox, none, &given);
+
         // No message leaves the queue during this test, because the test never yields to the
         // runtime.
         let refusal = |attempt| {
@@ -708,9 +764,11 @@ mod tests {
                 why: Refused::Busy,
             })
         };
+
         peers.links.get_mut(&2).unwrap().forward_bytes = Arc::new(Semaphore::new(1000));
         assert_eq!(peers.send(2, forward(3, 600)), None);
         assert_eq!(peers.send(2, forward(4, 600)), refusal(4));
+
         peers.links[&2].forward_bytes.add_permits(FORWARD_BYTES / 2);
         while peers.send(2, forward(5, 1)).is_none() {}
         assert_eq!(peers.links[&2].queue.capacity(), RAFT_QUEUE);
@@ -751,7 +809,8 @@ mod tests {
 
     /// Starts the transfer of a snapshot of 8 MiB to node 2.
     fn send_snapshot(peers: &mut Peers, inbox: &NodeHandle) {
-        let (engine, mut batch) = (MemoryEngine::new(), Batch::new());
+        let engine = MemoryEngine::new();
+        let mut batch = Batch::new();
         batch.put(&b"value"[..], vec![0; 8 << 20]);
         engine.submit(&batch).unwrap();
         engine.commit().unwrap();
@@ -797,7 +856,8 @@ mod tests {
             0,
         )
         .unwrap();
-        let (states, (inbox, incoming)) = (Arc::new(OnceLock::from(states)), NodeHandle::new());
+        let states = Arc::new(OnceLock::from(states));
+        let (inbox, incoming) = NodeHandle::new();
         let service = Service::new(member(2), inbox, &states);
         std::mem::forget(service.turn.lock().await);
         let given = [(2, listen(service).await)].into();

@@ -37,14 +37,14 @@ impl Quota {
     }
 
     /// Reserves quota for one request of size `bytes`. Returns `None` if too little is left.
-    pub(crate) fn try_enter(&self, bytes: usize) -> Option<Permit> {
+    pub(crate) fn try_acquire(&self, bytes: usize) -> Option<Permit> {
         Arc::clone(&self.bytes)
             .try_acquire_many_owned(self.cost(bytes))
             .ok()
     }
 
     /// Reserves quota for one request of size `bytes`. Waits until enough is left.
-    pub(crate) async fn enter(&self, bytes: usize) -> Permit {
+    pub(crate) async fn acquire(&self, bytes: usize) -> Permit {
         let permit = Arc::clone(&self.bytes).acquire_many_owned(self.cost(bytes));
         permit.await.expect("the semaphore is never closed")
     }

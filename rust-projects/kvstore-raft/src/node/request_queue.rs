@@ -99,7 +99,7 @@ impl NodeRequest {
     /// Returns true for a question whose sender no longer waits for the answer.
     fn is_cancelled(&self) -> bool {
         match self {
-            Self::Read(.., asker) | Self::Lead(asker) => asker.answer.is_closed(),
+            Self::Read(.., responder) | Self::Lead(responder) => responder.answer.is_closed(),
             Self::Status(answer) => answer.is_closed(),
             Self::Report(answer) => answer.is_closed(),
             Self::Claim(_, answer) => answer.is_closed(),
@@ -110,12 +110,12 @@ impl NodeRequest {
     /// Tells the client that the request was not executed. The sender of a question sees its
     /// channel close.
     fn refuse(self) {
-        if let Self::Write(_, asker)
-        | Self::Read(.., asker)
-        | Self::Lead(asker)
-        | Self::Changes(_, asker) = self
+        if let Self::Write(_, responder)
+        | Self::Read(.., responder)
+        | Self::Lead(responder)
+        | Self::Changes(_, responder) = self
         {
-            asker.tell(Answer::NoLeader);
+            responder.send(Answer::NoLeader);
         }
     }
 }
@@ -131,15 +131,22 @@ pub(crate) struct Report {
     pub(crate) leader_silent: Duration,
     /// The members of the cluster, according to the log.
     pub(crate) configuration: Configuration,
-    /// For each member, the index up to which its log matches the leader's log, and the time since
-    /// its last message. Only the leader has these values.
-    pub(crate) progress: BTreeMap<NodeId, (Index, Duration)>,
+    /// The progress of each member. Only the leader has these values.
+    pub(crate) progress: BTreeMap<NodeId, MemberProgress>,
     /// The members that Redis clients should avoid: learners, and voters that do not answer this
     /// node.
     pub(crate) silent_members: Vec<NodeId>,
     /// Timestamp below which garbage collection may remove old versions; `None` if it cannot be
     /// read.
     pub(crate) safe_point: Option<Timestamp>,
+}
+
+/// The state of replication to one member, as the leader sees it.
+pub(crate) struct MemberProgress {
+    /// Index up to which the member's log matches the leader's log.
+    pub(crate) matched: Index,
+    /// Time since the member's last message.
+    pub(crate) silent: Duration,
 }
 
 /// The statistics of a node's Redis data.
@@ -187,7 +194,7 @@ impl ResponseSender {
         self.permit.is_some()
     }
 
-    pub(crate) fn tell(self, answer: Answer) {
+    pub(crate) fn send(self, answer: Answer) {
         // Return the quota first, so that the client can use it for its next request.
         drop(self.permit);
         // Count the replies at once: the node may compute replies for many clients before their
@@ -216,7 +223,7 @@ struct Queues {
     /// True while clients are refused, because the node's thread takes no requests.
     is_stuck: bool,
     /// True once the node's thread has started to take requests.
-    is_taken_from: bool,
+    has_started: bool,
     is_stop_requested: bool,
     /// True if the node's thread waits for a request, and has not been woken yet.
     is_waiting: bool,
@@ -236,6 +243,7 @@ impl Queues {
     }
 }
 
+/// The state that both ends of the queues share.
 #[derive(Default)]
 struct Waiting {
     queues: Mutex<Queues>,
@@ -277,6 +285,7 @@ impl RequestReceiver {
                     | NodeRequest::Stop
             )
         };
+
         let mut queues = self.0.queues();
         queues.clients.retain(must_wait);
         queues.others.retain(must_wait);
@@ -291,7 +300,8 @@ impl RequestReceiver {
     /// Returns the next request. Waits up to `timeout` for it.
     pub(crate) fn next(&self, timeout: Duration) -> Option<NodeRequest> {
         let mut queues = self.0.queues();
-        queues.is_taken_from = true;
+        queues.has_started = true;
+
         let is_empty = |queues: &mut Queues| {
             queues.is_waiting = queues.clients.is_empty() && queues.others.is_empty();
             queues.is_waiting
@@ -309,9 +319,10 @@ impl Drop for RequestReceiver {
         let mut dropped = std::mem::take(&mut queues.clients);
         dropped.append(&mut queues.others);
         drop(queues);
-        dropped
-            .into_iter()
-            .for_each(|(request, _)| request.refuse());
+
+        for (request, _permit) in dropped {
+            request.refuse();
+        }
     }
 }
 
@@ -364,8 +375,10 @@ impl NodeHandle {
 
     /// Returns a file system through which the node notices that its disk is slow.
     pub(crate) fn timed_files(&self) -> Arc<dyn FileSystem> {
-        let (inner, speeds) = (RealFs, Arc::clone(&self.waiting.disk_speeds));
-        Arc::new(Timed { inner, speeds })
+        Arc::new(Timed {
+            inner: RealFs,
+            speeds: Arc::clone(&self.waiting.disk_speeds),
+        })
     }
 
     /// Returns the connections and the settings of the Redis service, once it has started.
@@ -394,8 +407,8 @@ impl NodeHandle {
     }
 
     /// Returns whether the node's thread has started to take requests.
-    pub(crate) fn is_taken_from(&self) -> bool {
-        self.waiting.queues().is_taken_from
+    pub(crate) fn has_started(&self) -> bool {
+        self.waiting.queues().has_started
     }
 
     /// Returns a number that changes whenever the node's thread looks for a request.
@@ -426,7 +439,9 @@ impl NodeHandle {
         self.waiting.queues().is_stuck = is_stuck;
         if is_stuck {
             let queued = std::mem::take(&mut self.waiting.queues().clients);
-            queued.into_iter().for_each(|(request, _)| request.refuse());
+            for (request, _permit) in queued {
+                request.refuse();
+            }
             self.waiting.stalls.send_replace(());
         }
     }
@@ -452,7 +467,7 @@ impl NodeHandle {
     /// Adds a request to its queue, but does not wake the node's thread. Returns false if the node
     /// has stopped.
     fn enqueue(&self, input: NodeRequest, permit: Option<Permit>) -> bool {
-        let is_clients = matches!(
+        let is_from_client = matches!(
             input,
             NodeRequest::Write(..)
                 | NodeRequest::Read(..)
@@ -461,17 +476,19 @@ impl NodeHandle {
                 | NodeRequest::Lead(_)
                 | NodeRequest::Changes(..)
         );
+
         let mut queues = self.waiting.queues();
         if queues.is_closed {
             drop(queues);
             input.refuse();
             return false;
         }
-        if is_clients && queues.is_stuck {
+        if is_from_client && queues.is_stuck {
             input.refuse();
             return true;
         }
-        let queue = if is_clients {
+
+        let queue = if is_from_client {
             &mut queues.clients
         } else {
             &mut queues.others
@@ -495,21 +512,21 @@ impl NodeHandle {
     /// Adds a peer's message with a size of `bytes` to the queue, after waiting for the quota.
     /// Returns false if the node has stopped.
     pub(crate) async fn peer(&self, from: NodeId, message: PeerMessage, bytes: usize) -> bool {
-        let permit = self.peers.enter(bytes).await;
+        let permit = self.peers.acquire(bytes).await;
         self.put(NodeRequest::Peer(from, message), Some(permit))
     }
 
     /// Lets the leader execute a request. The replies count towards the memory of `client`.
     pub(crate) async fn write(&self, request: Request, client: Option<Arc<Client>>) -> Answer {
         let bytes = request.size();
-        let write = |asker| NodeRequest::Write(request, ResponseSender { client, ..asker });
+        let write = |sender| NodeRequest::Write(request, ResponseSender { client, ..sender });
         self.admit(Consistency::Write, bytes, write).await
     }
 
     /// Works like [`NodeHandle::write`] for a request of the node itself, which needs no quota and
     /// which the metrics do not count.
     pub(crate) async fn write_internal(&self, request: Request) -> Answer {
-        self.answer(None, |asker| NodeRequest::Write(request, asker))
+        self.answer(None, |responder| NodeRequest::Write(request, responder))
             .await
     }
 
@@ -523,8 +540,9 @@ impl NodeHandle {
     ) -> Answer {
         let is_internal = client.is_none();
         let bytes = requests.iter().map(executor::Request::memory_bytes).sum();
-        let read =
-            |asker| NodeRequest::Read(kind, requests.to_vec(), ResponseSender { client, ..asker });
+        let read = |sender| {
+            NodeRequest::Read(kind, requests.to_vec(), ResponseSender { client, ..sender })
+        };
         if is_internal {
             return self.answer(None, read).await;
         }
@@ -538,22 +556,22 @@ impl NodeHandle {
         bytes: usize,
         request: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
-        let came = Instant::now();
-        let answer = match self.clients.try_enter(bytes) {
+        let arrived = Instant::now();
+        let answer = match self.clients.try_acquire(bytes) {
             Some(permit) => self.answer(Some(permit), request).await,
             None => {
-                self.metrics.no_headroom.inc();
+                self.metrics.requests_rejected.inc();
                 Answer::Refused(Refused::Busy)
             }
         };
-        self.metrics.answered(kind, &answer, came.elapsed());
+        self.metrics.answered(kind, &answer, arrived.elapsed());
         answer
     }
 
     /// Takes a part of the clients' quota for a change with a size of `bytes`. Waits until enough
     /// is left.
     pub(crate) async fn permit(&self, bytes: usize) -> Permit {
-        self.clients.enter(bytes).await
+        self.clients.acquire(bytes).await
     }
 
     /// Asks whether this node leads. If it does, the answer contains the applied state.
@@ -569,13 +587,13 @@ impl NodeHandle {
 
     /// Applies changes that were computed from the applied state of this node.
     pub(crate) async fn commit_changes(&self, changes: Changes) -> Answer {
-        let proposals = |asker| NodeRequest::Changes(changes, asker);
+        let proposals = |responder| NodeRequest::Changes(changes, responder);
         self.answer(None, proposals).await
     }
 
     /// Carries out an operator's command, if this node leads.
     pub(crate) async fn admin_command(&self, admin_command: AdminCommand) -> Answer {
-        let admin_command = |asker| NodeRequest::AdminCommand(admin_command, asker);
+        let admin_command = |responder| NodeRequest::AdminCommand(admin_command, responder);
         self.answer(None, admin_command).await
     }
 
@@ -588,12 +606,13 @@ impl NodeHandle {
         input: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
         let (answer, answered) = oneshot::channel();
-        let asker = ResponseSender {
+        let responder = ResponseSender {
             answer,
             permit,
             client: None,
         };
-        self.enqueue(input(asker), None);
+        self.enqueue(input(responder), None);
+
         // Let the other connections add their requests first, so that the node's thread wakes once
         // for all of them.
         let wake = WakeOnDrop(self);
@@ -672,7 +691,7 @@ mod tests {
 
     fn answer(incoming: &RequestReceiver) {
         match incoming.next(TIMEOUT) {
-            Some(NodeRequest::Write(_, asker)) => asker.tell(Answer::Replies(Vec::new())),
+            Some(NodeRequest::Write(_, responder)) => responder.send(Answer::Replies(Vec::new())),
             _ => panic!("expected a client's request"),
         }
     }
@@ -759,7 +778,7 @@ mod tests {
         assert_eq!(state(&mut fourth).await, None);
         let mut fifth = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut fifth).await, BUSY);
-        taken.tell(Answer::Unknown);
+        taken.send(Answer::Unknown);
         assert_eq!(inbox.clients.used().count, 1);
     }
 

@@ -25,7 +25,7 @@ const KEY_RETRY: Duration = Duration::from_secs(10);
 /// The key cannot be read, or no thread can be started.
 pub(crate) async fn sign(shared: &Shared, message: Hash) -> io::Result<Signature> {
     let (signer, registered, cluster) = {
-        let view = shared.look();
+        let view = shared.read();
         let registered = view.leadership.attestation.signers.get(&view.identity.node);
         (
             Arc::clone(&view.signer),
@@ -40,7 +40,9 @@ pub(crate) async fn sign(shared: &Shared, message: Hash) -> io::Result<Signature
 
 /// Returns the epoch and the message of the pending handover, if it lacks the signature of `node`.
 fn unsigned_handover(node: NodeId, state: &Attestation) -> Option<(u64, Hash)> {
-    let (own, handover) = (state.signers.get(&node)?, state.pending.as_ref()?);
+    let own = state.signers.get(&node)?;
+    let handover = state.pending.as_ref()?;
+
     let has_signed = handover.signatures.iter().any(|(signer, _)| signer == own);
     let committee = &state.committee;
     (committee.members.contains(own) && !has_signed)
@@ -57,23 +59,26 @@ async fn next_request(
     node: NodeId,
     state: &Attestation,
 ) -> io::Result<Option<AttestRequest>> {
-    let (signer, registered) = (
-        Arc::clone(&shared.look().signer),
-        state.signers.get(&node).copied(),
-    );
+    let signer = Arc::clone(&shared.read().signer);
+    let registered = state.signers.get(&node).copied();
     let address = signer.with_key(registered, SigningKey::address).await?;
-    Ok(match unsigned_handover(node, state) {
-        _ if must_register(node, state) => Some(AttestRequest::Register(address)),
-        Some((epoch, message)) => Some(AttestRequest::Approve(epoch, sign(shared, message).await?)),
-        None => None,
-    })
+
+    if must_register(node, state) {
+        return Ok(Some(AttestRequest::Register(address)));
+    }
+
+    let Some((epoch, message)) = unsigned_handover(node, state) else {
+        return Ok(None);
+    };
+    let signature = sign(shared, message).await?;
+    Ok(Some(AttestRequest::Approve(epoch, signature)))
 }
 
 /// While attestation is on: checks and registers this node's key, and signs each handover. Never
 /// completes.
 pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
-    let (node, mut is_key_checked) = (shared.look().identity.node, false);
-    let current = || Arc::clone(&shared.look().leadership.attestation);
+    let node = shared.read().identity.node;
+    let mut is_key_checked = false;
     loop {
         let has_work = |state: &Attestation| {
             state.prefix.is_some()
@@ -84,9 +89,10 @@ pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
         shared
             .until(|view| has_work(&view.leadership.attestation))
             .await;
+
         // A node that replays its log sees old states. It must not create a second key for them.
         let is_current = matches!(inbox.catch_up().await, Answer::Replies(_));
-        let state = current();
+        let state = Arc::clone(&shared.read().leadership.attestation);
         if is_current && has_work(&state) {
             let request = next_request(&shared, node, &state).await;
             is_key_checked = request.is_ok();
@@ -98,15 +104,13 @@ pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
                 inbox.write(replica::Request::Attest(request), None).await;
             }
         }
+
         let pause = if is_current && !is_key_checked {
             KEY_RETRY
         } else {
             RETRY
         };
-        let _ = tokio::time::timeout(
-            pause,
-            shared.until(|view| view.leadership.attestation != state),
-        )
-        .await;
+        let changed = shared.until(|view| view.leadership.attestation != state);
+        let _ = tokio::time::timeout(pause, changed).await;
     }
 }

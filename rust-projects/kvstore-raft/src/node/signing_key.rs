@@ -36,7 +36,8 @@ impl Signer {
         registered: Option<Address>,
         work: impl FnOnce(&SigningKey) -> T + Send + 'static,
     ) -> io::Result<T> {
-        let (mut loaded, path) = (Arc::clone(&self.key).lock_owned().await, self.path.clone());
+        let mut loaded = Arc::clone(&self.key).lock_owned().await;
+        let path = self.path.clone();
         on_new_thread(move || match &*loaded {
             Some(key) => Ok(work(key)),
             None => Ok(work(loaded.insert(load(&path, registered)?))),
@@ -54,6 +55,7 @@ fn load(path: &Path, registered: Option<Address>) -> io::Result<SigningKey> {
         // An earlier attempt may have failed before the file's name was durable.
         std::fs::File::open(dir)?.sync_all()?;
     }
+
     let key = SigningKey::derive(Secret::read(path).map_err(io::Error::other)?.as_bytes());
     if registered.is_none_or(|address| address == key.address()) {
         Ok(key)

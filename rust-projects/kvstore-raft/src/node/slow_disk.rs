@@ -83,6 +83,7 @@ impl DiskSpeeds {
         if ended - began < FAST {
             return;
         }
+
         let mut state = self.state();
         state.delayed = Some(ended);
         // One pause of the disk delays the operations of several threads, but counts only once.
@@ -90,6 +91,7 @@ impl DiskSpeeds {
         if overlaps || ended - began < SLOW + Duration::from_secs(bytes / BYTES_PER_SECOND) {
             return;
         }
+
         let earlier = state.slow.filter(|&(_, at)| began < at + PERIOD);
         let count = earlier.map_or(1, |(count, _)| count + 1);
         state.slow = Some((count, ended));
@@ -124,11 +126,12 @@ impl DiskSpeeds {
             let reported = state.fast_peers.get(&node);
             reported.is_some_and(|&at| now < at + REPORT_LIFETIME)
         };
-        let is_majority = members.quorum(is_fast) == Some(true);
+        if members.quorum(is_fast) != Some(true) {
+            return Vec::new();
+        }
+
         let voters = members.voters.iter().copied();
-        voters
-            .filter(|&node| is_majority && is_fast(node))
-            .collect()
+        voters.filter(|&node| is_fast(node)).collect()
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) fn pieces(snapshot: Snapshot) -> mpsc::Receiver<Result<Bytes, Status>
             }
         }
     });
+
     tokio::spawn(async move {
         if let Err(error) = reader.await {
             let _ = errors.send(Err(Status::internal(error.to_string()))).await;
@@ -83,6 +84,7 @@ async fn feed(stream: mpsc::Sender<pb::Chunk>, message: pb::Message, snapshot: S
             Err(_) => return Status::deadline_exceeded("the peer stopped receiving the snapshot"),
         }
     }
+
     drop(stream);
     // The peer still has to sync the data to its disk.
     tokio::time::sleep(DISK_TIMEOUT).await;

@@ -60,7 +60,8 @@ pub(crate) struct Supervisor {
 impl Supervisor {
     /// Starts the tasks that notice a damaged state and a stuck thread.
     pub(crate) fn spawn_watchers(&self, tasks: &mut JoinSet<()>) {
-        let (shared, timeout) = (self.shared.clone(), self.config.election_timeout);
+        let shared = self.shared.clone();
+        let timeout = self.config.election_timeout;
         tasks.spawn(report_damage(self.states.clone(), self.inbox.clone()));
         tasks.spawn(watch_thread(shared, self.inbox.clone(), timeout));
     }
@@ -82,12 +83,14 @@ impl Supervisor {
                 Err(error) if error.needs_new_state() => error,
                 ended => return ended,
             };
+
             tracing::error!(%error, "asking the other nodes for a copy of the state");
-            let leadership = self.shared.look().leadership.clone();
+            let leadership = self.shared.read().leadership.clone();
             self.shared.set_leadership(Leadership {
                 leader: None,
                 ..leadership
             });
+
             // The node can continue with damage that no command has run into.
             let is_usable = matches!(error, NodeError::FoundDamage(_));
             let is_repaired = self.repair(is_usable)?;
@@ -100,17 +103,19 @@ impl Supervisor {
         }
     }
 
+    /// Opens the replica, connects it to its peers, and runs it until it stops or fails.
     fn run_replica(&self, ever_applied: &mut Index) -> Result<Stop, NodeError> {
-        let (config, started) = (&self.config, Instant::now());
-        let identity = self.shared.look().identity.clone();
-        let (settings, engine) = (self.settings.clone(), self.states.engine()?);
+        let config = &self.config;
+        let started = Instant::now();
+        let identity = self.shared.read().identity.clone();
         let (replica, log) = open(
             &config.data_dir,
             &identity,
-            settings,
+            self.settings.clone(),
             config.segment_bytes,
-            engine,
+            self.states.engine()?,
         )?;
+
         // An operator may restore a backup on several nodes, and expect them to form one cluster.
         if !config.peers().is_empty() && replica.core().configuration().1.members().eq([config.id])
         {
@@ -118,17 +123,18 @@ impl Supervisor {
                 "this node is the only member of its cluster, and --peer does not add members: start the other nodes with empty data directories and --join"
             );
         }
-        let (shared, inbox) = (self.shared.clone(), self.inbox.clone());
+
+        let shared = self.shared.clone();
+        let inbox = self.inbox.clone();
+        let own_member = self.settings.member.as_ref();
         let peers = Peers::connect(
             shared.clone(),
             inbox.clone(),
-            self.settings
-                .member
-                .as_ref()
-                .map_or("", |own| &own.peer_addr),
+            own_member.map_or("", |own| &own.peer_addr),
             &config.peers(),
             config.election_timeout,
         )?;
+
         let incoming = Arc::clone(&self.incoming);
         let memory_bytes = config.clients.client_memory_bytes();
         let budget = executor::Budget::within(memory_bytes, storage::Limits::default());
@@ -146,7 +152,7 @@ impl Supervisor {
     fn repair(&self, is_usable: bool) -> Result<bool, NodeError> {
         let request = pb::FetchRequest {
             min_index: compacted_index(&self.config.data_dir, self.config.segment_bytes)?,
-            cluster: self.shared.look().cluster.clone(),
+            cluster: self.shared.read().cluster.clone(),
             from: self.config.id,
         };
         if !is_usable && self.peers().is_empty() {
@@ -154,7 +160,9 @@ impl Supervisor {
                 "no other node is known: waiting up to {REPAIR_TIMEOUT:?} for one to connect"
             );
         }
-        let (began, mut is_deleted) = (Instant::now(), false);
+
+        let began = Instant::now();
+        let mut is_deleted = false;
         let mut rounds_left = if is_usable { 0 } else { MIN_REPAIR_ROUNDS };
         // Check the time only between rounds, so that slow peers cannot keep this node from asking
         // the others.
@@ -169,6 +177,7 @@ impl Supervisor {
                 self.incoming.drop_during_repair();
                 std::thread::sleep(PAUSE);
             }
+
             for (peer, client) in peers {
                 self.incoming.drop_during_repair();
                 let fetch = snapshots::fetch(client.clone(), request.clone(), self.states.clone());
@@ -185,6 +194,7 @@ impl Supervisor {
                     }
                     Some(Err(status)) => status,
                 };
+
                 tracing::warn!(
                     peer,
                     reason = status.message(),
@@ -198,6 +208,7 @@ impl Supervisor {
                 }
             }
         }
+
         tracing::error!(
             "cannot repair the state: start another node of the cluster and pass its address with --peer, or restore a backup"
         );
@@ -208,7 +219,7 @@ impl Supervisor {
     /// whether the state was deleted.
     fn delete_state(&self, mut peer: PeerClient<Channel>) -> Result<bool, NodeError> {
         let mut request = tonic::Request::new(pb::CheckMajorityRequest {
-            cluster: self.shared.look().cluster.clone(),
+            cluster: self.shared.read().cluster.clone(),
             from: self.config.id,
         });
         request.set_timeout(MAJORITY_TIMEOUT);
@@ -219,6 +230,7 @@ impl Supervisor {
             );
             return Ok(false);
         }
+
         // The disk can be too full even for an empty state.
         let Ok(empty) = self.states.stage() else {
             return Ok(false);
@@ -230,11 +242,12 @@ impl Supervisor {
 
     /// Returns a client for each other member whose address is known and usable.
     fn peers(&self) -> BTreeMap<NodeId, PeerClient<Channel>> {
-        let view = self.shared.look();
+        let view = self.shared.read();
         let mut addresses = view.identity.addresses.clone();
         addresses.extend(view.addresses(&view.registry));
         addresses.extend(self.config.peers());
         addresses.retain(|&node, _| node != self.config.id && !view.registry.is_removed(node));
+
         let connect = |(node, address): (NodeId, String)| {
             Some((node, client(view.authenticator.channel(&address).ok()?)))
         };

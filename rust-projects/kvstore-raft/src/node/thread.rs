@@ -28,7 +28,8 @@ use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
 use super::peers::Peers;
 use super::request_queue::{
-    DataStatus, NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender, Status,
+    DataStatus, MemberProgress, NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender,
+    Status,
 };
 use super::workers::Workers;
 use crate::auth::tls::AddressError;
@@ -106,8 +107,8 @@ impl NodeError {
 }
 
 /// A client that waits for a response.
-struct Waiting {
-    asker: ResponseSender,
+struct WaitingClient {
+    responder: ResponseSender,
     /// Time at which a request that may write arrived; `None` for other requests.
     proposed: Option<Instant>,
 }
@@ -129,7 +130,7 @@ pub(crate) struct Node {
     shared: Shared,
     inbox: NodeHandle,
     incoming: Arc<RequestReceiver>,
-    clients: HashMap<Client, Waiting>,
+    clients: HashMap<Client, WaitingClient>,
     last_client: Client,
     workers: Workers,
     started: Instant,
@@ -187,6 +188,7 @@ impl Node {
             applied_before_repair: 0,
             data_status: None,
         };
+
         let registry = Arc::clone(node.replica.machine().registry());
         node.peers.learn(&registry);
         node.shared.learn(&registry);
@@ -213,6 +215,7 @@ impl Node {
                 return Ok(why);
             }
             self.measure_disk()?;
+
             let now = self.now();
             let deadline = if self.actions.is_empty() {
                 self.replica.deadline()
@@ -222,6 +225,7 @@ impl Node {
             let wait = deadline.map_or(MAX_WAIT, |deadline| {
                 deadline.saturating_sub(now.time).min(MAX_WAIT)
             });
+
             let first = self.incoming.next(wait);
             let is_due = first.is_none() || wait.is_zero();
             // First take the messages that have arrived: a late tick could otherwise end the
@@ -230,6 +234,7 @@ impl Node {
             if is_due {
                 self.step(Event::Tick)?;
             }
+
             self.execute()?;
             self.handle_actions()?;
         }
@@ -245,9 +250,11 @@ impl Node {
         if !self.measured.is_none_or(is_due) {
             return Ok(());
         }
+
         let mut space = self.states.measure(self.log.stats());
         // Use the time after the measurement, so that slow measurements leave time for requests.
         self.measured = Some((self.started.elapsed(), applied));
+        // While writes wait for space, report none as free.
         if !self.unwritten.is_empty() {
             space = Space {
                 data_bytes: space.data_bytes,
@@ -256,6 +263,7 @@ impl Node {
             };
         }
         self.step(Event::Space(space))?;
+
         let headroom = self.replica.headroom();
         if !self.is_disk_full && headroom < LITTLE_HEADROOM {
             self.is_disk_full = true;
@@ -269,7 +277,10 @@ impl Node {
 
     /// Processes the waiting requests, up to [`MAX_BATCH`] and until [`MAX_BATCH_TIME`] has passed.
     fn take(&mut self, first: Option<NodeRequest>) -> Result<(), NodeError> {
-        let (mut reads, mut writes, mut proposals) = (Vec::new(), Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut writes = Vec::new();
+        let mut proposals = Vec::new();
+
         let mut next = first;
         let begun = Instant::now();
         for _ in 0..MAX_BATCH {
@@ -318,15 +329,17 @@ impl Node {
                 NodeRequest::Status(answer) => drop(answer.send(self.full_status())),
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
-                NodeRequest::Claim(index, answer) => self.tell_claim(index, answer),
+                NodeRequest::Claim(index, answer) => self.send_claim(index, answer),
                 NodeRequest::Finished => {}
                 NodeRequest::Removed => self.step(Event::Removed)?,
                 NodeRequest::Stop => self.step(Event::Stop)?,
             }
+
             if begun.elapsed() >= MAX_BATCH_TIME {
                 break;
             }
         }
+
         if !reads.is_empty() {
             self.step(Event::Read(reads))?;
         }
@@ -376,6 +389,7 @@ impl Node {
             self.replica.set_host(clients);
             self.replica.pauses_long_reads = clients.is_budget_exceeded();
         }
+
         while let Some(finished) = self.workers.finished() {
             self.replica.finish(finished)?;
         }
@@ -397,7 +411,7 @@ impl Node {
                 {
                     self.inbox.metrics().commit.observe(proposed.elapsed());
                 }
-                waiting.asker.tell(answer);
+                waiting.responder.send(answer);
             }
         }
     }
@@ -418,9 +432,13 @@ impl Node {
         self.step(Event::Tick)
     }
 
-    fn client(&mut self, asker: ResponseSender, proposed: Option<Instant>) -> Client {
+    /// Registers a client that waits for an answer, and returns its id for the replica.
+    fn client(&mut self, responder: ResponseSender, proposed: Option<Instant>) -> Client {
         self.last_client += 1;
-        let waiting = Waiting { asker, proposed };
+        let waiting = WaitingClient {
+            responder,
+            proposed,
+        };
         self.clients.insert(self.last_client, waiting);
         self.last_client
     }
@@ -451,10 +469,14 @@ impl Node {
         if delayed_until > now.time {
             self.inbox.expect_delay(self.started + delayed_until);
         }
-        let mut turned_away = Vec::new();
+
+        let mut refusals = Vec::new();
         for (to, message) in actions.messages.drain(..) {
-            turned_away.extend(self.send(to, message).map(|why| (to, why)));
+            if let Some(refusal) = self.send(to, message) {
+                refusals.push((to, refusal));
+            }
         }
+
         // Publish the current leader before the answers are sent. So a client that has received an
         // answer never sees an older leader.
         self.publish_leadership();
@@ -464,27 +486,29 @@ impl Node {
             self.peers.learn(&registry);
             self.shared.learn(&registry);
         }
+
         for peer in actions.outrun.drain(..) {
             tracing::warn!(
                 peer,
                 "the peer needs another snapshot, because the log entries that it lacks take too much disk space: check its disk and network, and the free space of this node"
             );
         }
-        self.observer.look(self.replica.core());
+
+        self.observer.observe(self.replica.core());
         self.observer.check_clock(self.replica.clock_skew_ms());
-        if let Some(snapshot) = actions
-            .write
-            .as_ref()
-            .and_then(|write| write.snapshot.as_ref())
+        if let Some(write) = &actions.write
+            && let Some(snapshot) = &write.snapshot
         {
             self.observer.installed(snapshot);
             self.report_skipped_entries();
         }
+
         self.stop = self.stop.or(actions.stop);
         if actions != Actions::default() {
             self.actions.push(actions);
         }
-        for (to, refusal) in turned_away {
+
+        for (to, refusal) in refusals {
             self.step_replica(Event::Peer(to, refusal))?;
         }
         Ok(())
@@ -545,6 +569,7 @@ impl Node {
         if self.log.keep_purged(self.replica.first_kept()) {
             self.states.write_log(|| self.log.reclaim())?;
         }
+
         let mut writes = std::mem::take(&mut self.unwritten);
         for actions in std::mem::take(&mut self.actions) {
             writes.extend(actions.write);
@@ -557,6 +582,7 @@ impl Node {
             }
         }
         self.append(writes)?;
+
         // A purge concerns only durable entries, so it can overtake the unwritten ones and make
         // room for them.
         if let Some((last, configuration)) = &self.purge {
@@ -568,6 +594,7 @@ impl Node {
                 self.purge = None;
             }
         }
+
         match self.unwritten_since {
             Some(since) if since.elapsed() >= MAX_UNWRITTEN_TIME => Err(NodeError::NoSpaceForLog),
             _ => Ok(()),
@@ -579,6 +606,7 @@ impl Node {
         let Some(number) = writes.last().map(|write| write.number) else {
             return Ok(());
         };
+
         let entries = || writes.iter().flat_map(|write| &write.entries);
         let bytes = entries().map(raft::Entry::size).sum::<usize>() as u64;
         let append_began = Instant::now();
@@ -588,12 +616,14 @@ impl Node {
             return Ok(());
         }
         self.unwritten_since = None;
+
         let metrics = self.inbox.metrics();
         metrics.log_appends.inc();
         metrics.log_entries.inc_by(entries().count() as u64);
         let began = Instant::now();
         self.log.sync()?;
         metrics.log_sync.observe(began.elapsed());
+
         let speeds = self.inbox.disk_speeds();
         speeds.record(bytes, append_began, Instant::now());
         // Begin the transfer first. Entries that are proposed after this sync would need another
@@ -605,15 +635,18 @@ impl Node {
     /// Transfers the leadership if this node leads, its disk is slow, and a majority has fast
     /// disks.
     fn transfer_if_disk_is_slow(&mut self) -> Result<(), NodeError> {
-        let (core, speeds) = (self.replica.core(), self.inbox.disk_speeds());
+        let core = self.replica.core();
+        let speeds = self.inbox.disk_speeds();
         if !speeds.take_alarm() {
             return Ok(());
         }
+
         let fast = speeds.fast_majority(core.configuration().1, Instant::now());
         let peers = core.matched().filter(|(peer, _)| fast.contains(peer));
         let Some((to, _)) = peers.max_by_key(|&(_, matched)| matched) else {
             return Ok(());
         };
+
         tracing::warn!(
             to,
             "transferring the leadership, because the disk of this node is slow: check the disk"
@@ -699,7 +732,7 @@ impl Node {
         (self.status(), self.data_status())
     }
 
-    fn tell_claim(&self, index: Index, answer: oneshot::Sender<Option<attestation::Hash>>) {
+    fn send_claim(&self, index: Index, answer: oneshot::Sender<Option<attestation::Hash>>) {
         // The client may have disconnected.
         let _ = answer.send(self.replica.machine().claim_message(index));
     }
@@ -715,6 +748,7 @@ impl Node {
         {
             return status.clone();
         }
+
         let status = DataStatus {
             summary: commands::keyspace::Summary::read(machine.engine().latest(), machine.time()),
             removed: self.replica.removed(),
@@ -732,13 +766,15 @@ impl Node {
             } else {
                 now.saturating_sub(peer.heard)
             };
-            (peer.node, (peer.matched, silent))
+            let matched = peer.matched;
+            (peer.node, MemberProgress { matched, silent })
         });
         let leader_silent = if self.replica.is_leader() {
             Duration::ZERO
         } else {
             now.saturating_sub(core.heard_from_leader())
         };
+
         let safe_points = safe_points::read(self.replica.machine().engine().latest());
         Report {
             silent_members: self.replica.silent_members().collect(),
@@ -762,7 +798,8 @@ impl Node {
 }
 
 fn check_damage(states: &StateDirs) -> Result<(), NodeError> {
-    states
-        .damage()
-        .map_or(Ok(()), |damage| Err(NodeError::FoundDamage(damage)))
+    match states.damage() {
+        Some(damage) => Err(NodeError::FoundDamage(damage)),
+        None => Ok(()),
+    }
 }

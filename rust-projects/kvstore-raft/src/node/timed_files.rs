@@ -24,8 +24,10 @@ impl<T> Timed<T> {
     }
 
     fn file(&self, open: impl FnOnce(&T) -> Result<Arc<dyn File>>) -> Result<Arc<dyn File>> {
-        let (inner, speeds) = (self.time(0, open)?, Arc::clone(&self.speeds));
-        Ok(Arc::new(Timed { inner, speeds }))
+        Ok(Arc::new(Timed {
+            inner: self.time(0, open)?,
+            speeds: Arc::clone(&self.speeds),
+        }))
     }
 }
 

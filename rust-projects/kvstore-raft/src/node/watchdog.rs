@@ -20,7 +20,9 @@ const MIN_PAUSE: Duration = Duration::from_secs(5);
 /// Watches the node's thread. Never completes.
 pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_timeout: Duration) {
     let max_pause = MIN_PAUSE.max(election_timeout * raft::MAX_BUSY_TIMEOUTS);
-    let (mut turn, mut pause, mut is_stuck) = (inbox.turn(), Duration::ZERO, false);
+    let mut turn = inbox.turn();
+    let mut pause = Duration::ZERO;
+    let mut is_stuck = false;
     let mut hang = Duration::ZERO;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -39,16 +41,18 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
         if hang >= max_pause {
             inbox.disk_speeds().record_hang(Instant::now());
         }
+
         let previous = std::mem::replace(&mut turn, inbox.turn());
         // The clients of a single node have no other node to go to.
         let has_peers = shared.has_peers();
         // Add up the checks instead of reading the clock, so that a pause of the whole process does
         // not count.
-        pause = if turn == previous && has_peers && inbox.is_taken_from() {
+        pause = if turn == previous && has_peers && inbox.has_started() {
             pause + CHECK_INTERVAL
         } else {
             Duration::ZERO
         };
+
         if is_stuck == (pause >= max_pause) {
             continue;
         }

@@ -20,22 +20,27 @@ pub(super) struct Workers {
 
 impl Workers {
     pub(super) fn start(inbox: &NodeHandle) -> std::io::Result<Self> {
-        let ((tasks, queue), (done, results)) = (mpsc::channel::<Task>(), mpsc::channel());
+        let (tasks, queue) = mpsc::channel::<Task>();
+        let (done, results) = mpsc::channel();
         let queue = Arc::new(Mutex::new(queue));
+
         for _ in 0..THREADS {
-            let (queue, done, inbox) = (Arc::clone(&queue), done.clone(), inbox.clone());
+            let queue = Arc::clone(&queue);
+            let done = done.clone();
+            let inbox = inbox.clone();
+
+            // The closure releases the lock before the task runs.
             let next = move || queue.lock().ok()?.recv().ok();
-            thread::Builder::new()
-                .name("executor".into())
-                .spawn(move || {
-                    while let Some(task) = next()
-                        && done
-                            .send(catch_unwind(AssertUnwindSafe(|| task.run())))
-                            .is_ok()
-                    {
-                        inbox.send(NodeRequest::Finished);
+            let work = move || {
+                while let Some(task) = next() {
+                    let result = catch_unwind(AssertUnwindSafe(|| task.run()));
+                    if done.send(result).is_err() {
+                        break;
                     }
-                })?;
+                    inbox.send(NodeRequest::Finished);
+                }
+            };
+            thread::Builder::new().name("executor".into()).spawn(work)?;
         }
         Ok(Self { tasks, results })
     }

@@ -13,6 +13,15 @@ use crate::node::thread::NodeError;
 use crate::transport::addresses::ListenError;
 use crate::transport::admin_client::AdminError;
 
+/// Exit code for a failure that may pass.
+pub(crate) const FAILURE: u8 = 1;
+/// Exit code for an invalid command line.
+pub(crate) const MISUSE: u8 = 2;
+/// Exit code for a failure of the disk or the data.
+const DATA_FAILURE: u8 = 3;
+/// Exit code of a node that its cluster does not accept.
+const NOT_A_MEMBER: u8 = 4;
+
 /// The reason why a node does not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
@@ -58,7 +67,7 @@ impl RunError {
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Clients(error) if error.is_misuse() => 2,
+            Self::Clients(error) if error.is_misuse() => MISUSE,
             Self::Access(_)
             | Self::Listen(ListenError::Unprotected(..) | ListenError::NotAdvertised(_))
             | Self::MetricsNotLoopback(_)
@@ -70,13 +79,13 @@ impl RunError {
                 | BootstrapError::NoData { .. }
                 | BootstrapError::OtherToken(_)
                 | BootstrapError::ShortToken,
-            ) => 2,
-            Self::Node(NodeError::PeerAddress(_) | NodeError::ScriptThread(_)) => 1,
-            Self::Node(_) => 3,
+            ) => MISUSE,
+            Self::Node(NodeError::PeerAddress(_) | NodeError::ScriptThread(_)) => FAILURE,
+            Self::Node(_) => DATA_FAILURE,
             Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))
                 if error.is_fatal() =>
             {
-                3
+                DATA_FAILURE
             }
             Self::Removed(_)
             | Self::Bootstrap(
@@ -84,8 +93,8 @@ impl RunError {
                 | BootstrapError::OtherCluster { .. }
                 | BootstrapError::Conflict(_)
                 | BootstrapError::Join(AdminError::Refused(_) | AdminError::Token(_)),
-            ) => 4,
-            _ => 1,
+            ) => NOT_A_MEMBER,
+            _ => FAILURE,
         }
     }
 }

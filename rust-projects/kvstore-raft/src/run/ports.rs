@@ -39,7 +39,7 @@ impl Services {
     /// Reloads the certificates for other nodes, and reports when they expire.
     pub(super) fn watch_certificates(&mut self, config: &Config) {
         if let Some(path) = config.access.tls.tls_cert.clone() {
-            let credentials = self.shared.look().authenticator.credentials.clone();
+            let credentials = self.shared.read().authenticator.credentials.clone();
             let stats = Arc::clone(&self.inbox.metrics().clients);
             self.tasks.spawn(credentials.watch());
             self.tasks
@@ -57,6 +57,7 @@ impl Services {
         if config.advertise_addr.is_none() {
             config.advertise_addr = server.tcp_addr().map(|addr| addr.to_string());
         }
+
         let addresses = server.addresses();
         self.tasks.spawn(redis::serve(
             server,
@@ -75,9 +76,12 @@ impl Services {
         if !is_local(addr.ip()) && !config.metrics_public {
             return Err(RunError::MetricsNotLoopback(addr));
         }
+
         let (listener, addr) = bind(addr).map_err(|error| ListenError::Io(addr, error))?;
         tracing::info!("status page and metrics: http://{addr}/");
-        let (shared, inbox) = (self.shared.clone(), self.inbox.clone());
+
+        let shared = self.shared.clone();
+        let inbox = self.inbox.clone();
         let monitor = http::Monitor::new(shared, inbox, config.peers(), config.election_timeout);
         self.tasks
             .spawn(resp_server::http::serve(listener, Arc::new(monitor)));
@@ -98,6 +102,7 @@ impl Services {
             data_dir: config.data_dir.clone(),
         };
         let members = Routes::new(peer.server()).add_service(admin.server());
+
         let tikv = self.tikv_services(config, runtime);
         let only_members = Err("this port is for nodes: TiKV clients need the node's --tikv-addr");
         let is_loopback = listeners
@@ -135,6 +140,7 @@ impl Services {
             tracing::info!("{why}");
             return Err(why);
         }
+
         Ok(TikvServices {
             routes: routes.into_axum_router(),
             budget: Budget::new(tikv_memory_bytes(config)),
@@ -151,12 +157,12 @@ impl Services {
         max_connections: usize,
     ) {
         let port = Port {
-            authenticator: self.shared.look().authenticator.clone(),
+            authenticator: self.shared.read().authenticator.clone(),
             members,
             tikv,
             max_connections,
             metrics: Arc::clone(self.inbox.metrics()),
-            lines: LogRateLimiter::default(),
+            log_limiter: LogRateLimiter::default(),
         };
         self.tasks.spawn(port.serve(listener));
     }

@@ -39,7 +39,7 @@ impl AdminService {
     /// Returns an error until this node belongs to a cluster. The listener has already checked the
     /// token of each request.
     fn check_membership(&self) -> Result<(), Status> {
-        match self.shared.look().identity.cluster {
+        match self.shared.read().identity.cluster {
             Some(_) => Ok(()),
             None => Err(Status::unavailable(ProofError::NoTokenYet.to_string())),
         }
@@ -50,6 +50,7 @@ impl AdminService {
         let admin_command = request.admin_command;
         let admin_command = admin_command
             .ok_or_else(|| Status::invalid_argument("the request contains no command"))?;
+
         Ok(match admin_command {
             Pb::Promote(node) => AdminCommand::Promote(node),
             Pb::Remove(node) => AdminCommand::Remove(node),
@@ -63,46 +64,53 @@ impl AdminService {
             }
             Pb::Attest(attest) => AdminCommand::Attest(
                 attest.prefix.map(|prefix| prefix.to_vec().into()),
-                self.shared.look().identity.cluster.unwrap_or(0),
+                self.shared.read().identity.cluster.unwrap_or(0),
             ),
-            Pb::Add(add) => {
-                let name = self.shared.look().identity.name.clone();
-                if !add.name.is_empty() && add.name != name {
-                    let message = format!(
-                        "this is cluster `{name}`, not `{}`: check --cluster",
-                        add.name
-                    );
-                    return Err(Status::permission_denied(message));
-                }
-                let broken = |error: crate::transport::peer_protocol::Incomplete| {
-                    Status::invalid_argument(error.to_string())
-                };
-                let member = Member {
-                    // The new node announces its own address for TiKV clients later.
-                    tikv_addr: add.peer_addr.clone(),
-                    peer_addr: add.peer_addr,
-                    client_addr: add.client_addr,
-                    version: add.version,
-                    format: format(add.format).map_err(broken)?,
-                    incarnation: read_number(&add.incarnation).map_err(broken)?,
-                };
-                if add.node == 0 {
-                    return Err(Status::invalid_argument("a node's id must be at least 1"));
-                }
-                let reached = self
-                    .shared
-                    .look()
-                    .authenticator
-                    .credentials
-                    .check_address(&member.peer_addr);
-                reached.map_err(|error| Status::invalid_argument(error.to_string()))?;
-                AdminCommand::Add(add.node, checked_member(member).map_err(broken)?)
-            }
+            Pb::Add(add) => self.add_command(add)?,
         })
     }
 
+    /// Checks the description of a new member, and returns the command that adds it.
+    fn add_command(&self, add: pb::Add) -> Result<AdminCommand, Status> {
+        let name = self.shared.read().identity.name.clone();
+        if !add.name.is_empty() && add.name != name {
+            let message = format!(
+                "this is cluster `{name}`, not `{}`: check --cluster",
+                add.name
+            );
+            return Err(Status::permission_denied(message));
+        }
+
+        let invalid = |error: crate::transport::peer_protocol::InvalidMessage| {
+            Status::invalid_argument(error.to_string())
+        };
+        let member = Member {
+            // The new node announces its own address for TiKV clients later.
+            tikv_addr: add.peer_addr.clone(),
+            peer_addr: add.peer_addr,
+            client_addr: add.client_addr,
+            version: add.version,
+            format: format(add.format).map_err(invalid)?,
+            incarnation: read_number(&add.incarnation).map_err(invalid)?,
+        };
+
+        if add.node == 0 {
+            return Err(Status::invalid_argument("a node's id must be at least 1"));
+        }
+        let checked = self
+            .shared
+            .read()
+            .authenticator
+            .credentials
+            .check_address(&member.peer_addr);
+        checked.map_err(|error| Status::invalid_argument(error.to_string()))?;
+
+        let member = checked_member(member).map_err(invalid)?;
+        Ok(AdminCommand::Add(add.node, member))
+    }
+
     fn done(&self) -> pb::CommandReply {
-        let view = self.shared.look();
+        let view = self.shared.read();
         let members = view.registry.members();
         pb::CommandReply {
             name: view.identity.name.clone(),
@@ -133,7 +141,7 @@ impl AdminService {
     fn not_leader(&self, leader: Option<NodeId>) -> Status {
         let mut status =
             Status::unavailable("this node knows no leader; try again, or connect to another node");
-        let view = self.shared.look();
+        let view = self.shared.read();
         let Some(member) = leader.and_then(|leader| view.registry.get(leader)) else {
             return status;
         };
@@ -167,9 +175,9 @@ fn members(report: &Report, registry: &Registry) -> Vec<pb::Member> {
                 peer_addr: known.peer_addr,
                 client_addr: known.client_addr,
                 version: known.version,
-                matched: progress.map_or(0, |(matched, _)| *matched),
-                silent_ms: progress.map_or(0, |(_, silent)| {
-                    u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)
+                matched: progress.map_or(0, |progress| progress.matched),
+                silent_ms: progress.map_or(0, |progress| {
+                    u64::try_from(progress.silent.as_millis()).unwrap_or(u64::MAX)
                 }),
             }
         })
@@ -189,9 +197,11 @@ impl Admin for AdminService {
                 "the node has stopped, or its disk is stuck",
             ));
         };
-        let (metrics, disk) = (self.inbox.metrics(), RealFs.space(&self.data_dir));
+
+        let metrics = self.inbox.metrics();
+        let disk = RealFs.space(&self.data_dir);
         let redis = metrics.clients.load(None);
-        let view = self.shared.look();
+        let view = self.shared.read();
         let status = report.status;
         Ok(Response::new(pb::StatusReply {
             name: view.identity.name.clone(),
@@ -234,6 +244,7 @@ impl Admin for AdminService {
         _: Request<pb::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         self.check_membership()?;
+
         // Once an empty read is answered, this node has applied all writes that were acknowledged
         // before the read.
         match self.inbox.catch_up().await {
@@ -244,8 +255,9 @@ impl Admin for AdminService {
             Some(snapshot) => snapshot.map_err(|error| Status::internal(error.to_string()))?,
             None => return Err(Status::unavailable("this node has stopped")),
         };
+
         let last = snapshot.meta.last;
-        let identity = self.shared.look().identity.clone();
+        let identity = self.shared.read().identity.clone();
         let head = pb::BackupHead {
             name: identity.name,
             cluster: number(identity.cluster.unwrap_or(0)),
@@ -253,6 +265,7 @@ impl Admin for AdminService {
             index: last.index,
             format: replica::FORMAT.into(),
         };
+
         let (parts, receiver) = mpsc::channel(2);
         tokio::spawn(feed(parts, head, snapshot));
         Ok(Response::new(ReceiverStream::new(receiver)))

@@ -51,7 +51,7 @@ pub(crate) async fn serve(
     let own = backend.clone();
     let records = resp_server::follow_records(Arc::clone(clients), move |it| own(it).internal());
     let ready = async {
-        while !inbox.is_taken_from() {
+        while !inbox.has_started() {
             tokio::time::sleep(LOADING_CHECK).await;
         }
         backend
@@ -112,7 +112,7 @@ mod tests {
         let stats = Arc::clone(&inbox.metrics().clients);
         let mut client = TcpStream::connect(start(inbox)).await.unwrap();
         let answer = |reply| match tokio::task::block_in_place(|| incoming.next(TIMEOUT)) {
-            Some(NodeRequest::Read(.., asker)) => asker.tell(Answer::Replies(vec![reply])),
+            Some(NodeRequest::Read(.., responder)) => responder.send(Answer::Replies(vec![reply])),
             _ => panic!("expected a client's request"),
         };
         client.write_all(b"GET a\nMULTI\n").await.unwrap();
@@ -137,10 +137,10 @@ mod tests {
         let mut client = TcpStream::connect(start(inbox)).await.unwrap();
         client.write_all(b"FLUSHALL\nINFO\n").await.unwrap();
         let next = || tokio::task::block_in_place(|| incoming.next(Duration::from_secs(60)));
-        let Some(NodeRequest::Write(_, asker)) = next() else {
+        let Some(NodeRequest::Write(_, responder)) = next() else {
             panic!("expected FLUSHALL first");
         };
-        asker.tell(Answer::Replies(vec![Reply::OK]));
+        responder.send(Answer::Replies(vec![Reply::OK]));
         assert!(matches!(next(), Some(NodeRequest::Status(_))));
     }
 
@@ -184,7 +184,7 @@ mod tests {
         first.write_all(b"SET first x\r\n").await.unwrap();
         // Take the request in place of the node's thread, and do not answer it yet.
         let next = || incoming.next(Duration::from_secs(10));
-        let Some(NodeRequest::Write(_, asker)) = tokio::task::block_in_place(next) else {
+        let Some(NodeRequest::Write(_, responder)) = tokio::task::block_in_place(next) else {
             panic!("expected the first client's request");
         };
         let mut second = TcpStream::connect(addr).await.unwrap();
@@ -193,7 +193,7 @@ mod tests {
         second.read_exact(&mut told).await.unwrap();
         assert_eq!(&told, b"-BUSY");
         assert!(incoming.try_next().is_none());
-        asker.tell(Answer::Replies(vec![Reply::OK]));
+        responder.send(Answer::Replies(vec![Reply::OK]));
         first.read_exact(&mut told).await.unwrap();
         assert_eq!(&told, b"+OK\r\n");
     }

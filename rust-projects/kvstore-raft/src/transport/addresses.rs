@@ -57,6 +57,7 @@ impl Listeners {
             Some(address) => Some(listen("--tikv-addr", address, credentials).await?),
             None => None,
         };
+
         let address = advertised_peer_addr(config);
         if is_unspecified(&address) {
             return Err(ListenError::NotAdvertised(address));
@@ -87,7 +88,11 @@ pub(crate) fn advertised_tikv_addr(config: &Config) -> String {
         .as_ref()
         .or(config.tikv_addr.as_ref())
     {
-        Some(own) if is_unspecified(own) => format!("{}:{}", split(&peer).0, split(own).1),
+        Some(own) if is_unspecified(own) => {
+            let (host, _) = split(&peer);
+            let (_, port) = split(own);
+            format!("{host}:{port}")
+        }
         Some(own) => own.clone(),
         None => peer,
     }
@@ -112,16 +117,17 @@ async fn listen(
     credentials: &Credentials,
 ) -> Result<TcpListener, ListenError> {
     let is_name = address.parse::<SocketAddr>().is_err();
-    let lines = LogRateLimiter::default();
+    let log_limiter = LogRateLimiter::default();
     loop {
         let why = match resolve(address.clone()).await {
             Err(why) => why,
-            Ok(addr) if !is_local(addr.ip()) && !credentials.are_there() => {
+            Ok(addr) if !is_local(addr.ip()) && !credentials.has_certificates() => {
                 return Err(ListenError::Unprotected(option, addr));
             }
             Ok(addr) => match bind(addr) {
                 Ok((listener, bound)) => {
-                    *address = format!("{}:{}", split(address).0, bound.port());
+                    let (host, _) = split(address);
+                    *address = format!("{host}:{}", bound.port());
                     return Ok(listener);
                 }
                 Err(error) if is_name && error.kind() == io::ErrorKind::AddrNotAvailable => {
@@ -130,7 +136,8 @@ async fn listen(
                 Err(error) => return Err(ListenError::Io(addr, error)),
             },
         };
-        if lines.lets_through(&why) {
+
+        if log_limiter.allows(&why) {
             tracing::warn!(option, why, "waiting until DNS knows this node");
         }
         tokio::time::sleep(RESOLVE_PAUSE).await;

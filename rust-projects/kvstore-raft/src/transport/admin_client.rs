@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::auth::authentication::{Authenticator, ProofError};
-use crate::auth::handshake::{distrust, is_cut};
+use crate::auth::handshake::{is_cut, tls_error};
 use crate::auth::tls::{AddressError, Credentials};
 use crate::auth::token::Token;
 
@@ -135,12 +135,14 @@ impl Operator {
             }
             None => {}
         }
-        if let Some(why) = distrust(status) {
+
+        if let Some(why) = tls_error(status) {
             return AdminError::Untrusted { addr, why };
         }
         if is_cut(status) {
             return AdminError::Cut { addr, why: message };
         }
+
         match status.code() {
             Code::Unauthenticated => AdminError::Token(message),
             Code::FailedPrecondition | Code::PermissionDenied | Code::InvalidArgument => {
@@ -186,6 +188,7 @@ impl Operator {
                 Ok(done) => return Ok(done.into_inner()),
                 Err(status) => status,
             };
+
             if let Some(Ok(leader)) = status.metadata().get(LEADER).map(MetadataValue::to_str) {
                 self.addr = leader.to_owned();
                 continue;
@@ -209,6 +212,7 @@ impl Operator {
         let request = Self::request(pb::BackupRequest {});
         let stream = self.client()?.backup(request).await;
         let mut stream = stream.map_err(|status| self.error(&status))?.into_inner();
+
         let first = stream
             .message()
             .await

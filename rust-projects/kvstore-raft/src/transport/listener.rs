@@ -55,7 +55,7 @@ pub(crate) struct Port {
     pub(crate) tikv: Result<TikvServices, &'static str>,
     pub(crate) max_connections: usize,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) lines: LogRateLimiter,
+    pub(crate) log_limiter: LogRateLimiter,
 }
 
 /// The services for TiKV clients, and their resources.
@@ -93,13 +93,16 @@ impl Connection {
 impl Port {
     /// Serves connections until the future is dropped.
     pub(crate) async fn serve(self, listener: TcpListener) {
-        let (port, mut connections) = (Arc::new(self), JoinSet::new());
+        let port = Arc::new(self);
+        let mut connections = JoinSet::new();
+
         loop {
             let (socket, from) = accept(&listener).await;
+            // Remove the connections that have ended, so that they do not count.
             while connections.try_join_next().is_some() {}
             if connections.len() < port.max_connections {
                 connections.spawn(Arc::clone(&port).serve_connection(socket, from));
-            } else if port.lines.lets_through("full") {
+            } else if port.log_limiter.allows("full") {
                 let max = port.max_connections;
                 tracing::warn!(%from, max, "refused a node or TiKV client: too many connections are open");
             }
@@ -107,14 +110,16 @@ impl Port {
     }
 
     async fn serve_connection(self: Arc<Self>, socket: TcpStream, from: SocketAddr) {
-        let shaken = timeout(HANDSHAKE_TIMEOUT, self.handshake(socket, from)).await;
-        let Ok(Some(connection)) = shaken else {
+        let handshake = timeout(HANDSHAKE_TIMEOUT, self.handshake(socket, from)).await;
+        let Ok(Some(connection)) = handshake else {
             return;
         };
+
         if let Connection::Member(_) = connection {
             let answer = |request| self.members.clone().oneshot(request);
             return serve_http(connection, MAX_STREAMS, answer).await;
         }
+
         let tikv = self.tikv.clone();
         let answer = move |request| {
             let port = Arc::clone(&self);
@@ -124,6 +129,7 @@ impl Port {
             let refusals = serve_http(connection, MAX_REFUSED_STREAMS, answer);
             return timeout(HANDSHAKE_TIMEOUT, refusals).await.unwrap_or(());
         };
+
         // Dropping the set aborts the task.
         let mut task = JoinSet::new();
         tikv.stalls.mark_unchanged();
@@ -139,19 +145,23 @@ impl Port {
     async fn handshake(&self, socket: TcpStream, from: SocketAddr) -> Option<Connection> {
         let credentials = &self.authenticator.credentials;
         socket.set_nodelay(true).ok()?;
+
         let mut first = [0];
         socket.peek(&mut first).await.ok().filter(|&len| len > 0)?;
-        if first != [TLS_HANDSHAKE] && !credentials.are_there() {
+        if first != [TLS_HANDSHAKE] && !credentials.has_certificates() {
             return Some(Connection::Plain(socket));
         }
+
         let stream = credentials.acceptor().accept(socket).await;
-        let stream = stream.inspect_err(|error| handshake::refused(from, error, &self.lines));
+        let stream =
+            stream.inspect_err(|error| handshake::log_refusal(from, error, &self.log_limiter));
         let mut stream = Box::new(stream.ok()?);
         if stream.get_ref().1.alpn_protocol() != Some(MEMBER_PROTOCOL) {
             return credentials
-                .are_there()
+                .has_certificates()
                 .then_some(Connection::Certified(stream));
         }
+
         if !self.authenticator.verify(&mut stream).await.ok()? {
             self.count_token_failure(from);
             return None;
@@ -178,9 +188,10 @@ impl Port {
     /// Returns the refusal of a request that does not come from a TiKV client.
     fn refusal(&self, request: &Request, from: SocketAddr) -> Option<Response> {
         let header = |name: &str| request.headers().get(name).map(HeaderValue::as_bytes);
-        if is_from_web_page(header, !self.authenticator.credentials.are_there()) {
+        if is_from_web_page(header, !self.authenticator.credentials.has_certificates()) {
             return Some(StatusCode::FORBIDDEN.into_response());
         }
+
         let path = request.uri().path();
         let is_grpc = request.version() == Version::HTTP_2
             && request.method() == Method::POST
@@ -189,16 +200,19 @@ impl Port {
         if !is_grpc && !is_page {
             return Some(StatusCode::NOT_FOUND.into_response());
         }
-        path.starts_with("/keyproof.").then(|| {
+
+        // The services for members need the token.
+        if path.starts_with("/keyproof.") {
             self.count_token_failure(from);
             let why = "missing `--token-file`: pass the file TOKEN from any node's data directory";
-            Status::unauthenticated(why).into_http()
-        })
+            return Some(Status::unauthenticated(why).into_http());
+        }
+        None
     }
 
     fn count_token_failure(&self, from: SocketAddr) {
         self.metrics.token_failures.inc();
-        if self.lines.lets_through("token") {
+        if self.log_limiter.allows("token") {
             let total = self.metrics.token_failures.get();
             tracing::warn!(%from, total, "refused a node or operator: the token is wrong or missing");
         }
@@ -212,6 +226,7 @@ where
     let Ok(stream) = connection.into_stream() else {
         return;
     };
+
     let mut server = auto::Builder::new(TokioExecutor::new());
     server
         .http1()
@@ -225,6 +240,7 @@ where
         // the connection after 20 of them.
         .max_pending_accept_reset_streams(max_streams as usize)
         .max_header_list_size(MAX_HEADER_BYTES);
+
     let service = move |request: Request<Incoming>| answer(request.map(Body::new));
     let service = hyper::service::service_fn(service);
     if let Err(error) = server.serve_connection(TokioIo::new(stream), service).await {
@@ -263,7 +279,7 @@ mod tests {
             }),
             max_connections: 8,
             metrics: Arc::default(),
-            lines: LogRateLimiter::default(),
+            log_limiter: LogRateLimiter::default(),
         }
     }
 

@@ -13,9 +13,9 @@ const MAX_TIME: Duration = Duration::from_micros(u64::MAX);
 /// An error: a field of a message is missing or invalid. Contains the name of the field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a message between nodes has no valid {0}")]
-pub(crate) struct Incomplete(&'static str);
+pub(crate) struct InvalidMessage(&'static str);
 
-type Result<T> = std::result::Result<T, Incomplete>;
+type Result<T> = std::result::Result<T, InvalidMessage>;
 
 /// Encodes a message from node `from` to node `to`.
 pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessage) -> pb::Message {
@@ -33,20 +33,20 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
 /// Decodes the content of a message.
 ///
 /// # Errors
-/// [`Incomplete`].
+/// [`InvalidMessage`].
 pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
     let encoded = EncodedMessage {
         head: message.head,
         values: message.values,
     };
 
-    match PeerMessage::decode(encoded).map_err(|_| Incomplete("body"))? {
+    match PeerMessage::decode(encoded).map_err(|_| InvalidMessage("body"))? {
         PeerMessage::Raft(raft) if raft.from != message.from || raft.to != message.to => {
-            Err(Incomplete("sender and receiver"))
+            Err(InvalidMessage("sender and receiver"))
         }
-        PeerMessage::Delay(delay) if delay > MAX_TIME => Err(Incomplete("time")),
+        PeerMessage::Delay(delay) if delay > MAX_TIME => Err(InvalidMessage("time")),
         PeerMessage::Clock(ClockMessage::Reply { request, .. }) if request.sent > MAX_TIME => {
-            Err(Incomplete("time"))
+            Err(InvalidMessage("time"))
         }
         PeerMessage::Announce(member) => checked_member(member).map(PeerMessage::Announce),
         decoded => Ok(decoded),
@@ -57,18 +57,18 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
 /// later appear in logs, files and replies to clients.
 ///
 /// # Errors
-/// [`Incomplete`]: an address or the version is invalid.
+/// [`InvalidMessage`]: an address or the version is invalid.
 pub(crate) fn checked_member(member: Member) -> Result<Member> {
     let is_word =
         |text: &str| text.len() <= 260 && text.bytes().all(|byte| byte.is_ascii_graphic());
     // Only a node itself announces its client address and version. They are empty if an operator
     // adds the node.
     if !is_word(&member.peer_addr) || crate::auth::tls::split_address(&member.peer_addr).is_err() {
-        Err(Incomplete("peer address"))
+        Err(InvalidMessage("peer address"))
     } else if !is_word(&member.client_addr) || !is_word(&member.tikv_addr) {
-        Err(Incomplete("client address"))
+        Err(InvalidMessage("client address"))
     } else if !is_word(&member.version) {
-        Err(Incomplete("version"))
+        Err(InvalidMessage("version"))
     } else {
         Ok(member)
     }
@@ -83,12 +83,12 @@ pub(crate) fn number(number: u128) -> Bytes {
 /// empty.
 ///
 /// # Errors
-/// [`Incomplete`]: the length is wrong.
+/// [`InvalidMessage`]: the length is wrong.
 pub(crate) fn read_number(bytes: &Bytes) -> Result<u128> {
     match bytes.len() {
         0 => Ok(0),
         _ => Ok(u128::from_be_bytes(
-            bytes[..].try_into().map_err(|_| Incomplete("number"))?,
+            bytes[..].try_into().map_err(|_| InvalidMessage("number"))?,
         )),
     }
 }
@@ -96,9 +96,9 @@ pub(crate) fn read_number(bytes: &Bytes) -> Result<u128> {
 /// Decodes the version of the format in which a node stores and sends its data.
 ///
 /// # Errors
-/// [`Incomplete`]: the number is out of range.
+/// [`InvalidMessage`]: the number is out of range.
 pub(crate) fn format(format: u32) -> Result<u8> {
-    u8::try_from(format).map_err(|_| Incomplete("format"))
+    u8::try_from(format).map_err(|_| InvalidMessage("format"))
 }
 
 #[cfg(test)]
@@ -156,11 +156,11 @@ mod tests {
     #[test]
     fn message_with_a_missing_field_is_refused() {
         let empty = pb::Message::default();
-        assert_eq!(decode(empty), Err(Incomplete("body")));
+        assert_eq!(decode(empty), Err(InvalidMessage("body")));
 
         let mut lacks_value = encode("c", 1, 2, append("x".into()));
         lacks_value.values.pop();
-        assert_eq!(decode(lacks_value), Err(Incomplete("body")));
+        assert_eq!(decode(lacks_value), Err(InvalidMessage("body")));
     }
 
     #[test]

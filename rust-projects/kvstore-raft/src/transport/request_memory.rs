@@ -22,6 +22,8 @@ const REQUEST_BYTES: usize = 24 << 10;
 const ITEM_BYTES: usize = 192;
 /// A gRPC message begins with a flag and its length in four bytes.
 const PREFIX_BYTES: usize = 5;
+/// The gRPC status code of a method that does not exist, as it appears in a header.
+const UNIMPLEMENTED: &str = "12";
 
 type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 
@@ -116,6 +118,7 @@ pub(super) fn answer(
             budget: Arc::clone(budget),
         });
     }
+
     let uri = request.uri().clone();
     let request = request.map(|body| RequestBody {
         body,
@@ -123,6 +126,7 @@ pub(super) fn answer(
         buffer: BytesMut::new(),
         reservation: Arc::clone(&reservation),
     });
+
     let budget = Arc::clone(budget);
     Ok(async move {
         let Ok(mut response) = routes.oneshot(request).await;
@@ -130,10 +134,11 @@ pub(super) fn answer(
         if response
             .headers()
             .get(Status::GRPC_STATUS)
-            .is_some_and(|code| code == "12")
+            .is_some_and(|code| code == UNIMPLEMENTED)
         {
             response = unimplemented(uri.path()).into_http();
         }
+
         let mut response = response.map(|body| ReplyBody {
             body,
             first: None,
@@ -185,6 +190,7 @@ impl Dispatcher {
             *request.uri_mut() = Uri::from_static(path);
             Ok((waiting, answer(self.routes.clone(), request, &self.budget)?))
         });
+
         async move {
             let (waiting, response) = started?;
             let response = response.await;
@@ -192,6 +198,7 @@ impl Dispatcher {
             if let Some(status) = Status::from_header_map(response.headers()) {
                 return Err(status);
             }
+
             let reply = axum::body::to_bytes(response.into_body(), usize::MAX).await;
             let reply = reply.ok().filter(|reply| reply.len() >= PREFIX_BYTES);
             let reply = reply
@@ -237,10 +244,12 @@ impl RequestBody {
             return Ok(None);
         };
         let end = (length.get_u32() as usize).saturating_add(PREFIX_BYTES);
+
         let message = self.buffer.get(PREFIX_BYTES..end);
         let decoded = message.map_or(0, |message| decoded_bytes(message, self.method));
         self.reservation
             .raise(REQUEST_BYTES + self.buffer.len() + decoded)?;
+
         Ok(match self.buffer.len().checked_sub(end) {
             None => None,
             Some(0) => Some(std::mem::take(&mut self.buffer).freeze()),
@@ -337,6 +346,7 @@ impl HttpBody for ReplyBody {
         if self.first.is_some() {
             return Poll::Ready(self.first.take());
         }
+
         let mut frame = ready!(Pin::new(&mut self.body).poll_frame(context)?);
         if let Some(data) = frame.as_mut().and_then(Frame::data_mut) {
             // Even a small part can keep a whole buffer of tonic in memory.

@@ -62,9 +62,9 @@ impl Monitored for Monitor {
     }
 
     async fn health(&self) -> Result<(), String> {
-        if self.inbox.is_taken_from() {
+        if self.inbox.has_started() {
             self.pages().await.health
-        } else if self.shared.look().identity.cluster.is_some() {
+        } else if self.shared.read().identity.cluster.is_some() {
             Err("this node is loading its data".to_owned())
         } else {
             Err("this node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it".to_owned())
@@ -73,7 +73,7 @@ impl Monitored for Monitor {
 
     async fn status(&self) -> http::Status {
         let (name, authenticator, addresses) = {
-            let view = self.shared.look();
+            let view = self.shared.read();
             let mut addresses = view.addresses(&view.registry);
             addresses.extend(self.given.clone());
             // A node that is starting does not know its own address from the cluster yet.
@@ -87,6 +87,7 @@ impl Monitored for Monitor {
                 addresses,
             )
         };
+
         http::Status {
             cluster: Some(name),
             nodes: self.survey.nodes(&authenticator, &addresses).await,
@@ -132,11 +133,13 @@ impl Monitor {
         if let Some((_, pages)) = latest.as_ref().filter(|(at, _)| *at > arrived) {
             return pages.clone();
         }
+
         let report = self.report().await;
         let mut pages = Pages {
             metrics: page::render(&self.inbox, report.as_ref()),
             health: health(report.as_ref(), self.max_silence),
         };
+
         // Heartbeats do not tell a follower how far it is behind. The leader is not asked, so one
         // node stays healthy under any load.
         let follows = report.is_some_and(|report| report.status.role != Role::Leader);
@@ -146,13 +149,14 @@ impl Monitor {
                 pages.health = Err("this node does not answer reads in time: it is behind the leader, or overloaded".to_owned());
             }
         }
+
         *latest = Some((Instant::now(), pages.clone()));
         pages
     }
 
     /// Returns the report of the node's thread; `None` if it does not answer in time.
     async fn report(&self) -> Option<Report> {
-        if !self.inbox.is_taken_from() {
+        if !self.inbox.has_started() {
             return None;
         }
         tokio::time::timeout(self.timeout, self.ask()).await.ok()?

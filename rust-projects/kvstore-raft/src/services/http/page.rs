@@ -33,6 +33,7 @@ pub(crate) fn render(inbox: &NodeHandle, report: Option<&Report>) -> String {
         peers(&mut page, report);
         safe_point(&mut page, report);
     }
+
     let metrics = inbox.metrics();
     events(&mut page, metrics);
     requests(&mut page, metrics);
@@ -49,6 +50,7 @@ fn raft(page: &mut Page, report: &Report) {
     for (one, name) in ROLES {
         role.series(&[("role", name)], f64::from(one == status.role));
     }
+
     values! { page;
         gauge "kvs_raft_term" "Current Raft term." = status.term;
         gauge "kvs_raft_leader_id" "Id of the leader that this node knows; 0 if it knows none." = status.leader.unwrap_or(0);
@@ -61,6 +63,7 @@ fn raft(page: &mut Page, report: &Report) {
         gauge "kvs_raft_log_live_bytes" "Approximate size of the entries that are not compacted yet." = report.log.live_bytes;
         gauge "kvs_raft_log_segments" "Number of files of the Raft log." = report.log.segments;
     }
+
     let skew = page.gauge("kvs_clock_skew_seconds", "Time by which this node's wall clock is ahead of the cluster's time; negative if it is behind.");
     if let Some(ms) = status.clock_skew_ms {
         skew.series(&[], ms as f64 / 1000.0);
@@ -75,16 +78,20 @@ fn peers(page: &mut Page, report: &Report) {
         "kvs_raft_peer_lag_entries",
         "Number of log entries that the peer has not acknowledged; only on the leader.",
     );
-    for (node, (matched, _)) in peers() {
-        let behind = report.status.last.index.saturating_sub(*matched);
+    for (node, progress) in peers() {
+        let behind = report.status.last.index.saturating_sub(progress.matched);
         lag.series(&[("peer", &node.to_string())], behind as f64);
     }
+
     let silent = page.gauge(
         "kvs_raft_peer_last_contact_seconds",
         "Time since the leader last heard from the peer; only on the leader.",
     );
-    for (node, (_, since)) in peers() {
-        silent.series(&[("peer", &node.to_string())], since.as_secs_f64());
+    for (node, progress) in peers() {
+        silent.series(
+            &[("peer", &node.to_string())],
+            progress.silent.as_secs_f64(),
+        );
     }
 }
 
@@ -112,6 +119,7 @@ fn events(page: &mut Page, metrics: &Metrics) {
         &[("outcome", "failed")],
         metrics.snapshots_failed.get() as f64,
     );
+
     values! { page;
         counter "kvs_token_failures_total" "Connections and requests that were refused because the token was wrong or missing." = metrics.token_failures.get();
         counter "kvs_elections_started_total" "Elections that this node started." = metrics.elections_started.get();
@@ -121,11 +129,11 @@ fn events(page: &mut Page, metrics: &Metrics) {
         counter "kvs_raft_log_appends_total" "Batches appended to the Raft log." = metrics.log_appends.get();
         counter "kvs_raft_log_entries_total" "Entries appended to the Raft log." = metrics.log_entries.get();
         counter "kvs_write_conflicts_total" "Keys that a transaction could not write because another one had committed them first." = metrics.write_conflicts.get();
-        counter "kvs_lock_conflicts_total" "Requests that met the lock of another transaction, counted for each lock." = metrics.locks_met.get();
+        counter "kvs_lock_conflicts_total" "Requests that met the lock of another transaction, counted for each lock." = metrics.lock_conflicts.get();
         counter "kvs_deadlocks_total" "Lock requests that were refused because of a deadlock." = metrics.deadlocks.get();
         gauge "kvs_lock_waiters" "Requests that are waiting for a lock." = metrics.lock_waiters.load(Relaxed);
         counter "kvs_tso_timestamps_total" "Timestamps given to clients; only the leader gives them." = metrics.timestamps.get();
-        counter "kvs_requests_rejected_total" "Requests that this node refused because its queue was full. They are also counted in kvs_requests_total." = metrics.no_headroom.get();
+        counter "kvs_requests_rejected_total" "Requests that this node refused because its queue was full. They are also counted in kvs_requests_total." = metrics.requests_rejected.get();
     }
 }
 
@@ -141,11 +149,13 @@ fn requests(page: &mut Page, metrics: &Metrics) {
         }
     }
     for (labels, requests) in tikv_requests(metrics) {
+        let [protocol, kind] = labels;
         for (outcome, name) in TIKV_OUTCOMES {
-            let labels = [labels[0], labels[1], ("outcome", name)];
+            let labels = [protocol, kind, ("outcome", name)];
             counts.series(&labels, requests.of(outcome).get() as f64);
         }
     }
+
     let seconds = page.histogram(
         "kvs_request_duration_seconds",
         "Time from the arrival of a request to its reply, including error replies.",
@@ -156,6 +166,7 @@ fn requests(page: &mut Page, metrics: &Metrics) {
     for (labels, requests) in tikv_requests(metrics) {
         seconds.durations(&labels, &requests.seconds);
     }
+
     page.histogram(
         "kvs_commit_duration_seconds",
         "Time from the proposal of a client's write until it is committed and applied on this node.",
@@ -179,33 +190,34 @@ fn tikv_requests(
 }
 
 fn queues(page: &mut Page, inbox: &NodeHandle) {
-    let headrooms = [("clients", inbox.clients()), ("peers", inbox.peers())];
+    let quotas = [("clients", inbox.clients()), ("peers", inbox.peers())];
     let figures: [Figure; 4] = [
         (
             "kvs_queue_requests",
             "Unanswered client requests, and unprocessed messages of peers.",
-            |headroom| headroom.used().count,
+            |quota| quota.used().count,
         ),
         (
             "kvs_queue_bytes",
             "Size of the requests or messages in the queue.",
-            |headroom| headroom.used().bytes,
+            |quota| quota.used().bytes,
         ),
         (
             "kvs_queue_limit_requests",
             "Maximum number of requests or messages in the queue.",
-            |headroom| headroom.limit().count,
+            |quota| quota.limit().count,
         ),
         (
             "kvs_queue_limit_bytes",
             "Maximum size of the requests or messages in the queue.",
-            |headroom| headroom.limit().bytes,
+            |quota| quota.limit().bytes,
         ),
     ];
+
     for (name, help, figure) in figures {
         let family = page.gauge(name, help);
-        for (from, headroom) in headrooms {
-            family.series(&[("from", from)], figure(headroom) as f64);
+        for (from, quota) in quotas {
+            family.series(&[("from", from)], figure(quota) as f64);
         }
     }
 }

@@ -41,10 +41,12 @@ impl Survey {
         if authenticator.token().is_none() {
             return addresses.keys().map(|&id| node(id, None)).collect();
         }
+
         let State { channels, latest } = &mut *self.0.lock().await;
         if let Some((_, nodes)) = latest.as_ref().filter(|(at, _)| at.elapsed() < MAX_AGE) {
             return nodes.clone();
         }
+
         channels.retain(|known, _| addresses.values().any(|address| address == known));
         let mut questions = JoinSet::new();
         for (&id, address) in addresses {
@@ -55,6 +57,7 @@ impl Survey {
                 .clone();
             questions.spawn(async move { node(id, ask(channel).await.as_ref()) });
         }
+
         let mut nodes = questions.join_all().await;
         nodes.sort_by_key(|node| node.id);
         *latest = Some((Instant::now(), nodes.clone()));

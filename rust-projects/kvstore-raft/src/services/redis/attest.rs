@@ -30,6 +30,7 @@ impl Attester<'_> {
         if database != Database::default() {
             return Err(Reply::error("ERR ATTEST works only in database 0"));
         }
+
         let state = self.attestation().await?;
         match &args[1].to_ascii_uppercase()[..] {
             b"GET" => {
@@ -47,7 +48,7 @@ impl Attester<'_> {
                 .map_or(Reply::NullArray, Handover::to_reply)),
             _ => {
                 let status = CommitteeStatus {
-                    cluster: self.shared.look().identity.cluster.unwrap_or(0),
+                    cluster: self.shared.read().identity.cluster.unwrap_or(0),
                     committee: state.committee.clone(),
                     is_changing: state.pending.is_some(),
                 };
@@ -63,13 +64,15 @@ impl Attester<'_> {
             Answer::Replies(_) => {}
             other => return Err(refusal(&other)),
         }
+
         let is_forming =
             |state: &Attestation| state.prefix.is_some() && state.committee.members.is_empty();
         let formed = self
             .shared
             .until(|view| !is_forming(&view.leadership.attestation));
         let _ = tokio::time::timeout(COMMITTEE_WAIT, formed).await;
-        let state = Arc::clone(&self.shared.look().leadership.attestation);
+
+        let state = Arc::clone(&self.shared.read().leadership.attestation);
         // While attestation is off, a contract can still follow the earlier handovers.
         if state.prefix.is_none() && state.committee.members.is_empty() {
             Err(Reply::error(ATTESTATION_IS_OFF))

@@ -105,7 +105,8 @@ impl Backend for NodeBackend {
     }
 
     async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
-        let (kind, mut bytes) = (consistency(&requests[0]), 0);
+        let kind = consistency(&requests[0]);
+        let mut bytes = 0;
         let belongs = |request: &&Request| {
             let has_room = bytes < GROUP_BYTES;
             bytes += request.memory_bytes();
@@ -119,7 +120,7 @@ impl Backend for NodeBackend {
 
         let answer = self.ask(kind, &requests[..count]).await;
         if matches!(answer, Answer::NoLeader | Answer::Unknown)
-            && self.shared.look().is_cut_off
+            && self.shared.read().is_cut_off
             && let Some(client) = &self.client
             && client.needs_leader()
         {
@@ -144,7 +145,9 @@ impl Backend for NodeBackend {
     }
 
     async fn prepare(&mut self, command: &Command<'_>, session: &Session) -> Option<Reply> {
-        let (shared, inbox) = (&self.shared, &self.inbox);
+        let shared = &self.shared;
+        let inbox = &self.inbox;
+
         match command.name() {
             "ATTEST" => {
                 let attester = Attester { shared, inbox };
@@ -198,6 +201,7 @@ impl ServerInfo for NodeBackend {
             info.set_data(&data.summary);
             info.set("Stats", "expired_keys", data.removed.expired);
             info.set("Stats", "evicted_keys", data.removed.evicted);
+
             let leader = status
                 .leader
                 .map_or("none".to_owned(), |leader| leader.to_string());
@@ -214,6 +218,7 @@ impl ServerInfo for NodeBackend {
             ] {
                 info.set("Raft", name, value);
             }
+
             if let Some(ms) = status.clock_skew_ms {
                 info.set("Server", "clock_skew_ms", ms);
             }

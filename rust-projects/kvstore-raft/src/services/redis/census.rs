@@ -31,7 +31,7 @@ async fn send_reports(shared: &Shared, inbox: &NodeHandle, clients: &Clients) {
     while !can_read(inbox).await {
         sleep(RETRY_PAUSE).await;
     }
-    let own_node = shared.look().identity.node;
+    let own_node = shared.read().identity.node;
     clients.start_census(own_node);
 
     loop {
@@ -64,7 +64,7 @@ async fn follow_members(shared: &Shared, inbox: &NodeHandle, clients: &Clients) 
         sleep(PAUSE).await;
 
         if let Some(report) = inbox.report().await {
-            let registry = Arc::clone(&shared.look().registry);
+            let registry = Arc::clone(&shared.read().registry);
             clients.set_live_nodes(|node| {
                 !registry.is_removed(node) && !report.silent_members.contains(&node)
             });

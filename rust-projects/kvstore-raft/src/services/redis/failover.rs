@@ -35,7 +35,7 @@ impl Failover {
     /// Updates the topology.
     pub(super) async fn refresh(&mut self, inbox: &NodeHandle) {
         // Let the client ask the next node at once.
-        if is_cut_off(&self.shared.look()) {
+        if is_cut_off(&self.shared.read()) {
             self.topology = Err(refusal(&Answer::NoLeader));
             return;
         }
@@ -51,7 +51,7 @@ impl Failover {
 
     async fn current(&self, inbox: &NodeHandle) -> Option<Topology> {
         let report = inbox.report().await?;
-        let state = self.shared.look();
+        let state = self.shared.read();
         let master = leader(&state, self.local_ip)?;
         let others = state.registry.members().filter(|&(id, _)| id != master.id);
         let replicas = others.filter_map(|(id, member)| {
@@ -92,10 +92,11 @@ pub(super) async fn announce_leaders(shared: Shared, clients: &Clients) {
             found.is_some()
         };
         shared.until(has_changed).await;
+
         if let Some(new) = found {
             // A client may have subscribed before this node knew any leader.
             let old = known.replace(new.clone()).unwrap_or_else(|| new.clone());
-            let name = shared.look().identity.name.clone();
+            let name = shared.read().identity.name.clone();
             announce(clients, &name, [&old, &new]);
         }
     }
@@ -108,6 +109,7 @@ fn announce(clients: &Clients, name: &str, nodes: [&(NodeId, Member); 2]) {
         old.zip(new)
     };
     let words = |node: &Endpoint| format!("{} {}", node.host, node.port);
+
     clients.announce(NEW_MASTER, |client| {
         let (old, new) = seen_by(client)?;
         Some(format!("{name} {} {}", words(&old), words(&new)))

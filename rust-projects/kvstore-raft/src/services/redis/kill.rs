@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// client.
 pub(super) async fn kill_script(shared: &Shared, inbox: &NodeHandle) -> Result<bool, Reply> {
     let (channel, request) = {
-        let view = shared.look();
+        let view = shared.read();
         let leader = view.leadership.leader;
         if leader == Some(view.identity.node) {
             return Ok(inbox.running_scripts().kill());

@@ -21,6 +21,7 @@ const TASK_BYTES: usize = 8 << 10;
 /// Size in bytes at which no further reply is added to a message.
 const MESSAGE_BYTES: usize = 64 << 10;
 
+/// Field number of a request to the coprocessor.
 const COPROCESSOR: usize = 22;
 
 /// The replies of one stream.
@@ -67,6 +68,7 @@ pub(super) fn serve(
     let dispatcher = request.extensions().get::<Dispatcher>().cloned();
     let dispatcher =
         dispatcher.ok_or_else(|| Status::permission_denied("BatchCommands is only for clients"))?;
+
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let result = tokio::select! {
@@ -102,20 +104,23 @@ async fn answer_all(
         while waiting.len() > 0 && running.len() < MAX_RUNNING {
             let memory = dispatcher.reserve(TASK_BYTES);
             // Without memory, the stream continues with one request at a time.
-            let may_start = memory.is_some() || running.is_empty();
-            let Some((id, request)) = may_start.then(|| waiting.next()).flatten() else {
+            if memory.is_none() && !running.is_empty() {
+                break;
+            }
+            let Some((id, request)) = waiting.next() else {
                 break;
             };
             running.spawn(answer(dispatcher, id, &request, memory)?);
         }
+
         tokio::select! {
             message = messages.message(), if is_open && waiting.len() == 0 && running.len() < MAX_RUNNING => match message? {
                 Some(message) => waiting = message.request_ids.into_iter().zip(message.requests),
                 None => is_open = false,
             },
             Some(first) = running.join_next() => {
-                let Ok(headroom) = sender.reserve().await else { break };
-                headroom.send(Ok(collect(first, &mut running)?));
+                let Ok(permit) = sender.reserve().await else { break };
+                permit.send(Ok(collect(first, &mut running)?));
             }
         }
     }
@@ -136,6 +141,7 @@ fn answer<M>(
             "a request in BatchCommands has no method",
         ));
     }
+
     let call = method(field).map(|path| dispatcher.call(path, message));
     Ok(async move {
         let result = match call {
@@ -157,6 +163,7 @@ fn failure(field: usize, status: &Status) -> Bytes {
         prost::encoding::string::encode(4, &status.message().to_owned(), &mut other_error);
         return other_error.into();
     }
+
     let is_busy = status.code() == Code::ResourceExhausted;
     let is_temporary = is_busy
         || matches!(
@@ -196,7 +203,9 @@ fn collect<M: 'static>(
     running: &mut JoinSet<(Reply, M)>,
 ) -> Result<BatchCommandsResponse, Status> {
     let mut response = BatchCommandsResponse::default();
-    let (mut next, mut bytes) = (Some(first), 0);
+    let mut next = Some(first);
+    let mut bytes = 0;
+
     while let Some(reply) = next {
         let (reply, _memory) = reply.map_err(|error| Status::internal(error.to_string()))?;
         let mut encoded = Vec::with_capacity(reply.message.len() + 8);
@@ -207,9 +216,11 @@ fn collect<M: 'static>(
             encoded,
             _original: reply.message,
         }));
-        next = (bytes < MESSAGE_BYTES)
-            .then(|| running.try_join_next())
-            .flatten();
+
+        if bytes >= MESSAGE_BYTES {
+            break;
+        }
+        next = running.try_join_next();
     }
     Ok(response)
 }

@@ -57,9 +57,9 @@ impl FakeLeader {
             let leads = self.leads.load(Ordering::Relaxed);
             match input {
                 NodeRequest::Stop => return,
-                NodeRequest::Lead(asker) => {
+                NodeRequest::Lead(responder) => {
                     self.questions.fetch_add(1, Ordering::Relaxed);
-                    asker.tell(if leads {
+                    responder.send(if leads {
                         Answer::Leads(Lead {
                             term: 1,
                             engine: Arc::clone(&self.engine) as _,
@@ -68,7 +68,7 @@ impl FakeLeader {
                         Answer::Refused(Refused::NotLeader(None))
                     });
                 }
-                NodeRequest::Changes(changes, asker) => asker.tell(match leads {
+                NodeRequest::Changes(changes, responder) => responder.send(match leads {
                     true if !self.has_headroom(&changes.batch) => {
                         Answer::Refused(Refused::DiskFull)
                     }
@@ -113,6 +113,7 @@ impl World {
             },
             ..ClusterState::default()
         });
+
         let node = Arc::new(FakeLeader {
             leads: AtomicBool::new(true),
             questions: AtomicU64::new(0),
@@ -121,6 +122,7 @@ impl World {
             changes_left: AtomicU64::new(u64::MAX),
             engine: Arc::new(MemoryEngine::new()),
         });
+
         let serving = Arc::clone(&node);
         let thread = std::thread::spawn(move || serving.serve(&incoming));
         Self {

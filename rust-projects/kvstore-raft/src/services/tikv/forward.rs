@@ -21,7 +21,8 @@ impl LeaderChannel {
         if leader(shared, deadline).await.is_none() {
             return LeaderLocation::Nowhere;
         }
-        let view = shared.look();
+
+        let view = shared.read();
         if view.leadership.leader == Some(view.identity.node) {
             return LeaderLocation::Here;
         }
@@ -39,6 +40,7 @@ impl LeaderChannel {
         {
             return Some(channel.clone());
         }
+
         // Connect without the token, as a TiKV client does.
         let client = Authenticator::new(view.authenticator.credentials.clone());
         // A request in the channel's buffer stays there after its client has cancelled it, and no
@@ -69,5 +71,5 @@ pub(super) async fn leader(shared: &Shared, deadline: Instant) -> Option<raft::N
         leader.filter(|leader| view.registry.get(*leader).is_some())
     };
     let _ = timeout_at(deadline, shared.until(|view| known(view).is_some())).await;
-    known(&shared.look())
+    known(&shared.read())
 }

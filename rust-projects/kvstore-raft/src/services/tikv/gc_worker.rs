@@ -94,6 +94,7 @@ async fn round(store: &Arc<Store>, pass: &mut Pass) -> Result<(), Failure> {
         let rest = Some(KeyRange::all());
         *pass = Pass { safe_point, rest };
     }
+
     // A transaction that started exactly at the safe point may still lock keys. So its locks and
     // rollback records must stay.
     match pass.safe_point.previous() {
@@ -117,6 +118,7 @@ async fn collect(
             let view = store.view(epoch).await?;
             run_blocking(|| garbage(MvccReader::new(&*view), &range, safe_point, limit))?
         };
+
         in_pages(store, &found.keys, |store, keys| async move {
             let request = Collect { keys, safe_point };
             while store.change_unlimited(request.clone(), epoch).await? == request.max_versions() {
@@ -125,6 +127,7 @@ async fn collect(
             Ok(())
         })
         .await?;
+
         limit = next_limit(limit, found.keys.len());
         *rest = found.rest;
         sleep(GC_PAUSE).await;
@@ -143,6 +146,7 @@ async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure>
             let view = store.view(epoch).await?;
             run_blocking(|| values::expired(&*view, range, now_ms, limit))?
         };
+
         in_pages(store, &page.keys, |store, keys| async move {
             for keys in keys.chunks(deletions_per_batch(&keys)) {
                 let keys = keys.to_vec();
@@ -153,13 +157,14 @@ async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure>
             Ok(())
         })
         .await?;
+
         limit = next_limit(limit, page.keys.len());
         let Some(last) = page.last else {
             *range = KeyRange::all();
             return Ok(());
         };
         range.start = Bound::Excluded(last);
-        let pause = Duration::from_secs_f64(page.living_bytes as f64 / EXPIRY_BYTES_PER_SECOND);
+        let pause = Duration::from_secs_f64(page.unexpired_bytes as f64 / EXPIRY_BYTES_PER_SECOND);
         sleep(pause.max(GC_PAUSE)).await;
     }
 }
@@ -181,11 +186,12 @@ async fn in_pages<F: Future<Output = Result<(), Failure>> + Send + 'static>(
         .map(|keys| remove(Arc::clone(store), keys.to_vec()));
     let mut tasks = JoinSet::from_iter(pages);
     while let Some(result) = tasks.join_next().await {
-        result.map_err(|error| match error.is_panic() {
-            true => Failure::Broken(error.to_string()),
+        match result {
+            Ok(removed) => removed?,
+            Err(error) if error.is_panic() => return Err(Failure::Broken(error.to_string())),
             // The tasks are cancelled when the node stops.
-            false => Failure::Unknown,
-        })??;
+            Err(_) => return Err(Failure::Unknown),
+        }
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 use super::placement::{PlacementService, cluster_id, member};
 use crate::node::cluster_state::ClusterState;
 
-type Done<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 fn header(view: &ClusterState) -> ResponseHeader {
     ResponseHeader {
@@ -26,8 +26,8 @@ impl Cluster for PlacementService {
     async fn member_list(
         &self,
         _: Request<etcd::MemberListRequest>,
-    ) -> Done<etcd::MemberListResponse> {
-        let view = self.store.shared().look();
+    ) -> RpcResult<etcd::MemberListResponse> {
+        let view = self.store.shared().read();
         let members = view.registry.members().map(|(node, known)| {
             let member = member(&view, node, known);
             etcd::Member {
@@ -48,15 +48,15 @@ impl Cluster for PlacementService {
 impl Kv for PlacementService {
     /// Finds no key. The client asks for the safe point that TiDB stores in etcd, in order to
     /// refuse old reads. Here the leader refuses them.
-    async fn range(&self, _: Request<etcd::RangeRequest>) -> Done<etcd::RangeResponse> {
-        let header = Some(header(&self.store.shared().look()));
+    async fn range(&self, _: Request<etcd::RangeRequest>) -> RpcResult<etcd::RangeResponse> {
+        let header = Some(header(&self.store.shared().read()));
         Ok(Response::new(etcd::RangeResponse { header }))
     }
 }
 
 #[tonic::async_trait]
 impl Health for PlacementService {
-    async fn check(&self, _: Request<HealthCheckRequest>) -> Done<HealthCheckResponse> {
+    async fn check(&self, _: Request<HealthCheckRequest>) -> RpcResult<HealthCheckResponse> {
         let status = if self.store.is_stuck() {
             ServingStatus::NotServing.into()
         } else {

@@ -19,7 +19,7 @@ pub(super) fn pages(store: Arc<Store>) -> axum::Router {
 }
 
 async fn list_regions(State(store): State<Arc<Store>>) -> Response {
-    let view = store.shared().look();
+    let view = store.shared().read();
     let peer = |node| json!({"id": node, "store_id": node});
     let describe = |region: regions::Region| {
         json!({
@@ -31,6 +31,7 @@ async fn list_regions(State(store): State<Arc<Store>>) -> Response {
             "leader": view.leadership.leader.map(peer),
         })
     };
+
     let regions: Vec<_> = regions::all(&view).map(describe).collect();
     let page = json!({"count": regions.len(), "regions": regions});
     ([(CONTENT_TYPE, "application/json")], format!("{page}\n")).into_response()

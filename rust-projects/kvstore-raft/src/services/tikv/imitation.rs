@@ -48,6 +48,7 @@ pub(super) async fn status(
             pushed: false,
         });
     }
+
     let rollback = ResolveRolledBack {
         keys: vec![lock.key],
         start_ts: lock.start_ts,
@@ -86,6 +87,7 @@ impl Request for TikvBatchGet {
                 .into());
             }
         }
+
         let Effects { reply, changes } = self.get.execute(columns)?;
         let mut reply: Vec<_> = reply.into_iter().map(pair).collect();
         for pair in reply
@@ -117,7 +119,8 @@ impl Faults {
         if !store.imitates_tikv {
             return Self::default();
         }
-        let path = store.shared().look().imitation.clone().flatten();
+
+        let path = store.shared().read().imitation.clone().flatten();
         let text = path.and_then(|path| std::fs::read_to_string(path).ok());
         let region = region.to_string();
         let parse = |line: &str| {
@@ -155,9 +158,9 @@ impl Faults {
 
     pub(super) fn change_locks(&self, locks: &mut [pb::LockInfo]) {
         if self.get("shared_locks").is_some() {
-            locks
-                .iter_mut()
-                .for_each(|lock| lock.lock_type = SHARED_LOCK);
+            for lock in locks {
+                lock.lock_type = SHARED_LOCK;
+            }
         }
     }
 

@@ -18,11 +18,11 @@ use super::convert::Reply;
 use super::failure::Failure;
 use super::imitation::Faults;
 use super::limits::{MAX_CLIENT_MESSAGE_BYTES, MAX_REQUEST_BYTES};
-use super::refusal::tell;
+use super::refusal::write_failure;
 use super::store::Store;
-use crate::metrics::Outcome;
+use crate::metrics::RequestOutcome;
 
-type Done<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 /// A function that decodes and executes a request of one method.
 type Handler = fn(Arc<KvService>, Bytes) -> BoxFuture<Response<Box<dyn AnyMessage>>, Status>;
 
@@ -68,27 +68,35 @@ impl KvService {
 
     /// Turns the result of a request into a reply or a gRPC status. Also returns the outcome for
     /// the metrics.
-    fn reply<T: Reply>(&self, region_id: u64, done: Result<T, Failure>) -> (Outcome, Done<T>) {
+    fn reply<T: Reply>(
+        &self,
+        region_id: u64,
+        done: Result<T, Failure>,
+    ) -> (RequestOutcome, RpcResult<T>) {
         let mut reply = T::default();
-        let told = match done {
+        let written = match done {
             Ok(done) => {
                 reply = done;
-                Ok(Outcome::Answered)
+                Ok(RequestOutcome::Answered)
             }
-            Err(failure) => tell(failure, &self.store.shared().look(), region_id, &mut reply),
+            Err(failure) => {
+                write_failure(failure, &self.store.shared().read(), region_id, &mut reply)
+            }
         };
-        let mut outcome = match told {
+        let mut outcome = match written {
             Ok(outcome) => outcome,
-            Err(status) => return (Outcome::Failed, Err(status)),
+            Err(status) => return (RequestOutcome::Failed, Err(status)),
         };
+
         // tonic checks the size only after it has encoded the whole reply.
         if reply.encoded_len() > MAX_CLIENT_MESSAGE_BYTES {
-            return (Outcome::Failed, Err(Failure::ReplyTooLong.into()));
+            return (RequestOutcome::Failed, Err(Failure::ReplyTooLong.into()));
         }
+
         for error in reply.key_errors() {
             self.count(error);
-            if outcome == Outcome::Answered {
-                outcome = Outcome::KeyError;
+            if outcome == RequestOutcome::Answered {
+                outcome = RequestOutcome::KeyError;
             }
         }
         (outcome, Ok(Response::new(reply)))
@@ -96,13 +104,11 @@ impl KvService {
 
     fn count(&self, error: &pb::KeyError) {
         let metrics = self.store.metrics();
-        for (is_so, counter) in [
-            (error.conflict.is_some(), &metrics.write_conflicts),
-            (error.locked.is_some(), &metrics.locks_met),
-            (error.deadlock.is_some(), &metrics.deadlocks),
-        ] {
-            counter.inc_by(is_so.into());
-        }
+        metrics
+            .write_conflicts
+            .inc_by(error.conflict.is_some().into());
+        metrics.lock_conflicts.inc_by(error.locked.is_some().into());
+        metrics.deadlocks.inc_by(error.deadlock.is_some().into());
     }
 }
 
@@ -131,16 +137,19 @@ macro_rules! methods {
         }
 
         impl KvService {
-            $(async fn $method(&self, request: Request<$request>) -> Done<$response> {
-                let mut begun = self.store.metrics().tikv()[Method::$method as usize].1.begin();
+            $(async fn $method(&self, request: Request<$request>) -> RpcResult<$response> {
+                let (_, requests) = &self.store.metrics().tikv()[Method::$method as usize];
+                let mut timer = requests.begin();
+
                 let region_id = request.get_ref().context.as_ref().map_or(0, |context| context.region_id);
                 let faults = Faults::of(&self.store, stringify!($method), region_id);
                 let done = async {
                     faults.before(request.get_ref().context.as_ref()).await?;
                     faults.after(super::$module::$apply(&self.store, request.into_inner()).await)
                 }.await;
-                let reply;
-                (begun.outcome, reply) = self.reply(region_id, done);
+
+                let (outcome, reply) = self.reply(region_id, done);
+                timer.outcome = outcome;
                 reply
             })*
         }

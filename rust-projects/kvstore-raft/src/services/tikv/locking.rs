@@ -102,7 +102,7 @@ impl Store {
                     // This may be a late copy of a request whose lock was granted and removed, so
                     // that its client has read an older value. Only for the
                     // primary does the request show how long the lock was safe from removal.
-                    let now_ms = self.timestamps(&[1]).await?[0].last().physical_ms();
+                    let now_ms = self.next_timestamp().await?.physical_ms();
                     if now_ms.saturating_sub(request.start_ts.physical_ms()) >= request.ttl_ms {
                         break (held, term, effects);
                     }
@@ -111,6 +111,7 @@ impl Store {
                 effects => break (held, term, effects),
             }
         };
+
         let locks = match effects {
             Err(Failure::Refused(Refusal::Locked(locks))) if Instant::now() < deadline => locks,
             effects => {
@@ -122,9 +123,10 @@ impl Store {
                 return Ok(Attempt::Locked(values));
             }
         };
+
         if let Some(mut permit) = permit.take() {
-            let there = locks.iter().find(|lock| lock.key == permit.key);
-            permit.holder = there.map(|lock| lock.start_ts);
+            let awaited = locks.iter().find(|lock| lock.key == permit.key);
+            permit.holder = awaited.map(|lock| lock.start_ts);
         }
         // Join the queue while the latch is held, so that the lock cannot be released in between.
         let permit = self.wait_for(request, &locks, held.ticket)?;
@@ -142,6 +144,7 @@ impl Store {
                 "a key is locked, but the transaction that holds the lock is unknown".into(),
             ));
         };
+
         let waiters = &mut self.state().waiters;
         let woken = waiters.join(request.start_ts, lock, ticket);
         Ok(Permit {

@@ -87,14 +87,17 @@ pub(crate) fn add_services(
 ) -> Routes {
     let store = Arc::new(Store::new(shared.clone(), inbox.clone()));
     let lock_waiters = Arc::clone(&inbox.metrics().lock_waiters);
-    store.state().waiters.show(lock_waiters);
+    store.state().waiters.set_gauge(lock_waiters);
+
     let placement = PlacementService {
         store: Arc::clone(&store),
     };
     let kv = KvService::new(Arc::clone(&store)).routes();
+
     runtime.spawn(gc_worker::renew_windows(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_gc(Arc::clone(&store)));
     runtime.spawn(gc_worker::run_expiry(Arc::clone(&store)));
+
     let routes = routes
         .add_service(PdServer::new(placement.clone()))
         .add_service(ClusterServer::new(placement.clone()))

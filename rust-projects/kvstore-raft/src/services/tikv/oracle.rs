@@ -29,7 +29,7 @@ struct TermOracle {
 /// Issues timestamps while this node leads.
 #[derive(Debug, Default)]
 pub(super) struct LeaderOracle {
-    given: Mutex<Option<TermOracle>>,
+    current: Mutex<Option<TermOracle>>,
     /// Held while the window is extended, so that a lower window cannot replace a higher one in
     /// the log. A latch of the store cannot be used for this, because a request that holds
     /// latches may need a timestamp.
@@ -37,34 +37,34 @@ pub(super) struct LeaderOracle {
 }
 
 impl LeaderOracle {
-    fn given(&self) -> MutexGuard<'_, Option<TermOracle>> {
+    fn current(&self) -> MutexGuard<'_, Option<TermOracle>> {
         // No code that holds the lock can panic halfway through a change, so the value is
         // consistent.
-        self.given.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the term and the new end of the window if the window should be extended.
     pub(super) fn renewal(&self) -> Option<(Term, u64)> {
-        let given = self.given();
-        let given = given.as_ref()?;
+        let current = self.current();
+        let current = current.as_ref()?;
         // `renewal` uses the time of the last timestamp. If no client requests timestamps, the
         // window stays, and nothing is written to the log.
-        Some((given.term, given.oracle.renewal(0)?))
+        Some((current.term, current.oracle.renewal(0)?))
     }
 
     /// Records that the log contains a window of `term` that ends at `upto_ms`.
     pub(super) fn window_persisted(&self, term: Term, upto_ms: u64) {
-        let mut given = self.given();
-        if let Some(given) = given.as_mut().filter(|given| given.term == term) {
-            given.oracle.window_persisted(upto_ms);
+        let mut current = self.current();
+        if let Some(current) = current.as_mut().filter(|current| current.term == term) {
+            current.oracle.window_persisted(upto_ms);
         }
     }
 
     /// Returns whether this node issued `ts` in `term` or earlier.
     pub(super) fn has_issued(&self, term: Term, ts: Timestamp) -> bool {
-        let given = self.given();
-        let given = given.as_ref().filter(|given| given.term == term);
-        given.is_some_and(|given| given.oracle.has_issued(ts))
+        let current = self.current();
+        let current = current.as_ref().filter(|current| current.term == term);
+        current.is_some_and(|current| current.oracle.has_issued(ts))
     }
 
     /// Issues timestamps for the requests that have none yet. The inner error is the reason why the
@@ -76,21 +76,25 @@ impl LeaderOracle {
         counts: &[u64],
         taken: &mut Vec<Timestamps>,
     ) -> Result<Result<(), OracleError>, Failure> {
-        let mut given = self.given();
-        let oracle = match &mut *given {
-            Some(given) if given.term == lead.term => &mut given.oracle,
+        let mut current = self.current();
+        let oracle = match &mut *current {
+            Some(current) if current.term == lead.term => &mut current.oracle,
             // The term of the request is over.
-            Some(given) if given.term > lead.term => return Err(Failure::NotLeader),
+            Some(current) if current.term > lead.term => return Err(Failure::NotLeader),
             _ => {
                 let oracle = Oracle::recover(read_window(lead.engine.latest())?);
                 let term = lead.term;
-                &mut given.insert(TermOracle { term, oracle }).oracle
+                &mut current.insert(TermOracle { term, oracle }).oracle
             }
         };
-        Ok(counts[taken.len()..].iter().try_for_each(|&count| {
-            taken.push(oracle.allocate(now_ms, count)?);
-            Ok(())
-        }))
+
+        for &count in &counts[taken.len()..] {
+            match oracle.allocate(now_ms, count) {
+                Ok(timestamps) => taken.push(timestamps),
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        Ok(Ok(()))
     }
 }
 

@@ -30,7 +30,7 @@ use super::regions::{self, Region, peer};
 use super::store::{REQUEST_TIMEOUT, Store};
 use crate::node::cluster_state::ClusterState;
 
-type Done<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 /// Name of the only key space. Name and number are the same as in TiKV.
 const KEYSPACE: &str = "DEFAULT";
@@ -44,7 +44,7 @@ const PACE: Duration = Duration::from_millis(1);
 /// Maximum number of timestamp requests of one stream that are answered together.
 const MAX_TOGETHER: usize = 256;
 /// Sender id that marks a request which another node forwarded to the leader.
-const PASSED_ON: u64 = u64::MAX;
+const FORWARDED: u64 = u64::MAX;
 
 /// The implementation of the placement driver.
 #[derive(Clone)]
@@ -55,14 +55,14 @@ pub(super) struct PlacementService {
 impl PlacementService {
     fn header(&self) -> ResponseHeader {
         ResponseHeader {
-            cluster_id: cluster_id(&self.store.shared().look()),
+            cluster_id: cluster_id(&self.store.shared().read()),
             error: None,
         }
     }
 
     fn check(&self, header: Option<pb::RequestHeader>) -> Result<(), Failure> {
         let asked = header.unwrap_or_default().cluster_id;
-        check_cluster(&self.store.shared().look(), asked)
+        check_cluster(&self.store.shared().read(), asked)
     }
 
     fn header_with(&self, kind: ErrorType, message: String) -> ResponseHeader {
@@ -85,9 +85,9 @@ impl PlacementService {
     /// its leader.
     async fn regions(&self) -> Result<(Vec<Region>, impl Fn(&Region) -> pb::Region), Status> {
         let leader = self.leader().await?;
-        let all = regions::all(&self.store.shared().look()).collect();
+        let all = regions::all(&self.store.shared().read()).collect();
         Ok((all, move |region: &Region| pb::Region {
-            region: Some(region.message(&self.store.shared().look())),
+            region: Some(region.message(&self.store.shared().read())),
             leader: Some(peer(leader)),
             pending_peers: Vec::new(),
         }))
@@ -99,7 +99,7 @@ impl PlacementService {
         &self,
         wanted: String,
         choose: impl FnOnce(&[Region]) -> Option<&Region>,
-    ) -> Done<pb::GetRegionResponse> {
+    ) -> RpcResult<pb::GetRegionResponse> {
         let (all, describe) = self.regions().await?;
         let found = choose(&all).map(describe).unwrap_or_default();
         let header = match found.region {
@@ -145,12 +145,15 @@ impl PlacementService {
     ) -> Result<pb::QueryRegionResponse, Status> {
         let request = request?;
         let (all, describe) = self.regions().await?;
+
         let id = |region: Option<&Region>| region.map_or(0, |region| region.id);
-        let (keys, previous) = (request.keys.iter(), request.prev_keys.iter());
+        let keys = request.keys.iter();
         let key_id_map: Vec<_> = keys.map(|key| id(regions::with_key(&all, key))).collect();
+        let previous = request.prev_keys.iter();
         let prev_key_id_map: Vec<_> = previous
             .map(|key| id(regions::before_key(&all, key)))
             .collect();
+
         let wanted = [&request.ids, &key_id_map, &prev_key_id_map];
         let wanted = all
             .iter()
@@ -171,14 +174,15 @@ impl PlacementService {
     ) -> Result<Option<PdClient<Channel>>, Status> {
         self.check(*header)?;
         let sender = &mut header.get_or_insert_default().sender_id;
-        let was_passed_on = std::mem::replace(sender, PASSED_ON) == PASSED_ON;
+        let was_forwarded = std::mem::replace(sender, FORWARDED) == FORWARDED;
+
         match self
             .store
             .locate_leader(Instant::now() + REQUEST_TIMEOUT)
             .await
         {
             LeaderLocation::Here => Ok(None),
-            LeaderLocation::There(channel) if !was_passed_on => Ok(Some(PdClient::new(channel))),
+            LeaderLocation::There(channel) if !was_forwarded => Ok(Some(PdClient::new(channel))),
             LeaderLocation::There(_) | LeaderLocation::Nowhere => Err(Failure::NotLeader.into()),
         }
     }
@@ -187,10 +191,10 @@ impl PlacementService {
 /// Returns the cluster's id as TiKV clients expect it: the lower 63 bits of the id that the nodes
 /// use.
 pub(super) fn cluster_id(view: &ClusterState) -> u64 {
-    let drawn = view.identity.cluster.unwrap_or_default();
+    let full_id = view.identity.cluster.unwrap_or_default();
     // Some clients read the id as a signed number, so it has only 63 bits. It is never 0, because 0
     // means that there is no id.
-    (drawn as u64 & i64::MAX as u64).max(1)
+    (full_id as u64 & i64::MAX as u64).max(1)
 }
 
 /// Refuses a request for another cluster, because the ids of stores and regions are the same in all
@@ -236,10 +240,13 @@ impl Pd for PlacementService {
     type TsoStream = ReceiverStream<Result<pb::TsoResponse, Status>>;
     type QueryRegionStream = BoxStream<pb::QueryRegionResponse>;
 
-    async fn get_members(&self, _: Request<pb::GetMembersRequest>) -> Done<pb::GetMembersResponse> {
+    async fn get_members(
+        &self,
+        _: Request<pb::GetMembersRequest>,
+    ) -> RpcResult<pb::GetMembersResponse> {
         let leader = self.leader().await?;
         let header = Some(self.header());
-        let view = self.store.shared().look();
+        let view = self.store.shared().read();
         let members = view.registry.members();
         let members = members.map(|(node, known)| member(&view, node, known));
         let known = view.registry.get(leader);
@@ -252,7 +259,7 @@ impl Pd for PlacementService {
         }))
     }
 
-    async fn tso(&self, request: Request<Streaming<pb::TsoRequest>>) -> Done<Self::TsoStream> {
+    async fn tso(&self, request: Request<Streaming<pb::TsoRequest>>) -> RpcResult<Self::TsoStream> {
         let (sender, receiver) = mpsc::channel(STREAM_QUEUE);
         let answers = issue_timestamps(self.clone(), request.into_inner(), sender.clone());
         tokio::spawn(async move {
@@ -269,12 +276,13 @@ impl Pd for PlacementService {
     async fn get_region(
         &self,
         request: Request<pb::GetRegionRequest>,
-    ) -> Done<pb::GetRegionResponse> {
+    ) -> RpcResult<pb::GetRegionResponse> {
         self.check(request.get_ref().header)?;
         let key = request.into_inner().region_key;
         let mut found = self
             .region("with this key".into(), |all| regions::with_key(all, &key))
             .await?;
+
         let id = found
             .get_ref()
             .region
@@ -287,7 +295,7 @@ impl Pd for PlacementService {
     async fn get_prev_region(
         &self,
         request: Request<pb::GetRegionRequest>,
-    ) -> Done<pb::GetRegionResponse> {
+    ) -> RpcResult<pb::GetRegionResponse> {
         let key = request.into_inner().region_key;
         self.region("before this key's region".into(), |all| {
             regions::before_key(all, &key)
@@ -298,7 +306,7 @@ impl Pd for PlacementService {
     async fn get_region_by_id(
         &self,
         request: Request<pb::GetRegionByIdRequest>,
-    ) -> Done<pb::GetRegionResponse> {
+    ) -> RpcResult<pb::GetRegionResponse> {
         let id = request.into_inner().region_id;
         self.region(id.to_string(), |all| {
             all.iter().find(|region| region.id == id)
@@ -309,7 +317,7 @@ impl Pd for PlacementService {
     async fn scan_regions(
         &self,
         request: Request<pb::ScanRegionsRequest>,
-    ) -> Done<pb::ScanRegionsResponse> {
+    ) -> RpcResult<pb::ScanRegionsResponse> {
         let pb::ScanRegionsRequest {
             start_key,
             end_key,
@@ -333,7 +341,7 @@ impl Pd for PlacementService {
     async fn batch_scan_regions(
         &self,
         request: Request<pb::BatchScanRegionsRequest>,
-    ) -> Done<pb::BatchScanRegionsResponse> {
+    ) -> RpcResult<pb::BatchScanRegionsResponse> {
         let request = request.into_inner();
         Ok(Response::new(pb::BatchScanRegionsResponse {
             regions: self.regions_in(&request.ranges, request.limit).await?,
@@ -344,7 +352,7 @@ impl Pd for PlacementService {
     async fn query_region(
         &self,
         request: Request<Streaming<pb::QueryRegionRequest>>,
-    ) -> Done<Self::QueryRegionStream> {
+    ) -> RpcResult<Self::QueryRegionStream> {
         let service = self.clone();
         let responses = request
             .into_inner()
@@ -355,18 +363,21 @@ impl Pd for PlacementService {
     async fn get_cluster_info(
         &self,
         _: Request<pb::GetClusterInfoRequest>,
-    ) -> Done<pb::GetClusterInfoResponse> {
+    ) -> RpcResult<pb::GetClusterInfoResponse> {
         Ok(Response::new(pb::GetClusterInfoResponse {
             header: Some(self.header()),
             service_modes: vec![pb::ServiceMode::Pd.into()],
         }))
     }
 
-    async fn get_store(&self, request: Request<pb::GetStoreRequest>) -> Done<pb::GetStoreResponse> {
+    async fn get_store(
+        &self,
+        request: Request<pb::GetStoreRequest>,
+    ) -> RpcResult<pb::GetStoreResponse> {
         self.check(request.get_ref().header)?;
         let id = request.into_inner().store_id;
         let found = {
-            let view = self.store.shared().look();
+            let view = self.store.shared().read();
             view.registry.get(id).map(|known| store_of(id, known))
         };
         let header = match found {
@@ -386,9 +397,9 @@ impl Pd for PlacementService {
     async fn get_all_stores(
         &self,
         _: Request<pb::GetAllStoresRequest>,
-    ) -> Done<pb::GetAllStoresResponse> {
+    ) -> RpcResult<pb::GetAllStoresResponse> {
         let header = self.header();
-        let view = self.store.shared().look();
+        let view = self.store.shared().read();
         let members = view.registry.members();
         Ok(Response::new(pb::GetAllStoresResponse {
             header: Some(header),
@@ -399,7 +410,7 @@ impl Pd for PlacementService {
     async fn get_gc_safe_point(
         &self,
         request: Request<pb::GetGcSafePointRequest>,
-    ) -> Done<pb::GetGcSafePointResponse> {
+    ) -> RpcResult<pb::GetGcSafePointResponse> {
         let mut request = request.into_inner();
         if let Some(mut leader) = self.leader_of(&mut request.header).await? {
             return leader.get_gc_safe_point(request).await;
@@ -414,7 +425,7 @@ impl Pd for PlacementService {
     async fn get_gc_state(
         &self,
         request: Request<pb::GetGcStateRequest>,
-    ) -> Done<pb::GetGcStateResponse> {
+    ) -> RpcResult<pb::GetGcStateResponse> {
         let pb::GetGcStateRequest {
             header,
             keyspace_scope,
@@ -434,7 +445,7 @@ impl Pd for PlacementService {
     async fn update_gc_safe_point(
         &self,
         request: Request<pb::UpdateGcSafePointRequest>,
-    ) -> Done<pb::UpdateGcSafePointResponse> {
+    ) -> RpcResult<pb::UpdateGcSafePointResponse> {
         let mut request = request.into_inner();
         if let Some(mut leader) = self.leader_of(&mut request.header).await? {
             return leader.update_gc_safe_point(request).await;
@@ -445,10 +456,12 @@ impl Pd for PlacementService {
                 new_safe_point: 0,
             }));
         }
+
         let wanted = Timestamp(request.safe_point);
         // The safe point never moves back, and reads below it are refused. So check first that the
         // timestamp was issued.
         self.store.check_issued(wanted).await?;
+
         let now_ms = self.store.leader_now_ms().await?;
         let imitates_tikv = self.store.imitates_tikv;
         let change = move |points: &mut SafePoints| {
@@ -468,11 +481,12 @@ impl Pd for PlacementService {
     async fn update_service_gc_safe_point(
         &self,
         request: Request<pb::UpdateServiceGcSafePointRequest>,
-    ) -> Done<pb::UpdateServiceGcSafePointResponse> {
+    ) -> RpcResult<pb::UpdateServiceGcSafePointResponse> {
         let mut request = request.into_inner();
         if let Some(mut leader) = self.leader_of(&mut request.header).await? {
             return leader.update_service_gc_safe_point(request).await;
         }
+
         let service = String::from_utf8(request.service_id.to_vec())
             .map_err(|_| Status::invalid_argument("the service id must be UTF-8"))?;
         request.ttl = request
@@ -480,6 +494,7 @@ impl Pd for PlacementService {
             .min((SafePoints::MAX_TTL_MS / 1000).cast_signed());
         let ttl_ms = u64::try_from(request.ttl).unwrap_or(0).saturating_mul(1000);
         let wanted = Timestamp(request.safe_point);
+
         let now_ms = self.store.leader_now_ms().await?;
         let change = move |points: &mut SafePoints| {
             if ttl_ms > 0 {
@@ -493,6 +508,7 @@ impl Pd for PlacementService {
             Ok::<_, Status>(points.lowest(now_ms))
         };
         let lowest = self.store.change_safe_points(change).await??;
+
         Ok(Response::new(pb::UpdateServiceGcSafePointResponse {
             header: Some(self.header()),
             service_id: request.service_id,
@@ -510,10 +526,11 @@ async fn issue_timestamps(
     sender: mpsc::Sender<Result<pb::TsoResponse, Status>>,
 ) {
     let shared = service.store.shared();
-    let node = shared.look().identity.node;
+    let node = shared.read().identity.node;
     let ended = || {
         Status::unavailable("this node is not the leader: ask another node for the list of members")
     };
+
     let mut pause_until = None;
     loop {
         if let Some(until) = pause_until.take() {
@@ -529,23 +546,30 @@ async fn issue_timestamps(
         let counts = match counts {
             Ok(counts) if counts.is_empty() => return,
             Ok(counts) => counts,
-            Err(failure) => return drop(sender.send(Err(failure.into())).await),
+            Err(failure) => {
+                let _ = sender.send(Err(failure.into())).await;
+                return;
+            }
         };
+
         // A single request is not delayed.
         pause_until = (counts.len() > 1).then(|| Instant::now() + PACE);
         let responses = match service.store.timestamps(&counts).await {
-            Ok(given) => {
+            Ok(issued) => {
                 service
                     .store
                     .metrics()
                     .timestamps
                     .inc_by(counts.iter().sum());
-                let given = given.into_iter();
-                given.map(|given| Ok(timestamps(&service, given))).collect()
+                let issued = issued.into_iter();
+                issued
+                    .map(|issued| Ok(timestamps(&service, issued)))
+                    .collect()
             }
             Err(Failure::Busy) => vec![Err(Failure::Busy.into())],
             Err(_) => vec![Err(ended())],
         };
+
         for response in responses {
             let is_last = response.is_err();
             if sender.send(response).await.is_err() || is_last {
@@ -582,15 +606,15 @@ async fn next_counts(
     Ok(together)
 }
 
-fn timestamps(service: &PlacementService, given: Timestamps) -> pb::TsoResponse {
-    let clock = service.store.shared().look().leadership.clock;
+fn timestamps(service: &PlacementService, issued: Timestamps) -> pb::TsoResponse {
+    let clock = service.store.shared().read().leadership.clock;
     pb::TsoResponse {
-        unix_offset_ms: clock.map_or(0, |clock| clock.unix_offset_ms(given.last().physical_ms())),
+        unix_offset_ms: clock.map_or(0, |clock| clock.unix_offset_ms(issued.last().physical_ms())),
         header: Some(service.header()),
-        count: u32::try_from(given.count).unwrap_or(u32::MAX),
+        count: u32::try_from(issued.count).unwrap_or(u32::MAX),
         timestamp: Some(pb::Timestamp {
-            physical: given.last().physical_ms().cast_signed(),
-            logical: given.last().logical().cast_signed(),
+            physical: issued.last().physical_ms().cast_signed(),
+            logical: issued.last().logical().cast_signed(),
             ..pb::Timestamp::default()
         }),
     }
@@ -601,7 +625,7 @@ impl Keyspace for PlacementService {
     async fn load_keyspace(
         &self,
         request: Request<keyspacepb::LoadKeyspaceRequest>,
-    ) -> Done<keyspacepb::LoadKeyspaceResponse> {
+    ) -> RpcResult<keyspacepb::LoadKeyspaceResponse> {
         let name = request.into_inner().name;
         let found = name == KEYSPACE;
         let header = if found {

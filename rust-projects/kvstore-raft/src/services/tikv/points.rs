@@ -37,6 +37,7 @@ impl Store {
             let lead = store.lead().await?;
             let mut points = safe_points(lead.engine.latest())?;
             let changed = change(&mut points);
+
             let mut batch = Batch::new();
             batch.put(safe_points::KEY, points.encode());
             store.apply_anywhere(lead.term, batch).await?;

@@ -20,7 +20,7 @@ use super::limits::MAX_REPLY_BYTES;
 use super::regions;
 use super::route::{Admission, Mode, check_count, check_value};
 use super::store::{REQUEST_TIMEOUT, Store};
-use super::values::{Swap, Write, column, living, value_of};
+use super::values::{Swap, Write, column, decode_unexpired, value_of};
 use super::work::Class;
 
 type Result<T> = std::result::Result<T, Failure>;
@@ -92,6 +92,7 @@ pub(super) async fn ttl(
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
     let value = value_of(&*view, &request.key, now_ms)?;
+
     let expires_at_ms = value.as_ref().and_then(|value| value.expires_at_ms);
     let left_ms = expires_at_ms.map_or(0, |at| at.saturating_sub(now_ms));
     Ok(pb::RawGetKeyTtlResponse {
@@ -108,6 +109,7 @@ pub(super) async fn batch_get(
     let epoch = admit(store, request.context.as_ref(), &request.cf, &request.keys)?;
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
+
     let pairs = store
         .readers
         .run(Class::Client, &*view, |view| {
@@ -142,14 +144,17 @@ pub(super) async fn batch_put(
 ) -> Result<pb::RawBatchPutResponse> {
     let named = request.pairs.iter().map(|pair| &pair.key);
     let epoch = admit(store, request.context.as_ref(), &request.cf, named)?;
+
     // The request has one time to live for all pairs, or one for each.
-    let (ttls, pairs) = (request.ttls, request.pairs);
+    let ttls = request.ttls;
+    let pairs = request.pairs;
     if ttls.len() != pairs.len() && ttls.iter().any(|&ttl| ttl != ttls[0]) {
         let why = "expected one time to live for all pairs, or one for each pair".into();
         return Err(Failure::Invalid(why));
     }
-    let of_all = ttls.first().copied().unwrap_or(request.ttl);
-    let ttls = ttls.into_iter().chain(std::iter::repeat(of_all));
+
+    let common_ttl = ttls.first().copied().unwrap_or(request.ttl);
+    let ttls = ttls.into_iter().chain(std::iter::repeat(common_ttl));
     let change = |(pair, ttl_s): (pb::KvPair, u64)| (pair.key, Some(pair.value), ttl_s);
     write(store, epoch, pairs.into_iter().zip(ttls).map(change)).await?;
     Ok(pb::RawBatchPutResponse::default())
@@ -195,6 +200,7 @@ pub(super) async fn compare_and_swap(
 ) -> Result<pb::RawCasResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.cf, [&request.key])?;
     check_value(&request.value)?;
+
     let now_ms = store.leader_now_ms().await?;
     let swap = Swap {
         key: request.key,
@@ -203,20 +209,21 @@ pub(super) async fn compare_and_swap(
         expires_at_ms: expiry(now_ms, request.ttl),
         now_ms,
     };
+
     let swapped = store.change(swap, epoch).await;
     // The client must not repeat a swap whose outcome is unknown: the second attempt could find the
     // value that the first one wrote, and report a failure. So return an error after which
     // clients do not retry.
-    let (succeed, there) = swapped.map_err(|failure| match failure {
+    let swapped = swapped.map_err(|failure| match failure {
         Failure::Unknown => Failure::Invalid(
             "undetermined: the swap may have been applied, or may be applied later; read the key before you retry".into(),
         ),
         other => other,
     })?;
     Ok(pb::RawCasResponse {
-        succeed,
-        previous_not_exist: there.is_none(),
-        previous_value: there.unwrap_or_default(),
+        succeed: swapped.is_written,
+        previous_not_exist: swapped.previous.is_none(),
+        previous_value: swapped.previous.unwrap_or_default(),
         ..pb::RawCasResponse::default()
     })
 }
@@ -260,7 +267,7 @@ impl Pairs {
             }
             let (key, envelope) = entry?;
             let key = key.slice(1..);
-            if let Some(value) = living(&key, &envelope, now_ms)? {
+            if let Some(value) = decode_unexpired(&key, &envelope, now_ms)? {
                 let value = if key_only {
                     Bytes::new()
                 } else {
@@ -288,11 +295,13 @@ pub(super) async fn scan(
     let (Err(Failure::NotLeader), Some(context)) = (&result, context) else {
         return result;
     };
+
     let LeaderLocation::There(channel) =
         store.locate_leader(Instant::now() + REQUEST_TIMEOUT).await
     else {
         return scan_here(store, request).await;
     };
+
     context.is_retry_request = true;
     context.peer = store.leadership().leader.map(regions::peer);
     match timeout(FORWARD_TIMEOUT, TikvClient::new(channel).raw_scan(request)).await {
@@ -307,8 +316,10 @@ async fn scan_here(store: &Arc<Store>, request: pb::RawScanRequest) -> Result<pb
     check_family(&request.cf)?;
     let admission = Admission::new(store, Mode::Raw, request.context.as_ref())?;
     let range = admission.scan(range, direction)?;
+
     let view = store.view(admission.epoch()).await?;
-    let (limit, key_only) = (request.limit, request.key_only);
+    let limit = request.limit;
+    let key_only = request.key_only;
     let pairs = store
         .readers
         .run(Class::Client, &*view, |view| {
@@ -336,8 +347,10 @@ pub(super) async fn batch_scan(
         admission.scan(range, direction)
     });
     let ranges = ranges.collect::<Result<Vec<_>>>()?;
+
     let view = store.view(admission.epoch()).await?;
-    let (limit, key_only) = (request.each_limit, request.key_only);
+    let limit = request.each_limit;
+    let key_only = request.key_only;
     let pairs = store
         .readers
         .run(Class::Client, &*view, |view| {
@@ -365,6 +378,7 @@ pub(super) async fn checksum(
     let ranges =
         ranges.map(|range| admission.scan((range.start_key, range.end_key), Direction::Forward));
     let ranges = ranges.collect::<Result<Vec<_>>>()?;
+
     let view = store.view(admission.epoch()).await?;
     let now_ms = store.now_ms();
     let response = store
@@ -377,7 +391,7 @@ pub(super) async fn checksum(
             {
                 let (key, envelope) = entry?;
                 let key = key.slice(1..);
-                if let Some(value) = living(&key, &envelope, now_ms)? {
+                if let Some(value) = decode_unexpired(&key, &envelope, now_ms)? {
                     let mut digest = CRC_64.digest();
                     digest.update(&key);
                     digest.update(&value.payload);

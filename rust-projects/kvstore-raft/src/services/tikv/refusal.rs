@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use super::convert::{Reply, lock_info, locked};
 use super::failure::Failure;
 use super::route;
-use crate::metrics::Outcome;
+use crate::metrics::RequestOutcome;
 use crate::node::cluster_state::ClusterState;
 
 /// Writes an error to the matching field of the reply, and returns the outcome for the metrics.
@@ -17,20 +17,23 @@ use crate::node::cluster_state::ClusterState;
 ///
 /// # Errors
 /// A gRPC status, if the reply has no field for the error.
-pub(super) fn tell<T: Reply>(
+pub(super) fn write_failure<T: Reply>(
     failure: Failure,
     view: &ClusterState,
     region_id: u64,
     reply: &mut T,
-) -> Result<Outcome, Status> {
-    let mut about_keys = |error| reply.set_key(error).map(|()| Outcome::KeyError);
+) -> Result<RequestOutcome, Status> {
+    let mut about_keys = |error| reply.set_key(error).map(|()| RequestOutcome::KeyError);
     let (outcome, error) = match failure {
-        Failure::Region(error) => (Outcome::RegionError, *error),
+        Failure::Region(error) => (RequestOutcome::RegionError, *error),
         // The client may repeat the request: `percolator` ensures that it takes effect only once.
-        Failure::NotLeader => (Outcome::RegionError, route::not_leader(view, region_id)),
-        Failure::Unknown => (Outcome::Unknown, route::not_leader(view, region_id)),
+        Failure::NotLeader => (
+            RequestOutcome::RegionError,
+            route::not_leader(view, region_id),
+        ),
+        Failure::Unknown => (RequestOutcome::Unknown, route::not_leader(view, region_id)),
         Failure::Stale => (
-            Outcome::RegionError,
+            RequestOutcome::RegionError,
             route::epoch_not_match(view, region_id),
         ),
         Failure::Busy => {
@@ -39,7 +42,7 @@ pub(super) fn tell<T: Reply>(
                 server_is_busy: Some(errorpb::ServerIsBusy::default()),
                 ..errorpb::Error::default()
             };
-            (Outcome::Busy, error)
+            (RequestOutcome::Busy, error)
         }
         Failure::DiskFull => {
             let error = errorpb::Error {
@@ -47,7 +50,7 @@ pub(super) fn tell<T: Reply>(
                 disk_full: Some(errorpb::DiskFull::default()),
                 ..errorpb::Error::default()
             };
-            (Outcome::RegionError, error)
+            (RequestOutcome::RegionError, error)
         }
         Failure::Refused(refusal) => return about_keys(key_error(refusal)),
         Failure::Deadlock(deadlock) => return about_keys(deadlocked(&deadlock)),
@@ -56,6 +59,7 @@ pub(super) fn tell<T: Reply>(
         }
         Failure::ReplyTooLong | Failure::Broken(_) => return Err(failure.into()),
     };
+
     reply.set_region(error);
     Ok(outcome)
 }

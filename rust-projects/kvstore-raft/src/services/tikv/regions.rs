@@ -73,6 +73,7 @@ pub(super) fn all(view: &ClusterState) -> impl Iterator<Item = Region> {
         conf_ver: view.leadership.epoch.configuration,
         version: view.leadership.epoch.version + round.unwrap_or(0),
     };
+
     // A region's id depends only on its start, so it stays the same when the region's neighbours
     // split or merge.
     let splits = (2..).zip(&view.splits.keys);
@@ -80,6 +81,7 @@ pub(super) fn all(view: &ClusterState) -> impl Iterator<Item = Region> {
     let last = (2 + view.splits.keys.len() as u64, &*LAST_START);
     let others = splits.chain([last]).map(|(id, start)| (id, start.clone()));
     let mut starts = [(1, Bytes::new())].into_iter().chain(others).peekable();
+
     std::iter::from_fn(move || {
         let (id, start) = starts.next()?;
         let end = starts

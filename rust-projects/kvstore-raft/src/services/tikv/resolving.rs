@@ -29,6 +29,8 @@ type Result<T> = std::result::Result<T, Failure>;
 
 /// Maximum number of locks that are resolved with one entry of the log.
 const RESOLVED_TOGETHER: usize = 256;
+/// Pause before a request is repeated while the leader changes.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The origin of a request for the status of a transaction.
 #[derive(Clone, Copy)]
@@ -56,12 +58,14 @@ pub(super) async fn check_status(
         force_two_phases: false,
     };
     store.check_not_in_future(check.highest_ts()).await?;
+
     let mut response = pb::CheckTxnStatusResponse::default();
     let found = if store.imitates_tikv {
         imitation::status(store, check, request.verify_is_primary, epoch).await
     } else {
         status_for_client(store, check, epoch).await
     };
+
     let action = match found? {
         TxnStatus::Alive { lock, pushed } => {
             response.lock_ttl = lock.ttl_ms;
@@ -118,6 +122,7 @@ pub(super) async fn cleanup(
         rollback_if_not_exist: true,
         ..pb::CheckTxnStatusRequest::default()
     };
+
     let status = check_status(store, check).await?;
     let is_alive = |lock| pb::KeyError {
         locked: Some(lock),
@@ -172,6 +177,7 @@ async fn resolve_false_primary(
     if lock.kind == LockKind::Pessimistic {
         return release(store, vec![lock.key.clone()], lock.start_ts, epoch).await;
     }
+
     let check = CheckStatus {
         primary: lock.primary.clone(),
         rollback_if_unknown: true,
@@ -193,6 +199,7 @@ async fn resolve_false_primary(
         },
         Err(failure) => return Err(failure),
     };
+
     let resolve = Resolve {
         keys: vec![lock.key.clone()],
         start_ts: lock.start_ts,
@@ -218,6 +225,7 @@ async fn unknown_at_primary(
             locks_of(view, &KeyRange::all(), &start_ts, 1)
         })
         .await?;
+
     match locks.into_iter().next() {
         Some(lock) if lock.is_expired(check.now) => {
             check.rollback_if_unknown = true;
@@ -253,6 +261,7 @@ async fn finish(
         Caller::Client => Class::Client,
         Caller::GarbageCollection => Class::Internal,
     };
+
     for keys in keys.chunks(RESOLVED_TOGETHER) {
         let Some(lowest) = commit_ts else { break };
         let keys = keys.to_vec();
@@ -262,6 +271,7 @@ async fn finish(
             effects.changes = Batch::new();
         }
         let state = store.finish(held, term, epoch, effects).await?;
+
         commit_ts = state.commit_ts(lowest);
         if state.needs_two_phases() {
             asked.force_two_phases = true;
@@ -270,6 +280,7 @@ async fn finish(
             break;
         }
     }
+
     // A faulty client may have committed a secondary key at a timestamp that the primary's lock
     // does not allow.
     let commit_ts = commit_ts.map(|commit_ts| commit_ts.max(primary.min_commit_ts));
@@ -289,6 +300,7 @@ async fn finish(
         }
         resolved => resolved?,
     }
+
     match commit_ts {
         // Ask again, because a client that has changed to two phases may have committed the primary
         // at another timestamp in the meantime.
@@ -307,6 +319,7 @@ pub(super) async fn check_secondaries(
         start_ts: Timestamp(request.start_version),
     };
     store.check_not_in_future(check.highest_ts()).await?;
+
     let mut response = pb::CheckSecondaryLocksResponse::default();
     match store.change(check, epoch).await? {
         Secondaries::Locked(locks) => response.locks = locks.iter().map(lock_info).collect(),
@@ -331,6 +344,7 @@ pub(super) async fn scan_locks(
             limit => limit as usize,
         },
     };
+
     let locks = store.read_at(scan, max_ts, admission.epoch()).await?;
     let mut locks = bounded(locks.iter().map(lock_info))?;
     imitation::Faults::of(store, "kv_scan_lock", 0).change_locks(&mut locks);
@@ -345,27 +359,26 @@ pub(super) async fn resolve(
     request: pb::ResolveLockRequest,
 ) -> Result<pb::ResolveLockResponse> {
     check_count(request.txn_infos.len())?;
-    let fate = |commit_ts: u64| (commit_ts > 0).then_some(Timestamp(commit_ts));
-    let fates: BTreeMap<_, _> = if request.txn_infos.is_empty() {
-        [(
-            Timestamp(request.start_version),
-            fate(request.commit_version),
-        )]
-        .into()
+    let decision = |commit_ts: u64| (commit_ts > 0).then_some(Timestamp(commit_ts));
+    let decisions: BTreeMap<_, _> = if request.txn_infos.is_empty() {
+        let start_ts = Timestamp(request.start_version);
+        BTreeMap::from([(start_ts, decision(request.commit_version))])
     } else {
         let infos = request.txn_infos.iter();
         infos
-            .map(|info| (Timestamp(info.txn), fate(info.status)))
+            .map(|info| (Timestamp(info.txn), decision(info.status)))
             .collect()
     };
+
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
-    let timestamps = fates.keys().chain(fates.values().flatten());
+    let timestamps = decisions.keys().chain(decisions.values().flatten());
     let highest = timestamps.max().copied().unwrap_or_default();
     store.check_not_in_future(highest).await?;
+
     if request.keys.is_empty() {
-        resolve_all(store, &fates, epoch).await?;
+        resolve_all(store, &decisions, epoch).await?;
     } else {
-        resolve_keys(store, distinct(request.keys), &fates, epoch).await?;
+        resolve_keys(store, distinct(request.keys), &decisions, epoch).await?;
     }
     Ok(pb::ResolveLockResponse::default())
 }
@@ -373,15 +386,18 @@ pub(super) async fn resolve(
 async fn resolve_keys(
     store: &Arc<Store>,
     keys: Vec<Bytes>,
-    fates: &BTreeMap<Timestamp, Option<Timestamp>>,
+    decisions: &BTreeMap<Timestamp, Option<Timestamp>>,
     epoch: Epoch,
 ) -> Result<()> {
     // A rollback writes a record for each key, so several transactions would multiply the size of
     // the request.
-    let (1, Some((&start_ts, &commit_ts))) = (fates.len(), fates.first_key_value()) else {
+    let Some((&start_ts, &commit_ts)) =
+        decisions.first_key_value().filter(|_| decisions.len() == 1)
+    else {
         let why = "the request names keys and several transactions: send one request for each transaction";
         return Err(Failure::Invalid(why.into()));
     };
+
     let resolve = Resolve {
         keys,
         start_ts,
@@ -390,11 +406,11 @@ async fn resolve_keys(
     store.change(resolve, epoch).await
 }
 
-/// Commits or rolls back all locks that belong to the transactions in `fates`, in batches. `fates`
-/// contains the commit timestamp of each transaction, or `None` to roll it back.
+/// Commits or rolls back all locks that belong to the transactions in `decisions`, in batches.
+/// `decisions` contains the commit timestamp of each transaction, or `None` to roll it back.
 async fn resolve_all(
     store: &Arc<Store>,
-    fates: &BTreeMap<Timestamp, Option<Timestamp>>,
+    decisions: &BTreeMap<Timestamp, Option<Timestamp>>,
     epoch: Epoch,
 ) -> Result<()> {
     let mut range = KeyRange::all();
@@ -403,15 +419,17 @@ async fn resolve_all(
         let locks = store
             .readers
             .run(Class::Internal, &*view, |view| {
-                locks_of(view, &range, fates, RESOLVED_TOGETHER)
+                locks_of(view, &range, decisions, RESOLVED_TOGETHER)
             })
             .await?;
         drop(view);
+
         let Some(last) = locks.last() else {
             return Ok(());
         };
         range.start = Bound::Excluded(last.key.clone());
         let is_last = locks.len() < RESOLVED_TOGETHER;
+
         let mut by_transaction = BTreeMap::<_, Vec<Bytes>>::new();
         for lock in locks {
             by_transaction
@@ -422,9 +440,10 @@ async fn resolve_all(
         for (start_ts, keys) in by_transaction {
             for keys in keys.chunks(percolator::deletions_per_batch(&keys)) {
                 let keys = keys.to_vec();
-                finish_keys(store, keys, start_ts, fates[&start_ts], epoch).await?;
+                finish_keys(store, keys, start_ts, decisions[&start_ts], epoch).await?;
             }
         }
+
         if is_last {
             return Ok(());
         }
@@ -448,6 +467,7 @@ async fn finish_keys(
         };
         return store.change(resolve, epoch).await;
     }
+
     let resolve = ResolveRolledBack {
         keys,
         start_ts,
@@ -461,6 +481,7 @@ async fn finish_keys(
 pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> Result<()> {
     // A request that has checked an earlier safe point may not have written its locks yet.
     store.wait_for_changes().await;
+
     let mut range = KeyRange::all();
     loop {
         let epoch = store.leadership().epoch;
@@ -477,10 +498,13 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
             })
             .await?;
         drop(view);
+
         let Some(last) = locks.last() else {
             return Ok(());
         };
         range.start = Bound::Excluded(last.key.clone());
+
+        // The locks of a group have the same outcome, so the first one decides for all.
         let mut groups = BTreeMap::<_, Vec<LockInfo>>::new();
         for lock in locks {
             let is_pessimistic = lock.kind == LockKind::Pessimistic;
@@ -492,6 +516,7 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
             );
             groups.entry(group).or_default().push(lock);
         }
+
         for locks in groups.into_values() {
             let keys: Vec<_> = locks.iter().map(|lock| lock.key.clone()).collect();
             for keys in keys.chunks(percolator::deletions_per_batch(&keys)) {
@@ -516,6 +541,7 @@ async fn finish_locks(
         // or not.
         return release(store, keys, start_ts, epoch).await;
     }
+
     let check = CheckStatus {
         primary: lock.primary.clone(),
         start_ts,
@@ -540,6 +566,7 @@ async fn finish_locks(
         Ok(_) => return Err(Failure::Busy),
         Err(failure) => return Err(failure),
     };
+
     let resolve = Resolve {
         keys,
         start_ts,
@@ -563,19 +590,19 @@ async fn release(
     store.change_unlimited(release, epoch).await
 }
 
-/// Returns up to `limit` locks in a range that belong to the transactions in `fates`.
+/// Returns up to `limit` locks in a range that belong to the transactions in `decisions`.
 fn locks_of(
     view: &dyn storage::Reader,
     range: &KeyRange,
-    fates: &BTreeMap<Timestamp, Option<Timestamp>>,
+    decisions: &BTreeMap<Timestamp, Option<Timestamp>>,
     limit: usize,
 ) -> Result<Vec<LockInfo>> {
     let locks = MvccReader::new(view).locks(range, Direction::Forward);
-    let is_theirs = |entry: &percolator::Result<(Bytes, percolator::Lock)>| match entry {
-        Ok((_, lock)) => fates.contains_key(&lock.start_ts),
+    let is_wanted = |entry: &percolator::Result<(Bytes, percolator::Lock)>| match entry {
+        Ok((_, lock)) => decisions.contains_key(&lock.start_ts),
         Err(_) => true,
     };
-    let locks = locks.filter(is_theirs).take(limit);
+    let locks = locks.filter(is_wanted).take(limit);
     let infos = locks.map(|entry| entry.map(|(key, lock)| lock.info(&key)));
     Ok(infos.collect::<percolator::Result<_>>()?)
 }
@@ -603,15 +630,16 @@ pub(super) async fn destroy_range(
 ) -> Result<pb::UnsafeDestroyRangeResponse> {
     let context = request.context.get_or_insert_default();
     // A node that does not lead forwards the request once, marked as a retry.
-    let was_passed_on = std::mem::replace(&mut context.is_retry_request, true);
+    let was_forwarded = std::mem::replace(&mut context.is_retry_request, true);
     let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
+
     loop {
         match store.locate_leader(deadline).await {
             LeaderLocation::Here => match destroy(store, &request).await {
                 Err(Failure::NotLeader) => {}
                 done => return done.map(|()| pb::UnsafeDestroyRangeResponse::default()),
             },
-            LeaderLocation::There(channel) if !was_passed_on => {
+            LeaderLocation::There(channel) if !was_forwarded => {
                 let mut client = TikvClient::new(channel);
                 match client.unsafe_destroy_range(request.clone()).await {
                     Ok(response) if response.get_ref().region_error.is_none() => {
@@ -624,8 +652,9 @@ pub(super) async fn destroy_range(
             LeaderLocation::There(_) => {}
             LeaderLocation::Nowhere => return Err(Failure::NotLeader),
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-        if was_passed_on || tokio::time::Instant::now() > deadline {
+
+        tokio::time::sleep(RETRY_PAUSE).await;
+        if was_forwarded || tokio::time::Instant::now() > deadline {
             return Err(Failure::NotLeader);
         }
     }
@@ -644,6 +673,7 @@ async fn destroy(store: &Arc<Store>, request: &pb::UnsafeDestroyRangeRequest) ->
         })?),
         _ => None,
     };
+
     let mut changes = Batch::new();
     if only != Some(Mode::Raw) {
         changes = percolator::destroy(&keys);
@@ -711,11 +741,11 @@ mod tests {
             let start_ts = if i % 3 == 0 { theirs } else { others };
             lock(&engine, format!("k{i:03}"), start_ts);
         }
-        let fates = BTreeMap::from([(theirs, None)]);
+        let decisions = BTreeMap::from([(theirs, None)]);
         let mut range = KeyRange::all();
         let mut pages = Vec::new();
         loop {
-            let locks = locks_of(&engine, &range, &fates, RESOLVED_TOGETHER).unwrap();
+            let locks = locks_of(&engine, &range, &decisions, RESOLVED_TOGETHER).unwrap();
             assert!(locks.iter().all(|lock| lock.start_ts == theirs));
             pages.push(locks.len());
             match locks.last() {

@@ -119,13 +119,14 @@ impl Admission {
     /// Checks that a request is for this node, and that the client knows the current state of the
     /// region.
     pub(super) fn new(store: &Store, mode: Mode, context: Option<&Context>) -> Result<Self> {
-        let view = store.shared().look();
+        let view = store.shared().read();
         let context =
             context.ok_or_else(|| Failure::Invalid("the request has no context".into()))?;
         check_cluster(&view, context.cluster_id)?;
         if store.imitates_tikv {
             super::imitation::check_api_version(context)?;
         }
+
         let refuse = |error| Err(Failure::Region(Box::new(error)));
         let own = view.identity.node;
         let asked = context.peer.as_ref().map_or(0, |peer| peer.store_id);
@@ -139,6 +140,7 @@ impl Admission {
                 ..errorpb::Error::default()
             });
         }
+
         let Some(region) = regions::all(&view).find(|region| region.id == context.region_id) else {
             return refuse(errorpb::Error {
                 message: "this store has no such region".into(),
@@ -148,6 +150,7 @@ impl Admission {
                 ..errorpb::Error::default()
             });
         };
+
         if view.leadership.leader != Some(own) {
             return Err(Failure::NotLeader);
         }
@@ -155,6 +158,7 @@ impl Admission {
         if context.region_epoch != Some(region.epoch) {
             return Err(Failure::Stale);
         }
+
         Ok(Self {
             version: context.api_version(),
             mode,

@@ -83,7 +83,7 @@ pub(super) struct Store {
 pub(super) struct State {
     latches: Latches,
     /// Channels that tell the waiting requests that they hold all of their latches.
-    behind: HashMap<Ticket, oneshot::Sender<()>>,
+    latch_waiters: HashMap<Ticket, oneshot::Sender<()>>,
     pub(super) in_flight: ConcurrencyManager,
     /// The last term in which `in_flight` received an upper bound on the timestamps of reads under
     /// earlier leaders.
@@ -96,7 +96,7 @@ pub(super) struct State {
 }
 
 /// A request's latches, released when dropped.
-pub(super) struct Held {
+pub(super) struct LatchGuard {
     store: Arc<Store>,
     pub(super) ticket: Ticket,
     /// True if the request's changes may pass the disk alarm.
@@ -104,14 +104,14 @@ pub(super) struct Held {
     no_deletion: Option<OwnedRwLockReadGuard<()>>,
 }
 
-impl Drop for Held {
+impl Drop for LatchGuard {
     fn drop(&mut self) {
         let mut state = self.store.state();
         state.in_flight.done(self.ticket);
-        state.behind.remove(&self.ticket);
+        state.latch_waiters.remove(&self.ticket);
         for ready in state.latches.release(self.ticket) {
-            if let Some(waiting) = state.behind.remove(&ready) {
-                // If the waiting request was cancelled, the drop of its [`Held`] releases the
+            if let Some(waiting) = state.latch_waiters.remove(&ready) {
+                // If the waiting request was cancelled, the drop of its [`LatchGuard`] releases the
                 // latches.
                 let _ = waiting.send(());
             }
@@ -121,7 +121,7 @@ impl Drop for Held {
 
 impl Store {
     pub(super) fn new(shared: Shared, inbox: NodeHandle) -> Self {
-        let imitates_tikv = shared.look().imitation.is_some();
+        let imitates_tikv = shared.read().imitation.is_some();
         Self {
             imitates_tikv,
             shared,
@@ -155,17 +155,17 @@ impl Store {
     }
 
     pub(super) fn node(&self) -> raft::NodeId {
-        self.shared.look().identity.node
+        self.shared.read().identity.node
     }
 
     pub(super) fn leadership(&self) -> Leadership {
-        self.shared.look().leadership.clone()
+        self.shared.read().leadership.clone()
     }
 
     /// Returns the time for timestamps and TTLs, in milliseconds since 1970. Call it only after
     /// this node was confirmed as the leader.
     pub(super) fn now_ms(&self) -> u64 {
-        let clock = self.shared.look().leadership.clock;
+        let clock = self.shared.read().leadership.clock;
         clock.map_or_else(crate::system::now_ms, TikvClock::now_ms)
     }
 
@@ -215,6 +215,14 @@ impl Store {
         }
     }
 
+    /// Issues one timestamp, which is larger than all that were issued before.
+    ///
+    /// # Errors
+    /// [`Failure`].
+    pub(super) async fn next_timestamp(&self) -> Result<Timestamp, Failure> {
+        Ok(self.timestamps(&[1]).await?[0].last())
+    }
+
     /// Extends the window if timestamps were issued recently, so that later requests need not wait
     /// for a new window.
     ///
@@ -224,6 +232,7 @@ impl Store {
         if self.oracle.renewal().is_none() {
             return Ok(());
         }
+
         let _renewing = self.oracle.renewing.lock().await;
         match self.oracle.renewal() {
             Some((term, upto_ms)) => self.persist_window(term, upto_ms).await,
@@ -264,7 +273,7 @@ impl Store {
     /// the current term.
     fn presumed_lead(&self) -> Option<Lead> {
         let (term, engine) = self.state().lead.clone()?;
-        let view = self.shared.look();
+        let view = self.shared.read();
         let leads = view.leadership.leader == Some(view.identity.node);
         let engine = engine.upgrade()?;
         (leads && view.leadership.term == term).then_some(Lead { term, engine })
@@ -298,31 +307,30 @@ impl Store {
         epoch: Epoch,
     ) -> Result<R::Reply, Failure> {
         let presumed = self.presumed_lead();
-        let gave = presumed.filter(|lead| self.oracle.has_issued(lead.term, ts));
-        if gave.is_none() && ts != Timestamp::MAX {
+        let issuer = presumed.filter(|lead| self.oracle.has_issued(lead.term, ts));
+        if issuer.is_none() && ts != Timestamp::MAX {
             self.check_issued(ts).await?;
         }
         self.announce(&mut request).await?;
+
         // Check again that this node leads. Otherwise the next leader may apply a commit below `ts`
         // for which this read has not waited.
         let leads = |lead: &Lead| {
             self.presumed_lead()
                 .is_some_and(|now| now.term == lead.term)
         };
-        let view = match gave.filter(leads) {
+        let view = match issuer.filter(leads) {
             Some(lead) => {
-                self.still_at(epoch)?;
+                self.check_epoch(epoch)?;
                 lead.engine.snapshot()?
             }
             None => self.view(epoch).await?,
         };
+
         self.check_safe_point(&*view, ts)?;
         let execute = |view: &dyn Reader| Ok(request.execute(MvccReader::new(view))?);
-        Ok(self
-            .readers
-            .run(Class::Client, &*view, execute)
-            .await?
-            .reply)
+        let effects = self.readers.run(Class::Client, &*view, execute).await?;
+        Ok(effects.reply)
     }
 
     fn check_safe_point(&self, view: &dyn Reader, ts: Timestamp) -> Result<(), Failure> {
@@ -348,6 +356,7 @@ impl Store {
                 }
                 _ => return Err(Failure::Refused(refusal)),
             };
+
             // A commit in progress holds the latches of its keys until it is applied, so wait for
             // these latches.
             if timeout_at(deadline, self.latch(in_flight)).await.is_err() {
@@ -363,8 +372,7 @@ impl Store {
     /// # Errors
     /// [`Failure::TimestampNotIssued`].
     pub(super) async fn check_issued(&self, ts: Timestamp) -> Result<(), Failure> {
-        let now = self.timestamps(&[1]).await?;
-        if now.iter().any(|now| ts > now.last()) {
+        if ts > self.next_timestamp().await? {
             Err(Failure::TimestampNotIssued(ts))
         } else {
             Ok(())
@@ -377,14 +385,12 @@ impl Store {
     /// # Errors
     /// [`Failure::TimestampNotIssued`].
     pub(super) async fn check_not_in_future(&self, highest: Timestamp) -> Result<(), Failure> {
-        let term = self.shared.look().leadership.term;
-        match self
-            .oracle
-            .has_issued(term, highest.previous().unwrap_or_default())
-        {
-            true => Ok(()),
-            false => self.check_issued(highest).await,
+        let term = self.shared.read().leadership.term;
+        let previous = highest.previous().unwrap_or_default();
+        if self.oracle.has_issued(term, previous) {
+            return Ok(());
         }
+        self.check_issued(highest).await
     }
 
     /// Returns a snapshot that contains everything committed before this call.
@@ -396,11 +402,11 @@ impl Store {
         epoch: Epoch,
     ) -> Result<Box<dyn Reader + Send + Sync>, Failure> {
         let lead = self.lead().await?;
-        self.still_at(epoch)?;
+        self.check_epoch(epoch)?;
         Ok(lead.engine.snapshot()?)
     }
 
-    fn still_at(&self, epoch: Epoch) -> Result<(), Failure> {
+    fn check_epoch(&self, epoch: Epoch) -> Result<(), Failure> {
         if self.leadership().epoch == epoch {
             Ok(())
         } else {
@@ -442,15 +448,17 @@ impl Store {
         mut request: R,
         epoch: Epoch,
         class: Class,
-    ) -> Result<(Held, Term, Result<Effects<R::Reply>, Failure>), Failure> {
+    ) -> Result<(LatchGuard, Term, Result<Effects<R::Reply>, Failure>), Failure> {
         let mut held = self.latch(request.keys_to_latch()).await?;
         held.no_deletion = Some(Arc::clone(&self.deleting).read_owned().await);
+
         let lead = match self.presumed_lead() {
             Some(lead) => lead,
             None => self.lead().await?,
         };
-        self.sync(lead.term).await?;
-        self.still_at(epoch)?;
+        self.sync_max_ts(lead.term).await?;
+        self.check_epoch(epoch)?;
+
         let announced = request.announce(held.ticket, &mut self.state().in_flight);
         announced.map_err(Failure::Refused)?;
         let view = lead.engine.snapshot()?;
@@ -459,6 +467,7 @@ impl Store {
         }
         let execute = |view: &dyn Reader| Ok(request.execute(MvccReader::new(view))?);
         let effects = self.readers.run(class, &*view, execute).await;
+
         // A transaction that has its locks may end on a full disk, because its locks would stop
         // readers and garbage collection.
         let changes_locks = effects
@@ -474,7 +483,7 @@ impl Store {
     /// instead.
     pub(super) async fn finish<T>(
         &self,
-        held: Held,
+        held: LatchGuard,
         term: Term,
         epoch: Epoch,
         effects: Result<Effects<T>, Failure>,
@@ -487,31 +496,41 @@ impl Store {
                 return other.map(|effects| effects.reply);
             }
         };
-        let (store, changes) = (Arc::clone(&held.store), effects.changes);
+
+        let store = Arc::clone(&held.store);
+        let changes = effects.changes;
         detached(async move {
             let unlocked = unlocked(&changes);
             store.apply(term, epoch, changes, held.frees_space).await?;
             drop(held);
+
             let mut state = store.state();
-            unlocked.iter().for_each(|key| state.waiters.wake(key));
+            for key in &unlocked {
+                state.waiters.wake(key);
+            }
             Ok(())
         })
         .await?;
         Ok(effects.reply)
     }
 
-    pub(super) async fn latch(self: &Arc<Self>, keys: BTreeSet<Bytes>) -> Result<Held, Failure> {
+    /// Waits until the caller holds the latches of all `keys`.
+    pub(super) async fn latch(
+        self: &Arc<Self>,
+        keys: BTreeSet<Bytes>,
+    ) -> Result<LatchGuard, Failure> {
         let ticket = self.ticket();
         let (sender, receiver) = oneshot::channel();
         let holds = {
             let mut state = self.state();
             let holds = state.latches.acquire(ticket, keys);
             if !holds {
-                state.behind.insert(ticket, sender);
+                state.latch_waiters.insert(ticket, sender);
             }
             holds
         };
-        let held = Held {
+
+        let held = LatchGuard {
             store: Arc::clone(self),
             ticket,
             frees_space: false,
@@ -527,16 +546,15 @@ impl Store {
 
     /// At the start of a term, issues a new timestamp, and tells `in_flight` that clients may have
     /// read up to this timestamp: all reads under earlier leaders had lower timestamps.
-    async fn sync(&self, term: Term) -> Result<(), Failure> {
+    async fn sync_max_ts(&self, term: Term) -> Result<(), Failure> {
         if self.state().synced_in >= term {
             return Ok(());
         }
+
         // Boxed, because this call is recursive.
-        let given = Box::pin(self.timestamps(&[1])).await?;
+        let now = Box::pin(self.next_timestamp()).await?;
         let mut state = self.state();
-        given
-            .iter()
-            .for_each(|given| state.in_flight.saw(given.last()));
+        state.in_flight.saw(now);
         state.synced_in = state.synced_in.max(term);
         Ok(())
     }
@@ -570,12 +588,15 @@ impl Store {
         epoch: Option<Epoch>,
         changes: Batch,
     ) -> Result<(), Failure> {
-        let (store, term) = (Arc::clone(self), self.lead().await?.term);
+        let store = Arc::clone(self);
+        let term = self.lead().await?.term;
+        let frees_space = true;
+
         let alone = self.exclude_changes().await;
         detached(async move {
             let _alone = alone;
             match epoch {
-                Some(epoch) => store.apply(term, epoch, changes, true).await,
+                Some(epoch) => store.apply(term, epoch, changes, frees_space).await,
                 None => store.apply_anywhere(term, changes).await,
             }
         })
@@ -587,9 +608,10 @@ impl Store {
     /// # Errors
     /// [`Failure`].
     pub(super) async fn apply_anywhere(&self, term: Term, batch: Batch) -> Result<(), Failure> {
+        let frees_space = true;
         loop {
             let epoch = self.leadership().epoch;
-            match self.apply(term, epoch, batch.clone(), true).await {
+            match self.apply(term, epoch, batch.clone(), frees_space).await {
                 // Nothing was changed, because the epoch is outdated. Try again with the current
                 // epoch.
                 Err(Failure::Stale) => {}
@@ -622,10 +644,12 @@ impl Store {
         // Check the limits here: a batch that the engine refuses would stop every node that applies
         // it.
         Limits::default().check(&batch)?;
+
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let Ok(_permit) = timeout_at(deadline, self.inbox.permit(bytes)).await else {
             return Err(Failure::Busy);
         };
+
         loop {
             let changes = Changes {
                 term,

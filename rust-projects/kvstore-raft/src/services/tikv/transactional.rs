@@ -55,6 +55,7 @@ pub(super) async fn get(store: &Arc<Store>, request: pb::GetRequest) -> Result<p
         at: read_at(request.version, context),
         key: request.key,
     };
+
     let at = get.at.ts;
     let value = store.read_at(get, at, epoch).await?;
     Ok(pb::GetResponse {
@@ -74,6 +75,7 @@ pub(super) async fn batch_get(
         at: read_at(request.version, context),
         keys: request.keys,
     };
+
     let at = get.at.ts;
     let pairs = if store.imitates_tikv {
         let need_commit_ts = request.need_commit_ts;
@@ -97,6 +99,7 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
             "`sample_step` is not supported: scan all keys".into(),
         ));
     }
+
     let context = request.context.as_ref();
     let direction = direction(request.reverse);
     let range = ascending(request.start_key, request.end_key, request.reverse);
@@ -109,6 +112,7 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
         max_key_bytes: MAX_REPLY_BYTES,
         at: read_at(request.version, context),
     };
+
     let at = scan.at.ts;
     let mut pairs = store.read_at(scan, at, admission.epoch()).await?;
     if request.key_only {
@@ -126,13 +130,15 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
 /// larger replies, and would treat a part of the list as the complete result.
 pub(super) fn bounded<T: prost::Message>(items: impl Iterator<Item = T>) -> Result<Vec<T>> {
     let mut bytes = 0;
-    let checked = items.map(|item| {
+    let mut collected = Vec::new();
+    for item in items {
         bytes += item.encoded_len();
-        (bytes <= MAX_REPLY_BYTES)
-            .then_some(item)
-            .ok_or(Failure::ReplyTooLong)
-    });
-    checked.collect()
+        if bytes > MAX_REPLY_BYTES {
+            return Err(Failure::ReplyTooLong);
+        }
+        collected.push(item);
+    }
+    Ok(collected)
 }
 
 /// Checks a request that locks the keys of `mutations`. Each lock repeats the primary key, so the
@@ -159,14 +165,15 @@ async fn lifetime_ms(store: &Store, start_ts: u64, ttl_ms: u64) -> Result<u64> {
     if ttl_ms <= MAX_LIFETIME_MS {
         return Ok(ttl_ms);
     }
-    let now_ms = store.timestamps(&[1]).await?[0].last().physical_ms();
+    let now_ms = store.next_timestamp().await?.physical_ms();
     let age_ms = now_ms.saturating_sub(Timestamp(start_ts).physical_ms());
     Ok(ttl_ms.min(age_ms + MAX_LIFETIME_MS))
 }
 
 /// Checks the secondary keys of an asynchronous commit.
 fn check_secondaries(admission: &Admission, keys: &[Bytes]) -> Result<()> {
-    let (count, bytes) = (keys.len(), keys.iter().map(Bytes::len).sum::<usize>());
+    let count = keys.len();
+    let bytes: usize = keys.iter().map(Bytes::len).sum();
     if count > MAX_SECONDARIES || bytes > MAX_SECONDARIES_BYTES {
         return Err(Failure::Invalid(format!(
             "the async commit has {count} secondary keys with {bytes} bytes, the limits are {MAX_SECONDARIES} keys and {MAX_SECONDARIES_BYTES} bytes: commit this transaction without async commit"
@@ -180,15 +187,14 @@ fn check_secondaries(admission: &Admission, keys: &[Bytes]) -> Result<()> {
 /// passes on the keys of the application.
 fn check_distinct(mutations: &[Mutation]) -> Result<()> {
     let mut seen = HashSet::with_capacity(mutations.len());
-    match mutations
-        .iter()
-        .find(|mutation| !seen.insert(&mutation.key))
-    {
-        None => Ok(()),
-        Some(Mutation { key, .. }) => Err(Failure::Invalid(format!(
-            "the prewrite has the key {key:?} more than once: send one mutation for each key"
-        ))),
+    for Mutation { key, .. } in mutations {
+        if !seen.insert(key) {
+            return Err(Failure::Invalid(format!(
+                "the prewrite has the key {key:?} more than once: send one mutation for each key"
+            )));
+        }
     }
+    Ok(())
 }
 
 /// Removes repeated keys. Each repetition could read all versions of the key again, while the
@@ -222,24 +228,25 @@ pub(super) async fn prewrite(
 ) -> Result<pb::PrewriteResponse> {
     let context = request.context.as_ref();
     let admission = admit_locks(store, context, &request.mutations, &request.primary_lock)?;
+
     let mutations = request.mutations.into_iter().map(intent);
     let mut mutations = mutations.collect::<Result<Vec<_>>>()?;
     for (mutation, action) in mutations.iter_mut().zip(&request.pessimistic_actions) {
         mutation.holds_pessimistic_lock = *action == PessimisticAction::DoPessimisticCheck as i32;
     }
     check_distinct(&mutations)?;
+
     let max_read_ts = Timestamp::ZERO;
-    let (one_phase, asynchronous) = (request.try_one_pc, request.use_async_commit);
-    let mode = match (one_phase, asynchronous) {
-        (true, _) => Mode::OnePhase { max_read_ts },
-        (false, true) => {
-            check_secondaries(&admission, &request.secondaries)?;
-            Mode::Async {
-                secondaries: request.secondaries,
-                max_read_ts,
-            }
+    let mode = if request.try_one_pc {
+        Mode::OnePhase { max_read_ts }
+    } else if request.use_async_commit {
+        check_secondaries(&admission, &request.secondaries)?;
+        Mode::Async {
+            secondaries: request.secondaries,
+            max_read_ts,
         }
-        (false, false) => Mode::TwoPhases,
+    } else {
+        Mode::TwoPhases
     };
     let prewrite = Prewrite {
         mutations,
@@ -252,12 +259,13 @@ pub(super) async fn prewrite(
         mode,
     };
     store.check_not_in_future(prewrite.highest_ts()).await?;
+
     let mut response = pb::PrewriteResponse::default();
     match store.change(prewrite, admission.epoch()).await {
         Ok(done) => {
-            if one_phase {
+            if request.try_one_pc {
                 response.one_pc_commit_ts = done.committed.unwrap_or_default().0;
-            } else if asynchronous {
+            } else if request.use_async_commit {
                 response.min_commit_ts = done.committed.unwrap_or(done.min_commit_ts).0;
             }
         }
@@ -278,6 +286,7 @@ pub(super) async fn commit(
         commit_ts: Timestamp(request.commit_version),
         held: KeyRange::all(),
     };
+
     let checked = store.check_not_in_future(commit.highest_ts()).await;
     if let (Err(Failure::TimestampNotIssued(_)), Some(first)) = (&checked, commit.keys.first()) {
         // This error tells the client that its transaction is aborted, so let the locks expire now.
@@ -295,6 +304,7 @@ pub(super) async fn commit(
         let _ = store.change(expire, epoch).await;
     }
     checked?;
+
     let mut committed = store.change(commit.clone(), epoch).await;
     if let Err(Failure::Refused(Refusal::PrimaryNotCommitted { primary, .. })) = &committed {
         // If tikv-client 0.4.0 does not find the region of the primary key, it commits the other
@@ -327,19 +337,28 @@ pub(super) async fn rollback(
 /// with the positions of its keys. The request with the primary key comes first. If the second
 /// fails, the locks of the first stay until the client releases them or they expire.
 fn by_assertion(template: &Acquire, mutations: &[pb::Mutation]) -> Vec<(Vec<usize>, Acquire)> {
-    let group = |must_be_new| {
-        let (positions, keys): (Vec<_>, _) = (mutations.iter().enumerate())
-            .filter(|(_, one)| (one.assertion == pb::Assertion::NotExist as i32) == must_be_new)
-            .map(|(position, one)| (position, one.key.clone()))
-            .unzip();
-        let request = Acquire {
-            keys,
-            must_be_new,
-            ..template.clone()
-        };
-        (!positions.is_empty()).then_some((positions, request))
-    };
-    let mut groups: Vec<_> = [true, false].into_iter().filter_map(group).collect();
+    let mut groups = Vec::new();
+    for must_be_new in [true, false] {
+        let mut positions = Vec::new();
+        let mut keys = Vec::new();
+        for (position, mutation) in mutations.iter().enumerate() {
+            let asserts_new = mutation.assertion == pb::Assertion::NotExist as i32;
+            if asserts_new == must_be_new {
+                positions.push(position);
+                keys.push(mutation.key.clone());
+            }
+        }
+
+        if !keys.is_empty() {
+            let request = Acquire {
+                keys,
+                must_be_new,
+                ..template.clone()
+            };
+            groups.push((positions, request));
+        }
+    }
+
     groups.sort_by_key(|(_, request)| !request.keys.contains(&request.primary));
     groups
 }
@@ -348,7 +367,8 @@ pub(super) async fn lock(
     store: &Arc<Store>,
     request: pb::PessimisticLockRequest,
 ) -> Result<pb::PessimisticLockResponse> {
-    let (context, mutations) = (request.context.as_ref(), request.mutations);
+    let context = request.context.as_ref();
+    let mutations = request.mutations;
     let epoch = admit_locks(store, context, &mutations, &request.primary_lock)?.epoch();
     let acquire = Acquire {
         must_be_new: false,
@@ -362,8 +382,8 @@ pub(super) async fn lock(
         min_commit_ts: Timestamp(request.min_commit_ts),
     };
     store.check_not_in_future(acquire.highest_ts()).await?;
+
     let deadline = Instant::now() + lock_wait_timeout(request.wait_timeout);
-    let mut response = pb::PessimisticLockResponse::default();
     // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go
     // client lets the application choose this timestamp, so it must learn about newer commits.
     // Only the Go client sets `min_commit_ts`.
@@ -378,6 +398,8 @@ pub(super) async fn lock(
         }
         Ok(values)
     };
+
+    let mut response = pb::PessimisticLockResponse::default();
     match lock_all.await {
         Ok(values) if request.return_values || request.check_existence => {
             response.not_founds = values.iter().map(Option::is_none).collect();

@@ -43,7 +43,7 @@ pub(super) fn column(range: &KeyRange) -> KeyRange {
 }
 
 /// Decodes a value; returns `None` if it has expired at `now_ms`.
-pub(super) fn living(
+pub(super) fn decode_unexpired(
     key: &[u8],
     envelope: &Bytes,
     now_ms: u64,
@@ -64,7 +64,7 @@ pub(super) fn value_of(
 ) -> percolator::Result<Option<Value>> {
     match view.get(&engine_key(key))? {
         None => Ok(None),
-        Some(envelope) => living(key, &envelope, now_ms),
+        Some(envelope) => decode_unexpired(key, &envelope, now_ms),
     }
 }
 
@@ -107,27 +107,35 @@ pub(super) struct Swap {
     pub(super) now_ms: u64,
 }
 
-/// The result of a compare-and-swap: a flag that is true if the new value was written, and the
-/// previous value, if any.
-pub(super) type Swapped = (bool, Option<Bytes>);
+/// The result of a compare-and-swap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Swapped {
+    pub(super) is_written: bool,
+    /// The value of the key before the request.
+    pub(super) previous: Option<Bytes>,
+}
 
 impl percolator::Request for Swap {
     type Reply = Swapped;
     const NAME: &'static str = "raw-compare-and-swap";
 
     fn execute(&self, columns: MvccReader<'_>) -> percolator::Result<Effects<Swapped>> {
-        let there = value_of(columns.reader(), &self.key, self.now_ms)?;
-        let there = there.map(|value| value.payload);
+        let previous = value_of(columns.reader(), &self.key, self.now_ms)?;
+        let previous = previous.map(|value| value.payload);
+
         let mut changes = Batch::new();
-        let is_as_expected = there == self.expected;
-        if is_as_expected {
+        let is_written = previous == self.expected;
+        if is_written {
             changes.put(
                 engine_key(&self.key),
                 encode(&self.value, self.expires_at_ms),
             );
         }
         Ok(Effects {
-            reply: (is_as_expected, there),
+            reply: Swapped {
+                is_written,
+                previous,
+            },
             changes,
         })
     }
@@ -174,7 +182,7 @@ pub(super) struct Expired {
     /// The last key of the page; `None` if the search has reached the end of the range.
     pub(super) last: Option<Bytes>,
     /// Total size of the values that have not expired.
-    pub(super) living_bytes: usize,
+    pub(super) unexpired_bytes: usize,
 }
 
 /// Searches up to `limit` raw keys of a range for expired values.
@@ -191,12 +199,12 @@ pub(super) fn expired(
     for (seen, entry) in view.scan(&column(range), Direction::Forward).enumerate() {
         let (key, envelope) = entry?;
         let key = key.slice(1..);
-        if living(&key, &envelope, now_ms)?.is_none() {
+        if decode_unexpired(&key, &envelope, now_ms)?.is_none() {
             page.keys.push(key.clone());
         } else {
-            page.living_bytes += envelope.len();
+            page.unexpired_bytes += envelope.len();
         }
-        if seen + 1 == limit || page.living_bytes >= PAGE_BYTES {
+        if seen + 1 == limit || page.unexpired_bytes >= PAGE_BYTES {
             page.last = Some(key);
             break;
         }
@@ -269,7 +277,7 @@ mod tests {
         engine.put(&engine_key(b"aa"), &large).unwrap();
         let page = expired(&engine, &KeyRange::all(), 1001, 10).unwrap();
         assert_eq!(page.last, Some("aa".into()));
-        assert_eq!(page.living_bytes, large.len());
+        assert_eq!(page.unexpired_bytes, large.len());
     }
 
     #[test]
@@ -282,10 +290,19 @@ mod tests {
             expires_at_ms: None,
             now_ms: 1000,
         };
-        assert_eq!(apply(&engine, &swap), (false, Some("v".into())));
+        let refused = |previous: &'static str| Swapped {
+            is_written: false,
+            previous: Some(previous.into()),
+        };
+        assert_eq!(apply(&engine, &swap), refused("v"));
+
         swap.now_ms = 1001;
-        assert_eq!(apply(&engine, &swap), (true, None));
-        assert_eq!(apply(&engine, &swap), (false, Some("new".into())));
+        let written = Swapped {
+            is_written: true,
+            previous: None,
+        };
+        assert_eq!(apply(&engine, &swap), written);
+        assert_eq!(apply(&engine, &swap), refused("new"));
     }
 
     #[test]

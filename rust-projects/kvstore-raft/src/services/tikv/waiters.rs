@@ -21,13 +21,13 @@ pub(super) struct Waiters {
     /// unlocked again in the meantime.
     turns: HashMap<Bytes, bool>,
     /// The metric that shows the number of waiting requests.
-    shown: Arc<AtomicUsize>,
+    gauge: Arc<AtomicUsize>,
 }
 
 impl Waiters {
     /// Sets the metric that shows the number of waiting requests.
-    pub(super) fn show(&mut self, shown: Arc<AtomicUsize>) {
-        self.shown = shown;
+    pub(super) fn set_gauge(&mut self, gauge: Arc<AtomicUsize>) {
+        self.gauge = gauge;
     }
 
     /// Adds a request of the transaction `start_ts` to the queue of a lock. The returned channel
@@ -47,15 +47,17 @@ impl Waiters {
             key: lock.key.clone(),
         };
         self.graph.wait(&wait)?;
+
         let waiter = Waiter {
             ticket,
             start_ts,
             holder: lock.start_ts,
         };
         self.queues.wait(lock.key.clone(), waiter);
+
         let (sender, receiver) = oneshot::channel();
         self.sleeping.insert(ticket, sender);
-        self.shown.store(self.sleeping.len(), Relaxed);
+        self.gauge.store(self.sleeping.len(), Relaxed);
         Ok(receiver)
     }
 
@@ -67,17 +69,17 @@ impl Waiters {
         } else if let Some(waiter) = self.queues.next(key) {
             self.graph.stop(waiter.start_ts, waiter.holder);
             self.turns.insert(Bytes::copy_from_slice(key), false);
-            self.tell(waiter.ticket);
+            self.notify(waiter.ticket);
         }
     }
 
-    fn tell(&mut self, ticket: Ticket) {
+    fn notify(&mut self, ticket: Ticket) {
         if let Some(sleeping) = self.sleeping.remove(&ticket) {
             // Sending fails if the request was cancelled. The request then calls `leave` when it is
             // dropped.
             let _ = sleeping.send(());
         }
-        self.shown.store(self.sleeping.len(), Relaxed);
+        self.gauge.store(self.sleeping.len(), Relaxed);
     }
 
     /// Records that the woken request has retried. `holder` is the transaction that now has the
@@ -87,10 +89,12 @@ impl Waiters {
         let Some(holder) = holder.filter(|_| !was_unlocked) else {
             return self.wake(key);
         };
+
         let waiters = self.queues.held_by(key, holder);
         for waiter in &waiters {
             self.graph.stop(waiter.start_ts, waiter.holder);
         }
+
         let transactions = waiters.iter().map(|waiter| waiter.start_ts);
         let deadlocked = self
             .graph
@@ -99,7 +103,7 @@ impl Waiters {
             if deadlocked.contains(&waiter.start_ts) {
                 // Wake the request: its next attempt returns the deadlock error.
                 self.queues.cancel(waiter.ticket);
-                self.tell(waiter.ticket);
+                self.notify(waiter.ticket);
             }
         }
     }
@@ -114,7 +118,7 @@ impl Waiters {
     #[must_use]
     pub(super) fn leave(&mut self, ticket: Ticket) -> bool {
         let was_woken = self.sleeping.remove(&ticket).is_none();
-        self.shown.store(self.sleeping.len(), Relaxed);
+        self.gauge.store(self.sleeping.len(), Relaxed);
         if let Some(waiter) = self.queues.cancel(ticket) {
             self.graph.stop(waiter.start_ts, waiter.holder);
         }

@@ -23,7 +23,7 @@ const MAX_OPEN_READS: usize = 8192;
 /// of deleted keys of an ordinary length.
 const SHORT_KEY_BYTES: usize = 256;
 
-/// What a request may read.
+/// The limits on the reads of one request.
 #[derive(Clone, Copy)]
 struct Budget {
     bytes: usize,
@@ -87,10 +87,12 @@ impl Readers {
         if let Some(done) = within(INLINE, view, &work) {
             return done;
         }
+
         let open = Arc::clone(&self.open);
         if Arc::strong_count(&open) > MAX_OPEN_READS {
             return Err(Failure::Busy);
         }
+
         if class == Class::Internal {
             let _permit = self.threads.acquire().await;
             return run_blocking(|| work(view));

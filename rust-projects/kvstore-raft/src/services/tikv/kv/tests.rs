@@ -303,7 +303,12 @@ async fn busy_errors_and_unknown_outcomes_are_counted() {
     };
     let counts = || {
         let puts = &service.store.metrics().tikv()[Method::raw_put as usize].1;
-        [Outcome::Answered, Outcome::Busy, Outcome::Unknown].map(|one| puts.of(one).get())
+        [
+            RequestOutcome::Answered,
+            RequestOutcome::Busy,
+            RequestOutcome::Unknown,
+        ]
+        .map(|one| puts.of(one).get())
     };
     assert_eq!(put().await, None);
     assert_eq!(counts(), [1, 0, 0]);

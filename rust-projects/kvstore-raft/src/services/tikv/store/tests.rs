@@ -248,7 +248,7 @@ async fn cancelled_write_leaves_the_queue_for_its_latches() {
     let start = world.timestamp().await;
     let held = world.store.latch([key()].into()).await.unwrap();
     let mut write = Box::pin(world.prewrite(start));
-    while world.store.state().behind.is_empty() {
+    while world.store.state().latch_waiters.is_empty() {
         assert!(poll_fn(|context| Poll::Ready(write.as_mut().poll(context).is_pending())).await);
         tokio::task::yield_now().await;
     }
