@@ -5,7 +5,7 @@ use application::Application;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 
-use crate::commands::Outcome;
+use crate::commands::CommandStatus;
 use crate::commands::browser::PROVER;
 use crate::error::CliError;
 use crate::output::Output;
@@ -69,11 +69,12 @@ pub(crate) struct ApplicationCommand {
 
 impl ApplicationCommand {
     /// Runs the command, and prints its result.
-    pub(crate) fn run(&self, output: Output) -> Result<Outcome, CliError> {
+    pub(crate) fn run(&self, output: Output) -> Result<CommandStatus, CliError> {
         let entry = find(&self.name).expect("clap accepts only the commands in the list");
         if self.arguments.subcommand_name() == Some("demo") {
             return crate::demo::run_applications(std::slice::from_ref(entry), output);
         }
+
         output.finish(entry.application.run(&self.arguments)?)
     }
 }

@@ -36,8 +36,10 @@ pub(crate) struct Arguments {
 fn help_template() -> String {
     let first_application = applications::APPLICATIONS.first().map(Entry::name);
     let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
+
     for command in Command::augment_subcommands(clap::Command::default()).get_subcommands() {
-        let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
+        let name = command.get_name();
+        let about = command.get_about().unwrap_or_default();
         page += match name {
             "demo" => "\nStart here:\n",
             _ if Some(name) == first_application.as_deref() => {
@@ -53,6 +55,7 @@ fn help_template() -> String {
         };
         page += &format!("  {name:<14} {about}\n");
     }
+
     page + "  completions    Print completions for a shell\n\nOptions:\n{options}{after-help}"
 }
 

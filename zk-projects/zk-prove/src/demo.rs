@@ -15,7 +15,7 @@ use smart_contracts::evm::{Block, Evm};
 use smart_contracts::verifier::creation_code;
 
 use crate::applications::{self, Entry};
-use crate::commands::Outcome;
+use crate::commands::CommandStatus;
 use crate::error::CliError;
 use crate::output::{self, Output};
 use crate::paths;
@@ -33,10 +33,11 @@ pub(crate) struct Demo {
     input: Option<PathBuf>,
 }
 
-pub(crate) fn run(demo: &Demo, output: Output) -> Result<Outcome, CliError> {
+pub(crate) fn run(demo: &Demo, output: Output) -> Result<CommandStatus, CliError> {
     let Some(name) = &demo.name else {
         return run_applications(applications::APPLICATIONS, output);
     };
+
     match (&demo.input, applications::find(name)) {
         (Some(input), _) => run_circuit(name.as_ref(), input, output),
         (None, Some(entry)) => run_applications(std::slice::from_ref(entry), output),
@@ -47,7 +48,10 @@ pub(crate) fn run(demo: &Demo, output: Output) -> Result<Outcome, CliError> {
 }
 
 /// Runs demos, and prints each story when it ends. Among several, skips one that lacks a program.
-pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outcome, CliError> {
+pub(crate) fn run_applications(
+    entries: &[Entry],
+    output: Output,
+) -> Result<CommandStatus, CliError> {
     let directory = paths::temporary_directory()?;
     let mut rows = Vec::new();
     for Entry { application, .. } in entries {
@@ -63,22 +67,27 @@ pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outc
                 (report.to_string(), json!(report))
             }
         };
+
         let command = application.command();
-        let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
+        let name = command.get_name();
+        let about = command.get_about().unwrap_or_default();
         if !output.json {
             output::text(&format!("{name}: {about}\n{story}\n"))?;
         }
         row["application"] = name.into();
         rows.push(row);
     }
+
     let end = "The chain and the keys were temporary. `zk-prove NAME --help` has more examples.";
     output.report(end, &rows.into())
 }
 
-fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<Outcome, CliError> {
-    let (program, input) = (Source::open(name)?.program()?, paths::read_private(input)?);
+fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<CommandStatus, CliError> {
+    let program = Source::open(name)?.program()?;
+    let input = paths::read_private(input)?;
     let directory = paths::temporary_directory()?;
     let keys = KeyDirectory::new(directory.path());
+
     let spinner = Bar::spinner("creating the key and the proof");
     keys.create_insecure(program.circuit().expect("a source has its circuit"))?;
     let proved = keys.prove(
@@ -90,6 +99,7 @@ fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<Outcome, Cli
     let (verifier, _) = keys.load_verifier(None)?;
     let (gas, _) = call_verifier(verifier.key(), &proved.proof, &proved.public)?;
     drop(spinner);
+
     let time = milliseconds(proved.proving);
     output.report(
         &format!("Proved in {time} ms. The verifier contract accepted the proof for {gas} gas."),
@@ -104,10 +114,15 @@ pub(crate) fn call_verifier(
     proof: &Proof,
     public: &[Fr],
 ) -> application::Result<(u64, usize)> {
-    let (number, timestamp, sender) = (1, 1, Address::repeat_byte(1));
-    let mut chain = Evm::new(1, Block { number, timestamp });
+    let sender = Address::repeat_byte(1);
+    let block = Block {
+        number: 1,
+        timestamp: 1,
+    };
+    let mut chain = Evm::new(1, block);
     let code = creation_code(key, Origin::Insecure)?;
     let contract = chain.deploy(sender, &code, &[])?.created;
+
     let calldata = solidity::calldata(proof, public).into();
     let gas = chain.send(sender, contract, U256::ZERO, calldata)?.gas;
     Ok((gas, chain.code(contract).len()))

@@ -41,6 +41,7 @@ impl Kind {
     pub(crate) fn detect(bytes: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4096)]);
         let text = text.trim_start();
+
         Some(match bytes.get(..4)? {
             b"r1cs" => Self::Constraints,
             b"\0asm" => Self::WitnessProgram,
@@ -48,12 +49,7 @@ impl Kind {
             b"ptau" => Self::Powers,
             b"zkey" => Self::ProvingKey,
             _ if text.starts_with('[') => Self::Public,
-            _ if ["\"noir_version\"", "\"abi\""]
-                .iter()
-                .any(|key| text.contains(key)) =>
-            {
-                Self::Noir
-            }
+            _ if text.contains("\"noir_version\"") || text.contains("\"abi\"") => Self::Noir,
             _ if text.contains("\"pi_a\"") => Self::Proof,
             _ if text.contains("\"vk_") || text.contains("\"IC\"") => Self::VerifyingKey,
             _ if text.starts_with('{') => Self::Input,
@@ -124,7 +120,8 @@ fn parse<'a, T, E: Error + Send + Sync + 'static>(
 }
 
 pub(crate) fn read_r1cs(path: &Path) -> Result<R1cs, CliError> {
-    Ok(read_labelled_r1cs(path)?.0)
+    let (r1cs, _) = read_labelled_r1cs(path)?;
+    Ok(r1cs)
 }
 
 /// Reads constraints, and the number of the signal behind each wire.
@@ -138,6 +135,7 @@ pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
     let read = |bytes| Calculator::new(bytes, Limits::default());
     let bytes = paths::read(path)?;
     let calculator = parse(path, &bytes, Kind::WitnessProgram, read)?.with_log(print_log);
+
     let name = path.file_name().unwrap_or_default();
     let sym = path.with_file_name("..").join(name).with_extension("sym");
     Ok(match paths::map(&sym) {
@@ -190,6 +188,7 @@ pub(crate) fn key_file(path: &Path) -> Result<PathBuf, CliError> {
     if !path.is_dir() {
         return Ok(path.to_owned());
     }
+
     let keys = KeyDirectory::new(path);
     keys.load_verifier(None)?;
     Ok(keys.verification_key_path())
@@ -203,11 +202,10 @@ pub(crate) fn read_verifying_key(
     let path = &key_file(path)?;
     let bytes = paths::read(path)?;
     if Kind::detect(&bytes) != Some(Kind::ProvingKey) {
-        return Ok((
-            parse(path, &bytes, Kind::VerifyingKey, json::read_verifying_key)?,
-            None,
-        ));
+        let key = parse(path, &bytes, Kind::VerifyingKey, json::read_verifying_key)?;
+        return Ok((key, None));
     }
+
     let key = parse_key(path, &bytes)?;
     key.check()?;
     Ok((key.verifying.clone(), Some(key)))

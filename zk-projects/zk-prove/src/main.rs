@@ -41,7 +41,7 @@ mod statements;
 use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 
-use commands::Outcome;
+use commands::CommandStatus;
 
 /// Exit code for an invalid command line.
 const MISUSE: u8 = 2;
@@ -59,9 +59,10 @@ fn main() -> ExitCode {
         command_line::print_to_stderr(format_args!("zk-prove: {PASTED_SECRET}"));
         return ExitCode::from(MISUSE);
     }
+
     match commands::run(command_line::parse::<args::Arguments>()) {
-        Ok(Outcome::Done) => ExitCode::SUCCESS,
-        Ok(Outcome::Rejected) => ExitCode::FAILURE,
+        Ok(CommandStatus::Done) => ExitCode::SUCCESS,
+        Ok(CommandStatus::Rejected) => ExitCode::FAILURE,
         Err(error) => {
             command_line::print_to_stderr(format_args!("zk-prove: {error}"));
             let code = if error.is_misuse() {

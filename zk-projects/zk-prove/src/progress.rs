@@ -44,6 +44,7 @@ impl Progress for Bar {
             self.0
                 .set_style(style.expect("the template names fields that exist"));
         }
+
         self.0.set_message(step);
         self.0.set_length(total);
         self.0.set_position(done);

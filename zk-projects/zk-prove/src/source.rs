@@ -37,6 +37,7 @@ impl Source {
             Err(_) if !argument.is_file() => return Ok(None),
             Err(_) => {}
         }
+
         match Kind::detect(&paths::map(argument)?) {
             Some(Kind::Constraints) => Ok(Some(Self::R1cs(argument.to_owned()))),
             #[cfg(feature = "noir")]
@@ -66,10 +67,10 @@ impl Source {
     pub(crate) fn program(self) -> Result<Box<dyn Program>, CliError> {
         match self {
             Self::BuiltIn(statement) => Ok(statement.program()?),
-            Self::R1cs(path) => Ok(Box::new(Circom(
-                read_circuit(&path)?,
-                read_calculator(&require_wasm(&path)?)?,
-            ))),
+            Self::R1cs(path) => Ok(Box::new(Circom {
+                circuit: read_circuit(&path)?,
+                calculator: read_calculator(&require_wasm(&path)?)?,
+            })),
             #[cfg(feature = "noir")]
             Self::Noir(program) => Ok(program),
         }
@@ -94,15 +95,18 @@ impl Program for WitnessReader {
     }
 }
 
-struct Circom(Circuit, Calculator);
+struct Circom {
+    circuit: Circuit,
+    calculator: Calculator,
+}
 
 impl Program for Circom {
     fn circuit(&self) -> Option<&Circuit> {
-        Some(&self.0)
+        Some(&self.circuit)
     }
 
     fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
-        Program::witness(&self.1, input)
+        Program::witness(&self.calculator, input)
     }
 }
 
@@ -110,10 +114,12 @@ impl Program for Circom {
 pub(crate) fn wasm_path(r1cs: &Path) -> PathBuf {
     let name = r1cs.file_stem().unwrap_or_default().display();
     let usual = r1cs.with_file_name(format!("{name}_js/{name}.wasm"));
-    let beside = Some(r1cs.with_extension("wasm"));
-    beside
-        .filter(|path| path.exists() && !usual.exists())
-        .unwrap_or(usual)
+    let beside = r1cs.with_extension("wasm");
+    if beside.exists() && !usual.exists() {
+        beside
+    } else {
+        usual
+    }
 }
 
 /// Like [`wasm_path`], but fails if the file does not exist.
@@ -133,6 +139,7 @@ pub(crate) fn require_wasm(r1cs: &Path) -> Result<PathBuf, application::Error> {
 fn read_circuit(path: &Path) -> Result<Circuit, CliError> {
     let (r1cs, labels) = read_labelled_r1cs(path)?;
     let names = read_names(&path.with_extension("sym"), &labels).unwrap_or_default();
+
     let mut circuit = Circuit::new(path.file_stem().unwrap_or_default().to_string_lossy(), r1cs);
     for (wire, input) in (1..).zip(&mut circuit.public_inputs) {
         if let Some(name) = names.get(&wire).and_then(|name| name.strip_prefix("main.")) {

@@ -40,7 +40,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static dyn BuiltIn> {
 
 /// Returns the statement with the name `name`.
 pub(crate) fn find(name: &str) -> Result<&'static dyn BuiltIn, CliError> {
-    let found = all().find(|app| app.name() == name);
+    let found = all().find(|statement| statement.name() == name);
     found.ok_or_else(|| CliError::UnknownStatement(name.to_owned()))
 }
 

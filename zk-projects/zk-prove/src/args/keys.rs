@@ -118,7 +118,7 @@ pub(crate) struct Deploy {
     #[arg(long)]
     pub(crate) allow_insecure_keys: bool,
     #[command(flatten)]
-    pub(crate) place: ProfileArgs,
+    pub(crate) profile: ProfileArgs,
 }
 
 #[derive(Debug, Args)]

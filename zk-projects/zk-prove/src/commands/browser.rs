@@ -10,7 +10,7 @@ use proof::setup::insecure_setup;
 use proof::statement::Statement;
 use web::{BINARY, BrowserProver, HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
 
-use super::Outcome;
+use super::CommandStatus;
 use crate::error::CliError;
 
 /// The files of the package `keyproof-prover`, which the vote and the login serve too.
@@ -38,6 +38,7 @@ static EXAMPLE: LazyLock<Example> =
 fn example() -> Result<Example, Box<dyn std::error::Error>> {
     let (public, private) = Withdraw::example(&mut OsRng);
     let key = insecure_setup(&constraints::<Withdraw>(&public, &private)?, &mut OsRng)?;
+
     let mut files = Example::default();
     zkey::write(&key, &mut files.zkey)?;
     wtns::write(&witness::<Withdraw>(&public, &private)?, &mut files.wtns)?;
@@ -45,7 +46,7 @@ fn example() -> Result<Example, Box<dyn std::error::Error>> {
 }
 
 /// Serves the page until the process ends.
-pub(super) fn serve(listen: &ListenArgs) -> Result<Outcome, CliError> {
+pub(super) fn serve(listen: &ListenArgs) -> Result<CommandStatus, CliError> {
     let server = listen
         .bind("prover", 8003)
         .map_err(application::Error::from)?;
@@ -54,6 +55,7 @@ pub(super) fn serve(listen: &ListenArgs) -> Result<Outcome, CliError> {
         "The prover is at {url} (listening on {}). Ctrl-C stops the server.",
         server.address
     ));
+
     let handle = move |request: &Request| match request.uri().path() {
         _ if !Origin(&url).admits(request) => Origin(&url).refusal(request),
         "/" => respond(HTML, PAGE),

@@ -12,7 +12,7 @@ use ptau::ceremony::format_hash;
 use ptau::{Powers, powers};
 use serde::Serialize;
 
-use super::Outcome;
+use super::CommandStatus;
 use super::inspect::Contributor;
 use crate::args::ceremony::{BeaconValue, Ptau, Zkey};
 use crate::error::CliError;
@@ -73,9 +73,9 @@ impl Report {
         }
     }
 
-    fn print(&self, output: Output) -> Result<Outcome, CliError> {
+    fn print(&self, output: Output) -> Result<CommandStatus, CliError> {
         output.print(self)?;
-        Ok(Outcome::of(self.accepted != Some(false)))
+        Ok(CommandStatus::from_accepted(self.accepted != Some(false)))
     }
 }
 
@@ -87,6 +87,7 @@ impl fmt::Display for Report {
         }
         let plural = if self.contributions == 1 { "" } else { "s" };
         writeln!(out, " ({} contribution{plural})", self.contributions)?;
+
         for (name, hash) in [
             ("circuit", &self.circuit_hash),
             ("contribution", &self.contribution_hash),
@@ -95,7 +96,11 @@ impl fmt::Display for Report {
                 writeln!(out, "{name} hash:\n{hash}")?;
             }
         }
-        self.history.iter().try_for_each(|one| write!(out, "{one}"))
+
+        for contributor in &self.history {
+            write!(out, "{contributor}")?;
+        }
+        Ok(())
     }
 }
 
@@ -118,7 +123,7 @@ fn beacon_value(beacon: &BeaconValue) -> Result<Vec<u8>, CliError> {
     }
 }
 
-pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliError> {
     let bar = Bar::new();
     let report = match command {
         Ptau::New { power, out } => {
@@ -137,9 +142,10 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
             paths::refuse_existing(&out)?;
             let value = beacon_value(&beacon)?;
             let mut powers = read_powers(&from)?;
+
             let name = beacon.name.as_deref();
-            let times = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
-            let hash = powers::beacon(&mut powers, name, &value, times, &bar)?;
+            let iterations_log2 = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
+            let hash = powers::beacon(&mut powers, name, &value, iterations_log2, &bar)?;
             write_powers(&out, &powers)?;
             Report::contributed(&out, powers.contributions.len(), &hash)
         }
@@ -160,6 +166,7 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
             Report::verdict(&file, Contributor::of_powers(&powers), verdict)
         }
     };
+
     drop(bar);
     report.print(output)
 }
@@ -168,7 +175,7 @@ fn write_key(path: &Path, key: &ProvingKey) -> Result<(), CliError> {
     paths::write_new(path, |out| zkey::write(key, out))
 }
 
-pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliError> {
     let bar = Bar::new();
     let report = match command {
         Zkey::New { r1cs, ptau, out } => {
@@ -178,6 +185,7 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {
             let powers = parse_powers(&ptau, &bytes)?;
             let needed = circuit::check_powers(&circuit, &powers).map_err(CliError::file(&ptau))?;
             powers::check_secrets(&powers, needed).map_err(CliError::file(&ptau))?;
+
             let key = circuit::initial_zkey(&circuit, &powers)?;
             write_key(&out, &key)?;
             Report {
@@ -200,9 +208,10 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {
             paths::refuse_existing(&out)?;
             let value = beacon_value(&beacon)?;
             let mut key = read_key(&from)?;
+
             let name = beacon.name.as_deref();
-            let times = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
-            let hash = contribute::beacon(&mut key, name, &value, times, &bar)?;
+            let iterations_log2 = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
+            let hash = contribute::beacon(&mut key, name, &value, iterations_log2, &bar)?;
             write_key(&out, &key)?;
             Report::contributed(&out, key.ceremony.contributions.len(), &hash)
         }
@@ -211,6 +220,7 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {
             let bytes = paths::map(&ptau)?;
             let powers = parse_powers(&ptau, &bytes)?;
             let key = read_key(&zkey)?;
+
             let verdict = setup::verify::verify(&key, &circuit, &powers, &mut OsRng, &bar);
             let verdict = verdict.map_err(|error| error.to_string());
             Report {
@@ -219,6 +229,7 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {
             }
         }
     };
+
     drop(bar);
     report.print(output)
 }

@@ -61,7 +61,8 @@ pub(super) fn deploy(arguments: &Deploy) -> Result<Report> {
         allow_insecure_keys: arguments.allow_insecure_keys,
         ..DeployArgs::default()
     };
-    arguments.place.with_default_per_node("zk-verifiers")?.run(|profile| {
+
+    arguments.profile.with_default_per_node("zk-verifiers")?.run(|profile| {
         let mut report = profile.deploy(&name, &contract, &options)?;
         if profile.has_deployment(&name) {
             report.text.push_str(if profile.is_built_in() {
@@ -84,6 +85,7 @@ pub(super) fn refusal(
     proof: &Proof,
 ) -> Result<Option<String>> {
     check_contract(chain, contract, verifier.key())?;
+
     let call = IVerifier::verifyCall {
         proof: proof_argument(proof),
         publicInputs: public.iter().copied().map(word).collect(),
@@ -93,6 +95,7 @@ pub(super) fn refusal(
         Err(chain::Error::Reverted { data, .. }) => Some(describe_revert(&data)),
         Err(error) => return Err(error.into()),
     };
+
     // Any contract can return the right key hash, and a node can lie.
     match (verifier.verify(public, proof), refusal) {
         (Err(reason), None) => Err(Error::new(format_args!(

@@ -9,7 +9,7 @@ use proof::key::Origin;
 use proof::r1cs::R1cs;
 use proof::{setup, solidity};
 
-use super::Outcome;
+use super::CommandStatus;
 use crate::args::keys::Solidity;
 use crate::args::{Abi, Export};
 use crate::error::CliError;
@@ -18,20 +18,22 @@ use crate::output::{self, Output};
 use crate::paths;
 use crate::source::Source;
 
-pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn run(what: Export, output: Output) -> Result<CommandStatus, CliError> {
     match what {
         Export::Solidity(arguments) => output::text(&verifier_source(&arguments)?),
         Export::Calldata { files, abi } => {
-            let (proof, public) = (read_proof(&files.proof)?, read_public(&files.public)?);
+            let proof = read_proof(&files.proof)?;
+            let public = read_public(&files.public)?;
             let data = solidity::calldata_as(abi.into(), &proof, &public);
             output::text(&alloy_primitives::hex::encode_prefixed(data))
         }
         Export::R1cs { circuit, out } => {
             write_r1cs(&Source::open(&circuit)?.circuit()?.r1cs, &out, output)
         }
-        Export::VerificationKey { zkey } => output::text(&json::write_verifying_key(
-            &formats::read_verifying_key(&zkey)?.0,
-        )?),
+        Export::VerificationKey { zkey } => {
+            let (key, _) = formats::read_verifying_key(&zkey)?;
+            output::text(&json::write_verifying_key(&key)?)
+        }
     }
 }
 
@@ -45,6 +47,7 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
     };
     let path = &formats::key_file(path)?;
     let (key, proving) = formats::read_verifying_key(path)?;
+
     let digest = Digest::of(json::write_verifying_key(&key)?.as_bytes());
     let manifest = KeyDirectory::new(path.with_file_name(""))
         .load_manifest(None)
@@ -58,6 +61,7 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
         (None, Some(_)) => Origin::Ceremony,
         (None, None) => Origin::Unknown,
     };
+
     let mut inputs = manifest.as_ref().map(|it| it.public_inputs.clone());
     if let Some(circuit) = circuit {
         if proving.is_some() && manifest.is_none() {
@@ -76,21 +80,22 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
         }
         inputs = Some(circuit.public_inputs);
     }
-    let contract = arguments
-        .contract
-        .as_deref()
-        .unwrap_or(match arguments.abi {
-            Abi::Reverting => "Verifier",
-            Abi::Snarkjs => "Groth16Verifier",
-        });
+
+    let default_name = match arguments.abi {
+        Abi::Reverting => "Verifier",
+        Abi::Snarkjs => "Groth16Verifier",
+    };
+    let contract = arguments.contract.as_deref().unwrap_or(default_name);
     let export = |names: Vec<String>| {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         solidity::export_as(arguments.abi.into(), &key, origin, contract, &names)
     };
+
     let named = export(inputs.iter().flatten().map(identifier).collect());
     // Number the inputs if their names are unknown, or are not allowed in Solidity.
     let numbered = |_| export((0..key.public()).map(|at| format!("input{at}")).collect());
     let source = named.or_else(numbered)?;
+
     Ok(match origin {
         Origin::Insecure => format!(
             "// WARNING: the key of this contract is insecure. Its creator can forge proofs.\n{source}"
@@ -110,11 +115,14 @@ fn identifier(input: &ManifestInput) -> String {
 }
 
 /// Writes constraints into a new .r1cs file.
-fn write_r1cs(circuit: &R1cs, out: &Path, output: Output) -> Result<Outcome, CliError> {
+fn write_r1cs(circuit: &R1cs, out: &Path, output: Output) -> Result<CommandStatus, CliError> {
     paths::write_new(out, |file| {
         r1cs::write(circuit, &r1cs::Labels::identity(circuit), file)
     })?;
-    let (file, constraints, wires) = (out.to_string_lossy(), circuit.constraints(), circuit.wires);
+
+    let file = out.to_string_lossy();
+    let constraints = circuit.constraints();
+    let wires = circuit.wires;
     output.report(
         &format!("{file}: {constraints} constraints, {wires} wires"),
         &serde_json::json!({ "file": file, "constraints": constraints, "wires": wires }),

@@ -15,7 +15,7 @@ use ptau::powers::{check_secrets, response_hash};
 use ptau::source::Source;
 use serde::Serialize;
 
-use super::Outcome;
+use super::CommandStatus;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::statements::{self, BuiltIn};
@@ -60,6 +60,7 @@ impl Contributor {
                 value,
             } => (name, Some((value, *iterations_log2))),
         };
+
         Self {
             number,
             name: name.clone(),
@@ -94,6 +95,7 @@ impl fmt::Display for Contributor {
             "contribution"
         };
         writeln!(out, "  {kind} {}: {}", self.number, name.escape_debug())?;
+
         if let Some((value, log2)) = self.beacon_value.as_ref().zip(self.iterations_log2) {
             writeln!(out, "    value {value}, hashed 2^{log2} times")?;
         }
@@ -121,6 +123,7 @@ impl Contents {
 impl fmt::Display for Contents {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{}, {} bytes", self.kind, self.bytes)?;
+
         for (name, value) in &self.figures {
             let name = name.replace('_', " ");
             match value {
@@ -132,6 +135,7 @@ impl fmt::Display for Contents {
                 value => writeln!(out, "  {name}: {value}")?,
             }
         }
+
         for contributor in &self.contributions {
             write!(out, "{contributor}")?;
         }
@@ -148,15 +152,11 @@ fn write_lines(text: &str, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         .try_for_each(|line| writeln!(out, "    {line}"))
 }
 
-pub(super) fn run(argument: Option<&Path>, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn run(argument: Option<&Path>, output: Output) -> Result<CommandStatus, CliError> {
     let Some(argument) = argument else {
-        let row = |it: &dyn BuiltIn| {
-            let json = serde_json::json!({ "name": it.name(), "about": it.about() });
-            (format!("{:<14} {}\n", it.name(), it.about()), json)
-        };
-        let (text, json): (String, Vec<_>) = statements::all().map(row).unzip();
-        return output.report(&text, &json.into());
+        return list_statements(output);
     };
+
     match source::Source::detect(argument)? {
         Some(source::Source::BuiltIn(statement)) => describe_statement(statement, output),
         #[cfg(feature = "noir")]
@@ -165,18 +165,30 @@ pub(super) fn run(argument: Option<&Path>, output: Output) -> Result<Outcome, Cl
     }
 }
 
-fn describe_statement(statement: &dyn BuiltIn, output: Output) -> Result<Outcome, CliError> {
-    let (name, about, inputs) = (
-        statement.name(),
-        statement.about(),
-        statement.public_inputs(),
-    );
+fn list_statements(output: Output) -> Result<CommandStatus, CliError> {
+    let mut text = String::new();
+    let mut rows = Vec::new();
+    for statement in statements::all() {
+        text += &format!("{:<14} {}\n", statement.name(), statement.about());
+        rows.push(serde_json::json!({ "name": statement.name(), "about": statement.about() }));
+    }
+    output.report(&text, &rows.into())
+}
+
+fn describe_statement(statement: &dyn BuiltIn, output: Output) -> Result<CommandStatus, CliError> {
+    let name = statement.name();
+    let about = statement.about();
+    let inputs = statement.public_inputs();
     let constraints = statement.circuit()?.r1cs.constraints();
+
     let mut text = format!("{name}: {about}\n  constraints: {constraints}\n  public inputs:\n");
     for input in inputs {
-        let (name, range, by) = (input.name, input.range, input.chosen_by);
-        text += &format!("    {name} ({range}), chosen by {by}\n");
+        text += &format!(
+            "    {} ({}), chosen by {}\n",
+            input.name, input.range, input.chosen_by
+        );
     }
+
     let json = serde_json::json!({
         "name": name, "about": about, "constraints": constraints, "public_inputs": inputs,
     });
@@ -187,7 +199,7 @@ fn contents(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
     match bytes.get(..4) {
         Some(b"r1cs") => {
             let (circuit, _) = r1cs::read(bytes).map_err(CliError::file(file))?;
-            Ok(of_constraints(&circuit, bytes))
+            Ok(describe_constraints(&circuit, bytes))
         }
         Some(b"wtns") => {
             let wires = zeroize::Zeroizing::new(wtns::read(bytes).map_err(CliError::file(file))?);
@@ -195,17 +207,17 @@ fn contents(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
         }
         Some(b"zkey") => {
             let key = zkey::read(bytes).map_err(CliError::file(file))?;
-            Ok(of_key(&key, bytes))
+            Ok(describe_key(&key, bytes))
         }
         Some(b"ptau") => {
             let powers = Ptau::parse(bytes).map_err(CliError::file(file))?;
-            Ok(of_powers(&powers, bytes))
+            Ok(describe_powers(&powers, bytes))
         }
-        _ => of_json(file, bytes),
+        _ => describe_json(file, bytes),
     }
 }
 
-fn of_constraints(circuit: &R1cs, bytes: &[u8]) -> Contents {
+fn describe_constraints(circuit: &R1cs, bytes: &[u8]) -> Contents {
     Contents::new("constraints", bytes)
         .with("constraints", circuit.constraints())
         .with("wires", circuit.wires)
@@ -216,7 +228,7 @@ fn of_constraints(circuit: &R1cs, bytes: &[u8]) -> Contents {
         .with("digest", circuit.digest().to_string())
 }
 
-fn of_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
+fn describe_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
     let insecure = is_insecure(key)
         .then(|| "this is an insecure development key: its creator can forge proofs".to_owned());
     Contents {
@@ -235,7 +247,7 @@ fn of_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
     }
 }
 
-fn of_powers(powers: &Ptau<'_>, bytes: &[u8]) -> Contents {
+fn describe_powers(powers: &Ptau<'_>, bytes: &[u8]) -> Contents {
     Contents {
         contributions: Contributor::of_powers(powers),
         warning: check_secrets(powers, 10)
@@ -249,9 +261,9 @@ fn of_powers(powers: &Ptau<'_>, bytes: &[u8]) -> Contents {
 }
 
 /// Describes a JSON file: a verification key, a proof or public inputs.
-fn of_json(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
+fn describe_json(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
     if let Ok(key) = json::read_verifying_key(bytes) {
-        return Ok(of_verifying_key(&key, bytes));
+        return Ok(describe_verifying_key(&key, bytes));
     }
     if json::read_proof(bytes).is_ok() {
         return Ok(Contents::new("proof", bytes).with("protocol", "groth16"));
@@ -263,7 +275,7 @@ fn of_json(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
     Err(CliError::UnknownFile(file.to_owned()))
 }
 
-fn of_verifying_key(key: &VerifyingKey, bytes: &[u8]) -> Contents {
+fn describe_verifying_key(key: &VerifyingKey, bytes: &[u8]) -> Contents {
     Contents {
         warning: key.check().err().map(|error| error.to_string()),
         ..Contents::new("verification key", bytes).with("public_inputs", key.public())

@@ -20,22 +20,22 @@ use crate::statements;
 
 /// The outcome of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum CommandStatus {
     /// The command succeeded. A command that checks a file or a proof found it valid.
     Done,
     /// The command found that the checked file or proof is invalid.
     Rejected,
 }
 
-impl Outcome {
+impl CommandStatus {
     /// Returns the outcome of a command that checks a file or a proof.
-    pub(crate) fn of(accepted: bool) -> Self {
+    pub(crate) fn from_accepted(accepted: bool) -> Self {
         if accepted { Self::Done } else { Self::Rejected }
     }
 }
 
 /// Runs the command that the user entered.
-pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
+pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
     let json = arguments.json;
     let output = Output { json };
     match arguments.command {

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Outcome;
+use super::CommandStatus;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::paths;
@@ -32,15 +32,15 @@ pub(crate) struct Arguments {
 fn parse_name(text: &str) -> Result<String, &'static str> {
     let is_allowed =
         |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-';
-    match text.starts_with(|first: char| first.is_ascii_lowercase()) && text.chars().all(is_allowed)
-    {
-        true => Ok(text.to_owned()),
-        false => Err("expected a small letter, followed by small letters, digits and hyphens"),
+    let begins_with_letter = text.starts_with(|first: char| first.is_ascii_lowercase());
+    if !begins_with_letter || !text.chars().all(is_allowed) {
+        return Err("expected a small letter, followed by small letters, digits and hyphens");
     }
+    Ok(text.to_owned())
 }
 
 /// Creates the project in a new directory.
-pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn run(arguments: &Arguments, output: Output) -> Result<CommandStatus, CliError> {
     let name = &arguments.name;
     let project = Path::new(name);
     paths::refuse_existing(project)?;
@@ -83,10 +83,11 @@ fn find_sources(given: Option<&Path>) -> Result<PathBuf, application::Error> {
     // Do not search above the current directory: another user could place code there, for example
     // in /tmp.
     let start = given.map_or_else(std::env::current_exe, Path::canonicalize);
-    let levels = given.map_or(usize::MAX, |_| 1);
+    let levels = if given.is_some() { 1 } else { usize::MAX };
     let mut candidates = start
         .iter()
         .flat_map(|start| start.ancestors().take(levels));
+
     let found = candidates.find(|directory| directory.join(TEMPLATE).is_dir());
     found.map(Path::to_owned).ok_or_else(|| {
         application::Error::new("cannot find the sources of keyproof, which the project needs: pass their directory with --sources")

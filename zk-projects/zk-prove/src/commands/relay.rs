@@ -8,7 +8,7 @@ use relayer::{Offer, Relayer};
 use token_transfer::cli as token;
 use web::{ListenArgs, Origin, Request};
 
-use super::Outcome;
+use super::CommandStatus;
 use crate::error::CliError;
 use crate::output::Output;
 
@@ -40,26 +40,28 @@ pub(crate) struct Relay {
     #[command(flatten)]
     listen: ListenArgs,
     #[command(flatten)]
-    place: ProfileArgs,
+    profile: ProfileArgs,
 }
 
 impl Relay {
     /// Serves until the process ends.
-    pub(super) fn run(&self, output: Output) -> std::result::Result<Outcome, CliError> {
+    pub(super) fn run(&self, output: Output) -> std::result::Result<CommandStatus, CliError> {
         let mut started = None;
-        let report = self.place.run(|profile| {
+        let report = self.profile.run(|profile| {
             let offers = self
                 .folders
                 .iter()
                 .map(|folder| self.offer(profile, folder));
             let offers = offers.collect::<Result<_>>()?;
             let relayer = Relayer::start(profile, offers, self.budget)?;
+
             let site = self.listen.bind("relayer", 8004)?;
             let report = Self::report(profile, &relayer, &site.api_url());
             started = Some((relayer, site));
             report
         })?;
         output.finish(report)?;
+
         let (relayer, site) = started.expect("the relayer has started");
         let url = site.url.clone();
         let handle = move |request: &Request| {
@@ -109,6 +111,7 @@ impl Relay {
                 "too little ether: {account} cannot pay any gas: add ether to the account"
             )));
         }
+
         let left = relayer.remaining_budget()?;
         let text = format!(
             "The relayer is at {url}, and pays from {account}. Ctrl-C stops it.\n\

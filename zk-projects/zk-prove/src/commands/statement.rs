@@ -15,7 +15,7 @@ use proof::setup;
 use proof::verify::{Proof, Verifier};
 use serde_json::json;
 
-use super::{Outcome, contract};
+use super::{CommandStatus, contract};
 use crate::args::keys::{ProofFiles, Prove, Setup, Verify};
 use crate::error::CliError;
 use crate::formats::{self, read_proof, read_public};
@@ -38,15 +38,18 @@ fn warning(origin: Origin) -> &'static str {
 }
 
 /// Imports the key of a ceremony, or creates an insecure one.
-pub(super) fn setup(arguments: &Setup, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn setup(arguments: &Setup, output: Output) -> Result<CommandStatus, CliError> {
     let source = Source::open(&arguments.circuit)?;
     let keys = KeyDirectory::new(&arguments.out);
     keys.refuse_existing()?;
+
     #[cfg(feature = "noir")]
     if let Source::Noir(program) = &source {
         super::noir::audit::warn(program);
     }
-    let (circuit, began) = (source.circuit()?, Instant::now());
+
+    let circuit = source.circuit()?;
+    let began = Instant::now();
     let (manifest, advice) = if let (Some(zkey), Some(ptau)) = (&arguments.zkey, &arguments.ptau) {
         let key = read_ceremony_key(&circuit.r1cs, zkey, ptau)?;
         let advice = "The key comes from a ceremony, and its phase 2 was verified. It is secure if `zk-prove ptau verify` accepts the powers of tau, and one contributor in each phase deleted their secret.";
@@ -56,8 +59,11 @@ pub(super) fn setup(arguments: &Setup, output: Output) -> Result<Outcome, CliErr
         let advice = "For anything of value, hold a ceremony: see `zk-prove ptau --help`.";
         (keys.create_insecure(&circuit)?, advice)
     };
-    let (name, constraints) = (&circuit.name, circuit.r1cs.constraints());
-    let (time, warning) = (milliseconds(began.elapsed()), warning(manifest.origin));
+
+    let name = &circuit.name;
+    let constraints = circuit.r1cs.constraints();
+    let time = milliseconds(began.elapsed());
+    let warning = warning(manifest.origin);
     let directory = arguments.out.to_string_lossy();
     let text = format!(
         "{name}: created a key for {constraints} constraints in {directory} ({time} ms)\n{warning}{advice}"
@@ -79,19 +85,22 @@ fn read_ceremony_key(r1cs: &R1cs, zkey: &Path, ptau: &Path) -> Result<ProvingKey
     Ok(key)
 }
 
-pub(super) fn prove(arguments: &Prove, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn prove(arguments: &Prove, output: Output) -> Result<CommandStatus, CliError> {
     let source = Source::open(&arguments.circuit)?;
     let (program, input) = match (&arguments.input, &arguments.wtns) {
         (Some(input), _) => (source.program()?, paths::read_private(input)?),
         (_, Some(wtns)) => (source.witness_reader()?, paths::read(wtns)?.into()),
         _ => unreachable!("the parser requires inputs or a witness"),
     };
+
     let keys = KeyDirectory::new(&arguments.keys);
     let spinner = Bar::spinner("computing the witness and the proof");
     let proved = keys.prove(&*program, &input, arguments.prover.into(), &checked_keys())?;
     drop(spinner);
     let [proof, public] = save_proof(&arguments.out, &proved.proof, &proved.public)?;
-    let (name, origin) = (&proved.manifest.statement, proved.manifest.origin);
+
+    let name = &proved.manifest.statement;
+    let origin = proved.manifest.origin;
     let mut text = format!("{name}: proved and verified: {proof}, {public}\n");
     let mut inputs = Vec::new();
     for (input, value) in proved.manifest.public_inputs.iter().zip(&proved.public) {
@@ -100,9 +109,12 @@ pub(super) fn prove(arguments: &Prove, output: Output) -> Result<Outcome, CliErr
         }
         inputs.push(json!({ "name": input.name, "value": value.to_string() }));
     }
-    let [loading, witness, proving] =
-        [proved.loading, proved.witness, proved.proving].map(milliseconds);
+
+    let loading = milliseconds(proved.loading);
+    let witness = milliseconds(proved.witness);
+    let proving = milliseconds(proved.proving);
     text += &format!("key {loading} ms, witness {witness} ms, proof {proving} ms\n");
+
     let json = json!({
         "statement": name, "proof": proof, "public": public, "public_inputs": inputs,
         "key": origin, "loading_ms": loading, "witness_ms": witness, "proving_ms": proving,
@@ -118,27 +130,33 @@ pub(super) fn save_proof(
     public: &[Fr],
 ) -> Result<[String; 2], CliError> {
     paths::create_dir(out)?;
-    let files = ["proof.json", "public.json"].map(|name| out.join(name));
-    paths::write(&files[0], write_proof(proof).as_bytes())?;
-    paths::write(&files[1], write_public(public).as_bytes())?;
-    Ok(files.map(|path| path.display().to_string()))
+
+    let proof_path = out.join("proof.json");
+    let public_path = out.join("public.json");
+    paths::write(&proof_path, write_proof(proof).as_bytes())?;
+    paths::write(&public_path, write_public(public).as_bytes())?;
+    Ok([proof_path, public_path].map(|path| path.display().to_string()))
 }
 
-pub(super) fn verify(arguments: &Verify, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn verify(arguments: &Verify, output: Output) -> Result<CommandStatus, CliError> {
     if arguments.contract.is_none() && arguments.node.is_explicit() {
         return Err(CliError::Misuse(
             "to verify on a node, pass --contract ADDRESS",
         ));
     }
+
     let source = arguments.circuit.as_deref().map(Source::open).transpose()?;
     let circuit = source.map(Source::circuit).transpose()?;
     let (verifier, manifest) =
         KeyDirectory::new(&arguments.keys).load_verifier(circuit.as_ref())?;
+
     let files = &arguments.files;
     let Some(address) = arguments.contract else {
         return print_verdict(&verifier, files, manifest.origin, output);
     };
-    let (public, proof) = (read_public(&files.public)?, read_proof(&files.proof)?);
+
+    let public = read_public(&files.public)?;
+    let proof = read_proof(&files.proof)?;
     let chain = arguments.node.snapshot(arguments.dir.as_deref())?;
     let refusal = contract::refusal(&chain, address, &verifier, &public, &proof)?;
     print_result(refusal, Some(address), files, manifest.origin, output)
@@ -150,7 +168,7 @@ pub(super) fn print_verdict(
     files: &ProofFiles,
     origin: Origin,
     output: Output,
-) -> Result<Outcome, CliError> {
+) -> Result<CommandStatus, CliError> {
     let result = verifier.verify(&read_public(&files.public)?, &read_proof(&files.proof)?);
     let refusal = result.err().map(|reason| reason.to_string());
     print_result(refusal, None, files, origin, output)
@@ -162,30 +180,21 @@ fn print_result(
     files: &ProofFiles,
     origin: Origin,
     output: Output,
-) -> Result<Outcome, CliError> {
-    let (proof, warning) = (files.proof.to_string_lossy(), warning(origin));
+) -> Result<CommandStatus, CliError> {
+    let proof = files.proof.to_string_lossy();
+    let warning = warning(origin);
     let mut json = json!({ "accepted": refusal.is_none(), "key": origin, "proof": proof });
     let mut by = String::new();
     if let Some(contract) = contract {
         by = format!(" by the contract {contract}");
         json["contract"] = json!(contract);
     }
+
     let Some(reason) = refusal else {
-        return output.report(
-            &format!(
-                "{proof}: accepted{by}
-{warning}"
-            ),
-            &json,
-        );
+        return output.report(&format!("{proof}: accepted{by}\n{warning}"), &json);
     };
+
     json["reason"] = json!(reason);
-    output.report(
-        &format!(
-            "{proof}: REFUSED{by}: {reason}
-{warning}"
-        ),
-        &json,
-    )?;
-    Ok(Outcome::Rejected)
+    output.report(&format!("{proof}: REFUSED{by}: {reason}\n{warning}"), &json)?;
+    Ok(CommandStatus::Rejected)
 }

@@ -27,6 +27,7 @@ pub(super) fn systems(groth16: &System) -> Result<Option<[System; 2]>, CliError>
     let [Some(compiler), Some(snarkjs)] = ["circom2", "snarkjs"].map(find_program) else {
         return Ok(None);
     };
+
     let own = System {
         name: "Circom".to_owned(),
         library: "circom, this toolkit",
@@ -36,6 +37,7 @@ pub(super) fn systems(groth16: &System) -> Result<Option<[System; 2]>, CliError>
         input: flat_input(&groth16.input).replace("\"signal\"", "\"message\""),
         ..groth16.clone()
     };
+
     let mut other = System {
         name: "Circom, snarkjs".to_owned(),
         library: "circom, snarkjs",
@@ -54,6 +56,7 @@ fn compile(compiler: &Path) -> Result<Files, CliError> {
     for (name, source) in SOURCES {
         paths::write(&directory.path().join(name), source.as_bytes())?;
     }
+
     let output = Command::new(compiler)
         .args(["membership.circom", "--r1cs", "--wasm", "--O2"])
         .current_dir(&directory)
@@ -65,6 +68,7 @@ fn compile(compiler: &Path) -> Result<Files, CliError> {
             problem: String::from_utf8_lossy(&output.stderr).into_owned(),
         });
     }
+
     let read = |name| paths::read(&directory.path().join(name));
     Ok(vec![
         ("membership.r1cs", read("membership.r1cs")?),

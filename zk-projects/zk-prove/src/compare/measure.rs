@@ -80,6 +80,7 @@ impl<'a> Runner<'a> {
         for (name, content) in &system.files {
             paths::write(&directory.path().join(name), content)?;
         }
+
         Ok(Self {
             system,
             runs,
@@ -90,21 +91,23 @@ impl<'a> Runner<'a> {
     /// Creates keys and proofs. Fails unless another process accepts the proof, and refuses it for
     /// a changed public input.
     pub(super) fn measure(&self) -> Result<Costs, CliError> {
-        let (statement, input) = (self.system.statement, self.system.input_option);
+        let statement = self.system.statement;
+        let input = self.system.input_option;
+
         let (setup, keys) = if self.system.has_keys {
-            (
-                Some(self.succeed(&format!("setup {statement} --out keys"))?),
-                "--keys keys",
-            )
+            let setup = self.succeed(&format!("setup {statement} --out keys"))?;
+            (Some(setup), "--keys keys")
         } else {
             (None, "")
         };
-        let of_setup = |field| setup.as_ref()?.number(field);
+
         let prove = format!("prove {statement} {keys} {input} input --out .");
         let proofs = self.repeat(|| self.succeed(&prove))?;
+
         let files = format!("{keys} --proof proof.json --public");
         let verify = format!("verify {statement} {files} public.json");
         let verdicts = self.repeat(|| self.succeed(&verify))?;
+
         self.change_public_input()?;
         let changed = self.run(&format!("verify {statement} {files} changed.json"))?;
         if changed.result["accepted"] != false {
@@ -112,6 +115,7 @@ impl<'a> Runner<'a> {
             return Err(self.failure(problem));
         }
 
+        let of_setup = |field| setup.as_ref()?.number(field);
         let of_proofs = |value: fn(&Run) -> Option<f64>| median(proofs.iter().filter_map(value));
         let mut costs = Costs {
             setup_ms: setup.as_ref().map(|setup| setup.elapsed_ms),
@@ -127,6 +131,7 @@ impl<'a> Runner<'a> {
             verifying_key_bytes: of_setup("verifying_key_bytes"),
             ..Costs::default()
         };
+
         match self.system.contract {
             Contract::Groth16 => self.measure_groth16(&mut costs)?,
             Contract::Call => {
@@ -136,8 +141,8 @@ impl<'a> Runner<'a> {
                 if call.result["accepted"] == false {
                     return Err(self.failure("the contract refused a valid proof"));
                 }
-                (costs.gas, costs.contract_bytes) =
-                    (call.number("gas"), call.number("contract_bytes"));
+                costs.gas = call.number("gas");
+                costs.contract_bytes = call.number("contract_bytes");
             }
             Contract::None => {}
         }
@@ -148,9 +153,11 @@ impl<'a> Runner<'a> {
     fn measure_groth16(&self, costs: &mut Costs) -> Result<(), CliError> {
         let keys = KeyDirectory::new(self.path("keys"));
         let (verifier, manifest) = keys.load_verifier(None)?;
-        let [proof, public] = ["proof.json", "public.json"].map(|name| self.path(name));
+        let proof = self.path("proof.json");
+        let public = self.path("public.json");
         let proof = json::read_proof(&paths::read(&proof)?).map_err(CliError::file(&proof))?;
         let public = json::read_public(&paths::read(&public)?).map_err(CliError::file(&public))?;
+
         if self.system.snarkjs.is_none() {
             costs.verifying_ms = median(self.repeat(|| {
                 let began = Instant::now();
@@ -158,6 +165,7 @@ impl<'a> Runner<'a> {
                 Ok(began.elapsed().as_secs_f64() * 1e3)
             })?);
         }
+
         costs.proof_bytes = Some(size_of_val(&solidity::proof_words(&proof)) as f64);
         let zkey = paths::map(&keys.zkey_path(&manifest.statement))?;
         costs.proving_key_bytes = Some(zkey.len() as f64);
@@ -165,7 +173,8 @@ impl<'a> Runner<'a> {
         costs.verifying_key_bytes = Some((64 * (1 + verifier.key().ic.len()) + 3 * 128) as f64);
 
         let (gas, bytes) = crate::demo::call_verifier(verifier.key(), &proof, &public)?;
-        (costs.gas, costs.contract_bytes) = (Some(gas as f64), Some(bytes as f64));
+        costs.gas = Some(gas as f64);
+        costs.contract_bytes = Some(bytes as f64);
         Ok(())
     }
 
@@ -223,8 +232,11 @@ impl<'a> Runner<'a> {
     }
 
     fn start_and_wait(&self, arguments: &str) -> io::Result<Run> {
-        let [result, errors] = ["result", "errors"].map(|name| self.path(name));
-        let (began, processor_before) = (Instant::now(), children_processor_ms());
+        let result = self.path("result");
+        let errors = self.path("errors");
+
+        let began = Instant::now();
+        let processor_before = children_processor_ms();
         let mut child = self
             .program_for(arguments)
             .args(arguments.split_whitespace())
@@ -234,6 +246,7 @@ impl<'a> Runner<'a> {
             .stdout(File::create(&result)?)
             .stderr(File::create(&errors)?)
             .spawn()?;
+
         let mut memory_bytes = None;
         // Poll instead of waiting: the peak memory can be read only while the process runs.
         let status = loop {
@@ -243,6 +256,7 @@ impl<'a> Runner<'a> {
             }
             memory_bytes = peak_memory_bytes(child.id()).or(memory_bytes);
         };
+
         let processor = children_processor_ms().zip(processor_before);
         Ok(Run {
             result: serde_json::from_slice(&fs::read(result)?).unwrap_or_default(),
@@ -265,7 +279,8 @@ fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
 fn field(file: &str, name: &str) -> Option<String> {
     let text = fs::read_to_string(file).ok()?;
     let line = text.lines().find(|line| line.starts_with(name))?;
-    Some(line.split_once(':')?.1.trim().to_owned())
+    let (_, value) = line.split_once(':')?;
+    Some(value.trim().to_owned())
 }
 
 fn peak_memory_bytes(process: u32) -> Option<f64> {
@@ -277,7 +292,8 @@ fn peak_memory_bytes(process: u32) -> Option<f64> {
 /// proc(5), which count in units of 10 ms.
 fn children_processor_ms() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    let ticks = stat.rsplit_once(") ")?.1.split(' ').skip(13).take(2);
+    let (_, after_name) = stat.rsplit_once(") ")?;
+    let ticks = after_name.split(' ').skip(13).take(2);
     ticks.map(|n| Some(n.parse::<f64>().ok()? * 10.0)).sum()
 }
 

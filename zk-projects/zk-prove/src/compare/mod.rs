@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 
-use crate::commands::Outcome;
+use crate::commands::CommandStatus;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::{paths, statements};
@@ -72,9 +72,10 @@ impl fmt::Display for Comparison<'_> {
 }
 
 /// Measures all systems that are built, and writes the page.
-pub(crate) fn run(arguments: &Compare, output: Output) -> Result<Outcome, CliError> {
+pub(crate) fn run(arguments: &Compare, output: Output) -> Result<CommandStatus, CliError> {
     let directory = arguments.out.parent().unwrap_or(Path::new(""));
     paths::create_dir(directory)?;
+
     let input = statements::find(systems::STATEMENT)?.sample();
     let (systems, missing) = systems::built(&input)?;
     let mut rows = Vec::new();
@@ -89,6 +90,7 @@ pub(crate) fn run(arguments: &Compare, output: Output) -> Result<Outcome, CliErr
         rows,
         missing,
     };
+
     let blocks = page::blocks(&comparison);
     let text = if arguments.out.extension().is_some_and(|end| end == "md") {
         paths::create_dir(&directory.join(page::PLOTS))?;
@@ -100,5 +102,6 @@ pub(crate) fn run(arguments: &Compare, output: Output) -> Result<Outcome, CliErr
         page::html(&blocks)
     };
     paths::write(&arguments.out, text.as_bytes())?;
+
     output.print(&comparison)
 }

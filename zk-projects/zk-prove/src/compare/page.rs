@@ -122,8 +122,10 @@ fn on_chain(row: &Row, value: Option<f64>, format: fn(f64) -> String) -> String 
 fn scaled(mut value: f64, units: &[&str]) -> String {
     let mut unit = 0;
     while value >= 999.5 && unit + 1 < units.len() {
-        (value, unit) = (value / 1000.0, unit + 1);
+        value /= 1000.0;
+        unit += 1;
     }
+
     let digits = format!("{value:.*}", usize::from(value < 10.0));
     format!("{} {}", digits.trim_end_matches(".0"), units[unit])
 }
@@ -146,11 +148,11 @@ fn count(number: f64) -> String {
 fn table(rows: &[Row], columns: &[Column]) -> Vec<Vec<String>> {
     let system: Column = ("system", |row| row.system.name.clone());
     let columns = || [&system].into_iter().chain(columns);
-    let mut table = vec![columns().map(|column| column.0.to_owned()).collect()];
-    table.extend(
-        rows.iter()
-            .map(|row| columns().map(|column| column.1(row)).collect()),
-    );
+
+    let mut table = vec![columns().map(|&(heading, _)| heading.to_owned()).collect()];
+    for row in rows {
+        table.push(columns().map(|(_, cell)| cell(row)).collect());
+    }
     table
 }
 
@@ -169,9 +171,14 @@ pub(super) fn blocks(comparison: &Comparison<'_>) -> Vec<Block> {
             Some((row.system.name.as_str(), value))
         });
         let known: Vec<_> = known.collect();
-        let svg = (!known.is_empty()).then(|| plot::svg(title, &known, format))?;
+        if known.is_empty() {
+            return None;
+        }
+
+        let svg = plot::svg(title, &known, format);
         Some(Block::Plot { name, title, svg })
     };
+
     let origin = format!(
         "`zk-prove compare` wrote this page. Machine: {}.",
         comparison.machine
@@ -183,6 +190,7 @@ pub(super) fn blocks(comparison: &Comparison<'_>) -> Vec<Block> {
         ));
     }
     blocks.extend(comparison.missing.iter().map(|remedy| text(remedy)));
+
     blocks.push(Block::Heading("Cost of each proof"));
     blocks.extend([Block::Table(table(rows, &PROOF_COLUMNS)), text(METHOD)]);
     blocks.extend(plot(
@@ -204,8 +212,10 @@ pub(super) fn blocks(comparison: &Comparison<'_>) -> Vec<Block> {
         bytes,
     ));
     blocks.extend(plot("gas", "Gas to verify", |costs| costs.gas, count));
+
     blocks.push(Block::Heading("Cost of each circuit"));
     blocks.extend([Block::Table(table(rows, &KEY_COLUMNS)), text(KEYS)]);
+
     blocks.push(Block::Heading("Choose a system"));
     blocks.extend(CHOICES.map(text));
     blocks.push(Block::Heading("Summary of trade-offs"));
@@ -237,6 +247,7 @@ pub(super) fn markdown(blocks: &[Block]) -> String {
         }
         Block::Plot { name, title, .. } => format!("![{title}]({})", plot_file(name)),
     };
+
     let blocks: Vec<String> = blocks.iter().map(render).collect();
     format!("# {TITLE}\n\n{}\n", blocks.join("\n\n"))
 }
@@ -256,6 +267,7 @@ pub(super) fn html(blocks: &[Block]) -> String {
         }
         Block::Plot { svg, .. } => svg.clone(),
     };
+
     let body: Vec<String> = blocks.iter().map(render).collect();
     format!(
         include_str!("page.html"),

@@ -12,7 +12,7 @@ pub(super) fn svg(title: &str, values: &[(&str, f64)], format: fn(f64) -> String
     let exponents = || values.iter().map(|(_, value)| value.log10());
     let low = exponents().fold(f64::MAX, f64::min).floor();
     let high = exponents().fold(low, f64::max).floor() + 1.0;
-    let x = |exponent: f64| (LEFT + (exponent - low) / (high - low) * AXIS_WIDTH).round();
+    let position = |exponent: f64| (LEFT + (exponent - low) / (high - low) * AXIS_WIDTH).round();
     let bottom = TOP + ROW * values.len() as f64;
     let height = bottom + 28.0;
 
@@ -21,19 +21,23 @@ pub(super) fn svg(title: &str, values: &[(&str, f64)], format: fn(f64) -> String
         format!(r#"<text x="8" y="20" font-weight="bold">{title} (logarithmic scale)</text>"#),
     ];
     for exponent in low as i32..=high as i32 {
-        let (x, y) = (x(exponent.into()), bottom + 18.0);
+        let x = position(exponent.into());
+        let y = bottom + 18.0;
         let label = format(10f64.powi(exponent));
         shapes.push(format!(
             r##"<path d="M{x} {TOP}V{bottom}" stroke="#ddd"/><text x="{x}" y="{y}" text-anchor="middle" fill="#666">{label}</text>"##
         ));
     }
+
     for (row, (name, value)) in values.iter().enumerate() {
-        let (x, y) = (x(value.log10()), TOP + ROW * (row as f64 + 0.5));
+        let x = position(value.log10());
+        let y = TOP + ROW * (row as f64 + 0.5);
         let label = format(*value);
         shapes.push(format!(
             r##"<text x="8" y="{y}" dy="4">{name}</text><path d="M{LEFT} {y}H{x}" stroke="#bbb" stroke-dasharray="2 3"/><circle cx="{x}" cy="{y}" r="6" fill="#2b6cb0"/><text x="{x}" y="{y}" dx="11" dy="4">{label}</text>"##
         ));
     }
+
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" font-family="sans-serif" font-size="13">
 {}

@@ -64,20 +64,25 @@ pub(super) fn built(input: &str) -> Result<(Vec<System>, Vec<String>), CliError>
     let own = std::env::current_exe().map_err(CliError::io("find", Path::new("zk-prove")))?;
     let mut systems = vec![groth16(own, input)];
     let mut missing = Vec::new();
+
     match circom::systems(&systems[0])? {
         Some(rows) => systems.extend(rows),
         None => missing.push(circom::MISSING.to_owned()),
     }
+
     #[cfg(feature = "noir")]
     systems.push(noir(systems[0].program.clone(), input));
     #[cfg(not(feature = "noir"))]
     missing.push(CliError::WithoutNoir.to_string());
-    let mut find = |command| {
-        let found = external::find(command);
-        found.map_err(|error| missing.push(error.to_string())).ok()
-    };
-    systems.extend(find("halo2").map(|program| halo2(program, input)));
-    systems.extend(find("zkvm").map(zkvm));
+
+    match external::find("halo2") {
+        Ok(program) => systems.push(halo2(program, input)),
+        Err(error) => missing.push(error.to_string()),
+    }
+    match external::find("zkvm") {
+        Ok(program) => systems.push(zkvm(program)),
+        Err(error) => missing.push(error.to_string()),
+    }
     Ok((systems, missing))
 }
 

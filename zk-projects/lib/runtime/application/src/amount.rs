@@ -41,12 +41,14 @@ impl Amount {
             .into_iter()
             .find_map(split)
             .unwrap_or((text, default_decimals));
+
         // alloy's parser would cut off excess decimals, and would count `_` as a decimal.
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let digits = [whole, fraction].concat();
         if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
+
         let zeros = decimals.checked_sub(fraction.len().try_into().ok()?)?;
         10_u128
             .pow(zeros.into())
@@ -59,8 +61,8 @@ impl FromStr for Amount {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        let positive = Self::parse(text, 18).filter(|amount| amount.0 > 0);
-        positive
+        Self::parse(text, 18)
+            .filter(|amount| amount.0 > 0)
             .ok_or("expected a positive amount, such as 1.5 or 0.01ether, with at most 18 decimals")
     }
 }

@@ -104,6 +104,7 @@ impl Report {
     ///
     /// If standard output is a file that other users may read.
     pub fn secret(self) -> Result<Self> {
-        files::refuse_exposed_output().map(|()| self)
+        files::refuse_exposed_output()?;
+        Ok(self)
     }
 }

@@ -43,9 +43,11 @@ impl Connection {
             || files::exists(&directory.join(NODE_FILE))?)
     }
 
+    /// Opens the chain of the directory, or chooses one for a new directory.
     pub(crate) fn open(arguments: &ProfileArgs) -> Result<Self> {
         let directory = &arguments.dir;
         let refuse = |problem| Err(Error::file(directory)(problem));
+
         if files::exists(&files::entry(directory, CHAIN_FILE)?)? {
             if arguments.node.is_explicit() {
                 return refuse(
@@ -54,14 +56,17 @@ impl Connection {
             }
             return Ok(Self::BuiltIn(Arc::new(BuiltIn::open(directory))));
         }
+
         if let Some(known) = files::read_json(&files::entry(directory, NODE_FILE)?)? {
             return Self::reconnect(arguments, known);
         }
+
         if !Record::all(directory)?.is_empty() {
             return refuse(
                 "the directory has deployments, but no chain.json or node.json: restore this file, or start again in a new directory with --dir",
             );
         }
+
         match arguments.node.url()? {
             Some(url) => Self::connect(arguments, url),
             None if arguments.node.is_explicit() => {
@@ -77,6 +82,7 @@ impl Connection {
             ..arguments.transaction.options(arguments.node.network()?)?
         };
         let node = Arc::new(Node::connect(&url, Some(&arguments.dir), options.clone())?);
+
         let known = KnownNode {
             url,
             chain_id: node.network().0,
@@ -94,10 +100,13 @@ impl Connection {
     fn reconnect(arguments: &ProfileArgs, earlier: KnownNode) -> Result<Self> {
         let directory = &arguments.dir;
         let connection = Self::connect(arguments, arguments.node.url()?.unwrap_or(earlier.url))?;
-        let (expected, found) = (Network(earlier.chain_id), connection.network());
+
+        let expected = Network(earlier.chain_id);
+        let found = connection.network();
         if found != expected {
             return Err(chain::Error::WrongChain { expected, found }.into());
         }
+
         if matches!(&connection, Self::Node { known, .. } if known.genesis != earlier.genesis) {
             // The node may have loaded its earlier state.
             let latest = connection.chain().snapshot(Finality::Latest)?;
@@ -109,6 +118,7 @@ impl Connection {
                 }
             }
         }
+
         Ok(connection)
     }
 
@@ -129,6 +139,7 @@ impl Connection {
         if Self::exists(directory)? {
             return Ok(Vec::new());
         }
+
         let names = [DEPLOYMENTS, "events", CHAIN_FILE, "chain.lock", NODE_FILE];
         let paths = names.iter().map(|name| directory.join(name));
         Ok(paths

@@ -46,6 +46,7 @@ impl fmt::Display for DemoReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let DemoCost { gas, proving_ms } = self.cost;
         let cost = format!("{proving_ms:.0} ms for the proof, {gas} gas");
+
         for (mut label, text) in [
             ("Story", &*self.story),
             ("Hidden", self.hidden),
@@ -57,6 +58,7 @@ impl fmt::Display for DemoReport {
                 label = "";
             }
         }
+
         writeln!(out, "  Try it    zk-prove {}", self.next)
     }
 }

@@ -23,6 +23,9 @@ const FOREIGN: &str =
 const MAX_LINKS: usize = 40;
 /// The bit of a directory's mode that lets only the owner of a file rename or remove it.
 const STICKY: u32 = 0o1000;
+/// The bits of a mode that give access to the group and to other users.
+const GROUP_AND_OTHERS: u32 = 0o077;
+const ROOT_UID: u32 = 0;
 
 /// Reads a file without secrets. The path `-` means standard input.
 ///
@@ -87,10 +90,12 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
         refuse_mistaken_name(path)?;
     }
     refuse_foreign_path(path)?;
+
     let bytes = Zeroizing::new(secrets::read_private(path)?);
     // The command that wrote the file may have been killed before this step. A pipe or a read-only
     // directory cannot be synced.
     let _ = secrets::sync_name(path);
+
     let text =
         std::str::from_utf8(&bytes).map_err(|_| Error::file(path)("not a text file (UTF-8)"))?;
     Ok(Zeroizing::new(text.to_owned()))
@@ -111,6 +116,7 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
             "zk-prove uses this name for a file of its own: choose another name",
         ));
     }
+
     refuse_mistaken_name(path)?;
     refuse_foreign_path(&path.with_file_name("."))?;
     Ok(secrets::write_new(path, text.as_bytes())?)
@@ -139,13 +145,15 @@ pub(crate) fn refuse_mistaken_name(path: &Path) -> Result<()> {
 /// system ignores modes.
 pub fn create_private_directory(path: &Path) -> Result<()> {
     create_own_directory(path)?;
+
     let mode = || Ok::<_, Error>(path.metadata().map_err(Error::file(path))?.mode());
-    if mode()? & 0o077 != 0 {
-        let closed = Permissions::from_mode(mode()? & !0o077);
+    if mode()? & GROUP_AND_OTHERS != 0 {
+        let closed = Permissions::from_mode(mode()? & !GROUP_AND_OTHERS);
         fs::set_permissions(path, closed).map_err(Error::file(path))?;
     }
+
     // FAT and some shared folders accept a new mode, and ignore it.
-    match mode()? & 0o077 {
+    match mode()? & GROUP_AND_OTHERS {
         0 => Ok(()),
         _ => Err(Error::file(path)(
             "this file system cannot hide a directory from other users: choose another place",
@@ -161,8 +169,11 @@ pub(crate) fn create_public_directory(path: &Path) -> Result<()> {
         .take_while(|part| !part.exists())
         .collect();
     create_own_directory(path)?;
-    let open = |part| fs::set_permissions(part, Permissions::from_mode(0o755));
-    missing.iter().try_for_each(open).map_err(Error::file(path))
+
+    for part in missing {
+        fs::set_permissions(part, Permissions::from_mode(0o755)).map_err(Error::file(path))?;
+    }
+    Ok(())
 }
 
 /// Replaces each file in `directory` that other users may open by a private copy, and returns
@@ -174,10 +185,11 @@ pub(crate) fn replace_exposed_files(directory: &Path) -> Result<bool> {
         let path = child.map_err(Error::file(directory))?.path();
         let found = path.symlink_metadata().map_err(Error::file(&path))?;
         let is_leftover = path.extension() == Some("unfinished".as_ref());
-        if found.is_file() && found.mode() & 0o077 != 0 && !is_leftover {
+        if found.is_file() && found.mode() & GROUP_AND_OTHERS != 0 && !is_leftover {
             exposed.push(path);
         }
     }
+
     for path in &exposed {
         write(path, &fs::read(path).map_err(Error::file(path))?)?;
     }
@@ -206,8 +218,11 @@ fn create_synced(path: &Path) -> io::Result<()> {
         .recursive(true)
         .mode(0o700)
         .create(&path)?;
-    let mut parents = path.ancestors().skip(1).take(missing);
-    parents.try_for_each(|parent| File::open(parent)?.sync_all())
+
+    for parent in path.ancestors().skip(1).take(missing) {
+        File::open(parent)?.sync_all()?;
+    }
+    Ok(())
 }
 
 /// Returns whether other users may write to a file. The user's primary group does not count,
@@ -227,12 +242,13 @@ fn others_may_write(path: &Path, found: &Metadata) -> bool {
 /// in the target of a link, must exist and belong to the user or to root. Others may write only to
 /// a directory with the sticky bit, such as `/tmp`.
 fn refuse_foreign_path(path: &Path) -> Result<()> {
-    let mut owners = vec![0, geteuid().as_raw()];
+    let mut owners = vec![ROOT_UID, geteuid().as_raw()];
     if geteuid().is_root() {
         // In a container or with sudo, root often works in the directory of the person who started
         // it.
         owners.push(fs::metadata(".")?.uid());
     }
+
     let mut resolved = std::path::absolute(path).map_err(Error::file(path))?;
     for _ in 0..MAX_LINKS {
         match check_up_to_link(&resolved, &owners)? {
@@ -246,7 +262,9 @@ fn refuse_foreign_path(path: &Path) -> Result<()> {
 /// Checks the parts of an absolute path in order, so that no other user can replace a part after
 /// its check. At the first link, returns the path with the link's target in its place.
 fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
-    let (mut part, mut rest) = (PathBuf::new(), path.components());
+    let mut part = PathBuf::new();
+    let mut rest = path.components();
+
     while let Some(component) = rest.next() {
         part.push(component);
         let found = part.symlink_metadata().map_err(Error::file(&part))?;
@@ -255,6 +273,7 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
         if is_shared || !owners.contains(&found.uid()) {
             return Err(Error::file(&part)(FOREIGN));
         }
+
         if found.is_symlink() {
             let target = part.read_link().map_err(Error::file(&part))?;
             // The shell's `<(command)` gives a link whose target is not a path.
@@ -270,7 +289,7 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
 /// another user, or systemd's journal.
 pub(crate) fn refuse_exposed_output() -> Result<()> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
-    let is_foreign = ![0, geteuid().as_raw()].contains(&output.uid());
+    let is_foreign = ![ROOT_UID, geteuid().as_raw()].contains(&output.uid());
     // On macOS, the pipe of `|` has mode 0660, but no name by which others could open it.
     let is_unnamed_pipe = cfg!(target_os = "macos") && !output.is_file() && output.nlink() == 0;
     let is_exposed = if output.is_file() || output.file_type().is_fifo() {
@@ -278,6 +297,7 @@ pub(crate) fn refuse_exposed_output() -> Result<()> {
     } else {
         is_foreign && io::stdout().is_terminal()
     };
+
     let id = format!("{}:{}", output.dev(), output.ino());
     if is_exposed || std::env::var("JOURNAL_STREAM") == Ok(id) {
         Err(Error::new(
@@ -297,14 +317,16 @@ pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(path),
         found => found.map_err(Error::file(&path))?,
     };
+
     if found.is_symlink() {
         return Err(Error::file(&path)(
             "links are not followed: remove this link, or choose another directory",
         ));
     }
-    if ![0, geteuid().as_raw()].contains(&found.uid()) || others_may_write(&path, &found) {
+    if ![ROOT_UID, geteuid().as_raw()].contains(&found.uid()) || others_may_write(&path, &found) {
         return Err(Error::file(&path)(FOREIGN));
     }
+
     if found.is_dir() {
         for child in fs::read_dir(&path).map_err(Error::file(&path))? {
             entry(&path, child.map_err(Error::file(&path))?.file_name())?;

@@ -51,6 +51,7 @@ impl Profile {
         self.reader.create_missing_key(circuit)?;
         let path = self.reader.keys_path(&circuit.name);
         let is_deployed = self.reader.deployed_key(&circuit.name)?.is_some();
+
         match KeyDirectory::new(&path).load_prover(Some(circuit), &self.checked_keys) {
             // The first error would advise a new key, with which no deposit can be withdrawn.
             Err(KeyDirectoryError::Differs { .. } | KeyDirectoryError::Io { .. })
@@ -86,18 +87,21 @@ impl ProfileReader {
                 "the directory has no manifest.json: remove it, or import a key with `zk-prove setup --zkey`",
             ));
         }
+
         if !self.is_built_in() {
             crate::notice(format_args!(
                 "Creating a development key for `{}`",
                 circuit.name
             ));
         }
+
         // Create the key under another name, so that a command that is killed leaves no incomplete
         // key.
         let unfinished = path.with_added_extension("unfinished");
         files::remove(&unfinished)?;
         KeyDirectory::new(&unfinished).create_insecure(circuit)?;
-        files::rename(&unfinished, &path).map(|()| true)
+        files::rename(&unfinished, &path)?;
+        Ok(true)
     }
 
     /// Checks that the key whose manifest has `digest` may become the profile's key of `statement`.
@@ -111,6 +115,7 @@ impl ProfileReader {
             None if keys.load_manifest(None)?.origin == Origin::Insecure => return Ok(()),
             None => manifest_digest(&keys)?,
         };
+
         if needed == digest {
             return Ok(());
         }

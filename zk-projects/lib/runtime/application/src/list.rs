@@ -62,6 +62,7 @@ impl FromStr for ListSource {
         if !text.contains("://") {
             return Ok(Self::File(text.into()));
         }
+
         let url = text.parse().map(Self::Url);
         url.map_err(|_| "expected a file, or a URL that begins with https:// or http://")
     }
@@ -78,11 +79,10 @@ impl fmt::Display for ListSource {
 
 fn read_file(path: &Path) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    if File::open(path)?
+    File::open(path)?
         .take(MAX_BYTES + 1)
-        .read_to_end(&mut bytes)? as u64
-        > MAX_BYTES
-    {
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_BYTES {
         return Err(Error::new("it has more than 128 MiB"));
     }
     Ok(bytes)
@@ -110,6 +110,7 @@ pub fn export_list(path: &Path, header: &str, list: &[u8]) -> Result<()> {
             "the file exists, and is not an exported list: choose another name",
         ));
     }
+
     files::write_public(path, &[header.as_bytes(), list].concat())
 }
 
@@ -151,6 +152,7 @@ impl RootHistory {
                 "a reorganisation has removed the list's contract: try again",
             ));
         }
+
         let path = profile.reader().directory().join(folder).join(HISTORY);
         let mut sent = published.clone();
         if files::exists(&path)? {
@@ -164,6 +166,7 @@ impl RootHistory {
                 );
             }
         }
+
         Ok(Self {
             folder,
             contract,
@@ -190,10 +193,9 @@ impl RootHistory {
                 "only {administrator} can change this list: pass its --account and --dir"
             )));
         }
-        let (history, sender) = (
-            Self::open(profile, folder, contract)?,
-            profile.sender_handle()?,
-        );
+
+        let history = Self::open(profile, folder, contract)?;
+        let sender = profile.sender_handle()?;
         let previous = history.describe(history.sent.len() - 1);
         match sender.chain().refuse_repetition(sender.signer(), &previous) {
             Ok(()) => Ok(history),
@@ -245,8 +247,10 @@ impl RootHistory {
         if root == self.newest() && self.sent == self.published {
             return Ok(0);
         }
+
         let before = self.published.len();
         let mut gas = self.send(profile, root)?;
+
         // After a deep reorganisation, earlier changes can return behind this one, and undo it.
         *self = Self::open(profile, self.folder, self.contract)?;
         if self.published.len() > before && self.require_published().is_err() {
@@ -259,14 +263,17 @@ impl RootHistory {
         let what = self.describe(self.sent.len());
         let call = Roots::setRootCall { root_: word(root) };
         let prepared = profile.prepare(&what, self.contract.address, U256::ZERO, &call)?;
+
         if self.require_published().is_err() {
             notice(
                 "The chain does not have the previous change of the list. This transaction includes it.",
             );
         }
+
         self.sent.push(root);
         let lines = Vec::from_iter(self.sent.iter().map(Fr::to_string));
         profile.write_file(self.folder, HISTORY, lines.join("\n").as_bytes())?;
+
         let gas = profile.send(prepared)?.gas;
         self.published.push(root);
         Ok(gas)
@@ -276,10 +283,11 @@ impl RootHistory {
 /// Returns whether `whole` contains each root at least as often as `part`, in any order.
 fn contains_all(whole: &[Fr], part: &[Fr]) -> bool {
     let mut surplus = HashMap::<Fr, i64>::new();
-    for (roots, step) in [(whole, 1), (part, -1)] {
-        for root in roots {
-            *surplus.entry(*root).or_default() += step;
-        }
+    for root in whole {
+        *surplus.entry(*root).or_default() += 1;
+    }
+    for root in part {
+        *surplus.entry(*root).or_default() -= 1;
     }
     surplus.values().all(|count| *count >= 0)
 }

@@ -66,6 +66,7 @@ impl Profile {
         files::create_private_directory(directory)?;
         let lock = File::open(directory).map_err(Error::file(directory))?;
         wait_for(&lock, directory)?;
+
         let tentative = Connection::future_files(directory)?;
         let reader = ProfileReader::new(arguments)?;
         Ok(Self {
@@ -112,8 +113,7 @@ impl Profile {
         Err(error)
     }
 
-    /// Adds a step to [`Report::acknowledge`]. The directory
-    /// stays locked until then.
+    /// Adds a step to [`Report::acknowledge`]. The directory stays locked until then.
     ///
     /// # Errors
     ///
@@ -136,7 +136,8 @@ impl Profile {
         self.tentative.clear();
         self.lock.unlock()?;
         let result = work(self);
-        wait_for(&self.lock, self.reader.directory()).map(|()| result)
+        wait_for(&self.lock, self.reader.directory())?;
+        Ok(result)
     }
 
     /// Returns a reader of this profile, which does not lock the directory.
@@ -258,6 +259,7 @@ fn wait_for(lock: &File, directory: &Path) -> Result<()> {
             locked => return locked.map_err(Error::file(directory)),
         }
     }
+
     notice(format_args!(
         "Waiting for another command that uses {}",
         directory.display()

@@ -10,6 +10,7 @@ pub fn find_program(name: &str) -> Option<PathBuf> {
     let beside = own.parent().map(Path::to_owned);
     let path = env::var_os("PATH").unwrap_or_default();
     let installed = env::split_paths(&path).filter(|dir| dir.is_absolute());
+
     let directories = beside.into_iter().chain(installed);
     directories
         .map(|dir| dir.join(name))

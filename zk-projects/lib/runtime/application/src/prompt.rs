@@ -33,9 +33,11 @@ fn ask_at(mut terminal: &File, prompt: &str) -> io::Result<Zeroizing<String>> {
     // Ctrl-C ends the line instead of the process, which would leave the terminal without echo.
     hidden.local_modes -= LocalModes::ECHO | LocalModes::ISIG;
     hidden.special_codes[SpecialCodeIndex::VEOL] = CTRL_C;
+
     // Switch off the echo before the prompt appears, because a program may answer at once.
     tcsetattr(terminal, OptionalActions::Now, &hidden)?;
     let line = write!(terminal, "{prompt}").and_then(|()| read_line(terminal));
+
     // After an error, discard what else was typed. The shell would show it, and it may be the
     // secret again.
     let when = match line {
@@ -52,6 +54,7 @@ fn read_line(mut terminal: &File) -> io::Result<Zeroizing<String>> {
     let Some(line) = line[..len].strip_suffix(b"\n") else {
         return Err(io::Error::other("the input was cancelled"));
     };
+
     let is_special = |key: char| key.is_control() && key != '\t';
     match std::str::from_utf8(line) {
         Ok(text) if text.contains(is_special) => Err(io::Error::other(
@@ -84,7 +87,9 @@ mod tests {
         });
         user.read_exact(&mut [0]).unwrap();
         user.write_all(keys).unwrap();
-        let (answer, mut shown) = (asking.join().unwrap(), String::new());
+
+        let answer = asking.join().unwrap();
+        let mut shown = String::new();
         // Reading ends with an error, because the terminal is closed.
         let _ = user.read_to_string(&mut shown);
         (answer, shown)

@@ -86,13 +86,15 @@ impl<S: Statement> LoadedProver<S> {
     /// If the input does not satisfy the statement.
     pub fn prove(&self, public: &S::Public, private: &S::Private) -> Result<TimedProof> {
         S::check(public, private)?;
+
         let began = Instant::now();
         let wires = (self.frontend.witness)(public, private)?;
         prove_wires(&self.prover, &self.r1cs, &wires, began.elapsed())
     }
 }
 
-/// Has no type parameter, so that the prover is not compiled again for each application.
+/// Proves a finished witness. Has no type parameter, so that the prover is not compiled again for
+/// each application.
 fn prove_wires(
     prover: &Prover,
     r1cs: &R1cs,

@@ -53,6 +53,7 @@ impl ProfileReader {
                 "the directory has no chain: run `deploy` or `attach` first, or pass the --dir of your earlier commands",
             ));
         }
+
         files::create_private_directory(directory)?;
         files::entry(directory, KEYS)?;
         Self::new(arguments)
@@ -94,6 +95,7 @@ impl ProfileReader {
             .opened
             .metadata()
             .map_err(Error::file(&self.directory))?;
+
         if self.directory.metadata().map(id).ok() == Some(id(opened)) {
             Ok(())
         } else {
@@ -174,10 +176,9 @@ impl ProfileReader {
     /// As [`Self::verifier`].
     pub fn verifier_with<S: Statement>(&self, frontend: &Frontend<S>) -> Result<Verifier> {
         let circuit = (frontend.circuit)()?;
-        Ok(self
-            .key_directory(S::NAME)?
-            .load_verifier(Some(&circuit))?
-            .0)
+        let keys = self.key_directory(S::NAME)?;
+        let (verifier, _) = keys.load_verifier(Some(&circuit))?;
+        Ok(verifier)
     }
 
     /// Returns the content of the `.zkey` file of the statement `S`, and its SHA-256 digest.
@@ -197,6 +198,7 @@ impl ProfileReader {
         let path =
             KeyDirectory::new(self.keys_path(&manifest.statement)).zkey_path(&manifest.statement);
         let bytes = fs::read(&path).map_err(Error::file(&path))?;
+
         if Digest::of(&bytes) == manifest.zkey {
             Ok(bytes)
         } else {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolCall;
-use chain::{Chain, Estimate, Pending, Prepared, Receipt, Signer, Transaction};
+use chain::{Chain, Estimate, PendingTransaction, Prepared, Receipt, Signer, Transaction};
 use smart_contracts::contracts::describe_revert;
 
 use crate::args::DEFAULT_SENDER;
@@ -40,6 +40,7 @@ impl Profile {
         } else {
             self.account.signer()?
         };
+
         let chain = self.reader.connection.chain();
         Ok(Sender { chain, signer })
     }
@@ -132,10 +133,9 @@ impl Profile {
     /// secrets if [`Self::has_sent`].
     pub fn send(&mut self, prepared: Prepared) -> Result<Receipt> {
         let pending = self.broadcast(prepared)?;
-        pending
-            .wait()
-            .map_err(transaction_error)
-            .inspect(|_| self.note_effect())
+        let receipt = pending.wait().map_err(transaction_error)?;
+        self.note_effect();
+        Ok(receipt)
     }
 
     /// Like [`Self::send`], but lets other commands use the directory while it waits. No store may
@@ -146,9 +146,13 @@ impl Profile {
     /// As [`Self::send`].
     pub fn send_unlocked(&mut self, prepared: Prepared) -> Result<Receipt> {
         let pending = self.broadcast(prepared)?;
-        let outcome = self.unlocked(|_| pending.wait().map_err(transaction_error));
-        let outcome = outcome.map_err(Error::may_have_effect)?;
-        outcome.inspect(|_| self.note_effect())
+        let result = self
+            .unlocked(|_| pending.wait())
+            .map_err(Error::may_have_effect)?;
+
+        let receipt = result.map_err(transaction_error)?;
+        self.note_effect();
+        Ok(receipt)
     }
 
     /// Runs a step outside of the chain that the user must not repeat, such as passing on a signed
@@ -181,13 +185,14 @@ impl Profile {
             .map_err(transaction_error)
     }
 
-    fn broadcast(&mut self, prepared: Prepared) -> Result<Pending> {
+    fn broadcast(&mut self, prepared: Prepared) -> Result<PendingTransaction> {
         let sent = self.reader.connection.chain().send(prepared);
         let sent = sent.map_err(transaction_error);
-        self.has_sent |= sent
-            .as_ref()
-            .err()
-            .is_none_or(|error| error.kind() == ErrorKind::TookEffect);
+
+        self.has_sent |= match &sent {
+            Ok(_) => true,
+            Err(error) => error.kind() == ErrorKind::TookEffect,
+        };
         sent
     }
 

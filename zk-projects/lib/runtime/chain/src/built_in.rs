@@ -12,8 +12,8 @@ use smart_contracts::evm::{ChainFileError, Evm, GAS_LIMIT};
 use crate::files::Locked;
 use crate::snapshot::{State, clock};
 use crate::{
-    Block, Chain, Contract, Error, Estimate, Event, Finality, Network, Pending, Prepared, Receipt,
-    Result, Signer, Snapshot, Transaction,
+    Block, Chain, Contract, Error, Estimate, Event, Finality, Network, PendingTransaction,
+    Prepared, Receipt, Result, Signer, Snapshot, Transaction,
 };
 
 /// The inode, the length, and the time of the last change of a file.
@@ -81,14 +81,17 @@ impl BuiltIn {
         let path = self.directory.join("chain.json");
         let file = path.metadata().map_err(Error::file(&path))?;
         let version = (file.ino(), file.len(), file.ctime(), file.ctime_nsec());
+
         let mut evm = match loaded.take() {
             Some((known, evm)) if known == version => evm,
             _ => Arc::new(Evm::load(&self.directory)?),
         };
+
         let passed = clock().saturating_sub(evm.block().timestamp);
         if passed > 0 {
             Arc::make_mut(&mut evm).skip_time(passed);
         }
+
         *loaded = Some((version, Arc::clone(&evm)));
         Ok(evm)
     }
@@ -105,18 +108,19 @@ impl BuiltIn {
     /// Executes a transaction, and returns the new state without saving it.
     fn execute(&self, sender: Address, transaction: &Transaction) -> Result<(Evm, Receipt)> {
         let mut evm = self.next_block()?;
-        if let Some(nonce) = transaction
-            .nonce
-            .filter(|nonce| *nonce != evm.nonce(sender))
+        if let Some(nonce) = transaction.nonce
+            && nonce != evm.nonce(sender)
         {
             return Err(Error::NonceTaken(nonce));
         }
+
         evm.fund(sender, transaction.value);
         let executed = match transaction.to {
             Some(to) if evm.code(to).is_empty() => return Err(Error::NoContract(to)),
             Some(to) => evm.send(sender, to, transaction.value, transaction.data.clone())?,
             None => evm.deploy(sender, &transaction.data, &[])?,
         };
+
         let receipt = Receipt {
             hash: executed.hash,
             block: evm.block().number,
@@ -143,8 +147,9 @@ impl Chain for BuiltIn {
     }
 
     fn estimate(&self, sender: Address, transaction: &Transaction) -> Result<Estimate> {
+        let (_, receipt) = self.execute(sender, transaction)?;
         Ok(Estimate {
-            gas: self.execute(sender, transaction)?.1.gas,
+            gas: receipt.gas,
             gas_limit: GAS_LIMIT,
             gas_price: 0,
             max_gas_price: 0,
@@ -160,9 +165,10 @@ impl Chain for BuiltIn {
         })
     }
 
-    fn send(&self, prepared: Prepared) -> Result<Pending> {
+    fn send(&self, prepared: Prepared) -> Result<PendingTransaction> {
         let _lock = self.lock()?;
         let (evm, receipt) = self.execute(prepared.signer.address(), &prepared.transaction)?;
+
         evm.save(&self.directory).map_err(|error| match error {
             ChainFileError::Uncertain { .. } => Error::Unknown {
                 what: prepared.transaction.what,
@@ -170,7 +176,8 @@ impl Chain for BuiltIn {
             },
             other => other.into(),
         })?;
-        Ok(Pending {
+
+        Ok(PendingTransaction {
             hash: receipt.hash,
             wait: Box::new(|| Ok(receipt)),
         })

@@ -1,10 +1,11 @@
 //! Private files and their locks.
 
-use command_line::secrets;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
+
+use command_line::secrets;
 
 use crate::{Error, Result};
 

@@ -45,7 +45,7 @@ pub use node::{Node, NodeOptions};
 pub use signer::Signer;
 pub use smart_contracts::evm::{Block, Event};
 pub use snapshot::{Contract, Finality, Snapshot};
-pub use transaction::{Estimate, Pending, Prepared, Receipt, Stage, Transaction};
+pub use transaction::{Estimate, PendingTransaction, Prepared, Receipt, Stage, Transaction};
 
 /// A chain that runs contracts.
 pub trait Chain: std::fmt::Debug + Send + Sync {
@@ -96,7 +96,7 @@ pub trait Chain: std::fmt::Debug + Send + Sync {
     /// # Errors
     ///
     /// [`Error::Unknown`]. After any other error, nothing was sent.
-    fn send(&self, prepared: Prepared) -> Result<Pending>;
+    fn send(&self, prepared: Prepared) -> Result<PendingTransaction>;
 
     /// Follows up on the transactions of earlier commands: sends those again that the chain has
     /// lost, and prints each outcome that the user does not know yet to standard error. A command

@@ -54,7 +54,7 @@ impl Network {
         })
     }
 
-    /// Returns the time between two looks of an idle service at the chain. With three requests for
+    /// Returns the time between two polls of the chain by an idle service. With three requests for
     /// each, a service makes 17,280 requests a day to a provider.
     #[must_use]
     pub fn poll_interval(self) -> Duration {

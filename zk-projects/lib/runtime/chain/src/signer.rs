@@ -25,6 +25,7 @@ impl Signer {
     /// If the file cannot be read or is not a keystore, or the password is wrong.
     pub fn keystore(path: &Path, password: &str) -> Result<Self> {
         const INVALID: &str = "the file is not a keystore: create one with `cast wallet import`";
+
         let secret = eth_keystore::decrypt_key(path, password).map_err(|error| {
             Error::file(path)(match &error {
                 KeystoreError::MacMismatch => {
@@ -35,8 +36,11 @@ impl Signer {
                 _ => INVALID,
             })
         });
+
         let key = SigningKey::from_slice(&Zeroizing::new(secret?));
         let key = key.map_err(|_| Error::file(path)(INVALID))?;
+
+        // The first byte of an uncompressed point only names its format.
         let point = key.verifying_key().to_encoded_point(false);
         Ok(Self {
             address: Address::from_raw_public_key(&point.as_bytes()[1..]),
@@ -63,6 +67,7 @@ impl Signer {
         let (signature, recovery) = signed.expect("the hash has 32 bytes");
         let signature =
             Signature::from_bytes_and_parity(&signature.to_bytes(), recovery.is_y_odd());
+
         let mut encoded = Vec::new();
         transaction
             .into_signed(signature)

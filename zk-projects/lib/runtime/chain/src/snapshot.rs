@@ -86,6 +86,7 @@ impl Snapshot {
         if returned.is_empty() && self.code(to)?.is_empty() {
             return Err(Error::NoContract(to));
         }
+
         C::abi_decode_returns(&returned).map_err(|_| {
             Error::Other(format!(
                 "the contract at {to} gave an invalid answer to {}: check the address",

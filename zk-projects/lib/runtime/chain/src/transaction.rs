@@ -101,14 +101,14 @@ pub struct Prepared {
 
 /// A transaction that was sent. If it is dropped, [`settle`](crate::Chain::settle) takes over.
 #[must_use]
-pub struct Pending {
+pub struct PendingTransaction {
     /// Hash of the transaction as it was first sent; a higher fee gives another hash. Zero if the
     /// node signs, and its reply was lost.
     pub hash: B256,
     pub(crate) wait: Box<dyn FnOnce() -> Result<Receipt> + Send>,
 }
 
-impl Pending {
+impl PendingTransaction {
     /// Waits until the transaction is in a block. Raises its fee if it is stuck.
     ///
     /// # Errors

@@ -16,6 +16,7 @@ use ureq::tls::{Certificate, TlsConfig};
 use ureq::{Agent, Body, RequestBuilder, Timeout};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_REDIRECTS: u32 = 5;
 /// Maximum number of characters of a server's text that a message shows.
 const MAX_SHOWN: usize = 300;
 
@@ -74,21 +75,25 @@ impl FromStr for Url {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const INVALID: &str = "expected a URL that begins with http:// or https://";
+
         // As in Foundry, `localhost:8545` needs no scheme.
         if text.starts_with("localhost:") || text.starts_with("127.0.0.1:") {
             return format!("http://{text}").parse();
         }
+
         let url = Self {
             text: text.to_owned(),
             parsed: Box::new(text.parse().map_err(|_| INVALID)?),
         };
+
         let has_scheme = matches!(url.parsed.scheme_str(), Some("http" | "https"));
         // The parser ignores an invalid port.
         let authority = url.parsed.authority().ok_or(INVALID)?;
         let is_port_valid = authority.port().is_some() || authority.as_str().ends_with(url.host());
-        (has_scheme && is_port_valid && !url.host().is_empty())
-            .then_some(url)
-            .ok_or(INVALID)
+        if !has_scheme || !is_port_valid || url.host().is_empty() {
+            return Err(INVALID);
+        }
+        Ok(url)
     }
 }
 
@@ -96,9 +101,10 @@ impl fmt::Display for Url {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = self.parsed.scheme_str().unwrap_or_default();
         write!(out, "{scheme}://{}", self.host())?;
-        self.parsed
-            .port()
-            .map_or(Ok(()), |port| write!(out, ":{port}"))
+        if let Some(port) = self.parsed.port() {
+            write!(out, ":{port}")?;
+        }
+        Ok(())
     }
 }
 
@@ -146,6 +152,7 @@ impl Error {
         use ureq::Error::{
             BodyExceedsLimit, ConnectProxyFailed, ConnectionFailed, HostNotFound, Io,
         };
+
         let (cause, may_have_arrived) = match error {
             HostNotFound => ("unknown host".into(), false),
             ConnectionFailed => ("connection failed".into(), false),
@@ -178,6 +185,7 @@ impl Error {
             // The messages of other errors can contain the URL.
             _ => ("the server does not follow the protocol".into(), true),
         };
+
         Self {
             url: url.clone(),
             cause: printable(&cause),
@@ -221,7 +229,7 @@ impl Client {
     /// If there is no complete reply within the limits.
     pub fn get(&self, url: &Url) -> Result<Response, Error> {
         let request = self.agent(url).get(&*url.parsed);
-        let redirects = if url.is_https() { 5 } else { 0 };
+        let redirects = if url.is_https() { MAX_REDIRECTS } else { 0 };
         self.read(url, configure(request, url, redirects).call())
     }
 
@@ -245,6 +253,7 @@ impl Client {
                 .timeout_connect(Some(CONNECT_TIMEOUT))
                 .timeout_global(Some(self.timeout))
         };
+
         if url.is_https() {
             self.with_tls
                 .get_or_init(|| config().https_only(true).tls_config(tls()).build().into())
@@ -262,14 +271,15 @@ impl Client {
         // ureq also refuses a body of exactly the limit.
         let body = body
             .into_with_config()
-            .limit(self.max_bytes.saturating_add(1));
+            .limit(self.max_bytes.saturating_add(1))
+            .read_to_vec()
+            .map_err(|error| Error::new(url, &error))?;
+
         let pause = head.headers.get("retry-after");
         let seconds = pause.and_then(|pause| pause.to_str().ok()?.parse().ok());
         Ok(Response {
             status: head.status.as_u16(),
-            body: body
-                .read_to_vec()
-                .map_err(|error| Error::new(url, &error))?,
+            body,
             retry_after: seconds.map(Duration::from_secs),
         })
     }

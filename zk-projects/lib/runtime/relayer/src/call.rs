@@ -39,7 +39,7 @@ enum Function {
 
 /// The state of a call according to the contract's events.
 #[derive(Clone, Copy)]
-pub(crate) enum Outcome<'e> {
+pub(crate) enum CallState<'e> {
     /// The call's nullifiers are unused, so it may still take effect.
     Open,
     /// The call emitted this event.
@@ -136,17 +136,17 @@ impl Call {
     }
 
     /// Searches `events`, which are all events of the contract, for the call.
-    pub(crate) fn outcome<'e>(&self, events: &'e [Event]) -> Outcome<'e> {
+    pub(crate) fn state<'e>(&self, events: &'e [Event]) -> CallState<'e> {
         let uses_nullifier = |event| {
             self.nullifier_of(event)
                 .is_some_and(|used| self.nullifiers().contains(&used))
         };
         match events.iter().position(uses_nullifier) {
-            None => Outcome::Open,
+            None => CallState::Open,
             Some(first) if self.emitted(&events[first..]) == Some(true) => {
-                Outcome::Included(&events[first])
+                CallState::Included(&events[first])
             }
-            Some(first) => Outcome::Superseded(&events[first]),
+            Some(first) => CallState::Superseded(&events[first]),
         }
     }
 
@@ -163,14 +163,17 @@ impl Call {
     /// Returns whether `events` begin with the effects of this call. Ignores the proof, because
     /// anyone can turn a Groth16 proof into another valid one.
     fn emitted(&self, events: &[Event]) -> Option<bool> {
-        let (to, first) = (self.to(), events.first()?);
+        let to = self.to();
+        let first = events.first()?;
+
         Some(match &self.function {
             Function::Withdraw(call) => {
                 let paid = first.decode::<Mixer::Withdrawn>(to)?;
-                (paid.recipient, paid.relayer, paid.fee) == (call.recipient, call.relayer, call.fee)
+                paid.recipient == call.recipient
+                    && paid.relayer == call.relayer
+                    && paid.fee == call.fee
             }
             Function::Transact(call) => {
-                let t = &call.t;
                 // The events are `Spent` twice, `NotesCreated` if there are notes, and
                 // `TokensMoved`.
                 let spent = [
@@ -180,10 +183,13 @@ impl Call {
                 let notes = events.get(2)?.decode::<ShieldedToken::NotesCreated>(to);
                 let moved: ShieldedToken::TokensMoved =
                     events.iter().find_map(|event| event.decode(to))?;
-                spent == t.nullifiers
-                    && notes.is_none_or(|notes| notes.commitments == t.commitments)
-                    && (moved.amountOut, moved.recipient, moved.fee)
-                        == (t.amountOut, t.recipient, t.fee)
+
+                let transfer = &call.t;
+                spent == transfer.nullifiers
+                    && notes.is_none_or(|notes| notes.commitments == transfer.commitments)
+                    && moved.amountOut == transfer.amountOut
+                    && moved.recipient == transfer.recipient
+                    && moved.fee == transfer.fee
             }
             Function::Signal(call) => {
                 first.decode::<Membership::Signalled>(to)?.message == call.message

@@ -6,7 +6,7 @@ use application::{Profile, Result, notice};
 use chain::Contract;
 use serde::{Deserialize, Serialize};
 
-use crate::call::{Call, Outcome};
+use crate::call::{Call, CallState};
 use crate::{FOLDER, read_or_default};
 
 const FILE: &str = "posted.json";
@@ -21,19 +21,19 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Returns the message about `outcome`, unless the user already knows it.
-    fn news(&self, outcome: Outcome<'_>) -> Option<String> {
+    /// Returns the message about `state`, unless the user already knows it.
+    fn unreported_message(&self, state: CallState<'_>) -> Option<String> {
         let what = first_line(&self.what);
-        Some(match outcome {
-            Outcome::Open if self.is_reported => format!(
+        Some(match state {
+            CallState::Open if self.is_reported => format!(
                 "WARNING: a reorganisation of the chain has undone {what}, so its outcome is unknown. {ADVICE}."
             ),
-            Outcome::Open => format!("The outcome of {what} is still unknown. {ADVICE}."),
+            CallState::Open => format!("The outcome of {what} is still unknown. {ADVICE}."),
             _ if self.is_reported => return None,
-            Outcome::Included(event) => {
+            CallState::Included(event) => {
                 format!("Settled: {what} took effect in block {}.", event.block)
             }
-            Outcome::Superseded(event) => format!(
+            CallState::Superseded(event) => format!(
                 "Settled: a relayer can no longer send {what}, because another call replaced it in block {}.",
                 event.block
             ),
@@ -76,14 +76,16 @@ pub fn settle(profile: &mut Profile, contract: Contract) -> Result<()> {
 
     let mut messages = BTreeSet::new();
     for mut entry in own {
-        let outcome = entry.call.outcome(&events);
-        messages.extend(entry.news(outcome));
-        entry.is_reported = !matches!(outcome, Outcome::Open);
-        match outcome {
-            Outcome::Included(event) | Outcome::Superseded(event) if event.block <= last_final => {}
+        let state = entry.call.state(&events);
+        messages.extend(entry.unreported_message(state));
+        entry.is_reported = !matches!(state, CallState::Open);
+        match state {
+            CallState::Included(event) | CallState::Superseded(event)
+                if event.block <= last_final => {}
             _ => kept.push(entry),
         }
     }
+
     messages.into_iter().for_each(notice);
     write(profile, &kept)
 }

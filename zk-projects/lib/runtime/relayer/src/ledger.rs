@@ -43,6 +43,7 @@ impl Ledger {
     pub(crate) fn open(folder: &Path) -> Result<Self> {
         let lock = File::open(folder).map_err(Error::file(folder))?;
         lock.lock().map_err(Error::file(folder))?;
+
         let path = folder.join("ledger.json");
         let content = read_or_default(&path)?;
         Ok(Self {

@@ -69,13 +69,20 @@ pub fn require_proof<S: Statement>(
 ///
 /// [`Doubt::UnknownState`].
 pub fn require_root(root: U256, mut known: impl Iterator<Item = U256>) -> Result<(), Doubt> {
-    let is_known = known.any(|other| other == root);
-    is_known.then_some(()).ok_or(Doubt::UnknownState)
+    if known.any(|other| other == root) {
+        Ok(())
+    } else {
+        Err(Doubt::UnknownState)
+    }
 }
 
 /// Refuses numbers that are not field elements. Otherwise a used nullifier plus r would look
 /// unused, and still have a valid proof.
 pub(crate) fn require_field_elements(values: &[U256]) -> Result<(), Doubt> {
     let are_reduced = values.iter().all(|&value| word(number(value)) == value);
-    are_reduced.then_some(()).ok_or(Doubt::Invalid)
+    if are_reduced {
+        Ok(())
+    } else {
+        Err(Doubt::Invalid)
+    }
 }

@@ -10,7 +10,7 @@ use application::{Error, ErrorKind, Profile, ProfileArgs, Report, Result, Unecho
 use chain::{Contract, Event, Receipt};
 use web::{ClientError, StatusCode, Url};
 
-use crate::call::{Call, Outcome};
+use crate::call::{Call, CallState};
 use crate::journal::{self, ADVICE, Entry, first_line};
 use crate::{EncodedCall, Quote};
 
@@ -42,10 +42,10 @@ impl RouteArgs {
     /// As [`ProfileArgs::run`].
     pub fn run(
         &self,
-        place: &ProfileArgs,
+        arguments: &ProfileArgs,
         command: impl FnOnce(&mut Profile) -> Result<Report>,
     ) -> Result<Report> {
-        place.anonymous().run(|profile| {
+        arguments.anonymous().run(|profile| {
             if self.pay_gas_myself {
                 profile.settle_own_account()?;
             }
@@ -61,6 +61,7 @@ impl RouteArgs {
     /// If a node is used without either option, or the relayer does not serve `contract`.
     pub fn route(&self, profile: &mut Profile, contract: Contract) -> Result<Route> {
         journal::settle(profile, contract)?;
+
         match &self.relayer {
             Some(url) => {
                 let chain_id = profile.reader().network().0;
@@ -130,6 +131,7 @@ impl Route {
         let reply = url.join("quote").get(MAX_REPLY_BYTES)?;
         let quote: Quote =
             serde_json::from_slice(&reply).map_err(|_| Error::new("its reply is not a quote"))?;
+
         match quote.fees.get(&contract.address) {
             Some(fee) if quote.chain_id == chain_id => Ok(Self {
                 relayer: quote.relayer,
@@ -150,12 +152,14 @@ impl Route {
     ///
     /// If the fee is above `limit`. The message names the option `--max-fee`.
     pub fn fee(&self, limit: u128, show: impl Fn(u128) -> String) -> Result<u128> {
-        let (fee, allowed) = (show(self.fee), show(limit));
+        let fee = show(self.fee);
+        let allowed = show(limit);
         if self.fee > limit {
             return Err(Error::new(format_args!(
                 "the relayer asks for a fee of {fee}, but the limit is {allowed}: choose another relayer, or raise --max-fee"
             )));
         }
+
         if self.fee > 0 {
             notice(format_args!("The relayer's fee is {fee}."));
         }
@@ -179,17 +183,20 @@ impl Route {
         contract: Contract,
         call: &impl SolCall,
     ) -> Result<Included> {
-        let (to, data) = (contract.address, call.abi_encode().into());
+        let to = contract.address;
+        let data = call.abi_encode().into();
         let decoded = Call::try_from(EncodedCall { to, data }).map_err(Error::new)?;
+
         if let Some(url) = &self.url {
-            return Relayed {
+            let relayed = Relayed {
                 url,
                 what,
                 contract,
                 call: decoded,
-            }
-            .submit(profile);
+            };
+            return relayed.submit(profile);
         }
+
         let nullifier = B256::from(decoded.nullifiers()[0]);
         // The chain prints the whole description, so the nullifier replaces its private lines.
         let what = match what.split_once('\n') {
@@ -210,7 +217,10 @@ struct Relayed<'a> {
 
 impl Relayed<'_> {
     fn submit(&self, profile: &mut Profile) -> Result<Included> {
-        let (url, name) = (self.url, first_line(self.what));
+        let url = self.url;
+        let name = first_line(self.what);
+
+        // Record the call first: once the relayer has it, it can take effect at any time.
         let mut entries = journal::read(profile)?;
         entries.push(Entry {
             what: self.what.to_owned(),
@@ -241,6 +251,7 @@ impl Relayed<'_> {
                 return Err(unusable(url, cause));
             }
         };
+
         if !timeout.is_zero() {
             notice(format_args!(
                 "Waiting for the relayer {url} to send {name}."
@@ -252,6 +263,7 @@ impl Relayed<'_> {
                 format!("the outcome of {name} is unknown: {cause}. {ADVICE}"),
             )
         })?;
+
         self.finish(profile, entries, &events)
     }
 
@@ -285,10 +297,11 @@ impl Relayed<'_> {
         let start = Instant::now();
         loop {
             match self.confirmed_events(profile) {
-                Ok(events) if !matches!(self.call.outcome(&events), Outcome::Open) => {
+                Ok(events) if !matches!(self.call.state(&events), CallState::Open) => {
                     return Ok(events);
                 }
-                last if start.elapsed() >= timeout => return last.and(Err(Error::new(cause))),
+                Err(error) if start.elapsed() >= timeout => return Err(error),
+                Ok(_) if start.elapsed() >= timeout => return Err(Error::new(cause)),
                 _ => std::thread::sleep((start.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE)),
             }
         }
@@ -298,6 +311,7 @@ impl Relayed<'_> {
         let latest = profile.latest()?;
         let depth = profile.node_options().confirmations.saturating_sub(1);
         let last = latest.block().number.saturating_sub(depth);
+
         let mut events = latest.events(self.contract)?;
         events.retain(|event| event.block <= last);
         Ok(events)
@@ -313,15 +327,16 @@ impl Relayed<'_> {
         let mut included = None;
         for entry in &mut entries {
             if entry.what == self.what && entry.call.conflicts_with(&self.call) {
-                let outcome = entry.call.outcome(events);
-                if let Outcome::Included(event) = outcome
+                let state = entry.call.state(events);
+                if let CallState::Included(event) = state
                     && !entry.is_reported
                 {
                     included = Some(event.clone());
                 }
-                entry.is_reported = !matches!(outcome, Outcome::Open);
+                entry.is_reported = !matches!(state, CallState::Open);
             }
         }
+
         let saved = journal::write(profile, &entries);
         let Some(event) = included else {
             let name = first_line(self.what);
@@ -329,6 +344,7 @@ impl Relayed<'_> {
                 "{name} did not take effect: another call with the same note or secret came first"
             )));
         };
+
         profile.take_effect(|| saved)?;
         Ok(Included { event, gas: None })
     }

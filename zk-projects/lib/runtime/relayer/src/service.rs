@@ -11,7 +11,7 @@ use application::{Amount, Error, ErrorKind, Profile, Sender, json, notice};
 use chain::{Estimate, Event, Finality, Network, Prepared, Snapshot, Stage};
 use web::{JSON, Method, Request, Response, StatusCode};
 
-use crate::call::{Call, Kind, Outcome};
+use crate::call::{Call, CallState, Kind};
 use crate::ledger::{Ledger, PendingCall};
 use crate::offer::{Doubt, Offer, require_field_elements};
 use crate::recent::Recent;
@@ -283,7 +283,7 @@ impl Relayer {
     /// a used nullifier share one look at the chain for each block.
     fn screen(&self, served: &Served, call: &Call) -> Result<(), Refusal> {
         let check = || (served.offer.screen)(&call.encoded.data, &served.events.get());
-        let is_unused = || matches!(call.outcome(&served.events.get()), Outcome::Open);
+        let is_unused = || matches!(call.state(&served.events.get()), CallState::Open);
 
         match check() {
             Err(Doubt::Invalid) => Err(Refusal::doubted(Doubt::Invalid)),
@@ -318,16 +318,18 @@ impl Relayer {
             rival = rival.or(Some(other));
         }
 
-        match (call.outcome(&served.events.get()), rival) {
-            (Outcome::Included(event), _) => Ok(Some(event.transaction)),
-            (Outcome::Superseded(_), _) => conflict("another call has already used the nullifier"),
-            (Outcome::Open, Some(same)) if same.call.encoded.data == call.encoded.data => {
+        match (call.state(&served.events.get()), rival) {
+            (CallState::Included(event), _) => Ok(Some(event.transaction)),
+            (CallState::Superseded(_), _) => {
+                conflict("another call has already used the nullifier")
+            }
+            (CallState::Open, Some(same)) if same.call.encoded.data == call.encoded.data => {
                 Ok(Some(same.transaction))
             }
-            (Outcome::Open, Some(_)) => {
+            (CallState::Open, Some(_)) => {
                 conflict("another call with the same nullifier was already sent")
             }
-            (Outcome::Open, None) => Ok(None),
+            (CallState::Open, None) => Ok(None),
         }
     }
 
@@ -502,7 +504,7 @@ impl Relayer {
         stage: Option<Stage>,
     ) -> Result<(), Error> {
         let call = &pending.call;
-        let loss = match (stage, call.outcome(&served.events.get())) {
+        let loss = match (stage, call.state(&served.events.get())) {
             (Some(Stage::Succeeded { cost }), _) => {
                 ledger.content.mined.push_back(pending.clone());
                 cost.saturating_sub(self.income(call))
@@ -513,7 +515,7 @@ impl Relayer {
                 }
                 cost
             }
-            (_, Outcome::Open) => return self.send_again(ledger, call),
+            (_, CallState::Open) => return self.send_again(ledger, call),
             (Some(_), _) => 0,
             // The relayer was stopped, and other commands have emptied the journal meanwhile.
             (None, _) => pending.reserved,
@@ -522,11 +524,8 @@ impl Relayer {
     }
 
     fn send_again(&self, ledger: &mut Ledger, call: &Call) -> Result<(), Error> {
-        match self
-            .sender
-            .chain()
-            .prepare(self.sender.signer(), call.transaction())
-        {
+        let chain = self.sender.chain();
+        match chain.prepare(self.sender.signer(), call.transaction()) {
             Err(error @ chain::Error::Reverted { .. }) => {
                 warn(format_args!("a relayed call is dropped: {error}"));
                 ledger.book(call, 0)

@@ -72,6 +72,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
         for person in [ALICE, BOB] {
             chain.fund(person, U256::from(WEI));
         }
+
         Self {
             verifier: deploy_verifier(&mut chain, prover),
             chain,
@@ -119,12 +120,9 @@ impl<S: R1csCircuit> ContractFixture<S> {
 }
 
 fn deploy_verifier(chain: &mut Evm, prover: &Prover) -> Address {
-    let code = verifier::creation_code(&prover.key().verifying, Origin::Insecure);
-    let receipt = chain.deploy(
-        ALICE,
-        &code.expect("the key is sound and has few inputs"),
-        &[],
-    );
+    let code = verifier::creation_code(&prover.key().verifying, Origin::Insecure)
+        .expect("the key is sound and has few inputs");
+    let receipt = chain.deploy(ALICE, &code, &[]);
     receipt.expect("the verifier is deployed").created
 }
 

@@ -70,6 +70,7 @@ impl Engine for LimitedEngine {
             let path = "memory".into();
             return Err(storage::Error::DiskFull { path });
         };
+
         self.allow(left);
         self.engine.write(batch)
     }

@@ -134,7 +134,9 @@ pub fn sample<S: Statement>(seed: u64) -> Input<S> {
 pub fn is_accepted<S: R1csCircuit>(input: &Input<S>) -> bool {
     let (constraints, wires) = synthesised::<S>(input);
     let accepted = constraints.first_unsatisfied(&wires).is_none();
-    assert_eq!(S::check(&input.0, &input.1).is_ok(), accepted);
+
+    let (public, private) = input;
+    assert_eq!(S::check(public, private).is_ok(), accepted);
     accepted
 }
 
@@ -159,7 +161,7 @@ fn shared_constraints<S: R1csCircuit>() -> &'static R1cs {
         .get_or_init(|| constraints_of_sample::<S>(0))
 }
 
-/// What all tests of a statement share.
+/// The values that all tests of a statement share.
 #[derive(Default)]
 struct Cached {
     constraints: OnceLock<R1cs>,
@@ -188,13 +190,15 @@ pub fn example_inputs_are_accepted<S: R1csCircuit>() {
     for seed in 0..4 {
         let input = sample::<S>(seed);
         assert!(is_accepted::<S>(&input), "seed {seed}");
-        let public = serde_json::from_value(json(&input.0)).expect("public inputs are read");
-        let private = serde_json::from_value(json(&input.1)).expect("private inputs are read");
-        assert_eq!(S::public_inputs(&public), S::public_inputs(&input.0));
-        assert_eq!(
-            synthesised::<S>(&(public, private)).1,
-            synthesised::<S>(&input).1
-        );
+
+        let (public, private) = &input;
+        let read_public = serde_json::from_value(json(public)).expect("public inputs are read");
+        let read_private = serde_json::from_value(json(private)).expect("private inputs are read");
+        assert_eq!(S::public_inputs(&read_public), S::public_inputs(public));
+
+        let (_, read_wires) = synthesised::<S>(&(read_public, read_private));
+        let (_, wires) = synthesised::<S>(&input);
+        assert_eq!(read_wires, wires);
     }
 }
 
@@ -246,23 +250,31 @@ pub fn json_has_the_public_inputs_in_declared_order<S: Statement>() {
         names.len() <= smart_contracts::verifier::MAX_INPUTS,
         "too many public inputs"
     );
+
     let numbers = S::public_inputs(&public);
     assert_eq!(numbers.len(), names.len());
+
     let text = serde_json::to_string(&public).expect("public inputs are JSON");
     let value = json(&public);
-    let mut from = 0;
+    let mut previous_offset = 0;
     for (PublicInput { name, range, .. }, number) in S::PUBLIC_INPUTS.iter().zip(&numbers) {
         assert_eq!(value[name], Value::String(number.to_string()), "{name}");
-        let at = text
+
+        let offset = text
             .find(&format!("\"{name}\":"))
             .expect("the field is there");
-        assert!(at >= from, "{name} is not in the declared order");
-        from = at;
+        assert!(
+            offset >= previous_offset,
+            "{name} is not in the declared order"
+        );
+        previous_offset = offset;
+
         assert!(
             matches!(range, Range::Field),
             "{name} must be able to have any value below r"
         );
     }
+
     assert_eq!(
         value.as_object().map(serde_json::Map::len),
         Some(names.len())
@@ -277,9 +289,11 @@ pub fn json_has_the_public_inputs_in_declared_order<S: Statement>() {
 pub fn changed_public_inputs_are_refused<S: R1csCircuit>() {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
     for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
-        for change in [Fr::from(1), -Fr::from(1), -wires[1 + index]] {
+        // Wire 0 is the constant 1.
+        let wire = 1 + index;
+        for change in [Fr::from(1), -Fr::from(1), -wires[wire]] {
             let mut changed = wires.clone();
-            changed[1 + index] += change;
+            changed[wire] += change;
             if change != Fr::ZERO {
                 let unsatisfied = constraints.first_unsatisfied(&changed);
                 assert!(
@@ -303,21 +317,26 @@ pub fn changed_private_inputs_are_refused<S: R1csCircuit>(seed: u64, free: &[&st
     let (public, private) = sample::<S>(seed);
     let document = json(&private);
     let constraints = shared_constraints::<S>();
+
     let mut fields = Vec::new();
     leaves(&document, String::new(), &mut fields);
     assert!(!fields.is_empty());
+
     for pointer in fields {
         if free.iter().any(|free| pointer.starts_with(free)) {
             continue;
         }
+
         let mut changed = document.clone();
         let value = changed.pointer_mut(&pointer).expect("the field is there");
-        *value = next(value);
+        *value = different_value(value);
         let private: S::Private =
             serde_json::from_value(changed).expect("the changed input is read");
+
         let wires = witness::<S>(&public, &private).expect("the witness is synthesised");
         let unsatisfied = constraints.first_unsatisfied(&wires);
         assert!(unsatisfied.is_some(), "a change of {pointer} is accepted");
+
         let error =
             S::check(&public, &private).expect_err("the statement's check refuses the change");
         assert!(
@@ -345,7 +364,7 @@ fn leaves(value: &Value, pointer: String, found: &mut Vec<String>) {
 }
 
 /// Returns a different value: adds one to a field element, or flips the lowest bit of an integer.
-fn next(value: &Value) -> Value {
+fn different_value(value: &Value) -> Value {
     match value {
         Value::String(text) => {
             let number: Fr = text.parse().expect("strings in the inputs are numbers");
@@ -365,14 +384,12 @@ fn next(value: &Value) -> Value {
 /// If the prover can choose a wire. The message contains the audit's report.
 pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
-    let report = audit(
-        constraints,
-        &AuditOptions::from_statement::<S>(),
-        Some(&wires),
-    )
-    .expect("the sample satisfies the constraints");
+    let options = AuditOptions::from_statement::<S>();
+    let report =
+        audit(constraints, &options, Some(&wires)).expect("the sample satisfies the constraints");
     assert!(report.is_clean() && report.notes.is_empty(), "{report}");
     assert_eq!(report.local_search, LocalSearch::NoneFound);
+
     let names: Vec<&str> = report
         .computed
         .iter()
@@ -417,6 +434,7 @@ pub fn prover<S: R1csCircuit>() -> &'static Prover {
 #[must_use]
 pub fn prove<S: R1csCircuit>(prover: &Prover, public: &S::Public, private: &S::Private) -> Proof {
     assert_eq!(S::check(public, private), Ok(()));
+
     let mut random = ChaCha20Rng::seed_from_u64(10);
     let wires = witness::<S>(public, private).expect("the witness is synthesised");
     prover
@@ -434,12 +452,14 @@ pub fn proof_verifies_only_with_its_own_public_inputs<S: R1csCircuit>() {
     let prover = prover::<S>();
     let verifier = Verifier::from_statement::<S>(prover.key().verifying.clone());
     let verifier = verifier.expect("the key fits the statement");
+
     let (public, private) = sample::<S>(0);
     let proof = prove::<S>(prover, &public, &private);
     let inputs = S::public_inputs(&public);
     verifier
         .verify(&inputs, &proof)
         .expect("the proof is valid");
+
     for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
         let mut changed = inputs.clone();
         changed[index] += Fr::from(1);
@@ -454,10 +474,11 @@ pub fn proof_verifies_only_with_its_own_public_inputs<S: R1csCircuit>() {
 /// If a proof is invalid.
 pub fn both_provers_create_valid_proofs<S: R1csCircuit>() {
     let (public, private) = sample::<S>(0);
-    let [ours, theirs] = [Backend::Keyproof, Backend::Arkworks].map(|backend| {
+    let [keyproof, arkworks] = [Backend::Keyproof, Backend::Arkworks].map(|backend| {
         let prover = prover::<S>().clone().with_backend(backend);
         prove::<S>(&prover, &public, &private)
     });
+
     // The provers get the same random numbers, but use them differently.
-    assert_ne!(ours, theirs, "the same prover created both proofs");
+    assert_ne!(keyproof, arkworks, "the same prover created both proofs");
 }

@@ -17,6 +17,7 @@ use storage::{Direction, KeyRange, Reader};
 #[must_use]
 pub fn describe_store(directory: &Path) -> String {
     let engine = LogEngine::open(directory, Options::small()).expect("the directory is opened");
+
     let mut kinds = BTreeMap::new();
     let mut records = Vec::new();
     for record in engine.scan(&KeyRange::all(), Direction::Forward) {
@@ -27,6 +28,7 @@ pub fn describe_store(directory: &Path) -> String {
             records.extend(part);
         }
     }
+
     let mut text = String::new();
     for (kind, count) in kinds {
         writeln!(text, "{kind} {count}").expect("writing to a string does not fail");

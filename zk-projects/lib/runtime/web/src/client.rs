@@ -49,6 +49,7 @@ impl FromStr for Url {
     fn from_str(text: &str) -> Result<Self, &'static str> {
         const FORM: &str = "expected a URL, such as https://example.com or http://127.0.0.1:8004";
         let url: http_client::Url = text.parse().map_err(|_| FORM)?;
+
         // Only browsers are sure to resolve NAME.localhost. Our services also answer without NAME.
         if let Some((name, rest)) = text.split_once(".localhost:")
             && name
@@ -57,6 +58,7 @@ impl FromStr for Url {
         {
             return format!("http://localhost:{rest}").parse();
         }
+
         if url.is_https() || url.is_loopback() {
             Ok(Self(url))
         } else {
@@ -102,6 +104,7 @@ fn body(response: http_client::Response) -> Result<Vec<u8>, ClientError> {
     if status.is_success() {
         return Ok(response.body);
     }
+
     let text = http_client::printable(String::from_utf8_lossy(&response.body).trim());
     Err(ClientError::Refused { status, text })
 }

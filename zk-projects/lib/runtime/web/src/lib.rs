@@ -86,6 +86,7 @@ impl Origin<'_> {
         {
             return redirect(self.0);
         }
+
         let text = format!(
             "This site answers only at {}, and only to its own pages.\n",
             self.0

@@ -78,8 +78,10 @@ fn parse_subdomain(text: &str) -> Result<String, &'static str> {
     let is_valid = (1..=63).contains(&text.len())
         && text.trim_matches('-') == text
         && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    let name = is_valid.then(|| text.to_owned());
-    name.ok_or("expected at most 63 letters, digits and inner hyphens, such as my-shop")
+    if !is_valid {
+        return Err("expected at most 63 letters, digits and inner hyphens, such as my-shop");
+    }
+    Ok(text.to_owned())
 }
 
 /// The reason why a server cannot start.
@@ -133,20 +135,18 @@ impl ListenArgs {
         let wanted = self.listen.unwrap_or(([127, 0, 0, 1], port).into());
         let files = self.tls_cert.as_deref().zip(self.tls_key.as_deref());
         let tls = files.map(|(cert, key)| acceptor(cert, key)).transpose()?;
+
         if tls.is_none() && !wanted.ip().is_loopback() {
             return Err(ServerError::Unencrypted(wanted));
         }
-        if self.url.is_none()
-            && ![
-                IpAddr::from(Ipv4Addr::LOCALHOST),
-                Ipv6Addr::LOCALHOST.into(),
-            ]
-            .contains(&wanted.ip())
-        {
+        let is_localhost = wanted.ip() == Ipv4Addr::LOCALHOST || wanted.ip() == Ipv6Addr::LOCALHOST;
+        if self.url.is_none() && !is_localhost {
             return Err(ServerError::NoUrl(wanted));
         }
+
         let (listeners, address) =
             listen(wanted).map_err(|error| ServerError::Listen(wanted, error))?;
+
         let name = self.subdomain.as_deref().unwrap_or(name);
         let default = format!("http://{name}.localhost:{}", address.port());
         let url = normalised(self.url.as_ref().unwrap_or(&default));
@@ -170,17 +170,20 @@ fn normalised(url: &str) -> String {
     url.strip_suffix(default_port).unwrap_or(&url).to_owned()
 }
 
-/// Listens on `address`, and returns the actual address. Browsers try a name that ends with
+/// Listens on `wanted`, and returns the actual address. Browsers try a name that ends with
 /// `.localhost` on both loopback addresses. So the server takes the port on both: otherwise another
 /// user of the machine could serve a false page on the second one.
 fn listen(wanted: SocketAddr) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
     let first = TcpListener::bind(wanted)?;
-    let (address, mut listeners) = (first.local_addr()?, vec![first]);
+    let address = first.local_addr()?;
+    let mut listeners = vec![first];
+
     let twin: IpAddr = match address.ip() {
         IpAddr::V4(Ipv4Addr::LOCALHOST) => Ipv6Addr::LOCALHOST.into(),
         IpAddr::V6(Ipv6Addr::LOCALHOST) => Ipv4Addr::LOCALHOST.into(),
         _ => return Ok((listeners, address)),
     };
+
     match TcpListener::bind((twin, address.port())) {
         Ok(second) => listeners.push(second),
         // If no port at all is available, the machine does not have this address.
@@ -199,8 +202,10 @@ fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor, ServerError> {
     let invalid = |path: &Path, problem: String| ServerError::Tls(path.to_owned(), problem);
     let chain = CertificateDer::pem_file_iter(cert).and_then(Iterator::collect);
     let chain = chain.map_err(|error| invalid(cert, error.to_string()))?;
+
     let private = PrivateKeyDer::from_pem_slice(&secrets::read_private(key)?);
     let private = private.map_err(|_| invalid(key, "expected a private key (PEM)".to_owned()))?;
+
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -240,14 +245,15 @@ impl Site {
             .max_blocking_threads(HANDLERS)
             .enable_all()
             .build()?;
+
         runtime.block_on(async {
-            let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+            let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
             for listener in self.listeners {
                 listener.set_nonblocking(true)?;
                 let listener = tokio::net::TcpListener::from_std(listener)?;
                 tokio::spawn(accept(
                     listener,
-                    places.clone(),
+                    permits.clone(),
                     self.tls.clone(),
                     handler.clone(),
                 ));
@@ -259,30 +265,33 @@ impl Site {
 
 async fn accept(
     listener: tokio::net::TcpListener,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     tls: Option<TlsAcceptor>,
     handler: Handler,
 ) {
     loop {
-        let place = places.clone().acquire_owned().await;
+        let permit = permits.clone().acquire_owned().await;
         let Ok((stream, _)) = listener.accept().await else {
             // The process may have no free file descriptor until a connection ends.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let (tls, shared) = (tls.clone(), handler.clone());
-        // The handler owns the place. So a request keeps it until it is handled, even if its client
-        // has gone.
+
+        let tls = tls.clone();
+        let shared = handler.clone();
+        // The handler owns the permit. So a request keeps it until it is handled, even if its
+        // client has gone.
         let handler: Handler = Arc::new(move |request| {
-            let _ = &place;
+            let _ = &permit;
             shared(request)
         });
+
         tokio::spawn(timeout(CONNECTION_TIME, async move {
             match tls {
-                None => converse(stream, handler).await,
+                None => serve_connection(stream, handler).await,
                 Some(tls) => {
                     if let Ok(Ok(stream)) = timeout(READ_TIME, tls.accept(stream)).await {
-                        converse(stream, handler).await;
+                        serve_connection(stream, handler).await;
                     }
                 }
             }
@@ -291,7 +300,7 @@ async fn accept(
 }
 
 /// Answers one request, and closes the connection.
-async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Handler) {
+async fn serve_connection(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Handler) {
     let service = service_fn(|request| answer(request, handler.clone()));
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -299,6 +308,7 @@ async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Handler)
         .max_buf_size(MAX_HEAD_BYTES)
         .keep_alive(false)
         .serve_connection(TokioIo::new(stream), service);
+
     // A client that goes away or does not speak HTTP is not an error of the server.
     let _ = connection.await;
 }
@@ -308,8 +318,9 @@ async fn answer(
     handler: Handler,
 ) -> Result<hyper::Response<Full<Bytes>>, tokio::task::JoinError> {
     let (head, body) = request.into_parts();
-    let mut response = match timeout(READ_TIME, Limited::new(body, MAX_BODY_BYTES).collect()).await
-    {
+    let body = timeout(READ_TIME, Limited::new(body, MAX_BODY_BYTES).collect()).await;
+
+    let mut response = match body {
         Ok(Ok(body)) => {
             let request = Request::from_parts(head, body.to_bytes());
             tokio::task::spawn_blocking(move || handler(&request)).await?
@@ -319,6 +330,7 @@ async fn answer(
             with_status(StatusCode::BAD_REQUEST, respond(TEXT, text))
         }
     };
+
     for (name, value) in HEADERS {
         let entry = response.headers_mut().entry(name);
         entry.or_insert(HeaderValue::from_static(value));

@@ -39,18 +39,23 @@ impl Sources {
     /// of the constraints.
     pub(super) fn compile(&self, directory: &Path, deadline: Instant) -> Result<PathBuf, CliError> {
         let absolute = |path: &Path| fs::canonicalize(path).map_err(CliError::io("read", path));
-        let (main, output) = (absolute(&self.main)?, absolute(directory)?);
+        let main = absolute(&self.main)?;
+        let output = absolute(directory)?;
         let libraries = self.libraries.iter().map(|library| absolute(library));
         let libraries = libraries.collect::<Result<Vec<_>, _>>()?;
+
         let mut errors = run_compiler(&main, &libraries, &output, deadline)?;
         // Before 2.0.8, circom does not know the option for libraries.
         if errors.as_ref().is_some_and(|it| it.contains("'-l'")) {
             errors = run_compiler(&main, &libraries[..self.named], &output, deadline)?;
         }
+
         if let Some(errors) = errors {
-            let (main, errors) = (self.main.display(), errors.trim());
+            let main = self.main.display();
+            let errors = errors.trim();
             return Err(Error::new(format!("circom cannot compile {main}:\n{errors}")).into());
         }
+
         let name = main.file_name().unwrap_or_default();
         Ok(directory.join(name).with_extension("r1cs"))
     }
@@ -59,35 +64,38 @@ impl Sources {
     /// mentions the signal. The search reads only the words of each line, so the result is a guess.
     pub(super) fn locate(&self, template: &str, signal: &str) -> Option<(PathBuf, usize)> {
         let signal = words(signal.rsplit('.').next()?).next()?;
-        let (mut files, mut seen) = (vec![self.main.clone()], BTreeSet::new());
+        let mut files = vec![self.main.clone()];
+        let mut seen = BTreeSet::new();
+
         while let Some(file) = files.pop() {
             let is_new = fs::canonicalize(&file).is_ok_and(|path| seen.insert(path));
             let Some(text) = fs::read_to_string(&file).ok().filter(|_| is_new) else {
                 continue;
             };
+
             let code = without_comments(&text);
-            let code = code.lines();
-            let has = |line: &str, word: &str| words(line).any(|other| other == word);
-            let mut lines = (1..).zip(code.clone());
-            if let Some((start, _)) = lines.find(|(_, it)| declares(it, template)) {
-                let mention = lines.find(|(_, line)| has(line, signal));
+            let mut lines = (1..).zip(code.lines());
+            if let Some((start, _)) = lines.find(|(_, line)| declares(line, template)) {
+                let mention = lines.find(|(_, line)| has_word(line, signal));
                 return Some((file, mention.map_or(start, |(number, _)| number)));
             }
-            for name in code
-                .filter(|line| has(line, "include"))
-                .filter_map(|it| it.split('"').nth(1))
-            {
-                let in_libraries = self.libraries.iter().map(|library| library.join(name));
-                let beside = file.parent().map(|directory| directory.join(name));
-                files.extend(
-                    beside
-                        .into_iter()
-                        .chain(in_libraries)
-                        .find(|it| it.is_file()),
-                );
+
+            let includes = code.lines().filter(|line| has_word(line, "include"));
+            for name in includes.filter_map(|line| line.split('"').nth(1)) {
+                files.extend(self.find_included(name, &file));
             }
         }
         None
+    }
+
+    /// Finds the file `name` beside the file that includes it, or else in a library.
+    fn find_included(&self, name: &str, includer: &Path) -> Option<PathBuf> {
+        let beside = includer.parent().map(|directory| directory.join(name));
+        let in_libraries = self.libraries.iter().map(|library| library.join(name));
+        beside
+            .into_iter()
+            .chain(in_libraries)
+            .find(|path| path.is_file())
     }
 }
 
@@ -101,6 +109,7 @@ fn run_compiler(
     // A compiler in the project's `node_modules` is not used: the audited files may be hostile.
     let compiler = ["circom", "circom2"].into_iter().find_map(find_program);
     let compiler = compiler.ok_or_else(|| Error::new(NOT_INSTALLED))?;
+
     let mut command = Command::new(&compiler);
     // circom2 does not find all included files if their paths begin with `..`.
     command.current_dir("/").arg(main);
@@ -110,6 +119,7 @@ fn run_compiler(
     for library in libraries {
         command.arg("-l").arg(library);
     }
+
     let temporary = paths::temporary_directory()?;
     let log = temporary.path().join("circom.log");
     command.stdin(Stdio::null()).stdout(Stdio::null());
@@ -122,13 +132,13 @@ fn run_compiler(
         match child.try_wait().map_err(CliError::io("run", &compiler))? {
             Some(status) if status.success() => return Ok(None),
             Some(_) => {
-                return Ok(Some(without_colours(&String::from_utf8_lossy(
-                    &paths::read(&log)?,
-                ))));
+                let errors = paths::read(&log)?;
+                return Ok(Some(without_colours(&String::from_utf8_lossy(&errors))));
             }
             None => std::thread::sleep(Duration::from_millis(20)),
         }
     }
+
     let ended = child.kill().and_then(|()| child.wait());
     ended.map_err(CliError::io("stop", &compiler))?;
     Err(Error::new("the time limit stopped the compiler: raise --time-limit").into())
@@ -167,6 +177,10 @@ fn declares(line: &str, template: &str) -> bool {
     Vec::from_iter(words)
         .windows(2)
         .any(|pair| pair == ["template", template])
+}
+
+fn has_word(line: &str, word: &str) -> bool {
+    words(line).any(|other| other == word)
 }
 
 fn words(line: &str) -> impl Iterator<Item = &str> {

@@ -21,7 +21,7 @@ use ptau::ceremony::Progress;
 use zeroize::Zeroizing;
 
 use self::compiler::Sources;
-use super::Outcome;
+use super::CommandStatus;
 use crate::error::CliError;
 use crate::formats::{read_labelled_r1cs, read_names, read_witness};
 use crate::output::Output;
@@ -82,24 +82,13 @@ pub(crate) struct Audit {
     out: Option<PathBuf>,
 }
 
-pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError> {
+pub(super) fn run(arguments: &Audit, output: Output) -> Result<CommandStatus, CliError> {
     let deadline = Instant::now() + Duration::from_secs(arguments.time_limit.into());
     let name = arguments.circuit.as_ref().or(arguments.r1cs.as_ref());
     let name = name.expect("the parser requires a circuit");
-    let witness_files = [&arguments.first_wtns, &arguments.second_wtns];
-    for path in witness_files.into_iter().flatten() {
-        paths::refuse_existing(path)?;
-    }
-    if let Some(path) = &arguments.sarif {
-        sarif::refuse_other_file(path)?;
-    }
-    for path in witness_files
-        .into_iter()
-        .chain([&arguments.sarif])
-        .flatten()
-    {
-        paths::create_dir(path.parent().unwrap_or(path))?;
-    }
+
+    prepare_output_files(arguments)?;
+
     let sources = Sources::new(&name.with_extension("circom"), &arguments.library);
     let report = if name.extension().is_some_and(|it| it == "circom") {
         let temporary = paths::temporary_directory()?;
@@ -107,16 +96,20 @@ pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError
         paths::create_dir(directory)?;
         audit_r1cs(&sources.compile(directory, deadline)?, arguments, deadline)?
     } else {
-        let mut needs_r1cs = [&arguments.wtns, &arguments.sym]
-            .into_iter()
-            .chain(witness_files);
+        let r1cs_options = [
+            &arguments.wtns,
+            &arguments.sym,
+            &arguments.first_wtns,
+            &arguments.second_wtns,
+        ];
         let input = arguments.input.as_deref();
+
         match Source::open(name)? {
             _ if arguments.out.is_some() => {
                 return Err(CliError::Misuse("--out needs a .circom file"));
             }
             Source::R1cs(path) => audit_r1cs(&path, arguments, deadline)?,
-            _ if needs_r1cs.any(Option::is_some) => {
+            _ if r1cs_options.into_iter().any(Option::is_some) => {
                 return Err(CliError::Misuse(
                     "--wtns, --sym, --first-wtns and --second-wtns need a .r1cs or .circom file",
                 ));
@@ -126,14 +119,10 @@ pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError
                 let example = || Ok(statement.sample().as_bytes().to_vec().into());
                 let input = input.map_or_else(example, paths::read_private)?;
                 let wires = program.witness(&input).map_err(ProgramError::Witness)?;
+
                 let circuit = program.circuit().expect("a statement has its circuit");
-                audit(
-                    &circuit.r1cs,
-                    &statement.audit_options(),
-                    Some(&wires),
-                    None,
-                    deadline,
-                )?
+                let options = statement.audit_options();
+                audit(&circuit.r1cs, &options, Some(&wires), None, deadline)?
             }
             #[cfg(feature = "noir")]
             Source::Noir(_) if arguments.sarif.is_some() => {
@@ -145,12 +134,29 @@ pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError
             Source::Noir(program) => return super::noir::audit::run(&program, input, output),
         }
     };
+
     if let Some(path) = &arguments.sarif {
         let document = sarif::document(&report, name, &sources);
         paths::write(path, format!("{document:#}\n").as_bytes())?;
     }
     output.print(&report)?;
-    Ok(Outcome::of(report.is_clean()))
+    Ok(CommandStatus::from_accepted(report.is_clean()))
+}
+
+/// Checks the output paths and creates their directories, so that a long audit is not wasted.
+fn prepare_output_files(arguments: &Audit) -> Result<(), CliError> {
+    let witness_files = arguments.first_wtns.iter().chain(&arguments.second_wtns);
+    for path in witness_files.clone() {
+        paths::refuse_existing(path)?;
+    }
+    if let Some(path) = &arguments.sarif {
+        sarif::refuse_other_file(path)?;
+    }
+
+    for path in witness_files.chain(&arguments.sarif) {
+        paths::create_dir(path.parent().unwrap_or(path))?;
+    }
+    Ok(())
 }
 
 /// Runs the audit with a progress bar.
@@ -168,6 +174,7 @@ fn audit(
         progress: Some(&|step, done, total| bar.report(step, done, total)),
     };
     let mut report = audit_in(&environment, circuit, options, witness)?;
+
     if report.timed_out {
         report
             .notes
@@ -185,6 +192,7 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
         Some(input) => Some(witness::for_input(path, input, deadline)?),
         None => arguments.wtns.as_deref().map(read_witness).transpose()?,
     };
+
     let mut notes = Vec::new();
     let beside = path.with_extension("sym");
     let names = match &arguments.sym {
@@ -195,6 +203,7 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
         }),
         None => BTreeMap::new(),
     };
+
     let sym = arguments.sym.as_ref().unwrap_or(&beside);
     let templates = templates(path, sym).filter(|_| !names.is_empty());
     let options = AuditOptions {
@@ -203,10 +212,12 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
         removed_inputs: labels.private_inputs - circuit.private_inputs,
         ..AuditOptions::default()
     };
+
     let program = witness::program(path, &circuit, &options.names, deadline)?;
     let witness = witness.as_deref().map(Vec::as_slice);
     let program = program.as_ref().map(|it| it as &WitnessProgram<'_>);
     let mut report = audit(&circuit, &options, witness, program, deadline)?;
+
     let is_from_circom = !options.names.is_empty() || source::wasm_path(path).exists();
     let has_searched = report.local_search != LocalSearch::NotTried && !report.timed_out;
     if is_from_circom && has_searched && !report.compared_with_program {
@@ -219,6 +230,7 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
     if labels.private_inputs == 0 && circuit.public_outputs == 0 && !report.is_clean() {
         notes.push(NO_PRIVATE_INPUTS.to_owned());
     }
+
     report.notes.extend(notes);
     Ok(report)
 }
@@ -229,6 +241,7 @@ fn write_witnesses(report: &Report, arguments: &Audit) -> Result<Vec<String>, Cl
     let finding = shown.min_by_key(|finding| finding.changes.is_empty());
     let first = finding.and_then(|it| it.witness.as_deref().map(Vec::from));
     let second = finding.and_then(Finding::second_witness);
+
     let mut notes = Vec::new();
     for (name, path, witness) in [
         ("first", &arguments.first_wtns, first),
@@ -242,6 +255,7 @@ fn write_witnesses(report: &Report, arguments: &Audit) -> Result<Vec<String>, Cl
             ));
             continue;
         };
+
         let mut bytes = Zeroizing::new(Vec::new());
         wtns::write(&witness, &mut *bytes).map_err(CliError::io("write", path))?;
         secrets::write_new(path, &bytes)?;

@@ -19,6 +19,7 @@ pub(super) fn refuse_other_file(path: &Path) -> Result<(), CliError> {
         let document = serde_json::from_slice::<Value>(&bytes);
         bytes.is_empty() || document.is_ok_and(|it| it["runs"].is_array())
     };
+
     if path.symlink_metadata().is_ok_and(|it| it.is_file()) && is_report(paths::read(path)?) {
         return Ok(());
     }
@@ -29,17 +30,22 @@ pub(super) fn refuse_other_file(path: &Path) -> Result<(), CliError> {
 /// is not found in the `sources` points to the first line of `circuit`.
 pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Value {
     let location = |template, signal| location(template, signal, circuit, sources);
-    let (mut rules, mut results) = (BTreeMap::new(), Vec::new());
-    let mut add = |rule: Value, title: String, level, text: String, locations, properties| {
+    let mut rules = BTreeMap::new();
+    let mut results = Vec::new();
+    let mut add = |item: SarifResult| {
         results.push(json!({
-            "ruleId": rule, "level": level, "message": { "text": text },
-            "locations": locations, "properties": properties,
+            "ruleId": item.rule, "level": item.level, "message": { "text": item.text },
+            "locations": item.locations, "properties": item.properties,
         }));
-        let (text, help) = (json!({ "text": title }), json!({ "text": HELP }));
-        let rule =
-            json!({ "id": rule, "shortDescription": text, "fullDescription": text, "help": help });
-        rules.insert(title, rule);
+
+        let title = json!({ "text": item.title });
+        let rule = json!({
+            "id": item.rule, "shortDescription": title, "fullDescription": title,
+            "help": { "text": HELP },
+        });
+        rules.insert(item.title, rule);
     };
+
     for finding in &report.findings {
         let (level, label) = match finding.certainty {
             Certainty::Confirmed => ("error", ""),
@@ -47,43 +53,40 @@ pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Va
         };
         let signal = finding.signal.as_ref();
         let subject = signal.map_or_else(String::new, |name| format!("{name}: "));
-        let text = format!("{label}{subject}{}", finding.explanation);
-        let locations = location(finding.template.as_ref(), signal);
-        add(
-            json!(finding.kind),
-            finding.kind.to_string(),
+        add(SarifResult {
+            rule: json!(finding.kind),
+            title: finding.kind.to_string(),
             level,
-            text,
-            locations,
-            json!(finding),
-        );
+            text: format!("{label}{subject}{}", finding.explanation),
+            locations: location(finding.template.as_ref(), signal),
+            properties: json!(finding),
+        });
     }
+
     for gap in &report.gaps {
         let signal = gap.wire.and_then(|wire| report.names.get(&wire));
-        let (title, text) = ("not proved".to_owned(), format!("not proved: {}", gap.rule));
-        let locations = location(gap.template.as_ref(), signal);
-        add(
-            json!("undecided"),
-            title,
-            "note",
-            text,
-            locations,
-            json!(gap),
-        );
+        add(SarifResult {
+            rule: json!("undecided"),
+            title: "not proved".to_owned(),
+            level: "note",
+            text: format!("not proved: {}", gap.rule),
+            locations: location(gap.template.as_ref(), signal),
+            properties: json!(gap),
+        });
     }
+
     // Without a result, a service would take the report as a success.
     if report.timed_out {
-        let text = "the time limit has stopped the audit, so findings may be missing";
-        let (rule, title) = (json!("timed_out"), "timed out".to_owned());
-        add(
-            rule,
-            title,
-            "warning",
-            text.to_owned(),
-            location(None, None),
-            json!({}),
-        );
+        add(SarifResult {
+            rule: json!("timed_out"),
+            title: "timed out".to_owned(),
+            level: "warning",
+            text: "the time limit has stopped the audit, so findings may be missing".to_owned(),
+            locations: location(None, None),
+            properties: json!({}),
+        });
     }
+
     json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
         "version": "2.1.0",
@@ -99,6 +102,16 @@ pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Va
     })
 }
 
+/// One result of a report, with the id and the title of its rule.
+struct SarifResult {
+    rule: Value,
+    title: String,
+    level: &'static str,
+    text: String,
+    locations: Value,
+    properties: Value,
+}
+
 fn location(
     template: Option<&String>,
     signal: Option<&String>,
@@ -109,6 +122,7 @@ fn location(
         .zip(signal)
         .and_then(|(template, signal)| sources.locate(template, signal));
     let (file, line) = found.unwrap_or_else(|| (circuit.to_owned(), 1));
+
     let logical = signal.map(|name| json!({ "fullyQualifiedName": name, "kind": "variable" }));
     json!([{
         "physicalLocation": { "artifactLocation": { "uri": uri(&file) }, "region": { "startLine": line } },
@@ -121,6 +135,7 @@ fn uri(file: &Path) -> String {
     let absolute = file.canonicalize().unwrap_or_else(|_| file.to_owned());
     let directory = std::env::current_dir().unwrap_or_default();
     let path = absolute.strip_prefix(directory).unwrap_or(&absolute);
+
     let escaped = |byte: &u8| match *byte {
         byte if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) => char::from(byte).into(),
         byte => format!("%{byte:02X}"),
@@ -131,6 +146,7 @@ fn uri(file: &Path) -> String {
         .iter()
         .map(escaped)
         .collect();
+
     if path.is_absolute() {
         format!("file://{text}")
     } else {

@@ -20,7 +20,8 @@ use crate::{paths, source};
 
 /// Number of steps of the witness program for one input that the audit tries: a fixed number, and a
 /// number for each wire. Unusual inputs can make a program run forever.
-const STEPS: (u64, u64) = (200_000_000, 20_000);
+const BASE_STEPS: u64 = 200_000_000;
+const STEPS_PER_WIRE: u64 = 20_000;
 
 /// Computes the witness for the user's file `input`, with the program beside `r1cs`.
 pub(super) fn for_input(
@@ -30,6 +31,7 @@ pub(super) fn for_input(
 ) -> Result<Zeroizing<Vec<Fr>>, CliError> {
     let calculator = Arc::new(read_calculator(&source::require_wasm(r1cs)?)?);
     let inputs = read_input_signals(input)?;
+
     let _spinner = Bar::spinner("computing the witness");
     let too_late = || Error::new("the time limit stopped the witness program: raise --time-limit");
     let result = run_until(deadline, calculator, inputs).ok_or_else(too_late)?;
@@ -47,12 +49,15 @@ pub(super) fn program(
     if !path.exists() {
         return Ok(None);
     }
+
     let limits = Limits {
-        steps: STEPS.0 + STEPS.1 * u64::from(circuit.wires),
+        steps: BASE_STEPS + STEPS_PER_WIRE * u64::from(circuit.wires),
         ..Limits::default()
     };
     let calculator = Calculator::new(&paths::map(&path)?, limits);
     let calculator = Arc::new(calculator.map_err(CliError::file(&path))?);
+
+    // The program takes whole arrays, so the wire `main.path[2][0]` belongs to the signal `path`.
     let signal = |wire: u32| {
         let mut name = names.get(&wire)?.strip_prefix("main.")?;
         while let Some((array, _)) = name.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
@@ -60,10 +65,12 @@ pub(super) fn program(
         }
         Some(name.to_owned())
     };
+
     let inputs = 1 + circuit.public_outputs..=circuit.public() + circuit.private_inputs;
     let Some(signals) = inputs.map(signal).collect::<Option<Vec<_>>>() else {
         return Ok(None);
     };
+
     Ok(Some(move |values: &[Fr]| {
         let mut inputs: BTreeMap<String, Vec<Fr>> = BTreeMap::new();
         for (signal, value) in signals.iter().zip(values) {

@@ -10,7 +10,7 @@ use proof::prove::Prover;
 use proof::setup::insecure_setup;
 use serde::Serialize;
 
-use crate::commands::Outcome;
+use crate::commands::CommandStatus;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::paths;
@@ -51,13 +51,14 @@ pub(crate) fn run(
     program: &NoirProgram,
     input: Option<&Path>,
     output: Output,
-) -> Result<Outcome, CliError> {
+) -> Result<CommandStatus, CliError> {
     let execute = |path| {
         program
             .execute(&paths::read_private(path)?)
             .map_err(CliError::file(path))
     };
     let audit = audit(program, input.map(execute).transpose()?.as_ref());
+
     let answer = audit.second_answer.as_ref();
     output.print(&Report {
         verdict: audit.verdict,
@@ -67,7 +68,9 @@ pub(crate) fn run(
         open_results: &audit.open_results,
         unused_inputs: &audit.unused_inputs,
     })?;
-    Ok(Outcome::of(audit.verdict != Verdict::Underconstrained))
+    Ok(CommandStatus::from_accepted(
+        audit.verdict != Verdict::Underconstrained,
+    ))
 }
 
 /// Audits a program without inputs, and prints a warning to standard error unless the inputs
@@ -98,6 +101,7 @@ fn prove<'a>(program: &'a NoirProgram, answer: &'a SecondAnswer) -> Result<Forge
     let proof = prover.prove(answer.forged.wires(), &mut OsRng)?;
     let public = answer.forged.public();
     prover.verifier().verify(public, &proof)?;
+
     let input = |index: usize| PublicInput {
         name: &circuit.public_inputs[index].name,
         forged: signed(public[index]),
@@ -147,17 +151,19 @@ impl fmt::Display for Forgery<'_> {
         let Hint {
             function, location, ..
         } = self.hint;
-        let (forged, honest) = (list(&self.forged_results), list(&self.honest_results));
+        let forged = list(&self.forged_results);
+        let honest = list(&self.honest_results);
         writeln!(
             out,
             "UNDERCONSTRAINED: {location}: `{function}` can return {forged} instead of {honest}."
         )?;
+
         writeln!(
             out,
             "A forged proof was created, and the verifier accepted it with these public inputs:"
         )?;
         for (index, input) in self.public_inputs.iter().enumerate() {
-            let (name, forged) = (&input.name, &input.forged);
+            let PublicInput { name, forged, .. } = input;
             match input.honest.as_ref().filter(|honest| *honest != forged) {
                 Some(honest) => {
                     writeln!(out, "  {name} = {forged} (an honest run returns {honest})")?;
@@ -170,6 +176,7 @@ impl fmt::Display for Forgery<'_> {
                 None => {}
             }
         }
+
         if !self.changed_inputs.is_empty() {
             writeln!(
                 out,
@@ -184,6 +191,7 @@ impl fmt::Display for Forgery<'_> {
         {
             writeln!(out, "An honest run with the same inputs fails.")?;
         }
+
         writeln!(
             out,
             "Add assertions that allow only the right results of `{function}`."
@@ -196,6 +204,7 @@ impl fmt::Display for Report<'_> {
         if let Some(forgery) = &self.second_answer {
             return forgery.fmt(out);
         }
+
         let verdict = match self.verdict {
             Verdict::Determined => {
                 "determined: the inputs allow only one value for each hint and each result"
@@ -208,6 +217,7 @@ impl fmt::Display for Report<'_> {
             }
         };
         writeln!(out, "{verdict}")?;
+
         if !self.open_results.is_empty() {
             writeln!(
                 out,
@@ -215,6 +225,7 @@ impl fmt::Display for Report<'_> {
                 list(self.open_results)
             )?;
         }
+
         // The author does not need to review the hints of Noir itself.
         let (inserted, own): (Vec<_>, Vec<_>) =
             self.open_hints.iter().partition(|hint| hint.built_in);
@@ -236,6 +247,7 @@ impl fmt::Display for Report<'_> {
                 list(&locations)
             )?;
         }
+
         if !self.unused_inputs.is_empty() {
             writeln!(
                 out,
@@ -243,6 +255,7 @@ impl fmt::Display for Report<'_> {
                 list(self.unused_inputs)
             )?;
         }
+
         out.write_str(match self.search {
             SearchEnd::NotTried => "To search for a forged proof too, pass --input Prover.toml.",
             SearchEnd::NoneFound => "The search near the given inputs found no forged proof.",

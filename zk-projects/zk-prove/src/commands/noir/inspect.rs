@@ -5,7 +5,7 @@ use std::fmt;
 use noir::{Cost, NoirProgram, Parameter};
 use serde::Serialize;
 
-use crate::commands::Outcome;
+use crate::commands::CommandStatus;
 use crate::error::CliError;
 use crate::output::Output;
 
@@ -30,7 +30,7 @@ struct Description<'a> {
     lines: Vec<Cost>,
 }
 
-pub(crate) fn run(program: &NoirProgram, output: Output) -> Result<Outcome, CliError> {
+pub(crate) fn run(program: &NoirProgram, output: Output) -> Result<CommandStatus, CliError> {
     let circuit = program.circuit();
     output.print(&Description {
         name: &circuit.name,
@@ -50,16 +50,20 @@ impl fmt::Display for Description<'_> {
         writeln!(out, "  constraints    {}", self.constraints)?;
         writeln!(out, "  public inputs  {}", self.public_inputs)?;
         writeln!(out, "  gas to verify  about {}\n", self.estimated_gas)?;
-        for Parameter {
-            name,
-            type_name,
-            public,
-            ..
-        } in &self.parameters
-        {
-            let visibility = if *public { "public" } else { "private" };
-            writeln!(out, "  {visibility:<8} {name}: {type_name}")?;
+
+        for parameter in &self.parameters {
+            let visibility = if parameter.public {
+                "public"
+            } else {
+                "private"
+            };
+            writeln!(
+                out,
+                "  {visibility:<8} {}: {}",
+                parameter.name, parameter.type_name
+            )?;
         }
+
         let lines = &self.lines[..self.lines.len().min(LINES)];
         for (title, costs) in [("kind", &self.opcodes[..]), ("source line", lines)] {
             if !costs.is_empty() {
@@ -73,11 +77,9 @@ impl fmt::Display for Description<'_> {
                 )?;
             }
         }
-        for Parameter { name, elements, .. } in self
-            .parameters
-            .iter()
-            .filter(|p| p.public && p.elements >= MANY)
-        {
+
+        let is_costly = |parameter: &&Parameter| parameter.public && parameter.elements >= MANY;
+        for Parameter { name, elements, .. } in self.parameters.iter().filter(is_costly) {
             let gas = elements * INPUT_GAS;
             writeln!(
                 out,

@@ -105,12 +105,14 @@ impl AccountArgs {
         if let Some(signer) = self.decrypted.get() {
             return Ok(Some(signer.clone()));
         }
+
         if !path.is_file() {
             files::refuse_mistaken_name(&path)?;
             return Err(Error::file(&path)(
                 "there is no such keystore: `cast wallet list` shows your accounts",
             ));
         }
+
         let signer = Signer::keystore(&path, &self.password(&path)?)?;
         let from = parse(self.without_variables().from.as_ref(), parse_address)?;
         if let Some(from) = from.filter(|from| *from != signer.address()) {
@@ -119,6 +121,7 @@ impl AccountArgs {
                 signer.address()
             )));
         }
+
         Ok(Some(self.decrypted.get_or_init(|| signer).clone()))
     }
 
@@ -126,9 +129,11 @@ impl AccountArgs {
     fn keystore_path(&self) -> Result<Option<PathBuf>> {
         let mut settings = self.account.iter().chain(&self.keystore);
         let has_option = self.unlocked || settings.any(Setting::is_explicit);
-        let counts = |it: &&Setting| it.is_set() && it.is_explicit() == has_option;
-        let account = self.account.as_ref().filter(counts);
-        match (account, self.keystore.as_ref().filter(counts)) {
+        let applies = |setting: &&Setting| setting.is_set() && setting.is_explicit() == has_option;
+        let account = self.account.as_ref().filter(applies);
+        let keystore = self.keystore.as_ref().filter(applies);
+
+        match (account, keystore) {
             (None, None) => Ok(None),
             (None, Some(file)) if !self.unlocked => Ok(Some(PathBuf::from(&file.text))),
             (Some(name), None) if !self.unlocked => {

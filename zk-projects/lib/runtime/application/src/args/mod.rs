@@ -58,6 +58,7 @@ impl ProfileArgs {
             if node.network().is_local() {
                 name += &format!("-{}", alloy_primitives::hex::encode(&node.genesis()[..4]));
             }
+
             arguments.dir = Path::new(parent).join(name);
         }
         Ok(arguments)
@@ -98,6 +99,7 @@ impl ProfileArgs {
             let text = "WARNING: the chain's time is ahead of this machine's clock. It stands still until the clock catches up, so deadlines on the chain do not pass.";
             WARNING.call_once(|| command_line::print_to_stderr(text));
         }
+
         Ok(profile)
     }
 
@@ -128,6 +130,7 @@ pub fn checked_keys() -> CheckedKeyCache {
     let in_home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let cache = cache.filter(|path| path.is_absolute()).or_else(in_home);
+
     let folder = cache.map(|cache| cache.join("zk-prove/checked-keys"));
     match folder.filter(|folder| crate::create_private_directory(folder).is_ok()) {
         Some(folder) => CheckedKeyCache::in_directory(folder),
@@ -173,9 +176,11 @@ pub fn parse_address(text: &str) -> std::result::Result<Address, &'static str> {
     const FORM: &str = "expected 0x and 40 hexadecimal digits";
     let digits = text.strip_prefix("0x").ok_or(FORM)?;
     let address: Address = text.parse().map_err(|_| FORM)?;
+
     if let Ok(1..=0x11 | 0x100) = u64::from_str_radix(digits, 16) {
         return Err("this is the address of a precompile, where a payment would be lost");
     }
+
     let has_checksum = digits != digits.to_lowercase() && digits != digits.to_uppercase();
     if has_checksum && address.to_checksum(None) != text {
         Err(

@@ -40,6 +40,7 @@ impl NodeArgs {
         if directory.is_none() && (self.url()?.is_some() || !default.exists()) {
             return Ok(self.connect()?.snapshot(Finality::Latest)?);
         }
+
         let mut profile = ProfileArgs::in_directory(directory.unwrap_or(default));
         profile.node = self.clone();
         profile.reader()?.latest()
@@ -52,11 +53,9 @@ impl NodeArgs {
             chain: self.network()?,
             ..NodeOptions::default()
         };
-        Ok(Node::connect(
-            &self.url()?.ok_or_else(missing)?,
-            None,
-            options,
-        )?)
+
+        let url = self.url()?.ok_or_else(missing)?;
+        Ok(Node::connect(&url, None, options)?)
     }
 
     pub(crate) fn url(&self) -> Result<Option<Url>> {
@@ -98,16 +97,17 @@ pub(crate) struct TransactionArgs {
 
 impl TransactionArgs {
     pub(crate) fn options(&self, chain: Option<Network>) -> Result<NodeOptions> {
-        let usual = NodeOptions::default();
-        let wide = |number: NonZeroU32| u64::from(number.get());
-        let seconds = parse(self.timeout.as_ref(), str::parse)?.map(wide);
+        let defaults = NodeOptions::default();
+        let widen = |number: NonZeroU32| u64::from(number.get());
+        let seconds = parse(self.timeout.as_ref(), str::parse)?.map(widen);
+
         Ok(NodeOptions {
             chain,
-            confirmations: self.confirmations.map_or(usual.confirmations, wide),
-            timeout: seconds.map_or(usual.timeout, Duration::from_secs),
+            confirmations: self.confirmations.map_or(defaults.confirmations, widen),
+            timeout: seconds.map_or(defaults.timeout, Duration::from_secs),
             gas_limit: parse(self.gas_limit.as_ref(), str::parse)?.map(NonZeroU64::get),
             gas_price: parse(self.gas_price.as_ref(), Amount::parse_wei)?.map(|price| price.0),
-            ..usual
+            ..defaults
         })
     }
 }

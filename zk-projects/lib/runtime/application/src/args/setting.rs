@@ -38,6 +38,7 @@ pub(super) fn parse<T, E: Display>(
     let Some(Setting { text, source }) = setting.filter(|setting| setting.is_set()) else {
         return Ok(None);
     };
+
     let invalid = |error| Error::new(format_args!("invalid value for {source}: {error}"));
     parser(text).map(Some).map_err(invalid)
 }

@@ -64,6 +64,7 @@ impl Profile {
     /// is unusable, or the profile has another deployment with the same name.
     pub fn attach<B: Blueprint>(&mut self, arguments: &AttachArgs) -> Result<Report> {
         self.reader.check_network::<B>()?;
+
         let folder = &arguments.folder;
         let record = folder::read_record(folder)?;
         let parameters: B = record.parameters().map_err(Error::file(folder))?;
@@ -105,6 +106,7 @@ impl Profile {
                 "invalid name `{name}` for a deployment of `{application}`: {ADVICE}"
             )));
         }
+
         let known = Record::all(self.reader.directory())?;
         // Some file systems ignore the case of names.
         if known
@@ -118,11 +120,10 @@ impl Profile {
 
     /// Checks that the chain has the record's contracts, its digest and its first block.
     fn check_creation(&self, record: &Record) -> Result<()> {
-        let (latest, expected, found) = (
-            self.latest()?,
-            Network(record.chain_id),
-            self.reader.network(),
-        );
+        let latest = self.latest()?;
+        let expected = Network(record.chain_id);
+        let found = self.reader.network();
+
         if self.is_built_in() && !record.exists_on(&latest)? {
             return Err(Error::new(format_args!(
                 "the deployment is not on the built-in chain: pass the --rpc-url of a node on {expected}, and a --dir that you have not used without a node"

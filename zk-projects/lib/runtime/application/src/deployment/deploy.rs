@@ -69,6 +69,7 @@ impl Profile {
         arguments: &DeployArgs,
     ) -> Result<Report> {
         self.reader.check_network::<B>()?;
+
         let folder = self.folder::<B>(name, arguments);
         self.run_deployment(&Request {
             draft: Record {
@@ -103,9 +104,9 @@ impl Profile {
     }
 
     fn folder<B: Blueprint>(&self, name: &str, arguments: &DeployArgs) -> Option<PathBuf> {
-        let usual = (B::IS_SHARED && !self.is_built_in())
-            .then(|| PathBuf::from(format!("{name}-deployment")));
-        arguments.out.clone().or(usual)
+        let needs_folder = B::IS_SHARED && !self.is_built_in();
+        let default = needs_folder.then(|| PathBuf::from(format!("{name}-deployment")));
+        arguments.out.clone().or(default)
     }
 
     fn run_deployment(&mut self, request: &Request<'_>) -> Result<Report> {
@@ -115,6 +116,7 @@ impl Profile {
         if request.is_simulation {
             return self.simulate(request);
         }
+
         let mut attempts = 1;
         loop {
             let plan = self.plan(request)?;
@@ -125,12 +127,15 @@ impl Profile {
                 }
                 Err(error) => error,
             };
+
             let may_exist = self.has_sent && error.kind() != ErrorKind::Replaced;
             if may_exist || attempts == MAX_ATTEMPTS {
                 return Err(error);
             }
-            let next = self.reader.connection.chain().next_nonce(record.deployer);
-            if !next.is_ok_and(|nonce| nonce != record.nonce) {
+
+            // The addresses depend on the nonce, so a new plan helps only if the nonce was taken.
+            let next_nonce = self.reader.connection.chain().next_nonce(record.deployer);
+            if !next_nonce.is_ok_and(|nonce| nonce != record.nonce) {
                 return Err(error);
             }
             attempts += 1;
@@ -142,25 +147,14 @@ impl Profile {
         let name = &request.draft.name;
         let mut found = self.reader.record(name)?;
         if found.is_none() && !request.is_simulation {
-            let (sender, directory) = (self.sender_handle()?, self.reader.directory());
-            found = match sender
-                .chain()
-                .refuse_repetition(sender.signer(), &what(name))
-            {
-                Err(chain::Error::AlreadyDone { .. }) => {
-                    Record::load(directory, name, Stage::Planned)?
-                }
-                Err(error) => return Err(error.into()),
-                Ok(()) => self.reader.record(name)?,
-            };
-            if found.is_none() {
-                files::remove(&Stage::Planned.path(directory, name)?)?;
-            }
+            found = self.settle_interrupted_deployment(name)?;
         }
         let Some(record) = found else {
             return Ok(None);
         };
+
         self.reader.check_contracts(&record)?;
+
         let mut is_same = record.parameters == request.draft.parameters;
         for (statement, path) in &request.keys {
             let digest = keys::manifest_digest(&KeyDirectory::new(path))?;
@@ -173,6 +167,26 @@ impl Profile {
         }
     }
 
+    /// Waits for the transaction of an interrupted `deploy`. Returns its record if the contracts
+    /// exist, and otherwise removes its plan.
+    fn settle_interrupted_deployment(&self, name: &str) -> Result<Option<Record>> {
+        let sender = self.sender_handle()?;
+        let directory = self.reader.directory();
+
+        let what = description(name);
+        let found = match sender.chain().refuse_repetition(sender.signer(), &what) {
+            Err(chain::Error::AlreadyDone { .. }) => Record::load(directory, name, Stage::Planned)?,
+            Err(error) => return Err(error.into()),
+            Ok(()) => self.reader.record(name)?,
+        };
+
+        if found.is_none() {
+            files::remove(&Stage::Planned.path(directory, name)?)?;
+        }
+        Ok(found)
+    }
+
+    /// Runs the blueprint with the account's next nonce and a new salt.
     fn plan(&self, request: &Request<'_>) -> Result<Plan> {
         let deployer = if request.is_simulation {
             self.account.address()?.unwrap_or(DEFAULT_SENDER)
@@ -187,37 +201,37 @@ impl Profile {
             first_block: self.finalized()?.block().number,
             ..request.draft.clone()
         };
+
         let source = Source::Profile(request.keys.clone());
         let mut plan = Plan::new(self, record, source, request.allows_insecure_keys)?;
         (request.blueprint)(&mut plan)?;
+
         let used = plan.record().keys;
-        match request
-            .keys
-            .iter()
-            .find(|(statement, _)| !used.contains_key(*statement))
-        {
-            None => Ok(plan),
-            Some((statement, path)) => Err(Error::file(path)(format_args!(
-                "the key is for `{statement}`, but this deployment needs keys for: {}",
-                Vec::from_iter(used.into_keys()).join(", ")
-            ))),
+        for (statement, path) in &request.keys {
+            if !used.contains_key(statement) {
+                return Err(Error::file(path)(format_args!(
+                    "the key is for `{statement}`, but this deployment needs keys for: {}",
+                    Vec::from_iter(used.into_keys()).join(", ")
+                )));
+            }
         }
+        Ok(plan)
     }
 
     fn simulate(&self, request: &Request<'_>) -> Result<Report> {
         if let Some(folder) = request.folder {
             folder::check_available(folder, &request.draft)?;
         }
+
         let plan = self.plan(request)?;
         let mut record = plan.record();
-        let estimate = self
-            .reader
-            .connection
-            .chain()
-            .estimate(record.deployer, &transaction(&plan))?;
+        let chain = self.reader.connection.chain();
+        let estimate = chain.estimate(record.deployer, &transaction(&plan))?;
+        let gas = estimate.gas;
+        let cost = Amount(estimate.cost());
+
         // The real deployment gets other addresses.
         record.contracts.clear();
-        let (gas, cost) = (estimate.gas, Amount(estimate.cost()));
         let text = format!(
             "Deploying {} on {} would cost about {gas} gas, or {cost} ether.{}{}\nNothing was sent. To deploy, add --broadcast.",
             record.name,
@@ -225,8 +239,11 @@ impl Profile {
             record.describe(&request.description),
             plan.warning()
         );
+
         let mut json = record.summary();
-        (json["deployed"], json["gas"], json["cost"]) = (json!(false), json!(gas), json!(cost));
+        json["deployed"] = json!(false);
+        json["gas"] = json!(gas);
+        json["cost"] = json!(cost);
         Ok(Report::from_parts(text, &json))
     }
 
@@ -235,22 +252,27 @@ impl Profile {
         if let Some(folder) = request.folder {
             folder::create(folder, &plan.record())?;
         }
+
         self.save(plan, Stage::Planned)?;
         self.send(prepared)
     }
 
     /// Saves a plan in the profile, unless it would replace a key or a file of another deployment.
     pub(super) fn save(&self, plan: &Plan, stage: Stage) -> Result<()> {
-        let (record, directory) = (plan.record(), self.reader.directory());
+        let record = plan.record();
+        let directory = self.reader.directory();
+
         for (statement, digest) in &record.keys {
             self.reader.check_replaceable(statement, *digest)?;
         }
+
         for other in Record::all(directory)? {
             let differs = |(name, digest)| other.files.get(name).is_some_and(|it| it != digest);
             if other.application == record.application && record.files.iter().any(differs) {
                 return Err(self.name_is_taken(&other.name));
             }
         }
+
         self.reader.connection.remember(directory)?;
         plan.install(self)?;
         record.save(directory, stage)
@@ -266,8 +288,12 @@ impl Profile {
         warning: &str,
     ) -> Result<Report> {
         record.save(self.reader.directory(), Stage::Created)?;
-        let (name, chain, mut json) = (&record.name, self.reader.chain_name(), record.summary());
+
+        let name = &record.name;
+        let chain = self.reader.chain_name();
+        let mut json = record.summary();
         json["deployed"] = json!(true);
+
         let mut text = match receipt {
             Some(Receipt {
                 hash,
@@ -276,16 +302,20 @@ impl Profile {
                 ..
             }) => {
                 let cost = Amount(gas_price.saturating_mul((*gas).into()));
-                (json["transaction"], json["gas"], json["cost"]) =
-                    (json!(hash), json!(gas), json!(cost));
+                json["transaction"] = json!(hash);
+                json["gas"] = json!(gas);
+                json["cost"] = json!(cost);
                 format!("Deployed {name} on {chain} for {gas} gas, or {cost} ether.")
             }
             None => format!("{name} is already deployed on {chain}, so nothing was sent."),
         };
+
         text += &(record.describe(&request.description) + warning);
         if let Some(folder) = request.folder {
             folder::write(folder, record, &self.reader)?;
-            let (application, folder) = (&record.application, folder.to_string_lossy());
+
+            let application = &record.application;
+            let folder = folder.to_string_lossy();
             text += &format!(
                 "\nShare the folder {folder}. Others join with `zk-prove {application} attach {folder}`."
             );
@@ -295,21 +325,26 @@ impl Profile {
     }
 }
 
+/// Maps the statement of each key directory to its path.
 fn by_statement(directories: &[PathBuf]) -> Result<BTreeMap<String, PathBuf>> {
-    let entry = |path: &PathBuf| {
-        Ok((
-            KeyDirectory::new(path).load_manifest(None)?.statement,
-            path.clone(),
-        ))
-    };
-    directories.iter().map(entry).collect()
+    let mut keys = BTreeMap::new();
+    for path in directories {
+        let manifest = KeyDirectory::new(path).load_manifest(None)?;
+        keys.insert(manifest.statement, path.clone());
+    }
+    Ok(keys)
 }
 
-fn what(name: &str) -> String {
+/// Returns the text by which the journal recognises a repeated deployment.
+fn description(name: &str) -> String {
     format!("the deployment of {name}")
 }
 
 fn transaction(plan: &Plan) -> Transaction {
     let record = plan.record();
-    Transaction::create(&what(&record.name), record.nonce, plan.transaction_data())
+    Transaction::create(
+        &description(&record.name),
+        record.nonce,
+        plan.transaction_data(),
+    )
 }

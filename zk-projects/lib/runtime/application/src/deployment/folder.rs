@@ -31,11 +31,9 @@ pub(super) fn read_record(folder: &Path) -> Result<Record> {
             "expected a folder with the file deployment.json: pass the folder that `deploy` wrote",
         ));
     }
-    let record = Record::parse(
-        &read(folder, RECORD.as_ref(), MAX_RECORD_BYTES)?,
-        &path,
-        ADVICE,
-    )?;
+
+    let bytes = read(folder, RECORD.as_ref(), MAX_RECORD_BYTES)?;
+    let record = Record::parse(&bytes, &path, ADVICE)?;
     checked_name(&record.application)?;
     checked_name(&record.name)?;
     Ok(record)
@@ -54,13 +52,16 @@ pub(super) fn read(folder: &Path, relative: &Path, max_bytes: u64) -> Result<Vec
                 opened => opened?.into(),
             };
         }
-        let (found, mut bytes) = (file.metadata()?, Vec::new());
-        if !found.is_file() || found.len() > max_bytes {
+
+        let metadata = file.metadata()?;
+        if !metadata.is_file() || metadata.len() > max_bytes {
             return Err(Error::new(format_args!(
                 "expected a regular file of at most {} MiB",
                 max_bytes >> 20
             )));
         }
+
+        let mut bytes = Vec::new();
         file.take(max_bytes).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
@@ -90,6 +91,7 @@ pub(super) fn create(folder: &Path, record: &Record) -> Result<()> {
 pub(super) fn write(folder: &Path, record: &Record, profile: &ProfileReader) -> Result<()> {
     create(folder, record)?;
     files::write_public(&folder.join(RECORD), record.to_text()?.as_bytes())?;
+
     for statement in record.keys.keys() {
         profile.check_key(statement)?;
         let target = files::entry(folder, KEYS)?.join(statement);
@@ -99,6 +101,7 @@ pub(super) fn write(folder: &Path, record: &Record, profile: &ProfileReader) -> 
             files::write_public(&target.join(name), &bytes)?;
         }
     }
+
     for (name, digest) in &record.files {
         let bytes = profile.file(&record.application, name)?;
         if Digest::of(&bytes) != *digest {
@@ -107,6 +110,7 @@ pub(super) fn write(folder: &Path, record: &Record, profile: &ProfileReader) -> 
                 "the file is damaged: restore it from a backup",
             ));
         }
+
         let target = files::entry(folder, FILES)?;
         files::create_public_directory(&target)?;
         files::write_public(&target.join(name), &bytes)?;

@@ -82,6 +82,7 @@ impl ProfileReader {
         let Some(record) = self.record(name)? else {
             return Err(self.no_deployment(B::APPLICATION, name));
         };
+
         self.check_contracts(&record)?;
         Ok(Deployment {
             parameters: record.parameters()?,
@@ -103,6 +104,7 @@ impl ProfileReader {
         let planned = Record::load(self.directory(), name, Stage::Planned)?;
         let created = Record::load(self.directory(), name, Stage::Created)?;
         self.check_directory()?;
+
         match (created, planned) {
             (None, Some(record)) => Ok(record.exists_on(&self.latest()?)?.then_some(record)),
             (created, _) => Ok(created),
@@ -125,6 +127,7 @@ impl ProfileReader {
         if record.exists_on(&self.latest()?)? {
             return Ok(());
         }
+
         Err(Error::new(format_args!(
             "there is no contract of the deployment `{}` on this chain, so nothing was sent. If the node is behind or the chain was reorganised, try again later. If a local node was restarted, deploy again with a new --dir",
             record.name
@@ -172,11 +175,15 @@ impl Profile {
     ) -> Result<Deployment<B>> {
         if self.is_built_in() && !self.has_deployment(name) {
             let parameters = default(self)?;
+
             // The command can still be repeated after this step.
-            let before = (self.has_sent, self.took_effect);
+            let has_sent = self.has_sent;
+            let took_effect = self.took_effect;
             self.deploy(name, &parameters, &DeployArgs::default())?;
-            (self.has_sent, self.took_effect) = before;
+            self.has_sent = has_sent;
+            self.took_effect = took_effect;
         }
+
         self.deployment(name)
     }
 

@@ -103,16 +103,14 @@ impl Plan {
     pub fn creation_code(&mut self, name: &str, code: impl AsRef<[u8]>) -> Result<Address> {
         let salt = self.record.salt ^ B256::from(U256::from(self.codes.len()));
         let address = self.record.creator().create2_from_code(salt, &code);
-        if self
-            .record
-            .contracts
-            .insert(name.to_owned(), address)
-            .is_some()
-        {
+
+        let previous = self.record.contracts.insert(name.to_owned(), address);
+        if previous.is_some() {
             return Err(Error::new(format_args!(
                 "two contracts have the name `{name}`"
             )));
         }
+
         self.codes.push(Bytes::copy_from_slice(code.as_ref()));
         Ok(address)
     }
@@ -129,6 +127,7 @@ impl Plan {
             Source::Profile(_) => self.profile.file(&self.record.application, name)?,
             Source::Folder(folder) => folder::read(folder, &relative, MAX_FILE_BYTES)?,
         };
+
         self.record
             .files
             .insert(name.to_owned(), Digest::of(&bytes));
@@ -148,6 +147,7 @@ impl Plan {
         if !self.has_insecure_key || self.allows_insecure_keys || network == Network::LOCAL {
             return Ok(());
         }
+
         let remedy = match self.source {
             Source::Profile(_) => {
                 "pass the keys of a ceremony with --keys, or --allow-insecure-keys for a test"
@@ -169,6 +169,7 @@ impl Plan {
         if matches!(self.source, Source::Profile(_)) {
             return Ok(());
         }
+
         self.unchecked_verifier = Some(verifier);
         self.note_origin(Origin::Unknown).map_err(|_| {
             Error::new(format_args!(
@@ -185,6 +186,7 @@ impl Plan {
         allows_insecure_keys: bool,
     ) -> Result<Self> {
         files::remove(&profile.reader.directory().join(STAGING))?;
+
         Ok(Self {
             profile: profile.reader(),
             checked_keys: profile.checked_keys.clone(),
@@ -239,23 +241,28 @@ impl Plan {
     pub(super) fn install(&self, profile: &Profile) -> Result<()> {
         for statement in self.record.keys.keys() {
             let staged = self.staging().join(statement);
-            if files::exists(&staged)? {
-                let keys = files::entry(self.profile.directory(), KEYS)?;
-                files::create_private_directory(&keys)?;
-                let target = keys.join(statement);
-                if !files::exists(&target)? {
-                    files::rename(&staged, &target)?;
-                    continue;
-                }
-                // A deployed key is never missing, not even for a moment.
-                for name in keys::file_names(statement) {
-                    files::rename(&staged.join(&name), &target.join(&name))?;
-                }
+            if !files::exists(&staged)? {
+                continue;
+            }
+
+            let keys = files::entry(self.profile.directory(), KEYS)?;
+            files::create_private_directory(&keys)?;
+            let target = keys.join(statement);
+            if !files::exists(&target)? {
+                files::rename(&staged, &target)?;
+                continue;
+            }
+
+            // A deployed key is never missing, not even for a moment.
+            for name in keys::file_names(statement) {
+                files::rename(&staged.join(&name), &target.join(&name))?;
             }
         }
-        let mut files = self.files.iter();
-        files
-            .try_for_each(|(name, bytes)| profile.write_file(&self.record.application, name, bytes))
+
+        for (name, bytes) in &self.files {
+            profile.write_file(&self.record.application, name, bytes)?;
+        }
+        Ok(())
     }
 
     fn staging(&self) -> PathBuf {
@@ -277,6 +284,7 @@ impl Plan {
                 None => self.own_key(circuit, example)?,
             },
         };
+
         let (verifier, manifest) = keys.load_verifier(Some(circuit))?;
         self.note_origin(manifest.origin)?;
         self.record
@@ -285,20 +293,23 @@ impl Plan {
         Ok((verifier.key().clone(), manifest.origin))
     }
 
+    /// Returns the profile's checked key of a circuit. Creates a development key if there is none.
     fn own_key(&mut self, circuit: &Circuit, example: Example<'_>) -> Result<KeyDirectory> {
         let path = self.profile.keys_path(&circuit.name);
         if !files::exists(&path)? {
             // Fail before the slow creation of a key that would be refused.
             self.note_origin(Origin::Insecure)?;
         }
+
         let keys = KeyDirectory::new(&path);
-        if !self.profile.create_missing_key(circuit)?
-            && self.profile.deployed_key(&circuit.name)?.is_none()
-        {
+        let is_new = self.profile.create_missing_key(circuit)?;
+        if !is_new && self.profile.deployed_key(&circuit.name)?.is_none() {
             self.check_key(&keys, circuit, example)
                 .map_err(Error::file(&path))?;
         }
-        self.profile.check_key(&circuit.name).map(|()| keys)
+
+        self.profile.check_key(&circuit.name)?;
+        Ok(keys)
     }
 
     /// Copies the key directory `relative` in `folder`, and checks the copy.
@@ -315,12 +326,12 @@ impl Plan {
             let bytes = folder::read(folder, &relative.join(&name), MAX_FILE_BYTES)?;
             files::write(&staged.join(name), &bytes)?;
         }
+
         crate::notice(format_args!("Checking the key of `{}`", circuit.name));
         let keys = KeyDirectory::new(staged);
-        let checked = self.check_key(&keys, circuit, example);
-        checked
-            .map(|()| keys)
-            .map_err(Error::file(&folder.join(relative)))
+        self.check_key(&keys, circuit, example)
+            .map_err(Error::file(&folder.join(relative)))?;
+        Ok(keys)
     }
 
     /// Checks that the proving key creates proofs of the circuit which the verification key
@@ -335,6 +346,7 @@ impl Plan {
             .load_prover(Some(circuit), &self.checked_keys)
             .map_err(unusable)?;
         let (verifier, _) = keys.load_verifier(None).map_err(unusable)?;
+
         let problem = if prover.key().verifying != *verifier.key() {
             "the proving key does not belong to the verification key"
         } else if manifest.origin == Origin::Ceremony && proof::setup::is_insecure(prover.key()) {

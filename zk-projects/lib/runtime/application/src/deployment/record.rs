@@ -48,28 +48,30 @@ pub(super) enum Stage {
 impl Stage {
     pub(super) fn path(self, directory: &Path, name: &str) -> Result<PathBuf> {
         let folder = files::entry(directory, DEPLOYMENTS)?;
+        let extension = match self {
+            Self::Planned => "planned",
+            Self::Created => "json",
+        };
         Ok(folder
             .join(checked_name(name)?)
-            .with_added_extension(match self {
-                Self::Planned => "planned",
-                Self::Created => "json",
-            }))
+            .with_added_extension(extension))
     }
 }
 
 impl Record {
     /// Returns the records of a profile, in both stages.
     pub(crate) fn all(directory: &Path) -> Result<Vec<Self>> {
-        let (folder, mut records) = (files::entry(directory, DEPLOYMENTS)?, Vec::new());
-        if files::exists(&folder)? {
-            for file in fs::read_dir(&folder).map_err(Error::file(&folder))? {
-                let path = file.map_err(Error::file(&folder))?.path();
-                if path
-                    .extension()
-                    .is_some_and(|end| end == "json" || end == "planned")
-                {
-                    records.extend(Self::read(&path)?);
-                }
+        let folder = files::entry(directory, DEPLOYMENTS)?;
+        if !files::exists(&folder)? {
+            return Ok(Vec::new());
+        }
+
+        let mut records = Vec::new();
+        for file in fs::read_dir(&folder).map_err(Error::file(&folder))? {
+            let path = file.map_err(Error::file(&folder))?.path();
+            let extension = path.extension().unwrap_or_default();
+            if extension == "json" || extension == "planned" {
+                records.extend(Self::read(&path)?);
             }
         }
         Ok(records)
@@ -100,6 +102,7 @@ impl Record {
             Ok(_) => "the content does not match the digest".to_owned(),
             Err(error) => http_client::printable(&error.to_string()),
         };
+
         Err(Error::file(path)(format_args!(
             "the file is damaged ({problem}): {advice}"
         )))
@@ -109,6 +112,7 @@ impl Record {
         let path = stage.path(directory, &self.name)?;
         files::create_private_directory(&directory.join(DEPLOYMENTS))?;
         files::write(&path, self.to_text()?.as_bytes())?;
+
         match stage {
             Stage::Planned => Ok(()),
             Stage::Created => files::remove(&Stage::Planned.path(directory, &self.name)?),
@@ -143,13 +147,15 @@ impl Record {
     }
 
     pub(super) fn parameters<B: Blueprint>(&self) -> Result<B> {
-        let (name, expected) = (&self.name, B::APPLICATION);
+        let name = &self.name;
+        let expected = B::APPLICATION;
         if self.application != expected {
             return Err(Error::new(format_args!(
                 "the deployment is for `{}`, not for `{expected}`: use that application's command",
                 self.application
             )));
         }
+
         B::deserialize(&self.parameters).map_err(|error| {
             Error::new(format_args!(
                 "the deployment `{name}` has invalid parameters: {error}"
@@ -190,6 +196,7 @@ pub(super) fn checked_name(name: &str) -> Result<&str> {
     {
         return Ok(name);
     }
+
     Err(Error::new(format_args!(
         "invalid name `{}`: expected up to {MAX_NAME_BYTES} letters, digits, hyphens and underscores",
         http_client::printable(name)

@@ -39,6 +39,7 @@ impl Market {
                 .read::<U128>(method, &json!([]))
                 .map(|wei| wei.to::<u128>())
         };
+
         let price = wei("eth_gasPrice")?;
         let tip = match wei("eth_maxPriorityFeePerGas") {
             Err(Error::Refused { .. } | Error::NotKnown(_)) => price,
@@ -65,8 +66,10 @@ impl Market {
             max: offer.max.max(higher(old.max)),
             tip: offer.tip.max(higher(old.tip)),
         };
+
         let is_too_low = old.max < self.price || higher(old.tip) < self.tip;
-        (is_too_low && limit.is_none_or(|limit| new.max <= limit)).then_some(new)
+        let is_within_limit = limit.is_none_or(|limit| new.max <= limit);
+        (is_too_low && is_within_limit).then_some(new)
     }
 }
 
@@ -114,6 +117,7 @@ pub(super) fn estimate(
             market.price
         )));
     }
+
     Ok(Estimate {
         gas,
         gas_limit,
@@ -152,8 +156,11 @@ fn search_gas(node: &Node, mut call: Value, block: &Value) -> Result<u64> {
         call["gas"] = json!(format!("{gas:#x}"));
         node.rpc.read::<Value>("eth_call", &json!([call, block]))
     };
-    let (mut too_little, mut enough) = (0, GAS_LIMIT);
+
+    let mut too_little = 0;
+    let mut enough = GAS_LIMIT;
     simulate(enough)?;
+
     while enough - too_little > 1 + enough / 100 {
         let gas = u64::midpoint(too_little, enough);
         match simulate(gas) {
@@ -174,21 +181,22 @@ pub(super) fn affordable_estimate(
     let head = node.head(Finality::Latest)?.id();
     let balance: U256 = node.rpc.state("eth_getBalance", &json!(sender), head)?;
     let require = |needed| {
-        let error = Error::TooLittleEther {
-            sender,
-            balance,
-            needed,
-        };
-        (balance >= needed).then_some(()).ok_or(error)
+        if balance < needed {
+            return Err(Error::TooLittleEther {
+                sender,
+                balance,
+                needed,
+            });
+        }
+        Ok(())
     };
+
     // A node does not simulate a transaction whose value the sender lacks.
     require(transaction.value)?;
+
     let estimate = estimate(node, sender, transaction)?;
-    require(
-        transaction
-            .value
-            .saturating_add(U256::from(estimate.max_cost())),
-    )?;
+    let max_cost = U256::from(estimate.max_cost());
+    require(transaction.value.saturating_add(max_cost))?;
     Ok(estimate)
 }
 

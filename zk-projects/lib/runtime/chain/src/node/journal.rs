@@ -79,6 +79,7 @@ impl Record {
         self.attempt.hash
     }
 
+    /// Returns the known hashes of all attempts, the newest first.
     pub(super) fn hashes(&self) -> impl Iterator<Item = B256> {
         self.earlier
             .iter()
@@ -178,6 +179,7 @@ impl Journal {
         let path = self.directory.join(name);
         secrets::write_new(&path, &record.line())
             .map_err(|error| Error::Other(error.to_string()))?;
+
         let file =
             Locked::wait(&path).map_err(|error| Error::unknown(&record.transaction.what, error))?;
         Ok(Entry { record, path, file })
@@ -192,20 +194,15 @@ impl Journal {
     /// Returns the entries that no running command owns, in the order of their nonces.
     pub(super) fn abandoned(&self) -> Result<impl Iterator<Item = Result<Entry>>> {
         let open = |path: PathBuf| {
-            let file = Locked::attempt(&path)?;
-            file.map(|file| {
-                Ok(Entry {
-                    record: Record::read(&path)?,
-                    path,
-                    file,
-                })
-            })
-            .transpose()
+            let Some(file) = Locked::attempt(&path)? else {
+                return Ok(None);
+            };
+            let record = Record::read(&path)?;
+            Ok(Some(Entry { record, path, file }))
         };
-        Ok(self
-            .paths()?
-            .into_iter()
-            .filter_map(move |path| open(path).transpose()))
+
+        let paths = self.paths()?.into_iter();
+        Ok(paths.filter_map(move |path| open(path).transpose()))
     }
 
     /// Returns the lowest nonce from `first` on that no record needs.
@@ -213,7 +210,7 @@ impl Journal {
         for path in self.paths()? {
             let record = Record::read(&path)?;
             let is_needed = !record.is_refused && !record.is_given_up();
-            if is_needed && (record.sender, record.nonce) == (sender, first) {
+            if is_needed && record.sender == sender && record.nonce == first {
                 first += 1;
             }
         }

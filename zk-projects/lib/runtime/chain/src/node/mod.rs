@@ -36,8 +36,8 @@ use serde_json::json;
 use self::journal::Journal;
 use self::rpc::Rpc;
 use crate::{
-    Chain, Error, Estimate, Finality, Network, Pending, Prepared, Result, Signer, Snapshot, Stage,
-    Transaction,
+    Chain, Error, Estimate, Finality, Network, PendingTransaction, Prepared, Result, Signer,
+    Snapshot, Stage, Transaction,
 };
 
 /// The user's choices for a [`Node`].
@@ -213,10 +213,10 @@ impl Chain for Node {
         })
     }
 
-    fn send(&self, prepared: Prepared) -> Result<Pending> {
+    fn send(&self, prepared: Prepared) -> Result<PendingTransaction> {
         let entry = send::start(self, &prepared)?;
         let node = self.clone();
-        Ok(Pending {
+        Ok(PendingTransaction {
             hash: entry.record.hash().unwrap_or_default(),
             wait: Box::new(move || send::finish(&node, &prepared, entry)),
         })

@@ -27,6 +27,7 @@ pub(super) fn snapshot(node: &Node, finality: Finality) -> Result<Snapshot> {
     if finality == Finality::Latest && is_behind_local_node(node, &header)? {
         header = node.head(finality)?;
     }
+
     Ok(Snapshot(Arc::new(NodeAtBlock {
         header,
         node: node.clone(),
@@ -42,7 +43,9 @@ fn is_behind_local_node(node: &Node, block: &Header) -> Result<bool> {
     if !node.network.is_local() {
         return Ok(false);
     }
-    let (started, mut has_waited) = (Instant::now(), false);
+
+    let started = Instant::now();
+    let mut has_waited = false;
     while shows_later_state(node, block)? {
         if started.elapsed() > LOCAL_PATIENCE {
             return Err(Error::Reorganised);
@@ -50,6 +53,7 @@ fn is_behind_local_node(node: &Node, block: &Header) -> Result<bool> {
         node.pause(started.elapsed());
         has_waited = true;
     }
+
     Ok(has_waited || node.rpc.number("eth_blockNumber", &json!([]))? > block.number)
 }
 
@@ -76,14 +80,14 @@ impl NodeAtBlock {
     /// Reads the state at this block.
     fn read<T: DeserializeOwned>(&self, method: &'static str, subject: &Value) -> Result<T> {
         let read = || self.node.rpc.state(method, subject, self.header.id());
-        match read() {
-            Ok(_) | Err(Error::Reverted { .. })
-                if is_behind_local_node(&self.node, &self.header)? =>
-            {
-                read()
-            }
-            other => other,
+        let result = read();
+
+        // anvil may have answered with the state of the block that it was mining.
+        let is_answer = matches!(result, Ok(_) | Err(Error::Reverted { .. }));
+        if is_answer && is_behind_local_node(&self.node, &self.header)? {
+            return read();
         }
+        result
     }
 }
 
@@ -120,6 +124,7 @@ impl State for NodeAtBlock {
         if let Some(events) = known.get(&contract.address) {
             return Ok(Arc::clone(events));
         }
+
         let events = Arc::new(events::read(&self.node, contract, self.header.id())?);
         known.insert(contract.address, Arc::clone(&events));
         Ok(events)
@@ -142,6 +147,7 @@ pub(super) fn wait_until_final(node: &Node, block: u64) -> Result<()> {
     if first >= block {
         return Ok(());
     }
+
     let (patience, duration, remedy) = if node.network.is_local() {
         (
             node.options.timeout.min(LOCAL_PATIENCE),
@@ -158,19 +164,25 @@ pub(super) fn wait_until_final(node: &Node, block: u64) -> Result<()> {
     notice(format_args!(
         "Waiting until block {block} is final: {duration}."
     ));
+
     let bar = progress::bar("waiting for finality", block - first);
-    let (mut head, mut grew) = (0, Instant::now());
-    while grew.elapsed() <= patience {
+    let mut head = 0;
+    let mut grew_at = Instant::now();
+    while grew_at.elapsed() <= patience {
         node.pause(Duration::MAX);
-        let (latest, finalized) = (number(Finality::Latest)?, number(Finality::Finalized)?);
+        let latest = number(Finality::Latest)?;
+        let finalized = number(Finality::Finalized)?;
         if finalized >= block {
             return Ok(());
         }
+
         bar.set_position(finalized.saturating_sub(first));
         if latest != head {
-            (head, grew) = (latest, Instant::now());
+            head = latest;
+            grew_at = Instant::now();
         }
     }
+
     Err(Error::Other(format!(
         "block {block} is not final, and the node has had no new block for {} s: {remedy}",
         patience.as_secs()

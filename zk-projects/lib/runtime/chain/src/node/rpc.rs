@@ -133,6 +133,7 @@ impl Rpc {
         }
     }
 
+    /// Returns the raw result of a request. Backs off after a lost reply or a rate limit.
     fn request(
         &self,
         method: &'static str,
@@ -141,7 +142,9 @@ impl Rpc {
     ) -> Result<Box<RawValue>> {
         let body = serde_json::to_vec(&Request::new(method, Id::Number(1), params));
         let body = body.expect("a JSON value can be serialized");
-        let (started, mut pause) = (Instant::now(), FIRST_PAUSE);
+
+        let started = Instant::now();
+        let mut pause = FIRST_PAUSE;
         loop {
             let outcome = self.exchange(method, &body);
             let time_left = self.timeout.saturating_sub(started.elapsed());
@@ -169,12 +172,14 @@ impl Rpc {
                     }
                 }
             }
+
             // The random part keeps simultaneous commands from coming back together.
             sleep(pause.min(time_left).mul_f64(1.0 + fastrand::f64() / 4.0));
             pause = MAX_PAUSE.min(pause * 2);
         }
     }
 
+    /// Makes one HTTP request, and classifies its failure.
     fn exchange(
         &self,
         method: &'static str,
@@ -184,6 +189,7 @@ impl Rpc {
         if reply.status == 429 {
             return Err(Failure::Throttled(reply.retry_after.unwrap_or_default()));
         }
+
         let Ok(response) = serde_json::from_slice::<Response>(&reply.body) else {
             let cause = format!(
                 "{} answered with HTTP status {}, and without JSON-RPC",
@@ -194,6 +200,7 @@ impl Rpc {
                 _ => Failure::Permanent(Error::Unreachable(cause)),
             });
         };
+
         match response.payload {
             ResponsePayload::Success(result) => Ok(result),
             ResponsePayload::Failure(error) if is_rate_limit(method, &error) => {

@@ -17,7 +17,7 @@ use super::answer::Answer;
 use super::fees::{Fees, Market, call_object};
 use super::journal::{Attempt, Entry, Record};
 use super::progress::{self, notice};
-use super::status::{Outcome, Status, require_no_gap, status};
+use super::status::{Status, TransactionOutcome, require_no_gap, status};
 use super::{Node, settle};
 use crate::{Error, Finality, Prepared, Receipt, Result, Signer};
 
@@ -59,7 +59,8 @@ pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
 
     // A node that has the key, like that of a local chain, is the only one behind its URL.
     let is_single_node = node.network.is_local() || entry.record.attempt.signed.is_none();
-    if let Err(refusal) = broadcast(node, &mut entry)
+    let sent = broadcast(node, &mut entry);
+    if let Err(refusal) = sent
         && is_single_node
         && refusal.says(INVALID)
     {
@@ -93,6 +94,7 @@ fn new_record(node: &Node, prepared: &Prepared, nonce: u64, finalized: u64) -> R
         reported: None,
         was_undone: false,
     };
+
     let fees = Fees {
         max: prepared.estimate.max_gas_price,
         tip: prepared.estimate.tip,
@@ -135,6 +137,7 @@ fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
         call["maxPriorityFeePerGas"] = json!(U128::from(record.attempt.fees.tip));
         node.rpc.call("eth_sendTransaction", json!([call]), 0)
     };
+
     match reply {
         Ok(Answer::Known(hash)) if record.hash().is_none() => {
             record.attempt.hash = Some(hash);
@@ -162,7 +165,8 @@ pub(super) fn resend(node: &Node, entry: &mut Entry) -> Result<()> {
     let is_refused = sent.as_ref().is_err_and(|error| {
         matches!(error, Error::NoContract(_)) || error.says(TOO_EXPENSIVE) || error.says(INVALID)
     });
-    if mem::replace(&mut entry.record.is_refused, is_refused) != is_refused {
+    if entry.record.is_refused != is_refused {
+        entry.record.is_refused = is_refused;
         entry.save()?;
     }
     sent
@@ -174,9 +178,11 @@ pub(super) fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Resul
     let Some(fees) = raised.filter(|_| signer.address() == entry.record.sender) else {
         return resend(node, entry);
     };
+
     let attempt = sign(node, signer, &entry.record, fees);
     let old = mem::replace(&mut entry.record.attempt, attempt);
     entry.record.earlier.push(old.hash);
+
     let sent = entry.save().and_then(|()| resend(node, entry));
     match &sent {
         Ok(()) => notice(format_args!(
@@ -195,12 +201,13 @@ pub(super) fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Resul
     sent
 }
 
-/// Helps an open transaction along, and also the abandoned ones behind which it waits.
-fn push(node: &Node, signer: &Signer, entry: &mut Entry, next_nonce: u64) -> Result<()> {
+/// Speeds up an open transaction, and also the abandoned ones behind which it waits.
+fn speed_up_queue(node: &Node, signer: &Signer, entry: &mut Entry, next_nonce: u64) -> Result<()> {
     let before = next_nonce..entry.record.nonce;
     if before.is_empty() {
         return speed_up(node, signer, entry);
     }
+
     let journal = node.journal()?;
     for other in journal.abandoned()? {
         let mut other = other?;
@@ -213,15 +220,24 @@ fn push(node: &Node, signer: &Signer, entry: &mut Entry, next_nonce: u64) -> Res
             let _ = speed_up(node, signer, &mut other);
         }
     }
+
     speed_up(node, signer, entry)?;
     require_no_gap(&entry.record, next_nonce)
 }
 
 /// Waits for the outcome of a transaction. The only error is [`Error::Unknown`].
-pub(super) fn follow(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<Outcome> {
+pub(super) fn follow(
+    node: &Node,
+    signer: &Signer,
+    entry: &mut Entry,
+) -> Result<TransactionOutcome> {
     let spinner = progress::spinner();
-    let (mut progressed, mut pushed) = (Instant::now(), Instant::now());
-    let (mut most_confirmations, mut obstacle) = (0, None);
+    let mut progressed_at = Instant::now();
+    let mut resent_at = Instant::now();
+    let mut most_confirmations = 0;
+    // The cause that the error names after a timeout.
+    let mut obstacle = None;
+
     loop {
         match status(node, entry) {
             Ok(Status::Decided(outcome)) => {
@@ -229,41 +245,49 @@ pub(super) fn follow(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<
                 if seen >= node.options.confirmations {
                     return Ok(*outcome);
                 }
+
                 if seen > most_confirmations {
-                    (most_confirmations, progressed) = (seen, Instant::now());
+                    most_confirmations = seen;
+                    progressed_at = Instant::now();
                 }
                 obstacle = Some(format!(
                     "it has {seen} of {} confirmations",
                     node.options.confirmations
                 ));
             }
-            Ok(Status::Open { next_nonce }) if pushed.elapsed() > node.network.block_time() => {
-                obstacle = push(node, signer, entry, next_nonce)
-                    .err()
-                    .map(|error| error.to_string());
-                pushed = Instant::now();
+            Ok(Status::Open { next_nonce }) if resent_at.elapsed() > node.network.block_time() => {
+                let resent = speed_up_queue(node, signer, entry, next_nonce);
+                obstacle = resent.err().map(|error| error.to_string());
+                resent_at = Instant::now();
             }
             Ok(Status::Open { .. }) => {}
             Ok(Status::Undecided(reason)) => obstacle = Some(reason),
             Err(error) => obstacle = Some(error.to_string()),
         }
-        if progressed.elapsed() > node.options.timeout {
+
+        if progressed_at.elapsed() > node.options.timeout {
             let seconds = node.options.timeout.as_secs();
             let cause =
                 obstacle.unwrap_or_else(|| format!("it is not in a block after {seconds} s"));
             return Err(Error::unknown(&entry.record.transaction.what, cause));
         }
+
         spinner.tick();
-        node.pause(progressed.elapsed());
+        node.pause(progressed_at.elapsed());
     }
 }
 
 /// Returns a lower bound for the number of blocks that confirm an outcome, including its own.
-fn confirmations(node: &Node, outcome: &Outcome) -> u64 {
-    let head = (node.options.confirmations > 1).then(|| node.head(Finality::Latest).ok());
-    head.flatten().map_or(0, |head| {
-        head.number.saturating_sub(outcome.verdict.block.number)
-    }) + 1
+fn confirmations(node: &Node, outcome: &TransactionOutcome) -> u64 {
+    // One confirmation needs no request.
+    if node.options.confirmations <= 1 {
+        return 1;
+    }
+
+    match node.head(Finality::Latest) {
+        Ok(head) => head.number.saturating_sub(outcome.verdict.block.number) + 1,
+        Err(_) => 1,
+    }
 }
 
 /// Waits for the outcome of this command's transaction.
@@ -274,6 +298,7 @@ pub(super) fn finish(node: &Node, prepared: &Prepared, mut entry: Entry) -> Resu
             settle::keep_until_reported(node, entry, outcome.verdict);
             return outcome.result;
         }
+
         node.journal()?.remove(&entry)?;
         notice(format_args!(
             "Another transaction of the account has used nonce {}: trying the next one.",

@@ -17,7 +17,7 @@ use super::answer::Answer;
 use super::journal::{Entry, Journal, Record, Verdict};
 use super::progress::{self, notice};
 use super::send::{follow, resend, speed_up};
-use super::status::{Outcome, Status, require_no_gap, status};
+use super::status::{Status, TransactionOutcome, require_no_gap, status};
 use super::types::BlockId;
 use super::{Node, reading};
 use crate::{Error, Finality, Receipt, Result, Signer};
@@ -57,6 +57,7 @@ pub(super) fn mark_reported(node: &Node) -> Result<()> {
     for (mut entry, verdict) in own {
         entry.report(verdict)?;
     }
+
     if !printed.is_empty() {
         let journal = node.journal()?;
         for entry in journal.abandoned()? {
@@ -94,7 +95,11 @@ pub(super) fn refuse_repetition(node: &Node, signer: &Signer, what: &str) -> Res
 }
 
 /// Waits for the outcome of an earlier transaction, and for the finality of a failed payment.
-fn follow_to_certainty(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<Outcome> {
+fn follow_to_certainty(
+    node: &Node,
+    signer: &Signer,
+    entry: &mut Entry,
+) -> Result<TransactionOutcome> {
     // Waiting may send a failed transaction again, so it no longer counts as given up.
     if entry.record.reported.take().is_some() {
         entry.save()?;
@@ -159,11 +164,13 @@ pub(super) fn settle_account(node: &Node, signer: &Signer, patience: Duration) -
     }
 }
 
+/// Returns the number of the last block that cannot be replaced.
 fn last_safe_block(node: &Node) -> Result<u64> {
     let finalized = node.head(Finality::Finalized)?.number;
     if !node.network.is_local() {
         return Ok(finalized);
     }
+
     let latest = node.head(Finality::Latest)?.number;
     Ok(finalized.min(latest.saturating_sub(LOCAL_DEPTH)))
 }
@@ -187,6 +194,7 @@ impl Unsettled {
     }
 }
 
+/// One command's examination of the abandoned entries of the journal.
 struct Settling<'a> {
     node: &'a Node,
     /// The only account whose transactions are examined. With its key, their fees can be raised.
@@ -246,7 +254,9 @@ impl<'a> Settling<'a> {
 
             match self.examine(&journal, &mut entry) {
                 Ok(Some(open)) => unsettled.push(open),
-                Ok(None) => drop(self.done.insert(entry.path)),
+                Ok(None) => {
+                    self.done.insert(entry.path);
+                }
                 Err(error) => unsettled.push(Unsettled::new(&entry.record, &error)),
             }
         }
@@ -267,7 +277,10 @@ impl<'a> Settling<'a> {
         }
 
         match status(self.node, entry)? {
-            Status::Decided(outcome) => announce(self.node, entry, &outcome).map(|()| None),
+            Status::Decided(outcome) => {
+                announce(self.node, entry, &outcome)?;
+                Ok(None)
+            }
             _ if entry.record.is_given_up() => Ok(None),
             Status::Undecided(cause) => Ok(Some(Unsettled {
                 delays_others: false,
@@ -294,10 +307,13 @@ impl<'a> Settling<'a> {
     }
 
     fn safe_block(&mut self) -> Result<u64> {
-        let number = self
-            .safe_block
-            .map_or_else(|| last_safe_block(self.node), Ok)?;
-        Ok(*self.safe_block.insert(number))
+        if let Some(number) = self.safe_block {
+            return Ok(number);
+        }
+
+        let number = last_safe_block(self.node)?;
+        self.safe_block = Some(number);
+        Ok(number)
     }
 
     fn is_known_as_canonical(&mut self, block: BlockId) -> Result<bool> {
@@ -311,7 +327,7 @@ impl<'a> Settling<'a> {
 }
 
 /// Prints an outcome that is new to the user.
-fn announce(node: &Node, entry: &mut Entry, outcome: &Outcome) -> Result<()> {
+fn announce(node: &Node, entry: &mut Entry, outcome: &TransactionOutcome) -> Result<()> {
     let verdict = outcome.verdict;
     if entry.record.reported == Some(verdict) {
         return Ok(());
@@ -324,10 +340,11 @@ fn announce(node: &Node, entry: &mut Entry, outcome: &Outcome) -> Result<()> {
 
     let record = &entry.record;
     let prevents_repetition = record.reported.is_none() && !record.transaction.is_repeatable;
-    if prevents_repetition
-        && unreported(node).printed.insert(entry.path.clone(), verdict) == Some(verdict)
-    {
-        return Ok(());
+    if prevents_repetition {
+        let printed_before = unreported(node).printed.insert(entry.path.clone(), verdict);
+        if printed_before == Some(verdict) {
+            return Ok(());
+        }
     }
 
     let what = &record.transaction.what;
@@ -351,6 +368,7 @@ fn announce(node: &Node, entry: &mut Entry, outcome: &Outcome) -> Result<()> {
         )),
         Err(error) => notice(format_args!("{occasion}: {what} failed: {error}")),
     }
+
     if prevents_repetition {
         Ok(())
     } else {

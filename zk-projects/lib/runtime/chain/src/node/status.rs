@@ -17,6 +17,7 @@ use crate::{Error, Finality, Receipt, Result, Transaction};
 /// Number of whole blocks that one step of the search downloads at most.
 const SCAN_BLOCKS: u64 = 128;
 
+/// The state of a transaction on the chain.
 pub(super) enum Status {
     /// No block has used the nonce. The account's next nonce is given.
     Open {
@@ -24,10 +25,10 @@ pub(super) enum Status {
     },
     /// A block has used the nonce, but the outcome is not certain yet, for this reason.
     Undecided(String),
-    Decided(Box<Outcome>),
+    Decided(Box<TransactionOutcome>),
 }
 
-pub(super) struct Outcome {
+pub(super) struct TransactionOutcome {
     pub verdict: Verdict,
     pub result: Result<Receipt>,
     /// True if another call of a contract has taken the nonce. A user who cancels a transaction
@@ -59,13 +60,14 @@ pub(super) fn require_no_gap(record: &Record, next_nonce: u64) -> Result<()> {
     if record.nonce == next_nonce {
         return Ok(());
     }
+
     Err(Error::Other(format!(
         "it waits for an earlier transaction of the account. If that one is lost, replace it with `cast send --nonce {next_nonce} {}`",
         record.sender
     )))
 }
 
-fn find_by_hash(node: &Node, record: &Record) -> Result<Answer<Outcome>> {
+fn find_by_hash(node: &Node, record: &Record) -> Result<Answer<TransactionOutcome>> {
     for hash in record.hashes() {
         if let Answer::Known(receipt) = node.rpc.receipt(hash)? {
             return outcome_of(node, record, receipt);
@@ -75,7 +77,7 @@ fn find_by_hash(node: &Node, record: &Record) -> Result<Answer<Outcome>> {
 }
 
 /// Returns the outcome of a record whose nonce is used at the block `head`.
-fn find_by_nonce(node: &Node, entry: &mut Entry, head: u64) -> Result<Answer<Outcome>> {
+fn find_by_nonce(node: &Node, entry: &mut Entry, head: u64) -> Result<Answer<TransactionOutcome>> {
     // Ask first, so that the blocks up to this one cannot change during the search. The nonce at
     // `head` was read before, and may be from a branch that has been replaced since.
     let finalized = node.head(Finality::Finalized)?.number;
@@ -98,7 +100,7 @@ fn find_by_nonce(node: &Node, entry: &mut Entry, head: u64) -> Result<Answer<Out
         return Ok(Answer::not_yet("that block is not final yet"));
     }
 
-    Ok(Answer::Known(Outcome {
+    Ok(Answer::Known(TransactionOutcome {
         verdict: Verdict {
             succeeded: false,
             block: block.id(),
@@ -175,7 +177,11 @@ fn is_same_call(mined: &MinedTransaction, own: &Transaction) -> bool {
     mined.to == own.to && mined.value == own.value && mined.input == own.data
 }
 
-fn outcome_of(node: &Node, record: &Record, receipt: MinedReceipt) -> Result<Answer<Outcome>> {
+fn outcome_of(
+    node: &Node,
+    record: &Record,
+    receipt: MinedReceipt,
+) -> Result<Answer<TransactionOutcome>> {
     let block = receipt.block();
     if !known!(node.rpc.is_canonical(block)?) {
         return Ok(Answer::not_yet("its receipt is from a replaced block"));
@@ -197,7 +203,7 @@ fn outcome_of(node: &Node, record: &Record, receipt: MinedReceipt) -> Result<Ans
         Ok(receipt)
     };
 
-    Ok(Answer::Known(Outcome {
+    Ok(Answer::Known(TransactionOutcome {
         verdict: Verdict {
             succeeded: result.is_ok(),
             block,
@@ -236,10 +242,8 @@ fn explain_failure(node: &Node, record: &Record, receipt: &Receipt) -> Error {
     let Receipt { hash, block, .. } = *receipt;
     let call = call_object(record.sender, &record.transaction);
 
-    match node
-        .rpc
-        .read::<Bytes>("eth_call", &json!([call, U64::from(block)]))
-    {
+    let params = json!([call, U64::from(block)]);
+    match node.rpc.read::<Bytes>("eth_call", &params) {
         Err(Error::Reverted { data, .. }) => Error::Reverted {
             data,
             mined: Some(hash),

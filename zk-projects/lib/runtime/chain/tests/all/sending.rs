@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use alloy_primitives::U256;
-use chain::{Chain, Error, Node, NodeOptions, Pending, Signer, Transaction};
+use chain::{Chain, Error, Node, NodeOptions, PendingTransaction, Signer, Transaction};
 use serde_json::json;
 use smart_contracts::abi::Mint;
 use test_support::{Fault, until};
@@ -14,7 +14,7 @@ use test_support::{Fault, until};
 use crate::{Scene, deploy, mint, submit};
 
 impl Scene {
-    fn send(&self, node: &Node, signer: &Signer) -> Pending {
+    fn send(&self, node: &Node, signer: &Signer) -> PendingTransaction {
         node.send(node.prepare(signer, mint(self.token, 1)).unwrap())
             .unwrap()
     }
@@ -40,7 +40,7 @@ impl Scene {
 
     /// Sends a mint that the node never gets, and lets a mint of 10 from another directory take its
     /// nonce.
-    fn lose_race(&self, node: &Node) -> Pending {
+    fn lose_race(&self, node: &Node) -> PendingTransaction {
         self.hit_next_broadcast(Fault::LoseRequest);
         let pending = self.send(node, &self.signer);
         let other = self.node_in("other", NodeOptions::default());
