@@ -85,6 +85,7 @@ fn read_constraints(system: &ConstraintSystemRef<Fr>) -> Result<Constraints, Cir
     if let Some(label) = unsupported_predicate(system) {
         return Err(CircuitError::NotR1cs(label));
     }
+
     let r1cs = read_r1cs(system)?;
     let (order, private_inputs) = witness_order(system);
     let names = wire_names(system, &order[private_inputs..]);
@@ -99,11 +100,13 @@ pub(crate) fn read_r1cs(system: &ConstraintSystemRef<Fr>) -> Result<R1cs, Synthe
     if order.is_sorted() {
         return Ok(r1cs);
     }
+
     let first = r1cs.public() + 1;
     let mut new_wires: Vec<u32> = (0..r1cs.wires).collect();
     for (wire, index) in (first..).zip(&order) {
         new_wires[first as usize + index] = wire;
     }
+
     for matrix in [&mut r1cs.a, &mut r1cs.b, &mut r1cs.c] {
         *matrix = renumber(matrix, &new_wires);
     }
@@ -115,6 +118,7 @@ pub(crate) fn read_witness(system: &ConstraintSystemRef<Fr>) -> Result<Vec<Fr>, 
     system.finalize();
     let values = Zeroizing::new(system.witness_assignment()?);
     let (order, _) = witness_order(system);
+
     let mut wires = system.instance_assignment()?;
     wires.extend(order.iter().map(|index| values[*index]));
     Ok(wires)
@@ -125,6 +129,7 @@ pub(crate) fn read_witness(system: &ConstraintSystemRef<Fr>) -> Result<Vec<Fr>, 
 fn witness_order(system: &ConstraintSystemRef<Fr>) -> (Vec<usize>, usize) {
     let inputs = marked(system).into_iter();
     let inputs: Vec<usize> = inputs.flat_map(|input| input.witnesses).collect();
+
     let mut order: Vec<usize> = (0..system.num_witness_variables()).collect();
     order.retain(|index| inputs.binary_search(index).is_err());
     ([&inputs[..], &order].concat(), inputs.len())
@@ -145,12 +150,14 @@ fn renumber(matrix: &Matrix, new_wires: &[u32]) -> Matrix {
 fn wire_names(system: &ConstraintSystemRef<Fr>, computed: &[usize]) -> Vec<String> {
     let mut names = vec!["one".to_owned()];
     names.extend((0..system.num_instance_variables() - 1).map(|index| format!("input{index}")));
+
     for input in marked(system) {
         match input.witnesses.len() {
             1 => names.push(input.name),
             count => names.extend((0..count).map(|index| format!("{}[{index}]", input.name))),
         }
     }
+
     names.extend(computed.iter().map(|index| format!("witness[{index}]")));
     names
 }

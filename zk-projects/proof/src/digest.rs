@@ -21,7 +21,9 @@ impl Digest {
     #[must_use]
     pub fn of_pieces<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Self {
         let mut hasher = Sha256::new();
-        pieces.into_iter().for_each(|piece| hasher.update(piece));
+        for piece in pieces {
+            hasher.update(piece);
+        }
         Self(hasher.finalize().into())
     }
 }
@@ -47,6 +49,7 @@ impl<'de> Deserialize<'de> for Digest {
         if text.len() != 64 || !text.bytes().all(is_digit) {
             return Err(Error::custom("expected 64 lower-case hexadecimal digits"));
         }
+
         let byte =
             |index: usize| u8::from_str_radix(&text[2 * index..][..2], 16).expect("two digits");
         Ok(Self(std::array::from_fn(byte)))

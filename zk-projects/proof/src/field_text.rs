@@ -87,21 +87,22 @@ pub struct LineError {
 ///
 /// [`LineError`].
 pub fn parse_lines(text: &str) -> Result<Vec<Fr>, LineError> {
-    let lines = text.lines().map(str::trim).enumerate();
-    let numbers = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-    let read = numbers.map(|(index, line)| {
-        parse(line).map_err(|problem| LineError {
-            line: index + 1,
-            problem,
-        })
-    });
-    read.collect()
+    let mut numbers = Vec::new();
+    for (line, content) in (1..).zip(text.lines().map(str::trim)) {
+        if content.is_empty() || content.starts_with('#') {
+            continue;
+        }
+        let number = parse(content).map_err(|problem| LineError { line, problem })?;
+        numbers.push(number);
+    }
+    Ok(numbers)
 }
 
 fn parse_digits<F: Number>(text: &str, radix: u32) -> Result<F, NumberError> {
     if text.is_empty() {
         return Err(NumberError::Malformed);
     }
+
     let mut limbs = [0_u64; 4];
     let mut fits = true;
     for digit in text.chars() {

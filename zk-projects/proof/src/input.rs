@@ -39,9 +39,9 @@ pub struct Input<Public, Private> {
 impl<Public, Private> fmt::Debug for Input<Public, Private> {
     /// Writes the name of the statement only: the inputs are secret.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = formatter.debug_struct("Input");
-        shown.field("statement", &self.statement);
-        shown
+        formatter
+            .debug_struct("Input")
+            .field("statement", &self.statement)
             .field("test_only", &self.test_only)
             .finish_non_exhaustive()
     }
@@ -74,6 +74,7 @@ pub fn read<S: Statement>(bytes: &[u8]) -> Result<Input<S::Public, S::Private>, 
         let problem = format!("the input is for another statement, not for {}", S::NAME);
         return Err(InputError::new("statement", problem));
     }
+
     let input: Input<S::Public, S::Private> = read_document("input", bytes)?;
     S::check(&input.public, &input.private)?;
     Ok(input)

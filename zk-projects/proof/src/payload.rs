@@ -52,9 +52,10 @@ impl Payload {
     ///
     /// If they are the inputs for another list.
     pub fn check(&self, words: &[Fr]) -> Result<(), InputError> {
-        let problem = "is not the payload of the values that the private inputs give";
-        (*self == Self::of(words))
-            .then_some(())
-            .ok_or_else(|| InputError::new("public", problem))
+        if *self != Self::of(words) {
+            let problem = "is not the payload of the values that the private inputs give";
+            return Err(InputError::new("public", problem));
+        }
+        Ok(())
     }
 }

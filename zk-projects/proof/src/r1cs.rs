@@ -123,10 +123,12 @@ impl R1cs {
         if unsupported_predicate(system).is_some() {
             return Err(SynthesisError::PredicateNotFound);
         }
+
         let matrices = system.to_matrices()?;
         let [a, b, c] = matrices[R1CS_PREDICATE_LABEL].as_slice() else {
             unreachable!("the R1CS predicate has three matrices");
         };
+
         let count = |n: usize| u32::try_from(n).expect("fewer than 2^32 wires");
         Ok(Self {
             wires: count(system.num_instance_variables() + system.num_witness_variables()),
@@ -159,10 +161,8 @@ impl R1cs {
     #[must_use]
     pub fn first_unsatisfied(&self, wires: &[Fr]) -> Option<usize> {
         assert_eq!(wires.len(), self.wires as usize, "one value for each wire");
-        let rows = self.a.rows().zip(self.b.rows()).zip(self.c.rows());
-        rows.enumerate().find_map(|(index, ((a, b), c))| {
-            (evaluate(a, wires) * evaluate(b, wires) != evaluate(c, wires)).then_some(index)
-        })
+        let mut rows = self.a.rows().zip(self.b.rows()).zip(self.c.rows());
+        rows.position(|((a, b), c)| evaluate(a, wires) * evaluate(b, wires) != evaluate(c, wires))
     }
 }
 
@@ -178,6 +178,7 @@ pub(crate) fn unsupported_predicate(system: &ConstraintSystemRef<Fr>) -> Option<
     if !is_standard {
         return Some(R1CS_PREDICATE_LABEL.to_owned());
     }
+
     let mut counts = system.get_all_predicates_num_constraints().into_iter();
     counts.find_map(|(label, count)| (label != R1CS_PREDICATE_LABEL && count > 0).then_some(label))
 }

@@ -140,7 +140,8 @@ impl Verifier {
     /// The key must not be used, or is for a different number of public inputs.
     pub fn from_statement<S: Statement>(key: VerifyingKey) -> Result<Self, VerifierError> {
         let verifier = Self::new(key)?;
-        let (found, expected) = (verifier.key.public(), S::PUBLIC_INPUTS.len());
+        let found = verifier.key.public();
+        let expected = S::PUBLIC_INPUTS.len();
         if found != expected {
             return Err(VerifierError::Inputs {
                 statement: S::NAME,
@@ -148,6 +149,7 @@ impl Verifier {
                 expected,
             });
         }
+
         let inputs = S::PUBLIC_INPUTS.iter();
         Ok(verifier.with_ranges(inputs.map(|input| (input.name.to_owned(), input.range))))
     }
@@ -174,6 +176,7 @@ impl Verifier {
     pub fn verify(&self, inputs: &[Fr], proof: &Proof) -> Result<(), VerifyError> {
         self.check_inputs(inputs)?;
         check_points(proof)?;
+
         if Groth16::<Bn254>::verify_proof(&self.prepared, &(*proof).into(), inputs) == Ok(true) {
             Ok(())
         } else {
@@ -182,10 +185,12 @@ impl Verifier {
     }
 
     fn check_inputs(&self, inputs: &[Fr]) -> Result<(), VerifyError> {
-        let (found, expected) = (inputs.len(), self.key.public());
+        let found = inputs.len();
+        let expected = self.key.public();
         if found != expected {
             return Err(VerifyError::Inputs { found, expected });
         }
+
         for (value, (name, range)) in inputs.iter().zip(&self.ranges) {
             if let Range::Bits(bits) = *range
                 && value.into_bigint().num_bits() > bits
@@ -201,18 +206,20 @@ impl Verifier {
 }
 
 fn check_points(proof: &Proof) -> Result<(), VerifyError> {
-    let points = [
-        ("A", proof.a.is_on_curve(), true),
-        ("B", proof.b.is_on_curve(), proof.b.in_subgroup()),
-        ("C", proof.c.is_on_curve(), true),
-    ];
-    for (name, on_curve, in_subgroup) in points {
-        let error = match (on_curve, in_subgroup) {
-            (true, true) => continue,
-            (true, false) => EncodingError::NotInSubgroup,
-            (false, _) => EncodingError::NotOnCurve,
-        };
-        return Err(VerifyError::Point { name, error });
+    let invalid = |name, error| Err(VerifyError::Point { name, error });
+
+    if !proof.a.is_on_curve() {
+        return invalid("A", EncodingError::NotOnCurve);
+    }
+    if !proof.b.is_on_curve() {
+        return invalid("B", EncodingError::NotOnCurve);
+    }
+    // A and C need no such check: in G1, every point of the curve is in the subgroup.
+    if !proof.b.in_subgroup() {
+        return invalid("B", EncodingError::NotInSubgroup);
+    }
+    if !proof.c.is_on_curve() {
+        return invalid("C", EncodingError::NotOnCurve);
     }
     Ok(())
 }

@@ -56,6 +56,7 @@ pub fn read_document<T: DeserializeOwned>(
             },
             problem: without_value(&error.into_inner()),
         })?;
+
     deserializer.end().map_err(|error| JsonError {
         file,
         field: ".".to_owned(),
@@ -150,12 +151,14 @@ where
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let coordinates = <[<C::BaseField as Coordinate>::Json; 3]>::deserialize(deserializer)?;
         let [x, y, z] = coordinates.map(<C::BaseField as Coordinate>::from_json);
+
         if z.is_zero() && x.is_zero() && y.is_one() {
             return Ok(Self(Affine::identity()));
         }
         if !z.is_one() {
             return Err(D::Error::custom("the third coordinate of a point is not 1"));
         }
+
         let point = Affine::new_unchecked(x, y);
         if !point.is_on_curve() {
             return Err(D::Error::custom(EncodingError::NotOnCurve));
@@ -253,6 +256,7 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
         field: field.to_owned(),
         problem,
     };
+
     let public = document
         .public
         .unwrap_or(document.ic.len().saturating_sub(1));
@@ -264,18 +268,21 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
         );
         return Err(error("IC", problem));
     }
-    if document
-        .vk_alphabeta_12
-        .is_some_and(|found| found != alpha_beta(document.vk_alpha_1.0, document.vk_beta_2.0))
+
+    let Json(alpha_g1) = document.vk_alpha_1;
+    let Json(beta_g2) = document.vk_beta_2;
+    if let Some(pairing) = document.vk_alphabeta_12
+        && pairing != alpha_beta(alpha_g1, beta_g2)
     {
         return Err(error(
             "vk_alphabeta_12",
             "not the pairing of vk_alpha_1 and vk_beta_2".to_owned(),
         ));
     }
+
     Ok(VerifyingKey {
-        alpha_g1: document.vk_alpha_1.0,
-        beta_g2: document.vk_beta_2.0,
+        alpha_g1,
+        beta_g2,
         gamma_g2: document.vk_gamma_2.0,
         delta_g2: document.vk_delta_2.0,
         ic: document.ic.into_iter().map(|Json(point)| point).collect(),

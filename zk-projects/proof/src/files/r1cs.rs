@@ -77,19 +77,23 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
             );
         }
     }
+
     sections.expect_only(&[&[HEADER, CONSTRAINTS, LABELS][..], &CUSTOM_GATES].concat())?;
-    let (mut r1cs, total, constraints) = read_header(sections.section(HEADER)?)?;
-    let labels = read_labels(sections.section(LABELS)?, &r1cs, total)?;
+    let header = read_header(sections.section(HEADER)?)?;
+    let mut r1cs = header.r1cs;
+    let labels = read_labels(sections.section(LABELS)?, &r1cs, header.labels)?;
     r1cs.private_inputs = labels.private_wires(r1cs.public());
+
     let mut cursor = sections.section(CONSTRAINTS)?;
-    cursor.expect_at_least(constraints, EMPTY_CONSTRAINT_BYTES, "constraints")?;
-    for _ in 0..constraints {
+    cursor.expect_at_least(header.constraints, EMPTY_CONSTRAINT_BYTES, "constraints")?;
+    for _ in 0..header.constraints {
         let wires = r1cs.wires;
         for matrix in [&mut r1cs.a, &mut r1cs.b, &mut r1cs.c] {
             read_row(&mut cursor, wires, matrix)?;
         }
     }
     cursor.end()?;
+
     Ok((r1cs, labels))
 }
 
@@ -97,15 +101,21 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
 /// does not write them.
 fn parse_sections(bytes: &[u8]) -> Result<Sections<'_>, FormatError> {
     Sections::parse(MAGIC, VERSION, bytes).or_else(|error| {
-        let without_gates = Sections::parse_fewer(MAGIC, VERSION, bytes, CUSTOM_GATES.len());
-        let without_gates = without_gates.ok().filter(|it| it.lengths().count() == 3);
-        without_gates.ok_or(error)
+        match Sections::parse_fewer(MAGIC, VERSION, bytes, CUSTOM_GATES.len()) {
+            Ok(sections) if sections.lengths().count() == 3 => Ok(sections),
+            _ => Err(error),
+        }
     })
 }
 
-/// Returns three values: the constraint system with empty matrices, the number of labels, and the
-/// number of constraints.
-fn read_header(mut header: Cursor<'_>) -> Result<(R1cs, u64, usize), FormatError> {
+struct Header {
+    /// The constraint system, with empty matrices.
+    r1cs: R1cs,
+    labels: u64,
+    constraints: usize,
+}
+
+fn read_header(mut header: Cursor<'_>) -> Result<Header, FormatError> {
     read_modulus::<Fr>(&mut header)?;
     let at = header.offset();
     let r1cs = R1cs {
@@ -115,6 +125,7 @@ fn read_header(mut header: Cursor<'_>) -> Result<(R1cs, u64, usize), FormatError
         private_inputs: header.u32()?,
         ..R1cs::default()
     };
+
     // circom's simplification can remove private inputs, but keeps outputs and public inputs.
     let public = u64::from(r1cs.public_outputs) + u64::from(r1cs.public_inputs);
     if u64::from(r1cs.wires) < 1 + public {
@@ -124,14 +135,20 @@ fn read_header(mut header: Cursor<'_>) -> Result<(R1cs, u64, usize), FormatError
         );
         return Err(header.error_at(at, problem));
     }
-    let total = header.u64()?;
+
+    let labels = header.u64()?;
     let constraints = header.u32()? as usize;
     header.end()?;
-    Ok((r1cs, total, constraints))
+    Ok(Header {
+        r1cs,
+        labels,
+        constraints,
+    })
 }
 
 fn read_labels(mut cursor: Cursor<'_>, r1cs: &R1cs, total: u64) -> Result<Labels, FormatError> {
     cursor.expect_left(r1cs.wires as usize, 8, "labels")?;
+
     let mut of_wire = Vec::with_capacity(r1cs.wires as usize);
     for _ in 0..r1cs.wires {
         let at = cursor.offset();
@@ -144,6 +161,7 @@ fn read_labels(mut cursor: Cursor<'_>, r1cs: &R1cs, total: u64) -> Result<Labels
         }
         of_wire.push(label);
     }
+
     Ok(Labels {
         total,
         of_wire,
@@ -155,6 +173,7 @@ fn read_row(cursor: &mut Cursor<'_>, wires: u32, matrix: &mut Matrix) -> Result<
     let start = cursor.offset();
     let terms = cursor.u32()? as usize;
     cursor.expect_at_least(terms, TERM_BYTES, "terms")?;
+
     let mut row = Vec::with_capacity(terms);
     for _ in 0..terms {
         let at = cursor.offset();
@@ -165,27 +184,31 @@ fn read_row(cursor: &mut Cursor<'_>, wires: u32, matrix: &mut Matrix) -> Result<
                 format!("there is no wire {wire}: the circuit has only {wires} wires"),
             ));
         }
+
         let at = cursor.offset();
         let coefficient = read_plain(cursor.take(NUMBER_BYTES)?)
             .map_err(|error| cursor.error_at(at, error.to_string()))?;
         row.push(Term { wire, coefficient });
     }
+
     // Refuse a matrix row that contains the same wire twice: some readers add the two coefficients,
     // others take the last one.
-    if let Some(wire) = repeated(&row) {
+    if let Some(wire) = repeated_wire(&row) {
         return Err(cursor.error_at(
             start,
             format!("wire {wire} occurs twice in a linear combination"),
         ));
     }
+
     matrix.push_row(row);
     Ok(())
 }
 
-fn repeated(row: &[Term]) -> Option<u32> {
+fn repeated_wire(row: &[Term]) -> Option<u32> {
     if row.is_sorted_by(|one, next| one.wire < next.wire) {
         return None;
     }
+
     let mut seen = BTreeSet::new();
     row.iter()
         .map(|term| term.wire)
@@ -207,6 +230,7 @@ pub fn write(r1cs: &R1cs, labels: &Labels, out: impl Write) -> io::Result<()> {
         r1cs.wires as usize,
         "one label for each wire"
     );
+
     let mut writer = Writer::new(out, MAGIC, VERSION, 3)?;
     let matrices = [&r1cs.a, &r1cs.b, &r1cs.c];
     let terms: usize = matrices.iter().map(|matrix| matrix.terms()).sum();
@@ -231,11 +255,8 @@ pub fn write(r1cs: &R1cs, labels: &Labels, out: impl Write) -> io::Result<()> {
 }
 
 fn write_row(row: &[Term], out: &mut Vec<u8>) {
-    out.extend(
-        u32::try_from(row.len())
-            .expect("fewer than 2^32 terms")
-            .to_le_bytes(),
-    );
+    let count = u32::try_from(row.len()).expect("fewer than 2^32 terms");
+    out.extend(count.to_le_bytes());
     for term in row {
         out.extend(term.wire.to_le_bytes());
         write_plain(term.coefficient, out);

@@ -27,6 +27,7 @@ const VALUES: u32 = 2;
 pub fn read(bytes: &[u8]) -> Result<Vec<Fr>, FormatError> {
     let sections = Sections::parse(MAGIC, VERSION, bytes)?;
     sections.expect_only(&[HEADER, VALUES])?;
+
     let mut header = sections.section(HEADER)?;
     read_modulus::<Fr>(&mut header)?;
     let count = header.u32()? as usize;
@@ -40,10 +41,12 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Fr>, FormatError> {
         let value = read_plain(values.take(NUMBER_BYTES)?);
         wires.push(value.map_err(|error| values.error_at(at, error.to_string()))?);
     }
+
     if !wires.first().is_some_and(One::is_one) {
         let at = sections.section(VALUES)?;
         return Err(at.error("the first wire must have the value 1"));
     }
+
     Ok(wires)
 }
 

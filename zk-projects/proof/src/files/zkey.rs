@@ -99,8 +99,11 @@ impl<'a> KeyFile<'a> {
         let sections = Sections::parse(MAGIC, VERSION, bytes)?;
         read_protocol(sections.section(PROTOCOL)?)?;
         sections.expect_only(&CONTRIBUTED)?;
+
         let mut header = read_header(sections.section(HEADER)?)?;
-        let (wires, inputs) = (header.wires as usize, header.public as usize + 1);
+        let wires = header.wires as usize;
+        let inputs = header.public as usize + 1;
+
         let points =
             |section, count, bytes| List::new(sections.section(section)?, count, bytes, "points");
         let ic = points(IC, inputs, G1Affine::BYTES)?;
@@ -114,8 +117,10 @@ impl<'a> KeyFile<'a> {
             h_g1: points(H, header.domain_size as usize, G1Affine::BYTES)?,
             coefficients: List::new(terms, count, COEFFICIENT_BYTES, "coefficients")?,
         };
+
         let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
         header.verifying.ic = ic.read(read_point)?;
+
         Ok(Self {
             header,
             ceremony,
@@ -156,7 +161,7 @@ impl<'a> KeyFile<'a> {
     ///
     /// [`ReadError`] if the matrix A does not end with the rows of the public inputs.
     pub fn constraints(&self) -> Result<usize, ReadError> {
-        Ok(self.split_coefficients()?.2.first as usize)
+        Ok(self.split_coefficients()?.public_rows.first as usize)
     }
 
     /// Returns the first constraint of `r1cs` whose row of A or B differs from that of the key.
@@ -178,9 +183,11 @@ impl<'a> KeyFile<'a> {
         random: &mut dyn CryptoRngCore,
     ) -> Result<Option<usize>, ReadError> {
         assert_eq!(r1cs.wires, self.wires(), "the same number of wires");
+
         let x = secret(random);
         let powers = std::iter::successors(Some(Fr::one()), |power| Some(power.times(&x)));
         let powers: Vec<Fr> = powers.take(r1cs.wires as usize).collect();
+
         let [a, b] = multiply(self.coefficients()?, self.header.domain_size, &powers)?;
         Ok((0..r1cs.constraints()).into_par_iter().find_first(|row| {
             let value = |matrix: &Matrix| Some(evaluate(matrix.row(*row), &powers));
@@ -200,7 +207,9 @@ impl<'a> KeyFile<'a> {
             hash_points(&mut hasher, &b_g2);
             self.check_unchanged(hasher)?;
         }
-        let (header, lists) = (self.header, self.lists);
+
+        let header = self.header;
+        let lists = self.lists;
         let coefficient = |cursor: &mut Cursor<'_>| header.read_coefficient(cursor);
         Ok(ProvingKey {
             coefficients: lists.coefficients.read(coefficient)?,
@@ -250,6 +259,7 @@ impl<'a> KeyFile<'a> {
         let Self { header, lists, .. } = self;
         let verifying = &header.verifying;
         check::secrets(verifying, header.beta_g1, header.delta_g1, &self.ceremony)?;
+
         Ok(KeyStream {
             verifying,
             beta_g1: header.beta_g1,
@@ -293,21 +303,29 @@ impl<'a> KeyFile<'a> {
         })
     }
 
-    /// Returns the coefficients of the circuit, and those that the setup added, with their rows.
-    fn split_coefficients(&self) -> Result<(List<'a>, Vec<Coefficient>, PublicRows), ReadError> {
+    fn split_coefficients(&self) -> Result<SplitCoefficients<'a>, ReadError> {
         let mut rest = self.lists.coefficients.clone();
         let of_circuit = rest.take(rest.count().saturating_sub(self.public() + 1));
         let added = rest.read(|cursor| self.header.read_coefficient(cursor))?;
-        let rows = PublicRows::new(&added, self.public()).map_err(KeyError::Shape)?;
-        Ok((of_circuit, added, rows))
+        let public_rows = PublicRows::new(&added, self.public()).map_err(KeyError::Shape)?;
+        Ok(SplitCoefficients {
+            of_circuit,
+            added,
+            public_rows,
+        })
     }
 
     fn coefficients(&self) -> Result<Pieces<'_, Coefficient>, ReadError> {
         let read = |cursor: &mut Cursor<'_>| self.header.read_coefficient(cursor);
-        let (of_circuit, added, rows) = self.split_coefficients()?;
+        let SplitCoefficients {
+            of_circuit,
+            added,
+            public_rows,
+        } = self.split_coefficients()?;
+
         let checked = self.pieces(&of_circuit, read).map(move |terms| {
             let terms = terms?;
-            rows.check_before(&terms).map_err(KeyError::Shape)?;
+            public_rows.check_before(&terms).map_err(KeyError::Shape)?;
             Ok(terms)
         });
         Ok(Box::new(checked.chain([Ok(added.into())])))
@@ -350,6 +368,15 @@ struct Lists<'a> {
     h_g1: List<'a>,
 }
 
+/// The coefficients of a key, split by their origin.
+struct SplitCoefficients<'a> {
+    of_circuit: List<'a>,
+    /// The coefficients that the setup added for the constant 1 and the public inputs.
+    added: Vec<Coefficient>,
+    /// The rows of `added`.
+    public_rows: PublicRows,
+}
+
 fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
     let at = cursor.offset();
     let name = match cursor.u32()? {
@@ -374,6 +401,7 @@ struct Header {
 fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
     read_modulus::<Fq>(&mut cursor)?;
     read_modulus::<Fr>(&mut cursor)?;
+
     let at = cursor.offset();
     let wires = cursor.u32()?;
     let public = cursor.u32()?;
@@ -383,6 +411,7 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
             format!("{wires} wires are too few: the key needs wires for {public} public inputs and one constant wire"),
         ));
     }
+
     let at = cursor.offset();
     let domain_size = cursor.u32()?;
     if !domain_size.is_power_of_two() || domain_size > 1 << MAX_DOMAIN_LOG2 {
@@ -393,6 +422,7 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
             ),
         ));
     }
+
     let alpha_g1 = read_point(&mut cursor)?;
     let beta_g1 = read_point(&mut cursor)?;
     let beta_g2 = read_point(&mut cursor)?;
@@ -400,6 +430,7 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
     let delta_g1 = read_point(&mut cursor)?;
     let delta_g2 = read_point(&mut cursor)?;
     cursor.end()?;
+
     let verifying = VerifyingKey {
         alpha_g1,
         beta_g2,
@@ -419,28 +450,38 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
 
 impl Header {
     fn read_coefficient(&self, cursor: &mut Cursor<'_>) -> Result<Coefficient, FormatError> {
-        let (at, wires, size) = (cursor.offset(), self.wires, self.domain_size);
-        let (matrix, constraint, wire) = (cursor.u32()?, cursor.u32()?, cursor.u32()?);
+        let at = cursor.offset();
+        let matrix = cursor.u32()?;
+        let constraint = cursor.u32()?;
+        let wire = cursor.u32()?;
         let value = read_doubled_montgomery(cursor.take(NUMBER_BYTES)?);
-        let problem = match value {
-            _ if matrix > 1 => format!("there is no matrix {matrix}, only 0 (A) and 1 (B)"),
-            _ if constraint >= size => {
-                format!("constraint {constraint} is beyond the domain's size {size}")
-            }
-            _ if wire >= wires => {
-                format!("there is no wire {wire}: the circuit has only {wires} wires")
-            }
-            Err(error) => error.to_string(),
-            Ok(value) => {
-                return Ok(Coefficient {
-                    matrix: [MatrixName::A, MatrixName::B][matrix as usize],
-                    constraint,
-                    wire,
-                    value,
-                });
+
+        let matrix = match matrix {
+            0 => MatrixName::A,
+            1 => MatrixName::B,
+            _ => {
+                let problem = format!("there is no matrix {matrix}, only 0 (A) and 1 (B)");
+                return Err(cursor.error_at(at, problem));
             }
         };
-        Err(cursor.error_at(at, problem))
+        if constraint >= self.domain_size {
+            let size = self.domain_size;
+            let problem = format!("constraint {constraint} is beyond the domain's size {size}");
+            return Err(cursor.error_at(at, problem));
+        }
+        if wire >= self.wires {
+            let wires = self.wires;
+            let problem = format!("there is no wire {wire}: the circuit has only {wires} wires");
+            return Err(cursor.error_at(at, problem));
+        }
+
+        let value = value.map_err(|error| cursor.error_at(at, error.to_string()))?;
+        Ok(Coefficient {
+            matrix,
+            constraint,
+            wire,
+            value,
+        })
     }
 }
 
@@ -448,6 +489,7 @@ fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
     let circuit_hash = read_hash(&mut cursor)?;
     let count = cursor.u32()? as usize;
     cursor.expect_at_least(count, EMPTY_CONTRIBUTION_BYTES, "contributions")?;
+
     let mut contributions = Vec::with_capacity(count);
     for _ in 0..count {
         contributions.push(Contribution {
@@ -460,6 +502,7 @@ fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
         });
     }
     cursor.end()?;
+
     Ok(Ceremony {
         circuit_hash,
         contributions,
@@ -483,6 +526,7 @@ pub fn write(key: &ProvingKey, out: &mut dyn Write) -> io::Result<()> {
     } else {
         CONTRIBUTED
     };
+
     let mut writer = Writer::new(out, MAGIC, VERSION, order.len() as u32)?;
     for number in order {
         match number {
@@ -506,10 +550,12 @@ fn header(key: &ProvingKey) -> Vec<u8> {
     let mut out = Vec::new();
     write_modulus::<Fq>(&mut out);
     write_modulus::<Fr>(&mut out);
+
     let public = u32::try_from(key.public()).expect("fewer public inputs than wires");
     for number in [key.wires, public, key.domain_size] {
         out.extend(number.to_le_bytes());
     }
+
     key.verifying.alpha_g1.write_montgomery(&mut out);
     key.beta_g1.write_montgomery(&mut out);
     key.verifying.beta_g2.write_montgomery(&mut out);
@@ -532,6 +578,7 @@ fn write_coefficients(
         4 + (coefficients.len() * COEFFICIENT_BYTES) as u64,
     )?;
     section.write_all(&count.to_le_bytes())?;
+
     let mut bytes = Vec::new();
     for chunk in coefficients.chunks(CHUNK) {
         bytes.clear();
@@ -554,6 +601,7 @@ fn ceremony(ceremony: &Ceremony) -> io::Result<Vec<u8>> {
     let mut out = ceremony.circuit_hash.to_vec();
     let count = u32::try_from(ceremony.contributions.len()).expect("fewer than 2^32 contributions");
     out.extend(count.to_le_bytes());
+
     for contribution in &ceremony.contributions {
         contribution.delta_after.write_montgomery(&mut out);
         contribution.g1_s.write_montgomery(&mut out);

@@ -145,13 +145,15 @@ impl VerifyingKey {
         if self.ic.is_empty() {
             return Err(KeyError::Shape(ShapeError::NoConstant));
         }
-        sound_g1(self.alpha_g1, Element::Alpha)?;
-        sound_g2(self.beta_g2, Element::Beta)?;
-        sound_g2(self.gamma_g2, Element::Gamma)?;
-        sound_g2(self.delta_g2, Element::Delta)?;
+
+        check_g1(self.alpha_g1, Element::Alpha)?;
+        check_g2(self.beta_g2, Element::Beta)?;
+        check_g2(self.gamma_g2, Element::Gamma)?;
+        check_g2(self.delta_g2, Element::Delta)?;
         for (index, point) in self.ic.iter().enumerate() {
-            sound_g1(*point, Element::Input(index))?;
+            check_g1(*point, Element::Input(index))?;
         }
+
         if self.gamma_g2 == self.delta_g2 {
             return Err(KeyError::GammaEqualsDelta);
         }
@@ -163,9 +165,11 @@ impl VerifyingKey {
         if have_small_ratio(self.alpha_g1, G1Affine::generator()) {
             return Err(KeyError::KnownSecret(Element::Alpha));
         }
+
         let beta = (self.beta_g2, Element::Beta);
         let gamma = (self.gamma_g2, Element::Gamma);
         let delta = (self.delta_g2, Element::Delta);
+
         // In every key of snarkjs, gamma is the generator. That is safe as long as beta and delta
         // are unknown.
         for (point, element) in [beta, delta] {
@@ -173,24 +177,26 @@ impl VerifyingKey {
                 return Err(KeyError::KnownSecret(element));
             }
         }
-        for (one, other) in [(delta, gamma), (beta, gamma), (beta, delta)] {
-            if have_small_ratio(one.0, other.0) {
-                return Err(KeyError::RelatedSecrets(one.1, other.1));
+
+        let pairs = [(delta, gamma), (beta, gamma), (beta, delta)];
+        for ((point, element), (other_point, other_element)) in pairs {
+            if have_small_ratio(point, other_point) {
+                return Err(KeyError::RelatedSecrets(element, other_element));
             }
         }
         Ok(())
     }
 }
 
-fn sound_g1(point: G1Affine, element: Element) -> Result<(), KeyError> {
-    sound(point, element, G1Affine::is_on_curve)
+fn check_g1(point: G1Affine, element: Element) -> Result<(), KeyError> {
+    check_point(point, element, G1Affine::is_on_curve)
 }
 
-fn sound_g2(point: G2Affine, element: Element) -> Result<(), KeyError> {
-    sound(point, element, G2Affine::is_on_curve)
+fn check_g2(point: G2Affine, element: Element) -> Result<(), KeyError> {
+    check_point(point, element, G2Affine::is_on_curve)
 }
 
-fn sound<P: Point>(
+fn check_point<P: Point>(
     point: P,
     element: Element,
     on_curve: impl Fn(&P) -> bool,
@@ -198,6 +204,7 @@ fn sound<P: Point>(
     if point.is_zero() {
         return Err(KeyError::Identity(element));
     }
+
     let error = if !on_curve(&point) {
         EncodingError::NotOnCurve
     } else if !point.in_subgroup() {
@@ -234,10 +241,12 @@ impl ProvingKey {
     }
 
     fn check_shape(&self) -> Result<(), ShapeError> {
-        let (wires, public) = (self.wires as usize, self.public());
+        let wires = self.wires as usize;
+        let public = self.public();
         if !self.domain_size.is_power_of_two() || self.domain_size > 1 << super::MAX_DOMAIN_LOG2 {
             return Err(ShapeError::Domain(self.domain_size));
         }
+
         for (list, found, expected) in [
             ("A", self.a_g1.len(), wires),
             ("B in G1", self.b_g1.len(), wires),
@@ -253,11 +262,13 @@ impl ProvingKey {
                 });
             }
         }
+
         let fits =
             |term: &Coefficient| term.wire < self.wires && term.constraint < self.domain_size;
         if let Some(index) = self.coefficients.iter().position(|term| !fits(term)) {
             return Err(ShapeError::Coefficient(index));
         }
+
         let start = self.coefficients.len().saturating_sub(public + 1);
         let (of_circuit, added) = self.coefficients.split_at(start);
         PublicRows::new(added, public)?.check_before(of_circuit)
@@ -272,12 +283,14 @@ pub(crate) fn secrets(
     ceremony: &Ceremony,
 ) -> Result<(), KeyError> {
     verifying.check()?;
-    if !same(beta_g1, verifying.beta_g2) {
+
+    if !have_same_secret(beta_g1, verifying.beta_g2) {
         return Err(KeyError::Differs(Element::Beta));
     }
-    if !same(delta_g1, verifying.delta_g2) {
+    if !have_same_secret(delta_g1, verifying.delta_g2) {
         return Err(KeyError::Differs(Element::Delta));
     }
+
     match ceremony.contributions.last() {
         None => Err(KeyError::NoContribution),
         Some(last) if last.delta_after != delta_g1 => Err(KeyError::ForeignContribution),
@@ -332,6 +345,6 @@ impl PublicRows {
 }
 
 /// Returns true if both points are the same multiple of their generators.
-fn same(in_g1: G1Affine, in_g2: G2Affine) -> bool {
+fn have_same_secret(in_g1: G1Affine, in_g2: G2Affine) -> bool {
     Bn254::pairing(in_g1, G2Affine::generator()) == Bn254::pairing(G1Affine::generator(), in_g2)
 }

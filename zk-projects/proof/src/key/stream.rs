@@ -70,6 +70,7 @@ pub(crate) fn multiply(
 ) -> Result<[Zeroizing<Vec<Fr>>; 2], ReadError> {
     let zeros = || Zeroizing::new(vec![Fr::zero(); domain_size as usize]);
     let (mut a, mut b) = rayon::join(zeros, zeros);
+
     for terms in coefficients {
         let terms = terms?;
         rayon::join(

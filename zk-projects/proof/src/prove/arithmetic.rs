@@ -35,15 +35,21 @@ impl CosetDomain {
     pub(super) fn for_domain(size: u32) -> Self {
         let root = Fr::get_root_of_unity(2 * u64::from(size))
             .expect("a power of two up to 2^27, as keys were checked for");
-        let squares = std::iter::successors(Some(root), |shift| Some(shift.square()));
-        let (mut roots, half) = (vec![Fr::ONE; size as usize], size as usize / 2);
+
+        // The upper half of the table has the powers of the primitive n-th root.
+        let mut roots = vec![Fr::ONE; size as usize];
+        let half = size as usize / 2;
         let step = root.square();
         for at in half + 1..2 * half {
             roots[at] = roots[at - 1].times(&step);
         }
+
+        // Each smaller domain has every second root of the next larger one.
         for at in (1..half).rev() {
             roots[at] = roots[2 * at];
         }
+
+        let squares = std::iter::successors(Some(root), |shift| Some(shift.square()));
         Self {
             roots,
             shifts: squares.take(size.ilog2() as usize).collect(),
@@ -71,10 +77,12 @@ impl CosetDomain {
             values[0] = values[0].times(&factor);
             return;
         };
+
         let half = values.len() / 2;
         let (even, odd) = values.split_at_mut(half);
         let roots = &self.roots[half + 1..2 * half];
         separate(even, odd, roots);
+
         let mut first = || self.transform(even, factor, shifts);
         let mut second = || self.transform(odd, factor.times(shift), shifts);
         if half < PARALLEL {
@@ -83,6 +91,7 @@ impl CosetDomain {
         } else {
             rayon::join(first, second);
         }
+
         combine(even, odd, roots);
     }
 }

@@ -34,6 +34,7 @@ impl ArkworksKey {
             }
             rows
         });
+
         let key = ark_groth16::ProvingKey {
             vk: key.verifying.into(),
             beta_g1: key.beta_g1,
@@ -55,7 +56,8 @@ impl ArkworksKey {
     #[must_use]
     pub fn prove(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Proof {
         let Self { key, matrices } = self;
-        let (inputs, rows) = (key.vk.gamma_abc_g1.len(), matrices[0].len());
+        let inputs = key.vk.gamma_abc_g1.len();
+        let rows = matrices[0].len();
         let proof = Groth16::<Bn254, OddCoset>::create_proof_with_reduction_and_matrices(
             key, *r, *s, matrices, inputs, rows, wires,
         );
@@ -77,15 +79,18 @@ impl R1CSToQAP for OddCoset {
         let domain = D::new(rows).ok_or(too_large)?;
         let root = F::get_root_of_unity(2 * rows as u64).ok_or(too_large)?;
         let odd = domain.get_coset(root).ok_or(too_large)?;
+
         let [mut a, mut b]: [Vec<F>; 2] = [&matrices[0], &matrices[1]].map(|matrix| {
             let values = matrix.par_iter().map(|row| evaluate_constraint(row, wires));
             values.collect()
         });
         let mut c = domain.mul_polynomials_in_evaluation_domain(&a, &b);
+
         for values in [&mut a, &mut b, &mut c] {
             domain.ifft_in_place(values);
             odd.fft_in_place(values);
         }
+
         for ((a, b), c) in a.iter_mut().zip(b).zip(c) {
             *a = *a * b - c;
         }

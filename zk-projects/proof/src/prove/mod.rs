@@ -252,22 +252,29 @@ fn checked_proof(
     random: &mut dyn CryptoRngCore,
     compute: impl FnOnce(&Fr, &Fr) -> Result<Proof, ReadError>,
 ) -> Result<Proof, ProveError> {
-    let (found, expected) = (wires.len(), key_wires as usize);
+    let found = wires.len();
+    let expected = key_wires as usize;
     if found != expected {
         return Err(ProveError::Wires { found, expected });
     }
     if !wires[0].is_one() {
         return Err(ProveError::NoConstant);
     }
+
     let proof = compute(&secret(random), &secret(random))?;
-    let verdict = verifier.verify(&wires[1..=verifier.key().public()], &proof);
-    verdict.map(|()| proof).map_err(ProveError::Rejected)
+    let public = &wires[1..=verifier.key().public()];
+    verifier
+        .verify(public, &proof)
+        .map_err(ProveError::Rejected)?;
+    Ok(proof)
 }
 
 /// Computes the three points of a proof at the same time. While one of them has work for only one
 /// core, the others use the remaining cores.
 fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
     let verifying = key.verifying;
+
+    // Returns A, and the term that hiding A adds to C.
     let a = || -> Result<(G1Projective, G1Projective), ReadError> {
         let plain = msm(key.a_g1, wires)? + verifying.alpha_g1;
         if plain.is_zero() {
@@ -276,21 +283,25 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
             let b = msm(key.b_g1, wires)? + key.beta_g1;
             return Ok((key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b));
         }
+
         // Check the unused list too: otherwise the witness would decide whether a key is refused.
         for points in key.b_g1 {
             points?;
         }
         Ok((plain * (Fr::one() / r), plain * s))
     };
+
     let b = || -> Result<G2Projective, ReadError> {
         let plain = msm(key.b_g2, wires)? + verifying.beta_g2;
         Ok((plain + verifying.delta_g2 * s) * r)
     };
+
     let c = || {
         let quotient = quotient(key.coefficients, key.domain_size, wires)?;
         let private = &wires[verifying.public() + 1..];
         plain_c(key.h_g1, quotient, key.l_g1, private)
     };
+
     let ((b, a), c) = rayon::join(|| rayon::join(b, a), c);
     let (a, added_to_c) = a?;
     Ok(Proof {
@@ -347,11 +358,13 @@ fn quotient(
     let [mut a, mut b] = multiply(coefficients, domain_size, wires)?;
     let mut c: Zeroizing<Vec<Fr>> =
         Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());
+
     let coset = CosetDomain::for_domain(domain_size);
     rayon::join(
         || coset.extend(&mut a),
         || rayon::join(|| coset.extend(&mut b), || coset.extend(&mut c)),
     );
+
     for ((a, b), c) in a.iter_mut().zip(b.iter()).zip(c.iter()) {
         *a = a.times(b).minus(c);
     }

@@ -25,6 +25,7 @@ impl R1cs {
         hasher.update(self.wires.to_le_bytes());
         hasher.update(self.public().to_le_bytes());
         hasher.update((self.constraints() as u64).to_le_bytes());
+
         let mut bytes = Vec::new();
         for matrix in [&self.a, &self.b, &self.c] {
             for row in matrix.rows() {

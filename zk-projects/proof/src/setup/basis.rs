@@ -55,7 +55,9 @@ impl<C: Split> Element<Self> for Affine<C> {
 
     fn sum(terms: impl Iterator<Item = (Fr, Self)>) -> Projective<C> {
         let minus_one = -Fr::one();
-        let (mut sum, mut bases, mut scalars) = (Projective::<C>::zero(), Vec::new(), Vec::new());
+        let mut sum = Projective::<C>::zero();
+        let mut bases = Vec::new();
+        let mut scalars = Vec::new();
         for (coefficient, point) in terms {
             if coefficient.is_one() {
                 sum += point;
@@ -66,6 +68,7 @@ impl<C: Split> Element<Self> for Affine<C> {
                 scalars.push(coefficient);
             }
         }
+
         if bases.len() < BUCKETS_FROM {
             let factors = scalars.into_iter().map(Factor::new::<C>);
             let pairs: Vec<_> = factors.zip(bases).collect();

@@ -75,8 +75,9 @@ pub fn domain_log2(r1cs: &R1cs) -> Result<u32, SetupError> {
     if public >= r1cs.wires as usize || terms.into_iter().any(|term| term.wire >= r1cs.wires) {
         return Err(SetupError::Wires);
     }
-    let above = r1cs.constraints() + public;
-    let log2 = above.max(1).ilog2() + 1;
+
+    let last_row = r1cs.constraints() + public;
+    let log2 = last_row.max(1).ilog2() + 1;
     if log2 > MAX_DOMAIN_LOG2 {
         return Err(SetupError::TooLarge { domain_log2: log2 });
     }
@@ -99,7 +100,8 @@ pub fn hashed_powers(domain: usize) -> usize {
 ///
 /// The errors of [`domain_log2`], [`SetupError::PowersTooSmall`], [`SetupError::NotPrepared`].
 pub fn check_powers(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<u32, SetupError> {
-    let (needed, found) = (domain_log2(r1cs)?, ptau.power());
+    let needed = domain_log2(r1cs)?;
+    let found = ptau.power();
     // The size comes first, so that the user does not prepare a file that is too small.
     if found < needed {
         return Err(SetupError::PowersTooSmall { needed, found });
@@ -121,6 +123,7 @@ pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupErr
     let log2 = check_powers(r1cs, ptau)?;
     let domain = 1 << log2;
     let double: Vec<G1Affine> = ptau.lagrange(List::TauG1, log2 + 1)?;
+
     let basis = Basis {
         tau_g1: ptau.lagrange(List::TauG1, log2)?,
         tau_g2: ptau.lagrange(List::TauG2, log2)?,
@@ -142,16 +145,18 @@ fn vanishing_points(ptau: &Ptau<'_>, domain: usize) -> Result<Vec<G1Affine>, Set
     let available = hashed.min(List::TauG1.powers(ptau.power()) - domain);
     let low: Vec<G1Affine> = ptau.points(List::TauG1, 0, hashed)?;
     let high: Vec<G1Affine> = ptau.points(List::TauG1, domain, available)?;
+
     let differences: Vec<_> = high
         .par_iter()
         .zip(&low)
         .map(|(high, low)| *high - low)
         .collect();
     let mut points = G1Projective::normalize_batch(&differences);
-    points.extend(
-        low.get(available)
-            .map(|low| super::overread::difference(ptau.power(), *low)),
-    );
+
+    // The file can lack the last power. snarkjs then reads beyond the end of the list.
+    if let Some(low) = low.get(available) {
+        points.push(super::overread::difference(ptau.power(), *low));
+    }
     Ok(points)
 }
 
@@ -176,9 +181,12 @@ where
     let domain = 1_usize << domain_log2(r1cs)?;
     assert_eq!(basis.tau_g1.len(), domain, "the basis is for the domain");
     assert_eq!(basis.odd_g1.len(), domain, "the basis is for the domain");
+
     let [a, b, c] = columns(r1cs);
     let wires = r1cs.wires as usize;
     let inputs = r1cs.public() as usize + 1;
+
+    // K = beta A + alpha B + C, which is divided by delta for private wires.
     let k_g1: Vec<G1Affine> = sums(wires, |wire| {
         let factor = if wire < inputs {
             Fr::one()
@@ -191,6 +199,7 @@ where
             .map(move |(coefficient, element)| (coefficient.times(&factor), element))
     });
     let (ic, l_g1) = k_g1.split_at(inputs);
+
     let single_g1 = |element: E1| points_of::<G1Affine, E1>(&[element])[0];
     let mut key = ProvingKey {
         verifying: VerifyingKey {
@@ -215,6 +224,7 @@ where
             contributions: Vec::new(),
         },
     };
+
     let vanishing = points_of(&basis.vanishing_g1);
     key.ceremony.circuit_hash = circuit_hash(&key, &vanishing);
     Ok(key)
@@ -246,6 +256,7 @@ impl Columns {
     /// Sorts the entries of all rows into columns. Within a column, entries stay in the order of
     /// the rows.
     fn new<'a>(wires: usize, rows: impl Iterator<Item = &'a [Term]> + Clone) -> Self {
+        // A counting sort: each column starts after the entries of all earlier columns.
         let mut starts = vec![0; wires + 1];
         for term in rows.clone().flatten() {
             starts[term.wire as usize + 1] += 1;
@@ -253,6 +264,7 @@ impl Columns {
         for wire in 0..wires {
             starts[wire + 1] += starts[wire];
         }
+
         let mut next = starts.clone();
         let mut entries = vec![(0, Fr::zero()); starts[wires]];
         for (index, row) in (0..).zip(rows) {
@@ -308,6 +320,7 @@ pub(crate) fn coefficients(r1cs: &R1cs) -> Vec<Coefficient> {
             }));
         }
     }
+
     let rows = u32::try_from(r1cs.constraints()).expect("at most 2^27 rows");
     all.extend((0..=r1cs.public()).map(|wire| Coefficient {
         matrix: MatrixName::A,
@@ -324,6 +337,7 @@ fn circuit_hash(key: &ProvingKey, vanishing: &[G1Affine]) -> [u8; 64] {
     absorb(&mut hash, &[key.verifying.beta_g2, key.verifying.gamma_g2]);
     absorb(&mut hash, &[key.delta_g1]);
     absorb(&mut hash, &[key.verifying.delta_g2]);
+
     absorb_list(&mut hash, &key.verifying.ic);
     hash.update((key.domain_size - 1).to_be_bytes());
     absorb(&mut hash, vanishing);

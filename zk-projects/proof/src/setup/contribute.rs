@@ -111,6 +111,7 @@ pub(super) fn record(
     }
     let transcript = transcript.for_next(g1_s, g1_sx);
     let g2_sp = random::hash_to_g2(&transcript);
+
     key.delta_g1 = (key.delta_g1 * secret).into_affine();
     key.verifying.delta_g2 = (key.verifying.delta_g2 * secret).into_affine();
     let contribution = Contribution {

@@ -42,6 +42,7 @@ pub fn insecure_setup(
     let [tau, alpha, beta, delta] = [(); 4].map(|()| secret(random));
     let basis = Zeroizing::new(basis(domain, &tau, &alpha, &beta, &delta));
     let mut key = initial_key(r1cs, &basis)?;
+
     let name = Some(CONTRIBUTOR.to_owned());
     contribute::record(&mut key, &delta, point_g1(random), Source::Person { name });
     Ok(key)
@@ -53,10 +54,16 @@ pub fn insecure_setup(
 /// not tau, alpha and beta. It is also true if all contributions are beacons.
 #[must_use]
 pub fn is_insecure(key: &ProvingKey) -> bool {
-    let is_ours = |source: &Source| matches!(source, Source::Person { name: Some(name) } if name == CONTRIBUTOR);
-    let contributions = &key.ceremony.contributions;
-    contributions.iter().any(|one| is_ours(&one.source))
-        || contributions.iter().all(|one| one.source.is_beacon())
+    let is_local = |source: &Source| match source {
+        Source::Person { name } => name.as_deref() == Some(CONTRIBUTOR),
+        Source::Beacon { .. } => false,
+    };
+    let mut sources = key
+        .ceremony
+        .contributions
+        .iter()
+        .map(|record| &record.source);
+    sources.clone().any(is_local) || sources.all(Source::is_beacon)
 }
 
 fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr, delta: &Fr) -> Basis<Known, Known> {
@@ -64,6 +71,7 @@ fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr, delta: &Fr) -> Basis<Kn
     let double = lagrange(2 * domain, tau);
     let times =
         |factor: &Fr, values: &[Fr]| values.iter().map(|value| Known(*value * factor)).collect();
+
     Basis {
         tau_g1: times(&Fr::one(), &tau_lagrange),
         tau_g2: times(&Fr::one(), &tau_lagrange),
@@ -96,6 +104,7 @@ fn lagrange(size: usize, tau: &Fr) -> Zeroizing<Vec<Fr>> {
     let roots = std::iter::successors(Some(Fr::one()), |power| Some(*power * root));
     let vanishing = Zeroizing::new(tau.pow([size as u64]) - Fr::one());
     let factor = Zeroizing::new(*vanishing / Fr::from(size as u64));
+
     let mut values = Zeroizing::new(Vec::with_capacity(size));
     values.extend(roots.clone().take(size).map(|root| *tau - root));
     batch_inversion(&mut values);

@@ -31,14 +31,16 @@ pub(super) fn difference(power: u32, low: G1Affine) -> G1Affine {
     let (limbs, _) = bytes.as_chunks::<8>();
     let [x1, y1] =
         [0, 4].map(|at| BigInt(std::array::from_fn(|i| u64::from_le_bytes(limbs[at + i]))));
-    let (x2, y2) = (low.x.0, (-low.y).0);
+    let x2 = low.x.0;
+    let y2 = (-low.y).0;
 
     // The formulas "mmadd-2007-bl" of the Explicit-Formulas Database, with a result in Jacobian
     // coordinates.
     let h = sub(x2, x1);
     let r = double(sub(y2, y1));
     let i = double(double(mul(h, h)));
-    let (j, v) = (mul(h, i), mul(x1, i));
+    let j = mul(h, i);
+    let v = mul(x1, i);
     let x = sub(sub(mul(r, r), j), double(v));
     let y = sub(mul(sub(v, x), r), double(mul(y1, j)));
 

@@ -125,16 +125,20 @@ pub fn verify(
     }
     let domain_log2 = circuit::check_powers(r1cs, ptau)?;
     check_secrets(ptau, domain_log2)?;
+
     // Check the contributions first, because that is fast.
-    let delta_g1 = contributions_hold(key, progress)?;
+    let delta_g1 = verify_contributions(key, progress)?;
     if key.delta_g1 != delta_g1 {
         return Err(InvalidKey::DeltaG1);
     }
+
     let delta_g2 = key.verifying.delta_g2;
-    let (one_g1, one_g2) = (G1Affine::generator(), G2Affine::generator());
+    let one_g1 = G1Affine::generator();
+    let one_g2 = G2Affine::generator();
     if !delta_g2.in_subgroup() || !same_ratio((one_g1, delta_g1), (one_g2, delta_g2)) {
         return Err(InvalidKey::DeltaG2);
     }
+
     let step = "comparing the key with its circuit";
     progress.report(step, 0, 3);
     let start = circuit::initial_zkey(r1cs, ptau)?;
@@ -143,30 +147,29 @@ pub fn verify(
         return Err(InvalidKey::Differs(part));
     }
     progress.report(step, 2, 3);
+
     for (part, points, at_start) in [("L", &key.l_g1, &start.l_g1), ("H", &key.h_g1, &start.h_g1)] {
-        if !is_over_delta(points, at_start, delta_g2, random) {
+        if !is_divided_by_delta(points, at_start, delta_g2, random) {
             return Err(InvalidKey::NotOverDelta(part));
         }
     }
     progress.report(step, 3, 3);
-    if key
-        .ceremony
-        .contributions
-        .iter()
-        .all(|one| one.source.is_beacon())
-    {
+
+    let contributions = &key.ceremony.contributions;
+    if contributions.iter().all(|record| record.source.is_beacon()) {
         return Err(InvalidKey::OnlyBeacons);
     }
     Ok(())
 }
 
 /// Checks every contribution against those before it, and returns delta after the last one.
-fn contributions_hold(key: &ProvingKey, progress: &dyn Progress) -> Result<G1Affine, InvalidKey> {
+fn verify_contributions(key: &ProvingKey, progress: &dyn Progress) -> Result<G1Affine, InvalidKey> {
     let count = key.ceremony.contributions.len() as u64;
     let mut transcript = Transcript::new(&key.ceremony.circuit_hash);
     let mut delta = G1Affine::generator();
+
     for (number, contribution) in (1..).zip(&key.ceremony.contributions) {
-        contribution_follows(&transcript, delta, contribution, progress)
+        verify_contribution(&transcript, delta, contribution, progress)
             .map_err(|problem| InvalidKey::Contribution { number, problem })?;
         transcript.absorb(contribution);
         delta = contribution.delta_after;
@@ -175,7 +178,7 @@ fn contributions_hold(key: &ProvingKey, progress: &dyn Progress) -> Result<G1Aff
     Ok(delta)
 }
 
-fn contribution_follows(
+fn verify_contribution(
     before: &Transcript,
     delta_before: G1Affine,
     contribution: &Contribution,
@@ -188,16 +191,19 @@ fn contribution_follows(
     if !contribution.g2_spx.in_subgroup() {
         return Err(Problem::Subgroup);
     }
-    let by_proof = (
+
+    // The ratio of these two points is the contributor's secret.
+    let ratio_g2 = (
         random::hash_to_g2(&contribution.transcript),
         contribution.g2_spx,
     );
-    if !same_ratio((g1_s, g1_sx), by_proof) {
+    if !same_ratio((g1_s, g1_sx), ratio_g2) {
         return Err(Problem::Proof);
     }
-    if !same_ratio((delta_before, contribution.delta_after), by_proof) {
+    if !same_ratio((delta_before, contribution.delta_after), ratio_g2) {
         return Err(Problem::Delta);
     }
+
     if let Source::Beacon {
         iterations_log2,
         value,
@@ -215,11 +221,13 @@ fn contribution_follows(
 /// Compares the parts of a key that contributions never change with those of the initial key
 /// `start`. Returns the name of the first part that differs.
 fn first_difference(key: &ProvingKey, start: &ProvingKey) -> Option<&'static str> {
-    let (verifying, at_start) = (&key.verifying, &start.verifying);
+    let verifying = &key.verifying;
+    let at_start = &start.verifying;
     let sizes = |key: &ProvingKey| {
         let lengths = [key.verifying.ic.len(), key.l_g1.len(), key.h_g1.len()];
         (key.wires, key.domain_size, lengths)
     };
+
     [
         ("a size in the header", sizes(key) == sizes(start)),
         ("alpha in G1", verifying.alpha_g1 == at_start.alpha_g1),
@@ -245,7 +253,7 @@ fn first_difference(key: &ProvingKey, start: &ProvingKey) -> Option<&'static str
 
 /// Returns whether `points[i] * delta == at_start[i]` for all i. Checks a random linear combination
 /// instead of each point.
-fn is_over_delta(
+fn is_divided_by_delta(
     points: &[G1Affine],
     at_start: &[G1Affine],
     delta_g2: G2Affine,
@@ -253,7 +261,9 @@ fn is_over_delta(
 ) -> bool {
     let weights = weights(points.len(), random);
     let sum = |points| msm(points, &weights).into_affine();
-    let (divided, whole) = (sum(points), sum(at_start));
+    let divided = sum(points);
+    let whole = sum(at_start);
+
     // The sum is zero if a circuit has no private wire, or no constraint uses a private wire.
     if whole.is_zero() {
         return divided.is_zero();

@@ -125,6 +125,7 @@ pub enum ExportError {
 /// [`ExportError::Key`].
 pub fn words(key: &VerifyingKey, origin: Origin) -> Result<Vec<Word>, ExportError> {
     key.check()?;
+
     let mut bytes = Vec::new();
     key.alpha_g1.write_uncompressed(&mut bytes);
     for point in [key.beta_g2, key.gamma_g2, key.delta_g2] {

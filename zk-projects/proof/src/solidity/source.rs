@@ -39,12 +39,14 @@ pub(super) fn render(
     if let Some(index) = (1..names.len()).find(|index| names[..*index].contains(&names[*index])) {
         return Err(ExportError::Name(names[index].clone()));
     }
+
     let (setup, key) = words.split_last().expect("the setup's name is a word");
     let in_array = names.len() > MAX_NAMED || (abi == Abi::Snarkjs && !names.is_empty());
     let named_points = if in_array { 0 } else { names.len() };
     let constants = FIXED.iter().map(|name| (*name).to_owned());
     let points = (0..=named_points).flat_map(|i| [format!("IC{i}_X"), format!("IC{i}_Y")]);
     let mut key = key.iter().map(hex);
+
     let source = Source {
         contract: contract_name(contract)?,
         reverts: abi == Abi::Reverting,
@@ -103,17 +105,19 @@ fn identifier(name: &str) -> Result<String, ExportError> {
             letter => camel.push(letter),
         }
     }
-    let begins = camel.starts_with(|letter: char| letter.is_ascii_alphabetic());
-    let typed = ["uint", "int", "bytes", "ufixed", "fixed"]
+
+    let begins_with_letter = camel.starts_with(|letter: char| letter.is_ascii_alphabetic());
+    let is_type = ["uint", "int", "bytes", "ufixed", "fixed"]
         .iter()
         .any(|prefix| {
             camel
                 .strip_prefix(prefix)
                 .is_some_and(|rest| rest.chars().all(|c| c.is_ascii_digit() || c == 'x'))
         });
-    let taken = typed || RESERVED.split(' ').any(|word| word == camel);
-    if !begins
-        || taken
+    let is_reserved = is_type || RESERVED.split(' ').any(|word| word == camel);
+
+    if !begins_with_letter
+        || is_reserved
         || !camel.chars().all(|letter| letter.is_ascii_alphanumeric())
         || is_constant(&camel)
     {
