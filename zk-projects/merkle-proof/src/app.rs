@@ -126,6 +126,7 @@ impl<E: Engine> Group<E> {
         if tree.root() != self.root {
             return Err(GroupError::WrongList);
         }
+
         self.mark_as_values(value_leaves)?;
         Ok(LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?)
     }
@@ -179,6 +180,7 @@ impl<E: Engine> Group<E> {
             tree.append(&added)?;
             Ok(tree)
         });
+
         match loaded {
             Ok(tree) if tree.root() == root => Ok(tree),
             Err(error @ StoreError::Storage(_)) => Err(error.into()),
@@ -203,11 +205,13 @@ impl<E: Engine> Group<E> {
             Err(GroupError::LeavesLost) => return self.restore(leaves),
             tree => tree?,
         };
+
         let parent = tree.root();
         let new = append_new(&mut tree, leaves)?;
         if !new.is_empty() {
             root_log::record(&self.engine, parent, &new, tree.root())?;
         }
+
         LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?;
         self.root = tree.root();
         Ok(tree.root())
@@ -221,25 +225,31 @@ impl<E: Engine> Group<E> {
         let stored = LEAVES
             .root(&self.engine)
             .and_then(|stored| LEAVES.load(&self.engine, stored));
+
         let mut candidates = Vec::new();
-        for mut tree in stored
-            .into_iter()
-            .chain([LEAVES.load(&self.engine, empty)?])
-        {
+        let empty_tree = LEAVES.load(&self.engine, empty)?;
+        for mut tree in stored.into_iter().chain([empty_tree]) {
             append_new(&mut tree, leaves)?;
             candidates.push(tree);
         }
+
+        // Prefer a tree with the current root to one with an earlier root.
         candidates.sort_by_key(|tree| tree.root() != root);
         for tree in candidates {
             let found = tree.root();
-            if found == root || (found != empty && self.earlier_roots.contains(&found)) {
-                root_log::record(&self.engine, empty, tree.all_leaves(), found)?;
-                LEAVES.follow(&self.engine, tree.all_leaves(), found)?;
-                let leaves = tree.leaves();
-                return (found == root)
-                    .then_some(root)
-                    .ok_or(GroupError::PartlyRestored { leaves });
+            let is_earlier_root = found != empty && self.earlier_roots.contains(&found);
+            if found != root && !is_earlier_root {
+                continue;
             }
+
+            root_log::record(&self.engine, empty, tree.all_leaves(), found)?;
+            LEAVES.follow(&self.engine, tree.all_leaves(), found)?;
+            if found != root {
+                return Err(GroupError::PartlyRestored {
+                    leaves: tree.leaves(),
+                });
+            }
+            return Ok(root);
         }
         Err(GroupError::LeavesLost)
     }
@@ -332,6 +342,7 @@ fn append_new(tree: &mut Tree<3>, leaves: &[Fr]) -> Result<Vec<Fr>, GroupError> 
         .copied()
         .chain([Fr::ZERO])
         .collect();
+
     let mut new = leaves.to_vec();
     new.retain(|leaf| seen.insert(*leaf));
     tree.append(&new).map_err(StoreError::from)?;

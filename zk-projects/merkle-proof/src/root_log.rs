@@ -40,6 +40,7 @@ pub(crate) fn read(engine: &impl Engine, mut root: Fr) -> Result<(Fr, Vec<Fr>), 
             break;
         };
         let parent = read_number(&parent).ok_or_else(|| StoreError::damaged(&key))?;
+
         let pieces = KeyRange::prefix(&added_key(root, parent));
         for piece in engine.scan(&pieces, Direction::Reverse) {
             let (key, value) = piece?;
@@ -49,6 +50,7 @@ pub(crate) fn read(engine: &impl Engine, mut root: Fr) -> Result<(Fr, Vec<Fr>), 
         }
         root = parent;
     }
+
     reversed.reverse();
     Ok((root, reversed))
 }

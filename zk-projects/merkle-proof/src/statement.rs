@@ -169,6 +169,7 @@ impl Statement for Membership {
             private.position,
             &private.path,
         )?;
+
         if nullifier::scoped(private.secret, public.scope) != public.nullifier {
             let problem = "is not the hash of private.secret and public.scope";
             return Err(InputError::new("public.nullifier", problem));
@@ -177,8 +178,10 @@ impl Statement for Membership {
     }
 
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
-        let (secret, scope) = (Fr::rand(random), Fr::rand(random));
+        let secret = Fr::rand(random);
+        let scope = Fr::rand(random);
         let (root, path) = sample_tree(leaf_of(secret), random);
+
         let public = Public {
             root,
             nullifier: nullifier::scoped(secret, scope),
@@ -240,6 +243,7 @@ fn check_path(root: Fr, leaf: Fr, position: u64, siblings: &[[Fr; 3]]) -> Result
     shape.map_err(|error| {
         InputError::new(format!("private.{}", error.field()), error.to_string())
     })?;
+
     let siblings = siblings.to_vec();
     if (Path { position, siblings }).root(leaf) != root {
         let problem = "does not lead to public.root from this leaf";
@@ -255,6 +259,7 @@ fn sample_tree<R: RngCore>(leaf: Fr, random: &mut R) -> (Fr, Path<3>) {
     let position = leaves.len() as u64;
     leaves.push(leaf);
     leaves.extend((0..random.gen_range(0..5)).map(|_| Fr::rand(random)));
+
     let mut tree = Tree::new(TREE);
     tree.append(&leaves).expect("there is room for 25 leaves");
     let path = tree.path(position).expect("the leaf was appended");

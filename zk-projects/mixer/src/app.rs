@@ -70,9 +70,13 @@ impl<E: Engine> Mixer<E> {
     /// If the commitments do not lead to the last root, or the store fails.
     pub fn follow(&mut self, deposits: &[(Fr, Fr)]) -> Result<(), MixerError> {
         let commitments: Vec<Fr> = deposits.iter().map(|(commitment, _)| *commitment).collect();
-        let root = deposits.last().map_or(DEPOSITS.empty_root(), |last| last.1);
+        let root = deposits
+            .last()
+            .map_or(DEPOSITS.empty_root(), |(_, root)| *root);
         DEPOSITS.follow(&self.engine, &commitments, root)?;
-        (self.root, self.commitments) = (root, commitments);
+
+        self.root = root;
+        self.commitments = commitments;
         Ok(())
     }
 
@@ -91,6 +95,7 @@ impl<E: Engine> Mixer<E> {
         if call.relayer == [0; 20] && call.fee > 0 {
             return Err(MixerError::Lost { payee: "relayer" });
         }
+
         let path = match self.stored_path(note.commitment()) {
             Some(path) => Some(path),
             // An inner node may be out of date, so compute the path from the leaves.
@@ -98,14 +103,16 @@ impl<E: Engine> Mixer<E> {
                 .load(&self.engine, self.root)?
                 .path_of(note.commitment()),
         };
-        // A note with another chain id can be in the tree, because a fork may change the id.
-        let path = path.ok_or(if note.chain_id == call.chain_id {
-            MixerError::NotDeposited {
-                known: self.commitments.len() as u64,
+        let Some(path) = path else {
+            // Compare the chain ids only now: after a fork, the tree has notes with the old id.
+            if note.chain_id != call.chain_id {
+                return Err(MixerError::ForeignNote);
             }
-        } else {
-            MixerError::ForeignNote
-        })?;
+            return Err(MixerError::NotDeposited {
+                known: self.commitments.len() as u64,
+            });
+        };
+
         Ok((note.public(self.root, call), note.private(path)))
     }
 

@@ -33,9 +33,11 @@ impl R1csCircuit for Withdraw {
 
         let hash = hash_variables(std::slice::from_ref(&nullifier))?;
         hash.enforce_equal(nullifier_hash)?;
+
         let commitment = hash_variables(&[nullifier, secret])?;
         let computed = path_root(&commitment, &path)?;
         computed.enforce_equal(root)?;
+
         context::constrain_unused_input(context)
     }
 }

@@ -157,6 +157,7 @@ impl Application for App {
             } => payment.route.run(&place, |profile| {
                 let note = read_secret(&note)?;
                 let (public, private) = Withdrawal::open(profile, &payment)?.input(&note)?;
+
                 let mut report = Report::value("input", "");
                 report.json = proof::input::write::<Withdraw>(&public, &private, false);
                 report.text = report.json.clone();
@@ -174,6 +175,7 @@ impl Application for App {
                     let (timed, public) = withdrawal.prove(&note)?;
                     return withdrawal.finish(&timed.proof, &public, Some(&timed));
                 }
+
                 let (proof, public) = withdrawal.read_proof(&proof.unwrap_or_default())?;
                 withdrawal.finish(&proof, &public, None)
             }),
@@ -185,22 +187,20 @@ impl Application for App {
         for name in ["ann.note", "ben.note", "cy.note"] {
             pool.deposit(&directory.join(name))?;
         }
-        let to = Address::repeat_byte(0xbe);
         let deposits = pool.deposits(&pool.events()?).into_iter();
         let deposits =
             Vec::from_iter(deposits.map(|(commitment, _)| abbreviate(commitment))).join(", ");
-        let mut withdrawal = Withdrawal::open(
-            profile,
-            &Payment {
-                to,
-                ..Payment::default()
-            },
-        )?;
+
+        let to = Address::repeat_byte(0xbe);
+        let payment = Payment {
+            to,
+            ..Payment::default()
+        };
+        let mut withdrawal = Withdrawal::open(profile, &payment)?;
         let (timed, public) = withdrawal.prove(&read_secret(&directory.join("ben.note"))?)?;
-        let gas = withdrawal
-            .send(&timed.proof, &public)?
-            .gas
-            .unwrap_or_default();
+        let included = withdrawal.send(&timed.proof, &public)?;
+        let gas = included.gas.unwrap_or_default();
+
         let nullifier = abbreviate(public.nullifier_hash);
         Ok(DemoReport {
             story: "Ann, Ben and Cy deposit 1 ether each. Ben withdraws his.".into(),

@@ -165,12 +165,14 @@ impl Statement for Withdraw {
             fee: random.r#gen(),
         };
         let note = Note::random(call.chain_id, call.contract, random);
+
         let mut leaves: Vec<Fr> = (0..random.gen_range(0..20))
             .map(|_| Fr::rand(random))
             .collect();
         let position = leaves.len() as u64;
         leaves.push(note.commitment());
         leaves.extend((0..random.gen_range(0..5)).map(|_| Fr::rand(random)));
+
         let mut tree = Tree::new(TREE);
         tree.append(&leaves).expect("there is room for 25 leaves");
         let path = tree.path(position).expect("the leaf was appended");

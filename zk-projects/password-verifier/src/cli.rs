@@ -134,6 +134,7 @@ impl Application for App {
                 {
                     return Err(Error::new("the two passwords differ; nothing was sent"));
                 }
+
                 let mut credentials = Credentials::new(&user.name, &password);
                 user.place.run(|profile| {
                     Service::open(profile)?.register(&mut credentials, key.as_deref())
@@ -143,6 +144,7 @@ impl Application for App {
                 let password = read_password(user.user_password_file.as_deref(), "password: ")?;
                 let mut credentials = Credentials::new(&user.name, &password);
                 credentials.key = key.as_deref().map(read_secret).transpose()?;
+
                 user.place.run(|profile| {
                     let (timed, gas) = Service::open(profile)?.login(&credentials, &action)?;
                     let name = user.name.escape_debug();
@@ -159,6 +161,7 @@ impl Application for App {
         let mut ann = Credentials::new("ann", "correct horse battery staple");
         service.register(&mut ann, Some(&directory.join("ann.key")))?;
         let (timed, gas) = service.login(&ann, "read mail")?;
+
         let commitment = abbreviate(number(service.on_chain("ann")?.commitment));
         Ok(DemoReport {
             story: "Ann registers, and logs in to read her mail.".into(),
@@ -187,6 +190,7 @@ fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>>
             ))
         })?,
     };
+
     match text.lines().next().unwrap_or_default() {
         "" => Err(Error::new(
             "no password: type it at the prompt, or pass a file with --user-password-file",
@@ -253,99 +257,116 @@ impl<'w> Service<'w> {
 
     /// Registers a user with the key in `key_file`, and adds the key to the credentials. Creates a
     /// missing file, and never removes it: a transaction that seems lost can still take effect.
-    fn register(&mut self, of: &mut Credentials<'_>, key_file: Option<&Path>) -> Result<Report> {
+    fn register(
+        &mut self,
+        credentials: &mut Credentials<'_>,
+        key_file: Option<&Path>,
+    ) -> Result<Report> {
         if key_file.is_none() && !self.profile.is_built_in() {
             return Err(Error::new(
                 "with --no-key, everyone who reads this chain could try to guess the password: pass --key FILE instead",
             ));
         }
-        of.key = key_file
-            .filter(|path| path.exists())
-            .map(read_secret)
-            .transpose()?;
-        let is_free = self.on_chain(of.user)?.commitment.is_zero();
-        let is_key_missing = key_file.is_some() && of.key.is_none();
+
+        credentials.key = match key_file {
+            Some(path) if path.exists() => Some(read_secret(path)?),
+            _ => None,
+        };
+        let is_free = self.on_chain(credentials.user)?.commitment.is_zero();
+        let is_key_missing = key_file.is_some() && credentials.key.is_none();
+
         let gas = if is_free {
+            // Without an account that can pay, fail before a key file is created.
             self.profile.sender()?;
             if is_key_missing {
-                of.key = key_file.map(new_key_file).transpose()?;
+                credentials.key = key_file.map(new_key_file).transpose()?;
             }
-            match self.send_registration(of) {
+            match self.send_registration(credentials) {
                 // An interrupted command, or a copy of this transaction, came first.
-                Err(_) if self.is_registered(of).unwrap_or(false) => None,
+                Err(_) if self.is_registered(credentials).unwrap_or(false) => None,
                 sent => Some(sent?),
             }
-        } else if !is_key_missing && self.is_registered(of)? {
+        } else if !is_key_missing && self.is_registered(credentials)? {
             None
         } else {
             return Err(Error::new(format_args!(
                 "the user name `{}` is already registered: log in, or choose another name",
-                of.user.escape_debug()
+                credentials.user.escape_debug()
             )));
         };
-        let cost = gas.map_or("by an earlier transaction".into(), |gas| {
-            format!("({gas} gas)")
-        });
-        let advice = match of.key {
+
+        let cost = match gas {
+            Some(gas) => format!("({gas} gas)"),
+            None => "by an earlier transaction".to_owned(),
+        };
+        let advice = match credentials.key {
             Some(_) => "Keep a copy of the key file and of --dir: a login needs both.",
             None => {
                 "WARNING: without a key file, anyone who reads the chain or records a login can try to guess the password."
             }
         };
         Ok(Report::from_parts(
-            format!("{} is registered {cost}.\n{advice}", of.user.escape_debug()),
-            &json!({ "user": of.user, "key_file": of.key.is_some(), "gas": gas }),
+            format!(
+                "{} is registered {cost}.\n{advice}",
+                credentials.user.escape_debug()
+            ),
+            &json!({ "user": credentials.user, "key_file": credentials.key.is_some(), "gas": gas }),
         ))
     }
 
     /// Returns whether the contract has the commitment to these credentials.
-    fn is_registered(&self, of: &Credentials<'_>) -> Result<bool> {
-        let commitment = number(self.on_chain(of.user)?.commitment);
-        match self.salts.get(of.user, commitment)? {
-            Some(registration) => Ok(of.secrets(&registration)?.commitment() == commitment),
+    fn is_registered(&self, credentials: &Credentials<'_>) -> Result<bool> {
+        let commitment = number(self.on_chain(credentials.user)?.commitment);
+        match self.salts.get(credentials.user, commitment)? {
+            Some(registration) => {
+                Ok(credentials.secrets(&registration)?.commitment() == commitment)
+            }
             None => Ok(false),
         }
     }
 
     /// Stores the user's salt, sends the commitment to the contract, and returns the gas of the
     /// call.
-    fn send_registration(&mut self, of: &Credentials<'_>) -> Result<u64> {
-        let key = of.key.as_ref();
+    fn send_registration(&mut self, credentials: &Credentials<'_>) -> Result<u64> {
+        let key = credentials.key.as_ref();
         let registration = Secrets::register(
             SERVICE,
-            of.user,
-            of.password,
+            credentials.user,
+            credentials.password,
             key,
             Cost::DEFAULT,
             &mut OsRng,
         )?;
+
         // Save the salt before the transaction: without the salt, the user could never log in. If
         // the transaction fails, the name is still free, and the next registration saves
         // another salt.
-        self.salts.save(of.user, &registration)?;
+        self.salts.save(credentials.user, &registration)?;
+
         let call = contract::registerCall {
-            user: B256::from(user_word(SERVICE, of.user)),
+            user: B256::from(user_word(SERVICE, credentials.user)),
             commitment: word(registration.commitment),
         };
-        let what = format!("the registration of {}", of.user.escape_debug());
-        Ok(self
+        let what = format!("the registration of {}", credentials.user.escape_debug());
+        let receipt = self
             .profile
-            .submit(&what, self.address, U256::ZERO, &call)?
-            .gas)
+            .submit(&what, self.address, U256::ZERO, &call)?;
+        Ok(receipt.gas)
     }
 
     /// Logs in for one action. Returns the proof, and the gas of the call.
-    fn login(&mut self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
-        let on_chain = self.on_chain(of.user)?;
+    fn login(&mut self, credentials: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
+        let on_chain = self.on_chain(credentials.user)?;
         if on_chain.commitment.is_zero() {
             return Err(Error::new("the user is not registered"));
         }
+
         let commitment = number(on_chain.commitment);
-        let registration = self.salts.get(of.user, commitment)?;
+        let registration = self.salts.get(credentials.user, commitment)?;
         let registration = registration.ok_or_else(|| {
             Error::new("there is no salt for this user: pass the --dir that the registration used, or restore it from a backup")
         })?;
-        let secrets = of.secrets(&registration)?;
+        let secrets = credentials.secrets(&registration)?;
         let sender = self.profile.sender()?;
 
         // The contract compares the expiry with the chain's time, which can be ahead of this
@@ -354,7 +375,7 @@ impl<'w> Service<'w> {
         let challenge = Challenge {
             chain_id: chain.chain_id(),
             contract: self.address.into_array(),
-            user: user_word(SERVICE, of.user),
+            user: user_word(SERVICE, credentials.user),
             nonce: on_chain.nonce.saturating_to(),
             expiry_s: chain.now().saturating_add(EXPIRES_AFTER_S),
             action: Action::Login(keccak(action.as_bytes())),
@@ -366,13 +387,17 @@ impl<'w> Service<'w> {
             .profile
             .load_prover::<Login>()?
             .prove(&public, &private)?;
+
         let call = contract::loginCall {
             proof: proof_argument(&timed.proof),
             user: B256::from(challenge.user),
             action: B256::from(keccak(action.as_bytes())),
             expiry: U256::from(challenge.expiry_s),
         };
-        let what = format!("the login of {} for {action:?}", of.user.escape_debug());
+        let what = format!(
+            "the login of {} for {action:?}",
+            credentials.user.escape_debug()
+        );
         let receipt = self
             .profile
             .submit(&what, self.address, U256::ZERO, &call)?;

@@ -175,13 +175,15 @@ impl Secrets {
         if salt.len() < MIN_SALT_BYTES {
             return Err(ClientError::ShortSalt(salt.len()));
         }
-        check(cost)?;
+        check_cost(cost)?;
+
         let parameters = Params::new(cost.memory_kib, cost.passes, cost.lanes, Some(HASH_BYTES))
             .map_err(ClientError::Argon2)?;
         let mut hash = Zeroizing::new([0; HASH_BYTES]);
         Argon2::new(Algorithm::Argon2id, Version::V0x13, parameters)
             .hash_password_into(password, salt, &mut *hash)
             .map_err(ClientError::Argon2)?;
+
         let private = Private {
             identity: identity(user_word(service, user)),
             password: Fr::from_be_bytes_mod_order(&*hash),
@@ -245,8 +247,9 @@ impl Secrets {
     }
 }
 
-fn check(cost: Cost) -> Result<(), ClientError> {
-    let (least, most) = (Cost::MINIMUM, Cost::MAXIMUM);
+fn check_cost(cost: Cost) -> Result<(), ClientError> {
+    let least = Cost::MINIMUM;
+    let most = Cost::MAXIMUM;
     for (what, found, least, most) in [
         (
             "KiB of memory",

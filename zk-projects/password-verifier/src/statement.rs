@@ -171,6 +171,7 @@ impl Statement for Login {
             action: Action::Login(random.r#gen()),
             session: random.r#gen(),
         };
+
         let private = Private {
             identity: identity(user),
             password: Fr::rand(random),

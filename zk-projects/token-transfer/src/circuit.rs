@@ -21,6 +21,10 @@ use proof::circuit::{R1csCircuit, unpack};
 
 use crate::statement::{AMOUNT_BITS, Input, JoinSplit, Private, public_key};
 
+/// Index of the value among the wires of a new note: value, owner, blinding.
+const VALUE: usize = 0;
+
+/// The wires of a note that is spent.
 struct InputWires {
     value: FpVar<Fr>,
     blinding: FpVar<Fr>,
@@ -57,9 +61,12 @@ impl InputWires {
     ) -> Result<FpVar<Fr>, SynthesisError> {
         let contents = [self.value.clone(), owner.clone(), self.blinding.clone()];
         let commitment = hash_variables(&contents)?;
+
         let pair = path_root(&commitment, &self.in_pair)?;
         let computed = path_root(&pair, &self.in_tree)?;
+        // The product is 0 only if the roots are equal or the value is 0.
         (computed - root).mul_equals(&self.value, &FpVar::zero())?;
+
         let position = self.in_pair.position() + self.in_tree.position().double()?;
         for_note_variables(secret_key, &commitment, &position)
     }
@@ -78,6 +85,7 @@ impl R1csCircuit for JoinSplit {
         let [first, second] = &private.inputs;
         let first = InputWires::allocate(cs, first, key)?;
         let second = InputWires::allocate(cs, second, key)?;
+
         let mut outputs = Vec::with_capacity(2);
         for output in &private.outputs {
             let note = [output.value, output.owner, output.blinding];
@@ -91,9 +99,12 @@ impl R1csCircuit for JoinSplit {
             first.nullifier(&secret_key, &owner, root)?,
             second.nullifier(&secret_key, &owner, root)?,
         ];
+        // One note must not be spent as both inputs.
         nullifiers[0].enforce_not_equal(&nullifiers[1])?;
+
         let commitments = [hash_variables(&outputs[0])?, hash_variables(&outputs[1])?];
         hash_variables(&commitments)?.enforce_equal(pair)?;
+
         let [nullifier_0, nullifier_1] = nullifiers;
         let spent = [
             nullifier_0,
@@ -102,9 +113,10 @@ impl R1csCircuit for JoinSplit {
             amount_out.clone(),
         ];
         hash_variables(&spent)?.enforce_equal(spend)?;
+
         conserve(
             [&amount_in, &first.value, &second.value],
-            [&amount_out, &outputs[0][0], &outputs[1][0]],
+            [&amount_out, &outputs[0][VALUE], &outputs[1][VALUE]],
         )?;
         context::constrain_unused_input(context)
     }

@@ -74,6 +74,7 @@ impl Keys {
         };
         let secret_key = Fr::from_be_bytes_mod_order(&*derive(b"keyproof spend"));
         let view_key = StaticSecret::from(*derive(b"keyproof view"));
+
         let address = Address {
             owner: public_key(secret_key),
             view: PublicKey::from(&view_key).to_bytes(),

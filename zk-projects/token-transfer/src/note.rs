@@ -105,6 +105,7 @@ pub fn encrypt_note<R: RngCore + CryptoRng>(
     let point = PublicKey::from(&ephemeral).to_bytes();
     let shared = ephemeral.diffie_hellman(&PublicKey::from(to.view));
     let cipher = cipher(&shared, &point, &to.view).ok_or(UnsafeAddress)?;
+
     let mut content = Zeroizing::new([0; CONTENT_BYTES]);
     content[..VALUE_BYTES].copy_from_slice(&note.value.to_be_bytes());
     content[VALUE_BYTES..].copy_from_slice(&number_bytes(note.blinding));
@@ -131,6 +132,7 @@ pub fn decrypt_note(keys: &Keys, commitment: Fr, ciphertext: &[u8]) -> Option<No
     if ciphertext.len() != CIPHERTEXT_BYTES {
         return None;
     }
+
     let (point, encrypted) = ciphertext.split_first_chunk::<POINT_BYTES>()?;
     let shared = keys.view_key().diffie_hellman(&PublicKey::from(*point));
     let payload = Payload {
@@ -139,6 +141,7 @@ pub fn decrypt_note(keys: &Keys, commitment: Fr, ciphertext: &[u8]) -> Option<No
     };
     let cipher = cipher(&shared, point, &keys.address().view)?;
     let content = Zeroizing::new(cipher.decrypt(&Nonce::default(), payload).ok()?);
+
     let (value, blinding) = content.split_first_chunk::<VALUE_BYTES>()?;
     let note = Note {
         value: u128::from_be_bytes(*value),

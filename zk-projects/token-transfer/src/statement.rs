@@ -262,19 +262,18 @@ impl Statement for JoinSplit {
 
     fn check(public: &Public, private: &Private) -> Result<(), InputError> {
         check_amounts(private)?;
+
         let owner = public_key(private.secret_key);
         for (index, input) in private.inputs.iter().enumerate() {
-            check_input(
-                public.root,
-                owner,
-                &format!("private.inputs[{index}]"),
-                input,
-            )?;
+            let field = format!("private.inputs[{index}]");
+            check_input(public.root, owner, &field, input)?;
         }
+
         let [first, second] = private.nullifiers();
         if first == second {
             return Err(InputError::new("private.inputs", "are the same note"));
         }
+
         if hash(&private.commitments()) != public.pair {
             return Err(InputError::new(
                 "public.pair",
@@ -294,13 +293,13 @@ impl Statement for JoinSplit {
 }
 
 fn check_amounts(private: &Private) -> Result<(), InputError> {
-    let [first, second] = &private.inputs;
-    let [third, fourth] = &private.outputs;
+    let [input_0, input_1] = &private.inputs;
+    let [output_0, output_1] = &private.outputs;
     for (field, amount) in [
-        ("private.inputs[0].value", first.value),
-        ("private.inputs[1].value", second.value),
-        ("private.outputs[0].value", third.value),
-        ("private.outputs[1].value", fourth.value),
+        ("private.inputs[0].value", input_0.value),
+        ("private.inputs[1].value", input_1.value),
+        ("private.outputs[0].value", output_0.value),
+        ("private.outputs[1].value", output_1.value),
         ("private.amount_in", private.amount_in),
         ("private.amount_out", private.amount_out),
     ] {
@@ -308,8 +307,9 @@ fn check_amounts(private: &Private) -> Result<(), InputError> {
             return Err(InputError::new(field, "is not below 2^128"));
         }
     }
-    let spent = private.amount_in + first.value + second.value;
-    if spent != third.value + fourth.value + private.amount_out {
+
+    let spent = private.amount_in + input_0.value + input_1.value;
+    if spent != output_0.value + output_1.value + private.amount_out {
         let problem = "the new notes and amount_out do not add up to the spent notes and amount_in";
         return Err(InputError::new("private.outputs", problem));
     }
@@ -321,6 +321,7 @@ fn check_input(root: Fr, owner: Fr, field: &str, input: &Input) -> Result<(), In
     shape.map_err(|error| {
         InputError::new(format!("{field}.{}", error.field()), error.to_string())
     })?;
+
     let pair = input.pair_path().root(input.commitment(owner));
     if input.value != Fr::ZERO && input.tree_path().root(pair) != root {
         let problem = "does not lead to public.root from this note";
@@ -339,38 +340,32 @@ fn sample<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
     let blindings = [Fr::rand(random), Fr::rand(random)];
     let others = [Fr::rand(random), Fr::rand(random)];
     let sides: [u64; 2] = [random.gen_range(0..2), random.gen_range(0..2)];
-    let notes = [0, 1].map(|i| Input {
+    let mut inputs = [0, 1].map(|i| Input {
         value: values[i],
         blinding: blindings[i],
         other: others[i],
         position: sides[i],
         path: Vec::new(),
     });
+
+    // The two notes follow some leaves of other users.
     let mut leaves: Vec<Fr> = (0..random.gen_range(0..9))
         .map(|_| Fr::rand(random))
         .collect();
-    let first = leaves.len() as u64;
-    leaves.extend(
-        notes
-            .each_ref()
-            .map(|note| note.pair_path().root(note.commitment(owner))),
-    );
+    let first_leaf = leaves.len() as u64;
+    for input in &inputs {
+        leaves.push(input.pair_path().root(input.commitment(owner)));
+    }
     let mut tree = Tree::new(TREE);
     tree.append(&leaves).expect("there is room for ten leaves");
-    let mut at = first..;
-    let inputs = notes.map(|note| {
-        let position = at.next().expect("the range has no end");
-        let path = tree.path(position).expect("the leaf was appended");
-        Input {
-            position: 2 * position + note.position,
-            path: path.siblings,
-            ..note
-        }
-    });
-    let (amount_in, amount_out) = (
-        Fr::from(random.r#gen::<u32>()),
-        Fr::from(random.gen_range(0..1000_u32)),
-    );
+
+    for (leaf, input) in (first_leaf..).zip(&mut inputs) {
+        input.position += 2 * leaf;
+        input.path = tree.path(leaf).expect("the leaf was appended").siblings;
+    }
+
+    let amount_in = Fr::from(random.r#gen::<u32>());
+    let amount_out = Fr::from(random.gen_range(0..1000_u32));
     let change = Fr::from(random.gen_range(0..1000_u32));
     let total = values[0] + values[1] + amount_in;
     let outputs = [total - amount_out - change, change].map(|value| Output {
@@ -378,6 +373,7 @@ fn sample<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
         owner: Fr::rand(random),
         blinding: Fr::rand(random),
     });
+
     let private = Private {
         secret_key,
         inputs,

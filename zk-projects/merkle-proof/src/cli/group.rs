@@ -65,8 +65,17 @@ impl fmt::Display for Parameters {
     }
 }
 
+/// The meaning of the numbers that are added to a group.
+#[derive(Clone, Copy)]
+pub(super) enum LeafKind {
+    /// The leaf of a member's identity.
+    Member,
+    /// A public value, whose hash becomes the leaf.
+    Value,
+}
+
 /// A signal that the contract has accepted.
-pub(super) struct Sent {
+pub(super) struct SentSignal {
     pub(super) timed: TimedProof,
     pub(super) public: Public,
     pub(super) included: Included,
@@ -84,12 +93,14 @@ impl<'p> GroupContract<'p> {
     pub(super) fn open(profile: &'p mut Profile, list: Option<&ListSource>) -> Result<Self> {
         let deployment = profile.deployment::<Parameters>(NAME)?;
         let contract = deployment.contract(Parameters::CONTRACT);
+
         // The contract's root decides who is a member. Other stored leaves come from an `add`
         // that did not finish.
         let root = profile
             .latest()?
             .view(contract.address, &abi::rootCall {})?;
         let group = Group::at_root(profile.store(NAME)?, number(root));
+
         if let Some(source) = list {
             let list = List::parse(&source.read()?).ok_or_else(|| source.mismatch())?;
             match group.import(&list.leaves, &Vec::from_iter(list.values)) {
@@ -97,6 +108,7 @@ impl<'p> GroupContract<'p> {
                 imported => imported?,
             }
         }
+
         Ok(Self {
             profile,
             contract,
@@ -105,21 +117,23 @@ impl<'p> GroupContract<'p> {
     }
 
     /// Adds leaves to the tree, and stores the new root in the contract.
-    pub(super) fn add(self, leaves: &[Fr], are_values: bool) -> Result<Report> {
+    pub(super) fn add(self, leaves: &[Fr], kind: LeafKind) -> Result<Report> {
         let mut history = RootHistory::open_to_change(self.profile, HISTORY, self.contract)?;
         let before = self.group.leaves()?;
         let mut group = Group::at_root(self.group.into_engine(), history.newest())
             .with_earlier_roots(history.roots().iter().copied());
-        let root = if are_values {
-            group.add_values(leaves)?
-        } else {
-            group.add(leaves)?
+
+        let root = match kind {
+            LeafKind::Member => group.add(leaves)?,
+            LeafKind::Value => group.add_values(leaves)?,
         };
         let after = group.leaves()?;
+
         let gas = history.publish(self.profile, root)?;
         if !self.profile.is_built_in() {
             notice("The members need the new list: run `zk-prove merkle export`.");
         }
+
         let added = after.saturating_sub(before);
         Ok(Report::from_parts(
             format!("Leaves added: {added}, in all: {after} ({gas} gas).\nRoot: {root}"),
@@ -135,7 +149,9 @@ impl<'p> GroupContract<'p> {
             values: self.group.value_leaves()?.into_iter().collect(),
         };
         export_list(out, HEADER, list.to_string().as_bytes())?;
-        let (file, leaves) = (out.to_string_lossy(), list.leaves.len());
+
+        let file = out.to_string_lossy();
+        let leaves = list.leaves.len();
         Ok(Report::from_parts(
             format!("Leaves in {file}: {leaves}. The file is public; members pass it with --list."),
             &json!({ "file": file, "leaves": leaves }),
@@ -149,40 +165,41 @@ impl<'p> GroupContract<'p> {
         topic: &str,
         message: &str,
         route: &RouteArgs,
-    ) -> Result<Sent> {
+    ) -> Result<SentSignal> {
         let topic = keccak(topic.as_bytes());
         let chain = self.profile.latest()?;
         let scope = scope_of(chain.chain_id(), self.contract.address.into_array(), topic);
         let signal = number_of(message.as_bytes());
         let prepared = self.group.prepare_signal(member, scope, signal);
         let (public, private) = prepared.map_err(advice_for_member)?;
+
         // Search all events, because a question about this nullifier would identify the member.
         let signals = chain.events_of::<abi::Signalled>(self.contract)?;
-        if let Some(earlier) = signals
-            .iter()
-            .find(|it| it.nullifier == word(public.nullifier))
-        {
+        let nullifier = word(public.nullifier);
+        if let Some(earlier) = signals.iter().find(|event| event.nullifier == nullifier) {
             relayer::settle(self.profile, self.contract)?;
             return Err(Error::new(format_args!(
                 "this member has already sent a message on this subject: {:?} is on the chain",
                 String::from_utf8_lossy(&earlier.message)
             )));
         }
+
         let route = route.route(self.profile, self.contract)?;
         let timed = self
             .profile
             .load_prover::<Membership>()?
             .prove(&public, &private)?;
+
         let call = abi::signalCall {
             proof: proof_argument(&timed.proof),
             provedRoot: word(public.root),
-            nullifier: word(public.nullifier),
+            nullifier,
             topic: B256::from(topic),
             message: Bytes::copy_from_slice(message.as_bytes()),
         };
         let what = format!("the message\n{} {signal}", public.nullifier);
         let included = route.submit(self.profile, &what, self.contract, &call)?;
-        Ok(Sent {
+        Ok(SentSignal {
             timed,
             public,
             included,
@@ -197,15 +214,18 @@ impl<'p> GroupContract<'p> {
         message: &str,
         route: &RouteArgs,
     ) -> Result<Report> {
-        let Sent {
+        let SentSignal {
             timed, included, ..
         } = self.send(member, scope, message, route)?;
-        let (leaves, members) = (self.group.leaves()?, self.group.members()?);
+        let leaves = self.group.leaves()?;
+        let members = self.group.members()?;
+
         let mut text =
             format!("One of {members} members says {message:?} about {scope:?} ({included}).");
         if members < SMALL_ANONYMITY_SET {
             text += "\nWARNING: the group is so small that an observer can guess the sender.";
         }
+
         let json = json!({
             "scope": scope, "message": message, "leaves": leaves, "members": members,
             "gas": included.gas,
@@ -216,17 +236,18 @@ impl<'p> GroupContract<'p> {
     /// Lists the messages on the subject `scope`, the oldest first.
     pub(super) fn messages(&mut self, scope: &str) -> Result<Report> {
         relayer::settle(self.profile, self.contract)?;
+
         let topic = B256::from(keccak(scope.as_bytes()));
         let mut signals = self
             .profile
             .latest()?
             .events_of::<abi::Signalled>(self.contract)?;
         signals.retain(|signal| signal.topic == topic);
-        let messages = Vec::from_iter(
-            signals
-                .iter()
-                .map(|it| String::from_utf8_lossy(&it.message)),
-        );
+
+        let messages: Vec<_> = signals
+            .iter()
+            .map(|signal| String::from_utf8_lossy(&signal.message))
+            .collect();
         let mut text = format!("Messages about {scope:?}: {}", messages.len());
         text.extend(messages.iter().map(|message| format!("\n  {message:?}")));
         Ok(Report::from_parts(
@@ -241,8 +262,11 @@ impl<'p> GroupContract<'p> {
             .group
             .prepare_value_proof(value, number_of(message.as_bytes()));
         let (public, private) = prepared.map_err(advice_for_member)?;
+
         let loaded = self.profile.load_prover::<PublicMembership>()?;
-        let (timed, leaves) = (loaded.prove(&public, &private)?, self.group.leaves()?);
+        let timed = loaded.prove(&public, &private)?;
+        let leaves = self.group.leaves()?;
+
         let text = format!(
             "The value is one of {leaves}, with the message {message:?}. This does not show who proved it: anyone with the list can."
         );

@@ -28,6 +28,7 @@ impl List {
             if list.leaves.len() == MAX_LEAVES {
                 return None;
             }
+
             let leaf = field_text::parse(line.trim_end_matches(VALUE)).ok()?;
             list.leaves.push(leaf);
             if line.ends_with(VALUE) {
@@ -40,13 +41,14 @@ impl List {
 
 impl fmt::Display for List {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.leaves.iter().try_for_each(|leaf| {
+        for leaf in &self.leaves {
             let kind = if self.values.contains(leaf) {
                 VALUE
             } else {
                 ""
             };
-            writeln!(out, "{leaf}{kind}")
-        })
+            writeln!(out, "{leaf}{kind}")?;
+        }
+        Ok(())
     }
 }

@@ -18,7 +18,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use relayer::RouteArgs;
 
 pub use self::group::Parameters;
-use self::group::{GroupContract, NAME, Sent};
+use self::group::{GroupContract, LeafKind, NAME, SentSignal};
 pub use self::relay::offer;
 use crate::Identity;
 
@@ -142,10 +142,16 @@ impl Application for App {
                 values,
                 list,
             } => {
-                let leaves = leaves_of(&leaves)?;
+                let leaves = read_leaves(&leaves)?;
+                let kind = if values {
+                    LeafKind::Value
+                } else {
+                    LeafKind::Member
+                };
+
                 place.run(|profile| {
                     profile.deployment_or(NAME, Parameters::of_sender)?;
-                    GroupContract::open(profile, list.as_ref())?.add(&leaves, values)
+                    GroupContract::open(profile, list.as_ref())?.add(&leaves, kind)
                 })
             }
             Command::Export { out, place } => {
@@ -163,8 +169,10 @@ impl Application for App {
                 list,
                 route,
             } => {
-                let (scope, message) = (scope.unwrap_or_default(), message.unwrap_or_default());
+                let scope = scope.unwrap_or_default();
+                let message = message.unwrap_or_default();
                 let member = secret.as_deref().map(read_secret).transpose()?;
+
                 route.run(&place, |profile| {
                     let mut group = GroupContract::open(profile, list.as_ref())?;
                     match member {
@@ -179,13 +187,16 @@ impl Application for App {
     fn demo(&self, profile: &mut Profile, _: &Path) -> Result<DemoReport> {
         profile.deployment_or(NAME, Parameters::of_sender)?;
         let members = [(); 10].map(|()| Identity::random(&mut OsRng));
-        GroupContract::open(profile, None)?.add(&members.each_ref().map(Identity::leaf), false)?;
+        let leaves = members.each_ref().map(Identity::leaf);
+        GroupContract::open(profile, None)?.add(&leaves, LeafKind::Member)?;
+
         let mut group = GroupContract::open(profile, None)?;
-        let Sent {
+        let SentSignal {
             timed,
             public,
             included,
         } = group.send(&members[7], "budget", "yes", &RouteArgs::default())?;
+
         let [root, nullifier] = [public.root, public.nullifier].map(abbreviate);
         Ok(DemoReport {
             story: "Ann, the eighth of ten members, says yes to the budget.".into(),
@@ -211,7 +222,6 @@ fn new_identity(secret: &Path) -> Result<Report> {
     Ok(Report::value("leaf", member.leaf()))
 }
 
-/// Reads the leaves in a file.
-fn leaves_of(path: &Path) -> Result<Vec<Fr>> {
+fn read_leaves(path: &Path) -> Result<Vec<Fr>> {
     proof::field_text::parse_lines(&application::read(path)?).map_err(Error::file(path))
 }

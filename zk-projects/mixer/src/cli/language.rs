@@ -41,12 +41,11 @@ impl Language {
 }
 
 fn circom_circuit() -> Result<Circuit> {
-    let mut circuit = Circuit::new(Withdraw::NAME, r1cs::read(CONSTRAINTS)?.0);
-    for (input, declared) in circuit
-        .public_inputs
-        .iter_mut()
-        .zip(Withdraw::PUBLIC_INPUTS)
-    {
+    let (constraints, _labels) = r1cs::read(CONSTRAINTS)?;
+    let mut circuit = Circuit::new(Withdraw::NAME, constraints);
+
+    let inputs = circuit.public_inputs.iter_mut();
+    for (input, declared) in inputs.zip(Withdraw::PUBLIC_INPUTS) {
         declared.name.clone_into(&mut input.name);
     }
     Ok(circuit)

@@ -94,7 +94,7 @@ impl<'p> Pool<'p> {
             .iter()
             .filter_map(|event| event.decode::<Deposited>(self.contract.address));
         deposits
-            .map(|it| (number(it.commitment), number(it.root)))
+            .map(|deposit| (number(deposit.commitment), number(deposit.root)))
             .collect()
     }
 
@@ -154,23 +154,29 @@ impl<'p> Pool<'p> {
             self.contract.address == note.contract && note.chain_id == self.chain_id
         });
         let note = note.ok_or_else(|| taken("is not a private note of this mixer"))?;
+
         let mut events = self.events()?;
         if self.withdrawal(&events, note.nullifier_hash()).is_some() {
             return Err(taken("its deposit was withdrawn"));
         }
+
         if self.index_of(&note, &events).is_none() {
             // The command that wrote the note may have been killed before its sync. Not every file
             // system can sync.
             for path in [file, &file.with_file_name(".")] {
                 let _ = File::open(path).and_then(|file| file.sync_all());
             }
+
             let error = match self.prepare_deposit(file, &note) {
                 Ok(prepared) => return self.send_deposit(file, &note, prepared),
                 Err(error) => error,
             };
+
             // The first attempt may have arrived in the meantime.
             events = self.events().unwrap_or_default();
-            self.index_of(&note, &events).ok_or(error)?;
+            if self.index_of(&note, &events).is_none() {
+                return Err(error);
+            }
         }
         self.report_deposit(file, &note, &events, None)
     }
@@ -199,17 +205,14 @@ impl<'p> Pool<'p> {
 
     fn index_of(&self, note: &Note, events: &[Event]) -> Option<u64> {
         let commitment = word(note.commitment());
-        let mut all = events
+        let deposit = events
             .iter()
-            .filter_map(|event| event.decode::<Deposited>(self.contract.address));
-        Some(
-            all.find(|deposit| deposit.commitment == commitment)?
-                .index
-                .saturating_to(),
-        )
+            .filter_map(|event| event.decode::<Deposited>(self.contract.address))
+            .find(|deposit| deposit.commitment == commitment)?;
+        Some(deposit.index.saturating_to())
     }
 
-    /// `gas` is `None` if an earlier command has sent the deposit.
+    /// Reports a deposit. `gas` is `None` if an earlier command has sent it.
     fn report_deposit(
         &self,
         file: &Path,
@@ -220,7 +223,9 @@ impl<'p> Pool<'p> {
         let index = self
             .index_of(note, events)
             .ok_or_else(|| Error::new("the node's receipt has no deposit"))?;
-        let (file, amount) = (file.to_string_lossy(), self.denomination);
+
+        let file = file.to_string_lossy();
+        let amount = self.denomination;
         let cost = match gas {
             Some(gas) => format!("({gas} gas)."),
             None => "with an earlier command. Nothing was paid now: another deposit needs another --note.".to_owned(),

@@ -39,6 +39,7 @@ impl Payment {
             Some(Amount(fee)) => fee,
             None => route.fee(limit, |wei| format!("{} ether", Amount(wei)))?,
         };
+
         if fee >= denomination.0 {
             return Err(Error::new(format_args!(
                 "the fee must be less than the deposit, {denomination} ether"
@@ -109,6 +110,7 @@ impl<'p> Withdrawal<'p> {
         let path = directory.join("proof.json");
         let proof =
             json::read_proof(application::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
+
         let path = directory.join("public.json");
         let inputs =
             json::read_public(application::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
@@ -122,42 +124,48 @@ impl<'p> Withdrawal<'p> {
                 "the proof is for another recipient, relayer, fee or mixer: pass the same --to, --relayer, --fee and --dir as to `zk-prove mixer input`",
             ));
         }
-        self.pool
-            .profile
-            .reader()
-            .verifier_with(&self.pool.circuit.frontend())?
-            .verify(&inputs, &proof)
-            .map_err(|_| {
-                let keys = self.pool.profile.keys_path::<Withdraw>();
-                Error::file(directory)(format!(
-                    "the proof is not valid for the contract's key: create it with `--keys {}`",
-                    keys.display()
-                ))
-            })?;
+
+        let profile = &*self.pool.profile;
+        let frontend = self.pool.circuit.frontend();
+        let verifier = profile.reader().verifier_with(&frontend)?;
+        if verifier.verify(&inputs, &proof).is_err() {
+            let keys = profile.keys_path::<Withdraw>();
+            return Err(Error::file(directory)(format!(
+                "the proof is not valid for the contract's key: create it with `--keys {}`",
+                keys.display()
+            )));
+        }
+
         self.refuse_spent(nullifier_hash)?;
-        Ok((
-            proof,
-            Public {
-                root,
-                nullifier_hash,
-                context,
-            },
-        ))
+        let public = Public {
+            root,
+            nullifier_hash,
+            context,
+        };
+        Ok((proof, public))
     }
 
     /// Returns the number of deposits to which a proof for `root` could belong: those up to this
     /// root, since the mixer was last empty.
     fn anonymity_set(&self, root: Fr) -> u64 {
-        let (address, root) = (self.pool.contract.address, word(root));
-        let (mut candidates, mut held, mut is_in_root) = (0, 0, true);
+        let address = self.pool.contract.address;
+        let root = word(root);
+
+        let mut candidates = 0;
+        let mut unspent = 0;
+        let mut is_in_root = true;
         for event in &self.events {
             if let Some(deposit) = event.decode::<contract::Deposited>(address) {
-                held += 1;
-                candidates += u64::from(is_in_root);
-                is_in_root &= deposit.root != root;
+                unspent += 1;
+                if is_in_root {
+                    candidates += 1;
+                }
+                if deposit.root == root {
+                    is_in_root = false;
+                }
             } else if event.decode::<contract::Withdrawn>(address).is_some() {
-                held -= 1;
-                if held == 0 {
+                unspent -= 1;
+                if unspent == 0 {
                     candidates = 0;
                 }
             }
@@ -175,6 +183,7 @@ impl<'p> Withdrawal<'p> {
             relayer: self.route.relayer,
             fee: U256::from(self.call.fee),
         };
+
         let what = format!(
             "the withdrawal\nof {} to {}",
             call.nullifierHash, call.recipient
@@ -204,6 +213,7 @@ impl<'p> Withdrawal<'p> {
             self.anonymity_set(public.root)
         };
         let included = self.send(proof, public)?;
+
         let pool = &self.pool;
         // An earlier attempt with another relayer and fee may have come first.
         let event = included
@@ -215,10 +225,9 @@ impl<'p> Withdrawal<'p> {
             fee,
             ..
         } = event.ok_or_else(|| Error::new("the node's receipt has no withdrawal"))?;
-        let (relayer, fee) = (
-            (!relayer.is_zero()).then_some(relayer),
-            Amount(fee.saturating_to()),
-        );
+        let relayer = (!relayer.is_zero()).then_some(relayer);
+        let fee = Amount(fee.saturating_to());
+
         let paid = Amount(pool.denomination.0.saturating_sub(fee.0));
         let mut text = format!("Paid {paid} ether to {recipient} ({included}).\n");
         if let Some(relayer) = relayer {
@@ -227,12 +236,14 @@ impl<'p> Withdrawal<'p> {
             text +=
                 "WARNING: your account paid the gas, so everyone can link it to this withdrawal.\n";
         }
+
         text += &match count {
             _ if self.is_linked => "WARNING: an account of this withdrawal has made a deposit, so everyone can link the two.".to_owned(),
             ..=1 => "WARNING: the mixer held no other deposit, so everyone can see which deposit was withdrawn.".to_owned(),
             2..SMALL_ANONYMITY_SET => format!("WARNING: among only {count} deposits, an observer can guess which was yours."),
             _ => format!("The withdrawal is hidden among at most {count} deposits."),
         };
+
         let json = json!({
             "recipient": recipient, "paid": paid, "relayer": relayer, "fee": fee, "gas": included.gas,
             "block": included.event.block, "deposits": pool.deposits(&self.events).len(), "anonymity_set": count,

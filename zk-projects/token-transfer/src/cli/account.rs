@@ -20,6 +20,14 @@ use crate::{Keys, Pool, Wallet};
 
 const SEED_PREFIX: &str = "keyproof-wallet-1-";
 
+/// The action for a seed file that does not exist.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum IfMissing {
+    /// Create the file with a random seed.
+    Create,
+    Fail,
+}
+
 /// A wallet, with the contracts for its transfers.
 pub(super) struct Account<'p> {
     pub(super) profile: &'p mut Profile,
@@ -30,17 +38,23 @@ pub(super) struct Account<'p> {
 }
 
 impl<'p> Account<'p> {
-    /// Opens the wallet whose seed is in `seed_file`, without reading the pool's transfers. If
-    /// `create` is true, creates a missing seed file.
-    pub(super) fn open(profile: &'p mut Profile, seed_file: &Path, create: bool) -> Result<Self> {
+    /// Opens the wallet whose seed is in `seed_file`, without reading the pool's transfers.
+    pub(super) fn open(
+        profile: &'p mut Profile,
+        seed_file: &Path,
+        if_missing: IfMissing,
+    ) -> Result<Self> {
         let (pool, token) = pool::open(profile)?;
         let first = profile.latest()?.view(pool.address, &firstChainIdCall {})?;
-        let (chain_id, contract) = (first.saturating_to(), pool.address.into_array());
-        let seed = Seed::read(seed_file, create)?;
+        let chain_id = first.saturating_to();
+        let contract = pool.address.into_array();
+
+        let seed = Seed::read(seed_file, if_missing)?;
         let keys = Keys::from_seed(&seed.0, Pool { chain_id, contract });
         let store = profile.store(&seed.directory());
         let wallet = store.and_then(|store| Ok(Wallet::open(store, keys)?));
         let wallet = wallet.map_err(|error| seed.advise(&error))?;
+
         Ok(Self {
             profile,
             pool,
@@ -54,6 +68,7 @@ impl<'p> Account<'p> {
     pub(super) fn follow(&mut self) -> Result<Transfers> {
         let transfers = Transfers::read(&self.profile.latest()?, self.pool)?;
         reopen_undone(self.profile, &transfers)?;
+
         let style =
             ProgressStyle::with_template("searching for your notes {wide_bar} {percent} %")?;
         let bar = ProgressBar::new(transfers.events.len() as u64).with_style(style);
@@ -69,15 +84,20 @@ impl<'p> Account<'p> {
     pub(super) fn balance(&mut self) -> Result<Report> {
         self.follow()?;
         let show = |units| self.token.decimals.show(units);
-        let (balance, notes) = (show(self.wallet.balance()?), self.wallet.notes()?);
+        let balance = show(self.wallet.balance()?);
+        let notes = self.wallet.notes()?;
         let values = Vec::from_iter(notes.iter().map(|own| show(own.note.value)));
         let mut text = format!("Balance: {balance} tokens. Notes: [{}]", values.join(", "));
+
         let mut history = Vec::new();
         for entry in self.wallet.history()? {
-            let (index, received, spent) = (entry.index, show(entry.received), show(entry.spent));
+            let index = entry.index;
+            let received = show(entry.received);
+            let spent = show(entry.spent);
             text += &format!("\n  transfer {index}: received {received}, spent {spent}");
             history.push(json!({ "transfer": index, "received": received, "spent": spent }));
         }
+
         let json = json!({
             "address": self.wallet.keys().address().to_string(), "scanned": self.wallet.scanned()?,
             "balance": balance, "notes": notes.len(), "note_values": values, "history": history,
@@ -90,21 +110,22 @@ impl<'p> Account<'p> {
 pub(super) struct Seed(Zeroizing<[u8; 32]>);
 
 impl Seed {
-    /// Reads a seed file of mode 0600. If `create` is true, creates a missing file with a random
-    /// seed.
-    fn read(path: &Path, create: bool) -> Result<Self> {
-        if create && !path.exists() {
+    /// Reads a seed file of mode 0600.
+    fn read(path: &Path, if_missing: IfMissing) -> Result<Self> {
+        if if_missing == IfMissing::Create && !path.exists() {
             let seed = Keys::random_seed(&mut OsRng);
             application::write_secret(path, &encode_checksummed(SEED_PREFIX, &*seed))?;
         }
+
         let text = read_secret_text(path)?;
-        if create && path.is_file() {
+        if if_missing == IfMissing::Create && path.is_file() {
             // The command that wrote the seed may have been killed before its sync. Ignore errors:
             // not every file system can sync.
             for path in [path, &path.with_file_name(".")] {
                 let _ = File::open(path).and_then(|file| file.sync_all());
             }
         }
+
         decode_checksummed(SEED_PREFIX, &text)
             .map(Self)
             .map_err(Error::file(path))

@@ -20,6 +20,7 @@ impl FromStr for Tokens {
         if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err("expected a number of tokens, such as 1.5");
         }
+
         Ok(Self {
             whole: whole.to_owned(),
             fraction: fraction.trim_end_matches('0').to_owned(),
@@ -51,6 +52,7 @@ impl Decimals {
                 "the amount has too many decimals: this token has {places}"
             )));
         }
+
         let units = format!("0{whole}{fraction:0<places$}").parse();
         units.map_err(|_| Error::new("the amount is too large: a note holds less than 2^128 units"))
     }

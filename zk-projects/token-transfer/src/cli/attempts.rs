@@ -3,12 +3,12 @@
 //! A proof never expires. So each attempt at a payment is saved before it is sent, and all attempts
 //! share a nullifier: the contract accepts at most one of them.
 //!
-//! An equal command is a new payment only while the earlier one is at the place where it was
+//! An equal command is a new payment only while the earlier one is at the position where it was
 //! reported. After a reorganisation, the user may have seen it vanish, even if it is back by now.
 //!
 //! ```text
 //! DIR/token-payments/ID        the attempts at a payment; ID is a hash of seed, recipient and amount
-//! DIR/token-payments/ID.done   its place on the chain when the user was told that it took effect
+//! DIR/token-payments/ID.done   its position on the chain when the user was told that it took effect
 //! ```
 
 use std::fs;
@@ -22,7 +22,7 @@ use proof::verify::Proof;
 use smart_contracts::abi::ShieldedToken::Transaction;
 use smart_contracts::words::{number, proof_argument, word};
 
-use super::pool::{Place, Transfers};
+use super::pool::{ChainPosition, Transfers};
 use crate::{PreparedTransfer, TransferRequest};
 
 const FOLDER: &str = "token-payments";
@@ -32,7 +32,7 @@ const DONE: &str = "done";
 #[derive(Clone)]
 pub(super) struct Attempt {
     pub(super) proof: Bytes,
-    pub(super) t: Transaction,
+    pub(super) transaction: Transaction,
     /// Number of leaves in the tree whose root the proof uses.
     leaves: u32,
 }
@@ -45,12 +45,14 @@ impl Attempt {
             event,
             ..
         } = prepared;
-        let leaves = (0..)
+        let (leaves, _) = (0..)
             .zip(&transfers.roots)
-            .find(|(_, root)| **root == public.root);
+            .find(|(_, root)| **root == public.root)
+            .expect("the wallet has followed these transfers");
+
         Self {
             proof: proof_argument(proof),
-            t: Transaction {
+            transaction: Transaction {
                 root: word(public.root),
                 nullifiers: event.nullifiers.map(word),
                 commitments: event.commitments.map(word),
@@ -61,40 +63,42 @@ impl Attempt {
                 fee: U256::from(call.fee),
                 ciphertexts: call.ciphertexts.clone().map(Bytes::from),
             },
-            leaves: leaves.expect("the wallet has followed these transfers").0,
+            leaves,
         }
     }
 
     fn nullifiers(&self) -> [Fr; 2] {
-        self.t.nullifiers.map(number)
+        self.transaction.nullifiers.map(number)
     }
 
-    fn state(&self, transfers: &Transfers) -> State {
-        let (nullifiers, commitments) = (self.nullifiers(), self.t.commitments.map(number));
-        let mut events = transfers.events.iter().zip(&transfers.places);
+    fn state(&self, transfers: &Transfers) -> AttemptState {
+        let nullifiers = self.nullifiers();
+        let commitments = self.transaction.commitments.map(number);
+        let mut events = transfers.events.iter().zip(&transfers.positions);
         let spender = events.find(|(event, _)| {
             event
                 .nullifiers
                 .iter()
                 .any(|spent| nullifiers.contains(spent))
         });
+
         match (spender, transfers.roots.get(self.leaves as usize)) {
-            (Some((event, place)), _)
-                if (event.nullifiers, event.commitments) == (nullifiers, commitments) =>
+            (Some((event, position)), _)
+                if event.nullifiers == nullifiers && event.commitments == commitments =>
             {
-                State::Included(*place)
+                AttemptState::Included(*position)
             }
-            (None, Some(root)) if word(*root) == self.t.root => State::Valid,
-            (None, None) => State::RootMissing,
-            _ => State::Invalid,
+            (None, Some(root)) if word(*root) == self.transaction.root => AttemptState::Valid,
+            (None, None) => AttemptState::RootMissing,
+            _ => AttemptState::Invalid,
         }
     }
 }
 
 /// The state of an attempt at one block.
 #[derive(PartialEq)]
-enum State {
-    Included(Place),
+enum AttemptState {
+    Included(ChainPosition),
     /// The contract would accept the attempt.
     Valid,
     /// The tree lacks leaves that the proof needs. They can still arrive.
@@ -116,8 +120,9 @@ impl Attempts {
         let path = path(profile, &id);
         let list = read(&path)?.unwrap_or_default();
         let mut attempts = Self { id, list };
-        let reported = read_place(&path.with_extension(DONE));
-        if reported.is_some() && attempts.place(transfers) == reported {
+
+        let reported = read_position(&path.with_extension(DONE));
+        if reported.is_some() && attempts.position(transfers) == reported {
             attempts.clear();
         }
         Ok(attempts)
@@ -131,12 +136,12 @@ impl Attempts {
         self.list.clear();
     }
 
-    /// Returns the place of the attempt that took effect, if there is one.
-    pub(super) fn place(&self, transfers: &Transfers) -> Option<Place> {
+    /// Returns the position of the attempt that took effect, if there is one.
+    pub(super) fn position(&self, transfers: &Transfers) -> Option<ChainPosition> {
         self.list
             .iter()
             .find_map(|attempt| match attempt.state(transfers) {
-                State::Included(place) => Some(place),
+                AttemptState::Included(position) => Some(position),
                 _ => None,
             })
     }
@@ -145,7 +150,7 @@ impl Attempts {
     pub(super) fn have_failed(&self, transfers: &Transfers) -> bool {
         self.list
             .iter()
-            .all(|attempt| attempt.state(transfers) == State::Invalid)
+            .all(|attempt| attempt.state(transfers) == AttemptState::Invalid)
     }
 
     /// Returns the value for [`TransferRequest::replaces`].
@@ -160,9 +165,9 @@ impl Attempts {
         transfers: &Transfers,
     ) -> Option<&Attempt> {
         self.list.iter().find(|attempt| {
-            attempt.t.relayer.into_array() == request.relayer
-                && attempt.t.fee == U256::from(request.fee)
-                && attempt.state(transfers) == State::Valid
+            attempt.transaction.relayer.into_array() == request.relayer
+                && attempt.transaction.fee == U256::from(request.fee)
+                && attempt.state(transfers) == AttemptState::Valid
         })
     }
 
@@ -176,28 +181,34 @@ impl Attempts {
             .list
             .iter()
             .cloned()
-            .map(|Attempt { proof, t, leaves }| (proof, t, leaves));
+            .map(|attempt| (attempt.proof, attempt.transaction, attempt.leaves));
         profile.write_file(FOLDER, &self.id, &Vec::from_iter(rows).abi_encode())
     }
 
-    /// Marks the payment as done at `place` once `report` is printed.
-    pub(super) fn finish(&self, profile: &Profile, place: Place, report: Report) -> Result<Report> {
+    /// Marks the payment as done at `position` once `report` is printed.
+    pub(super) fn finish(
+        &self,
+        profile: &Profile,
+        position: ChainPosition,
+        report: Report,
+    ) -> Result<Report> {
         let path = path(profile, &self.id);
         // If this fails, the next equal command says that it has not paid again.
         profile.after_printing(report, move || {
-            let _ = write_private(&path.with_extension(DONE), place.as_slice());
+            let _ = write_private(&path.with_extension(DONE), position.as_slice());
         })
     }
 }
 
-/// Marks the payments that have left their place as not done, because the same block can return.
+/// Marks the payments that have left their position as not done, because the same block can return.
 pub(super) fn reopen_undone(profile: &Profile, transfers: &Transfers) -> Result<()> {
     let Ok(files) = fs::read_dir(profile.reader().directory().join(FOLDER)) else {
         return Ok(());
     };
+
     for path in files.flatten().map(|file| file.path()) {
         if path.extension() == Some(DONE.as_ref())
-            && read_place(&path).is_some_and(|place| !transfers.places.contains(&place))
+            && read_position(&path).is_some_and(|position| !transfers.positions.contains(&position))
         {
             fs::remove_file(&path).map_err(Error::file(&path))?;
         }
@@ -206,8 +217,8 @@ pub(super) fn reopen_undone(profile: &Profile, transfers: &Transfers) -> Result<
 }
 
 /// Reads a file `ID.done`. If it is missing or damaged, the payment is reported once more.
-fn read_place(path: &Path) -> Option<Place> {
-    Place::try_from(fs::read(path).ok()?.as_slice()).ok()
+fn read_position(path: &Path) -> Option<ChainPosition> {
+    ChainPosition::try_from(fs::read(path).ok()?.as_slice()).ok()
 }
 
 fn path(profile: &Profile, id: &str) -> PathBuf {
@@ -218,6 +229,7 @@ fn read(path: &Path) -> Result<Option<Vec<Attempt>>> {
     if !path.try_exists().map_err(Error::file(path))? {
         return Ok(None);
     }
+
     let bytes = fs::read(path).map_err(Error::file(path))?;
     let rows = Vec::<(Bytes, Transaction, u32)>::abi_decode(&bytes).unwrap_or_default();
     if rows.is_empty() {
@@ -225,8 +237,13 @@ fn read(path: &Path) -> Result<Option<Vec<Attempt>>> {
             "the record of an equal payment is damaged: look for that payment with `token balance`, and delete the file to pay again",
         ));
     }
+
     let list = rows
         .into_iter()
-        .map(|(proof, t, leaves)| Attempt { proof, t, leaves });
+        .map(|(proof, transaction, leaves)| Attempt {
+            proof,
+            transaction,
+            leaves,
+        });
     Ok(Some(list.collect()))
 }

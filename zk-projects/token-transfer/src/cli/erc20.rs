@@ -47,13 +47,11 @@ impl Token {
 
     /// Checks that the contract at `address` answers like a token.
     pub(super) fn check(chain: &Snapshot, address: Address) -> Result<()> {
-        match chain.view(
-            address,
-            &allowanceCall {
-                owner: address,
-                spender: address,
-            },
-        ) {
+        let call = allowanceCall {
+            owner: address,
+            spender: address,
+        };
+        match chain.view(address, &call) {
             Ok(_) => Self::read(chain, address).map(drop),
             Err(chain::Error::Reverted { .. } | chain::Error::NoContract(_)) => {
                 Err(Error::new(format_args!(
@@ -78,7 +76,9 @@ impl Token {
         if balance >= units {
             return Ok(());
         }
-        let (account, balance) = (profile.sender()?, self.decimals.show(balance));
+
+        let account = profile.sender()?;
+        let balance = self.decimals.show(balance);
         let advice = if self.is_demo {
             "use `token mint`"
         } else {
@@ -91,10 +91,10 @@ impl Token {
 
     /// Creates demo tokens in the user's account.
     pub(super) fn mint(&self, profile: &mut Profile, units: u128) -> Result<()> {
-        let (to, amount) = (profile.sender()?, U256::from(units));
-        profile
-            .call(self.address, &mintCall { to, amount })
-            .map(drop)
+        let to = profile.sender()?;
+        let amount = U256::from(units);
+        profile.call(self.address, &mintCall { to, amount })?;
+        Ok(())
     }
 
     /// Lets `pool` take at least `units` from the user's account.
@@ -102,36 +102,27 @@ impl Token {
     /// A new allowance is unlimited, because simultaneous deposits would overwrite each other's
     /// exact ones. The pool takes tokens only from the caller of `deposit`.
     pub(super) fn approve(&self, profile: &mut Profile, pool: Address, units: u128) -> Result<()> {
-        let (owner, spender) = (profile.sender()?, pool);
+        let owner = profile.sender()?;
+        let spender = pool;
         let allowed = profile
             .latest()?
             .view(self.address, &allowanceCall { owner, spender })?;
         if allowed >= U256::from(units) {
             return Ok(());
         }
+
         if !self.is_demo {
             notice(
                 "Giving the pool an unlimited allowance. It takes tokens only when you deposit.",
             );
         }
+
+        let approval = |amount| approveCall { spender, amount };
         // Some tokens change an allowance only from or to 0.
         if !allowed.is_zero() {
-            profile.call(
-                self.address,
-                &approveCall {
-                    spender,
-                    amount: U256::ZERO,
-                },
-            )?;
+            profile.call(self.address, &approval(U256::ZERO))?;
         }
-        profile
-            .call(
-                self.address,
-                &approveCall {
-                    spender,
-                    amount: U256::MAX,
-                },
-            )
-            .map(drop)
+        profile.call(self.address, &approval(U256::MAX))?;
+        Ok(())
     }
 }

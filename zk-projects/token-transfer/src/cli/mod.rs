@@ -18,10 +18,10 @@ use application::{
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use relayer::RouteArgs;
 
-use account::Account;
+use account::{Account, IfMissing};
 pub use amount::Tokens;
 use erc20::Token;
-use payment::{Payment, Source, To};
+use payment::{Payment, Recipient, Source};
 pub use pool::Parameters;
 pub use relay::offer;
 
@@ -81,15 +81,16 @@ struct WalletFile {
 }
 
 impl WalletFile {
-    /// Opens the wallet, and runs `command` on it. If `create` is true, creates a missing wallet.
+    /// Opens the wallet, and runs `command` on it.
     fn run(
         &self,
-        create: bool,
+        if_missing: IfMissing,
         command: impl FnOnce(&mut Account<'_>) -> Result<Report>,
     ) -> Result<Report> {
         self.place.run(|profile| {
-            let (is_new, path) = (!self.wallet.exists(), self.wallet.display());
-            let account = Account::open(profile, &self.wallet, create);
+            let is_new = !self.wallet.exists();
+            let path = self.wallet.display();
+            let account = Account::open(profile, &self.wallet, if_missing);
             if is_new && self.wallet.exists() {
                 notice(format_args!("Created the wallet {path}. Keep a safe copy."));
             }
@@ -109,7 +110,7 @@ struct DepositArgs {
 
 impl DepositArgs {
     fn run(&self, source: Source) -> Result<Report> {
-        self.file.run(true, |account| {
+        self.file.run(IfMissing::Create, |account| {
             let units = account.token.decimals.units(&self.amount)?;
             let amount = account.token.decimals.show(units);
             let what = match source {
@@ -127,7 +128,7 @@ struct SendArgs {
     file: WalletFile,
     /// Address of a wallet (see `token address`), or an account: 0x and 40 hexadecimal digits
     #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_recipient))]
-    to: To,
+    to: Recipient,
     /// Number of tokens that the recipient gets, such as 1.5
     #[arg(env = "ZK_PROVE_AMOUNT", hide_env_values = true, value_parser = Unechoed(Tokens::positive))]
     amount: Tokens,
@@ -142,11 +143,11 @@ impl SendArgs {
     fn run(&self) -> Result<Report> {
         // Name no amount: the output may go to a log that others can read.
         let what = match self.to {
-            To::Private(_) => "Sent to a wallet; the chain does not show how much",
-            To::Public(_) => "Paid out to the account",
+            Recipient::Private(_) => "Sent to a wallet; the chain does not show how much",
+            Recipient::Public(_) => "Paid out to the account",
         };
         self.route.run(&self.file.place, |profile| {
-            let account = &mut Account::open(profile, &self.file.wallet, false)?;
+            let account = &mut Account::open(profile, &self.file.wallet, IfMissing::Fail)?;
             let units = account.token.decimals.units(&self.amount)?;
             let max_fee = account.token.decimals.units(&self.max_fee)?;
             let payment = Payment::transfer(account, &self.to, units, &self.route, max_fee)?;
@@ -156,11 +157,11 @@ impl SendArgs {
 }
 
 /// Parses the recipient of a transfer: the address of a wallet, or an account of the chain.
-fn parse_recipient(text: &str) -> std::result::Result<To, String> {
+fn parse_recipient(text: &str) -> std::result::Result<Recipient, String> {
     if text.starts_with("0x") {
-        Ok(To::Public(parse_address(text)?))
+        Ok(Recipient::Public(parse_address(text)?))
     } else {
-        text.parse().map(To::Private).map_err(|error| {
+        text.parse().map(Recipient::Private).map_err(|error| {
             format!("expected an account (0x and 40 hexadecimal digits), or the address that `zk-prove token address` prints: {error}")
         })
     }
@@ -191,14 +192,14 @@ impl Application for App {
             Command::Mint(deposit) => deposit.run(Source::Mint),
             Command::Deposit(deposit) => deposit.run(Source::Account),
             Command::Send(send) => send.run(),
-            Command::Scan(file) => file.run(false, |account| {
+            Command::Scan(file) => file.run(IfMissing::Fail, |account| {
                 account.wallet.rescan()?;
                 account.balance()
             }),
-            Command::Address(file) => file.run(true, |account| {
+            Command::Address(file) => file.run(IfMissing::Create, |account| {
                 Ok(Report::value("address", account.wallet.keys().address()))
             }),
-            Command::Balance(file) => file.run(true, |account| {
+            Command::Balance(file) => file.run(IfMissing::Create, |account| {
                 relayer::settle(account.profile, account.pool)?;
                 account.balance()
             }),
@@ -206,20 +207,24 @@ impl Application for App {
     }
 
     fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
-        let mut ben = Account::open(profile, &directory.join("ben.seed"), true)?.wallet;
-        let mut ann = Account::open(profile, &directory.join("ann.seed"), true)?;
+        let mut ben =
+            Account::open(profile, &directory.join("ben.seed"), IfMissing::Create)?.wallet;
+        let mut ann = Account::open(profile, &directory.join("ann.seed"), IfMissing::Create)?;
         Payment::deposit(&mut ann, Amount::whole(1000).0, Source::Mint)?;
-        let (to, route) = (To::Private(ben.keys().address()), RouteArgs::default());
+
+        let to = Recipient::Private(ben.keys().address());
+        let route = RouteArgs::default();
         let paid = Payment::transfer(&mut ann, &to, Amount::whole(300).0, &route, 0)?;
         let gas = paid.included.and_then(|included| included.gas);
-        let (timed, gas) = paid
-            .timed
-            .zip(gas)
-            .expect("a new wallet has no earlier payment");
+        let gas = gas.expect("a new wallet sends its first payment");
+        let timed = paid.timed.expect("a new wallet has no earlier proof");
+
         let transfers = ann.follow()?;
         let events = &transfers.events;
         ben.follow(events, transfers.root(), drop)?;
-        let (deposit, received) = (Amount(events[0].amount_in), Amount(ben.balance()?));
+
+        let deposit = Amount(events[0].amount_in);
+        let received = Amount(ben.balance()?);
         let [first, second] = events[1].commitments.map(abbreviate);
         Ok(DemoReport {
             story: format!(

@@ -10,12 +10,12 @@ use smart_contracts::abi::ShieldedToken::{depositCall, transactCall};
 
 use super::account::Account;
 use super::attempts::{Attempt, Attempts};
-use super::pool::{Transfers, place};
+use super::pool::{Transfers, position};
 use crate::{JoinSplit, PreparedTransfer, TransferRequest, WalletError};
 
 /// The recipient of a transfer.
 #[derive(Debug, Clone)]
-pub(super) enum To {
+pub(super) enum Recipient {
     /// A wallet. The amount is hidden.
     Private(crate::Address),
     /// An account of the chain. The amount is public.
@@ -42,12 +42,14 @@ pub(super) struct Payment {
 impl Payment {
     /// Moves tokens from the user's account into the wallet.
     pub(super) fn deposit(account: &mut Account<'_>, units: u128, source: Source) -> Result<Self> {
-        let (pool, token) = (account.pool.address, account.token);
+        let pool = account.pool.address;
+        let token = account.token;
         if source == Source::Mint && !token.is_demo {
             return Err(Error::new(
                 "only the demo token can be minted: use `token deposit`",
             ));
         }
+
         let purpose = format!("deposit {units}");
         let what = format!("the deposit {}", account.seed.name(&purpose));
         Self::once(account, &purpose, |payment, account| {
@@ -55,18 +57,27 @@ impl Payment {
             if source == Source::Account {
                 token.require(account.profile, units)?;
             }
+
             let request = TransferRequest {
                 amount_in: units,
                 ..empty_request(account)
             };
-            let Attempt { proof, t, .. } = payment.attempt(account, request)?;
+            let Attempt {
+                proof, transaction, ..
+            } = payment.attempt(account, request)?;
+
             let profile = &mut *account.profile;
             profile.refuse_repetition(&what)?;
             if source == Source::Mint && (is_first || token.balance(profile)? < units) {
                 token.mint(profile, units)?;
             }
             token.approve(profile, pool, units)?;
-            let receipt = profile.submit(&what, pool, U256::ZERO, &depositCall { proof, t })?;
+
+            let call = depositCall {
+                proof,
+                t: transaction,
+            };
+            let receipt = profile.submit(&what, pool, U256::ZERO, &call)?;
             receipt.try_into()
         })
     }
@@ -74,42 +85,46 @@ impl Payment {
     /// Pays `units` to a wallet or an account. The relayer's fee comes on top.
     pub(super) fn transfer(
         account: &mut Account<'_>,
-        to: &To,
+        to: &Recipient,
         units: u128,
         route: &RouteArgs,
         max_fee: u128,
     ) -> Result<Self> {
         let mut request = empty_request(account);
         let purpose = match *to {
-            To::Private(wallet) => {
+            Recipient::Private(wallet) => {
                 request.pay = Some((wallet, units));
                 format!("pay {units} to {wallet}")
             }
-            To::Public(recipient) => {
+            Recipient::Public(recipient) => {
                 check_recipient(account.profile, recipient)?;
-                (request.recipient, request.amount_out) = (recipient.into_array(), units);
+                request.recipient = recipient.into_array();
+                request.amount_out = units;
                 format!("pay {units} to {recipient}")
             }
         };
+
         let what = format!("the transfer {}", account.seed.name(&purpose));
         Self::once(account, &purpose, |payment, account| {
-            if let To::Public(recipient) = to {
+            if let Recipient::Public(recipient) = to {
                 warn_of_links(&payment.transfers, *recipient, units);
             }
 
             let route = route.route(account.profile, account.pool)?;
             let show = |fee| format!("{} tokens", account.token.decimals.show(fee));
-            (request.relayer, request.fee) =
-                (route.relayer.into_array(), route.fee(max_fee, show)?);
+            request.relayer = route.relayer.into_array();
+            request.fee = route.fee(max_fee, show)?;
             let with_fee = request.amount_out.checked_add(request.fee);
             request.amount_out = with_fee.ok_or(WalletError::TooLarge)?;
-            let Attempt { proof, t, .. } = payment.attempt(account, request)?;
-            route.submit(
-                account.profile,
-                &what,
-                account.pool,
-                &transactCall { proof, t },
-            )
+
+            let Attempt {
+                proof, transaction, ..
+            } = payment.attempt(account, request)?;
+            let call = transactCall {
+                proof,
+                t: transaction,
+            };
+            route.submit(account.profile, &what, account.pool, &call)
         })
     }
 
@@ -127,22 +142,25 @@ impl Payment {
             timed: None,
             included: None,
         };
-        if payment.attempts.place(&payment.transfers).is_some() {
+
+        if payment.attempts.position(&payment.transfers).is_some() {
             relayer::settle(account.profile, account.pool)?;
             return Ok(payment);
         }
+
         let is_repeated = !payment.attempts.is_empty();
         if is_repeated {
             notice(
                 "An earlier command began the same payment. Continuing it, so that you pay only once.",
             );
         }
+
         match send(&mut payment, account) {
             Ok(included) => payment.included = Some(included),
             // An earlier attempt, or a copy of this one, may have come first.
             Err(error) if is_repeated || error.kind() == ErrorKind::Rejected => {
                 match account.follow() {
-                    Ok(now) if payment.attempts.place(&now).is_some() => payment.transfers = now,
+                    Ok(now) if payment.attempts.position(&now).is_some() => payment.transfers = now,
                     _ => return Err(error),
                 }
             }
@@ -166,6 +184,7 @@ impl Payment {
             self.attempts.push(attempt.clone());
             attempt
         };
+
         self.attempts.save(account.profile)?;
         Ok(attempt)
     }
@@ -185,9 +204,11 @@ impl Payment {
         {
             return Ok(prepared?);
         }
+
         self.wait_for_final_failure(account)?;
         self.attempts.clear();
-        (self.transfers, request.replaces) = (account.follow()?, None);
+        self.transfers = account.follow()?;
+        request.replaces = None;
         Ok(account.wallet.prepare(&request, &mut OsRng)?)
     }
 
@@ -196,6 +217,7 @@ impl Payment {
         if self.attempts.have_failed(&final_transfers()?) {
             return Ok(());
         }
+
         notice("The notes of the earlier attempt are gone. Waiting until that is final.");
         profile.wait_until_final(profile.latest()?.block().number)?;
         if self.attempts.have_failed(&final_transfers()?) {
@@ -219,14 +241,15 @@ impl Payment {
             Some(timed) => Report::proved(&text, json, timed),
             None => Report::from_parts(text, &json),
         };
-        let place = match &self.included {
-            Some(Included { event, .. }) => place(event.block_hash, event.transaction),
+
+        let position = match &self.included {
+            Some(Included { event, .. }) => position(event.block_hash, event.transaction),
             None => self
                 .attempts
-                .place(&self.transfers)
+                .position(&self.transfers)
                 .expect("`once` has found it"),
         };
-        self.attempts.finish(profile, place, report)
+        self.attempts.finish(profile, position, report)
     }
 }
 
@@ -248,7 +271,10 @@ fn warn_of_links(transfers: &Transfers, recipient: Address, units: u128) {
         );
     }
 
-    let equal_deposits = transfers.events.iter().filter(|it| it.amount_in == units);
+    let equal_deposits = transfers
+        .events
+        .iter()
+        .filter(|event| event.amount_in == units);
     if (1..SMALL_ANONYMITY_SET).contains(&(equal_deposits.count() as u64)) {
         notice(
             "WARNING: a deposit had exactly this amount, so observers will link this withdrawal to it.",

@@ -63,18 +63,18 @@ pub(super) fn open(profile: &mut Profile) -> Result<(Contract, Token)> {
     Ok((deployment.contract(POOL), token))
 }
 
-/// The place of a transfer on the chain: the hashes of its block and of its transaction.
-pub(super) type Place = B512;
+/// The position of a transfer on the chain: the hashes of its block and of its transaction.
+pub(super) type ChainPosition = B512;
 
-pub(super) fn place(block: B256, transaction: B256) -> Place {
+pub(super) fn position(block: B256, transaction: B256) -> ChainPosition {
     block.concat_const(transaction)
 }
 
 /// The transfers of all users up to one block.
 pub(super) struct Transfers {
     pub(super) events: Vec<Event>,
-    /// The place of each event.
-    pub(super) places: Vec<Place>,
+    /// The position of each event.
+    pub(super) positions: Vec<ChainPosition>,
     /// The root of the tree with 0, 1, 2, ... leaves.
     pub(super) roots: Vec<Fr>,
     /// The accounts that have made deposits.
@@ -85,11 +85,15 @@ impl Transfers {
     /// Reads the transfers. Each one emits `Spent` twice, `NotesCreated` if it has new notes, and
     /// `TokensMoved`.
     pub(super) fn read(chain: &Snapshot, pool: Contract) -> Result<Self> {
-        let (mut events, mut roots) = (Vec::new(), vec![Tree::new(TREE).root()]);
-        let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
-        let (mut nullifiers, mut notes) = ([Fr::default(); 2], None);
-        let mut places = Vec::new();
+        let mut events = Vec::new();
+        let mut roots = vec![Tree::new(TREE).root()];
+        let mut positions = Vec::new();
         let mut depositors = Vec::new();
+
+        // The parts of the current transfer, which `TokensMoved` completes.
+        let mut nullifiers = [Fr::default(); 2];
+        let mut notes = None;
+        let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
 
         for event in chain.events(pool)? {
             if let Some(spent) = event.decode::<Spent>(pool.address) {
@@ -102,8 +106,10 @@ impl Transfers {
                 ));
             } else if let Some(moved) = event.decode::<TokensMoved>(pool.address) {
                 let (commitments, ciphertexts) = notes.take().unwrap_or_else(|| no_notes.clone());
-                depositors.extend((!moved.amountIn.is_zero()).then_some(moved.sender));
-                places.push(place(event.block_hash, event.transaction));
+                if !moved.amountIn.is_zero() {
+                    depositors.push(moved.sender);
+                }
+                positions.push(position(event.block_hash, event.transaction));
                 events.push(Event {
                     index: events.len() as u64,
                     commitments,
@@ -114,9 +120,10 @@ impl Transfers {
                 });
             }
         }
+
         Ok(Self {
             events,
-            places,
+            positions,
             roots,
             depositors,
         })

@@ -45,6 +45,7 @@ impl Event {
         }
         bytes.extend(self.amount_in.to_be_bytes());
         bytes.extend(self.amount_out.to_be_bytes());
+
         for ciphertext in &self.ciphertexts {
             let ciphertext = if ciphertext.len() > CIPHERTEXT_BYTES {
                 &[]
@@ -65,13 +66,17 @@ impl Event {
             rest = after;
             read_number(number)
         };
-        let [c0, c1, n0, n1] = [number()?, number()?, number()?, number()?];
+        let commitments = [number()?, number()?];
+        let nullifiers = [number()?, number()?];
+
         let mut amount = || {
             let (amount, after) = rest.split_first_chunk::<16>()?;
             rest = after;
             Some(u128::from_be_bytes(*amount))
         };
-        let [amount_in, amount_out] = [amount()?, amount()?];
+        let amount_in = amount()?;
+        let amount_out = amount()?;
+
         let mut ciphertext = || {
             let (length, after) = rest.split_first_chunk::<4>()?;
             let length = u32::from_be_bytes(*length) as usize;
@@ -80,11 +85,12 @@ impl Event {
             Some(ciphertext.to_vec())
         };
         let ciphertexts = [ciphertext()?, ciphertext()?];
+
         rest.is_empty().then_some(Self {
             index,
-            commitments: [c0, c1],
+            commitments,
             ciphertexts,
-            nullifiers: [n0, n1],
+            nullifiers,
             amount_in,
             amount_out,
         })

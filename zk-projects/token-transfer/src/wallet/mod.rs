@@ -244,6 +244,7 @@ impl<E: Engine> Wallet<E> {
             Some(_) => {}
             None => engine.put(b"wallet/owner", &owner)?,
         }
+
         let mut wallet = Self { engine, keys };
         if wallet.engine.contains(RESCAN)? {
             wallet.rescan()?;
@@ -269,6 +270,7 @@ impl<E: Engine> Wallet<E> {
         let Some(key) = keys.next().transpose()? else {
             return Ok(0);
         };
+
         let last = key[EVENTS.len()..].try_into().map(u64::from_be_bytes);
         Ok(last.map_err(|_| StoreError::damaged(&key))? + 1)
     }
@@ -295,13 +297,15 @@ impl<E: Engine> Wallet<E> {
                 found: event.index,
             });
         }
+
         self.append(std::slice::from_ref(event))
     }
 
     /// Applies the next events with one write.
     fn append(&mut self, events: &[Event]) -> Result<(), WalletError> {
         let mut transaction = Transaction::new(&self.engine);
-        let (first, mut leaves) = (PAIRS.leaves(&transaction)?, Vec::new());
+        let first = PAIRS.leaves(&transaction)?;
+        let mut leaves = Vec::new();
         for event in events {
             transaction.put(event_key(event.index), event.to_bytes());
             self.apply_event(event, first + leaves.len() as u64, &mut transaction)?;
@@ -309,6 +313,7 @@ impl<E: Engine> Wallet<E> {
                 leaves.push(hash(&event.commitments));
             }
         }
+
         PAIRS.append(&mut transaction, &leaves)?;
         Ok(transaction.commit()?)
     }
@@ -328,38 +333,49 @@ impl<E: Engine> Wallet<E> {
         root: Fr,
         mut progress: impl FnMut(u64),
     ) -> Result<(), WalletError> {
-        let mut indexes = (0..).zip(events.iter().map(|event| event.index));
-        if let Some((expected, found)) = indexes.find(|(expected, found)| expected != found) {
-            return Err(WalletError::OutOfOrder { expected, found });
+        for (expected, event) in (0..).zip(events) {
+            let found = event.index;
+            if found != expected {
+                return Err(WalletError::OutOfOrder { expected, found });
+            }
         }
-        let mut same = 0;
+
+        let mut unchanged = 0;
         let stored = self
             .engine
             .scan(&KeyRange::prefix(EVENTS), Direction::Forward);
         for (entry, event) in stored.zip(events) {
-            if entry?.1 != event.to_bytes() {
+            let (_, bytes) = entry?;
+            if bytes != event.to_bytes() {
                 break;
             }
-            same += 1;
+            unchanged += 1;
         }
-        let (kept, new) = events.split_at(same);
-        let dropped = same as u64..self.scanned()?;
+        let (kept, new) = events.split_at(unchanged);
+
+        // Undo the stored events that the chain no longer has.
+        let dropped = unchanged as u64..self.scanned()?;
         if !dropped.is_empty() {
             let mut transaction = Transaction::new(&self.engine);
             let leaves = kept.iter().filter(|event| event.adds_leaf()).count();
             PAIRS.truncate(&mut transaction, leaves as u64)?;
-            dropped.for_each(|index| transaction.delete(event_key(index)));
+            for index in dropped {
+                transaction.delete(event_key(index));
+            }
             transaction.put(RESCAN, Vec::new());
             transaction.commit()?;
         }
+
         // An earlier call may have failed during its rescan.
         if self.engine.contains(RESCAN)? {
             self.rescan()?;
         }
+
         for piece in new.chunks(PIECE) {
             progress(piece[0].index);
             self.append(piece)?;
         }
+
         if self.root()? == root {
             Ok(())
         } else {
@@ -381,12 +397,14 @@ impl<E: Engine> Wallet<E> {
         for index in 0..events {
             self.event(index)?;
         }
+
         let mut batch = Batch::new();
         for kind in ["note", "nullifier", "spent", "history"] {
             batch.delete_range(KeyRange::prefix(format!("wallet/{kind}/").as_bytes()));
         }
         batch.put(RESCAN, Vec::new());
         self.engine.write(&batch)?;
+
         let mut leaf = 0;
         for first in (0..events).step_by(PIECE) {
             let mut transaction = Transaction::new(&self.engine);
@@ -400,6 +418,7 @@ impl<E: Engine> Wallet<E> {
             transaction.put(RESCAN, Vec::new());
             transaction.commit()?;
         }
+
         let mut batch = Batch::new();
         batch.delete(RESCAN);
         Ok(self.engine.write(&batch)?)
@@ -433,6 +452,7 @@ impl<E: Engine> Wallet<E> {
             amount_out: event.amount_out,
         };
         let mut concerns_us = false;
+
         for spent in event.nullifiers {
             let key = nullifier_key(spent);
             let Some(position) = transaction.get(&key)? else {
@@ -445,6 +465,7 @@ impl<E: Engine> Wallet<E> {
             transaction.put(spent_key(note.position), Vec::new());
             concerns_us = true;
         }
+
         for side in 0..2 {
             let commitment = event.commitments[side];
             let Some(note) = decrypt_note(&self.keys, commitment, &event.ciphertexts[side]) else {
@@ -453,6 +474,7 @@ impl<E: Engine> Wallet<E> {
             let position = 2 * leaf + side as u64;
             entry.received = entry.received.saturating_add(note.value);
             concerns_us |= note.value > 0;
+
             let nullifier = nullifier::for_note(self.keys.secret_key(), commitment, position);
             let own = OwnNote {
                 position,
@@ -462,6 +484,7 @@ impl<E: Engine> Wallet<E> {
             transaction.put(note_key(&position.to_be_bytes()), own.to_bytes());
             transaction.put(nullifier_key(nullifier), position.to_be_bytes().to_vec());
         }
+
         if concerns_us {
             transaction.put(history_key(event.index), entry.to_bytes());
         }
@@ -476,6 +499,7 @@ impl<E: Engine> Wallet<E> {
     /// [`WalletError::RescanUnfinished`], or if the store fails.
     pub fn notes(&self) -> Result<Vec<OwnNote>, WalletError> {
         self.refuse_during_rescan()?;
+
         let prefix = note_key(&[]);
         let mut notes = Vec::new();
         for entry in self

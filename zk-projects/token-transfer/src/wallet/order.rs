@@ -66,81 +66,86 @@ impl<E: Engine> Wallet<E> {
     /// [`WalletError`].
     pub fn prepare<R: RngCore + CryptoRng>(
         &self,
-        order: &TransferRequest,
+        request: &TransferRequest,
         random: &mut R,
     ) -> Result<PreparedTransfer, WalletError> {
-        self.check_pool(order)?;
-        check_payees(order)?;
-        if order.whole_note || PAIRS.leaves(&self.engine)? == TREE.capacity() {
-            return self.prepare_whole_note(order, random);
+        self.check_pool(request)?;
+        check_payees(request)?;
+        if request.whole_note || PAIRS.leaves(&self.engine)? == TREE.capacity() {
+            return self.prepare_whole_note(request, random);
         }
-        let paid = order.pay.map_or(0, |(_, value)| value);
+
+        let paid = request.pay.map_or(0, |(_, value)| value);
         let needed = paid
-            .checked_add(order.amount_out)
+            .checked_add(request.amount_out)
             .ok_or(WalletError::TooLarge)?;
-        let notes = self.spendable(order)?;
-        let from_notes = needed.saturating_sub(order.amount_in);
-        let chosen = match order.replaces {
+        let notes = self.spendable(request)?;
+        let from_notes = needed.saturating_sub(request.amount_in);
+        let chosen = match request.replaces {
             None => choose(notes, from_notes)?,
             Some(_) if sum(&notes) < from_notes => return Err(WalletError::ReplacedIsTooSmall),
             Some(_) => notes,
         };
-        let spent = chosen.iter().try_fold(order.amount_in, |sum, note| {
+
+        let spent = chosen.iter().try_fold(request.amount_in, |sum, note| {
             sum.checked_add(note.note.value)
         });
         let change = spent.and_then(|spent| spent.checked_sub(needed));
         let change = change.ok_or(WalletError::TooLarge)?;
+
         let own = self.keys.address();
-        let mut outputs = [order.pay.unwrap_or((own, 0)), (own, change)];
+        let mut outputs = [request.pay.unwrap_or((own, 0)), (own, change)];
         // Choose a random order: otherwise the second note would always belong to the sender.
         if random.r#gen() {
             outputs.swap(0, 1);
         }
-        let notes = outputs.map(|(to, value)| (to, Note::random(value, to.owner, random)));
-        let [first, second] = &notes;
+
+        let [(first_address, first_note), (second_address, second_note)] =
+            &outputs.map(|(to, value)| (to, Note::random(value, to.owner, random)));
         let ciphertexts = [
-            encrypt_note(&first.1, &first.0, random)?,
-            encrypt_note(&second.1, &second.0, random)?,
+            encrypt_note(first_note, first_address, random)?,
+            encrypt_note(second_note, second_address, random)?,
         ];
+
         let private = Private {
             secret_key: self.keys.secret_key(),
             inputs: self.inputs(&chosen, random)?,
-            outputs: [first.1.output(), second.1.output()],
-            amount_in: amount(order.amount_in),
-            amount_out: amount(order.amount_out),
+            outputs: [first_note.output(), second_note.output()],
+            amount_in: amount(request.amount_in),
+            amount_out: amount(request.amount_out),
         };
-        self.prepared(order, private, ciphertexts)
+        self.prepared(request, private, ciphertexts)
     }
 
     /// Returns the notes that a transfer may spend.
-    fn spendable(&self, order: &TransferRequest) -> Result<Vec<OwnNote>, WalletError> {
+    fn spendable(&self, request: &TransferRequest) -> Result<Vec<OwnNote>, WalletError> {
         let mut notes = self.notes()?;
-        if let Some(earlier) = order.replaces {
-            let key = self.keys.secret_key();
-            notes.retain(|own| {
-                earlier.contains(&nullifier::for_note(
-                    key,
-                    own.note.commitment(),
-                    own.position,
-                ))
-            });
-            let is_known = |nullifier| self.engine.contains(&nullifier_key(nullifier));
-            let known = usize::from(is_known(earlier[0])?) + usize::from(is_known(earlier[1])?);
-            // If only one note is spent, an earlier replacement may have paid with it.
-            if known > notes.len() {
-                return Err(WalletError::ReplacedIsSpent);
-            }
-            if notes.is_empty() {
-                return Err(WalletError::ReplacedIsUnknown);
-            }
+        let Some(earlier) = request.replaces else {
+            return Ok(notes);
+        };
+
+        let key = self.keys.secret_key();
+        notes.retain(|own| {
+            let nullifier = nullifier::for_note(key, own.note.commitment(), own.position);
+            earlier.contains(&nullifier)
+        });
+
+        let is_known = |nullifier| self.engine.contains(&nullifier_key(nullifier));
+        let known = usize::from(is_known(earlier[0])?) + usize::from(is_known(earlier[1])?);
+        // If only one note is spent, an earlier replacement may have paid with it.
+        if known > notes.len() {
+            return Err(WalletError::ReplacedIsSpent);
+        }
+        if notes.is_empty() {
+            return Err(WalletError::ReplacedIsUnknown);
         }
         Ok(notes)
     }
 
-    fn check_pool(&self, order: &TransferRequest) -> Result<(), WalletError> {
+    fn check_pool(&self, request: &TransferRequest) -> Result<(), WalletError> {
         // The chain's current id may differ from the pool's, because of a fork.
         let pool = self.keys.address().pool;
-        if order.contract == pool.contract && order.pay.is_none_or(|(to, _)| to.pool == pool) {
+        if request.contract == pool.contract && request.pay.is_none_or(|(to, _)| to.pool == pool) {
             Ok(())
         } else {
             Err(WalletError::ForeignPool)
@@ -150,40 +155,41 @@ impl<E: Engine> Wallet<E> {
     /// Prepares a withdrawal without change, which needs no room in the tree.
     fn prepare_whole_note<R: RngCore + CryptoRng>(
         &self,
-        order: &TransferRequest,
+        request: &TransferRequest,
         random: &mut R,
     ) -> Result<PreparedTransfer, WalletError> {
-        let notes = self.spendable(order)?;
-        let is_withdrawal = order.pay.is_none() && order.amount_in == 0;
+        let notes = self.spendable(request)?;
+        let is_withdrawal = request.pay.is_none() && request.amount_in == 0;
         let found = notes
             .iter()
-            .find(|own| is_withdrawal && own.note.value == order.amount_out);
+            .find(|own| is_withdrawal && own.note.value == request.amount_out);
         let chosen = found.ok_or_else(|| WalletError::NotAWholeNote {
             values: notes.iter().map(|own| own.note.value).collect(),
         })?;
+
         let private = Private {
             secret_key: self.keys.secret_key(),
             inputs: self.inputs(std::slice::from_ref(chosen), random)?,
             outputs: [Note::EMPTY.output(), Note::EMPTY.output()],
             amount_in: Fr::ZERO,
-            amount_out: amount(order.amount_out),
+            amount_out: amount(request.amount_out),
         };
-        self.prepared(order, private, [Vec::new(), Vec::new()])
+        self.prepared(request, private, [Vec::new(), Vec::new()])
     }
 
     fn prepared(
         &self,
-        order: &TransferRequest,
+        request: &TransferRequest,
         private: Private,
         ciphertexts: [Vec<u8>; 2],
     ) -> Result<PreparedTransfer, WalletError> {
         let call = ExtData {
-            chain_id: order.chain_id,
-            contract: order.contract,
-            token: order.token,
-            recipient: order.recipient,
-            relayer: order.relayer,
-            fee: order.fee,
+            chain_id: request.chain_id,
+            contract: request.contract,
+            token: request.token,
+            recipient: request.recipient,
+            relayer: request.relayer,
+            fee: request.fee,
             ciphertexts,
         };
         let event = Event {
@@ -191,17 +197,19 @@ impl<E: Engine> Wallet<E> {
             commitments: private.commitments(),
             ciphertexts: call.ciphertexts.clone(),
             nullifiers: private.nullifiers(),
-            amount_in: order.amount_in,
-            amount_out: order.amount_out,
+            amount_in: request.amount_in,
+            amount_out: request.amount_out,
         };
+
         // A deposit needs no note of the tree. With the empty root, its proof stays valid after a
         // reorganisation.
         let spends_a_note = private.inputs.iter().any(|input| input.value != Fr::ZERO);
-        let root = if order.amount_in > 0 && !spends_a_note {
+        let root = if request.amount_in > 0 && !spends_a_note {
             PAIRS.empty_root()
         } else {
             self.root()?
         };
+
         Ok(PreparedTransfer {
             public: private.public(root, &call),
             private,
@@ -228,6 +236,7 @@ impl<E: Engine> Wallet<E> {
                 path: siblings,
             };
         }
+
         if random.r#gen() {
             inputs.swap(0, 1);
         }
@@ -236,22 +245,25 @@ impl<E: Engine> Wallet<E> {
 }
 
 /// Checks that the withdrawn tokens do not go to an account that cannot use them.
-fn check_payees(order: &TransferRequest) -> Result<(), WalletError> {
-    let rest = order.amount_out.checked_sub(order.fee);
+fn check_payees(request: &TransferRequest) -> Result<(), WalletError> {
+    let rest = request.amount_out.checked_sub(request.fee);
     let rest = rest.ok_or(WalletError::Fee)?;
+
     for (payee, account, amount) in [
-        ("recipient", order.recipient, rest),
-        ("relayer", order.relayer, order.fee),
+        ("recipient", request.recipient, rest),
+        ("relayer", request.relayer, request.fee),
     ] {
-        let black_holes = [
+        let unusable_accounts = [
             ("the zero address", [0; 20]),
-            ("the shielding contract", order.contract),
-            ("the token", order.token),
+            ("the shielding contract", request.contract),
+            ("the token", request.token),
         ];
-        for (name, lost) in black_holes {
-            if amount > 0 && account == lost {
-                let account = name;
-                return Err(WalletError::Lost { payee, account });
+        for (name, unusable) in unusable_accounts {
+            if amount > 0 && account == unusable {
+                return Err(WalletError::Lost {
+                    payee,
+                    account: name,
+                });
             }
         }
     }
@@ -282,14 +294,17 @@ fn choose(mut notes: Vec<OwnNote>, needed: u128) -> Result<Vec<OwnNote>, WalletE
     if needed == 0 {
         return Ok(Vec::new());
     }
+
     let balance = sum(&notes);
     if balance < needed {
         return Err(WalletError::Insufficient { needed, balance });
     }
+
     notes.sort_by_key(|note| note.note.value);
     if let Some(single) = notes.iter().position(|note| note.note.value >= needed) {
         return Ok(vec![notes.swap_remove(single)]);
     }
+
     let largest_two = notes.split_off(notes.len().saturating_sub(2));
     let largest = sum(&largest_two);
     if largest < needed {
