@@ -49,12 +49,14 @@ pub fn describe_revert(data: &[u8]) -> String {
     let Some((signature, meaning)) = found else {
         return format!("unknown error 0x{}", hex::encode(data));
     };
+
     let mut text = signature.split('(').next().unwrap_or_default().to_owned();
     let words = data[4..].chunks(32).map(U256::from_be_slice);
     let arguments: Vec<_> = words.map(|word| format!("{word:#x}")).collect();
     if !arguments.is_empty() {
         text = format!("{text}({})", arguments.join(", "));
     }
+
     if meaning.is_empty() {
         text
     } else {

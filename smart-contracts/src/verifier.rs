@@ -61,12 +61,14 @@ pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, Veri
         0 | 7..=MAX_INPUTS => return Ok(generic_creation_code(&words, inputs)),
         other => return Err(VerifierError::Inputs(other)),
     };
+
     let mut code = artifact.creation_code();
     let last = words.len() - 1;
-    for (index, (sentinel, word)) in placeholders(inputs).iter().zip(&words).enumerate() {
+    for (index, (placeholder, word)) in placeholders(inputs).iter().zip(&words).enumerate() {
+        // The last word is the setup's name, which is not part of the key.
         let uses = if index == last { 1 } else { USES_OF_KEY };
         assert_eq!(
-            replace(&mut code, sentinel, word),
+            replace(&mut code, placeholder, word),
             uses,
             "wrong number of placeholders for word {index} of the key"
         );

@@ -106,6 +106,7 @@ impl Evm {
     pub fn save(&self, directory: &Path) -> Result<(), ChainFileError> {
         let path = directory.join(NAME);
         let temporary = directory.join(TEMPORARY);
+
         let write = || -> std::io::Result<()> {
             let json = serde_json::to_vec(&self.to_saved())?;
             // Never open an existing file: it could be a link to another file. If it cannot be
@@ -118,6 +119,7 @@ impl Evm {
         if let Err(error) = write() {
             return Err(ChainFileError::Io { path, error });
         }
+
         let replaced =
             fs::rename(&temporary, &path).and_then(|()| File::open(directory)?.sync_all());
         replaced.map_err(|error| ChainFileError::Uncertain { path, error })
@@ -134,6 +136,7 @@ impl Evm {
             Ok(json) => json,
             Err(error) => return Err(ChainFileError::Io { path, error }),
         };
+
         if let Ok(Versioned { version }) = serde_json::from_slice(&json)
             && version != VERSION
         {
@@ -155,6 +158,7 @@ impl Evm {
             };
             (*address, saved)
         });
+
         Saved {
             version: VERSION,
             chain_id: self.chain_id,
@@ -180,6 +184,7 @@ impl Saved {
                 let Ok(()) = state.insert_account_storage(address, slot, value);
             }
         }
+
         Evm {
             state,
             hard_fork: super::HARD_FORK,

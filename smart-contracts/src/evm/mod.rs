@@ -80,8 +80,10 @@ impl Event {
     /// Returns the decoded event, if it has the type `E` and `contract` emitted it.
     #[must_use]
     pub fn decode<E: SolEvent>(&self, contract: Address) -> Option<E> {
-        let log = (self.log.address == contract).then_some(&self.log)?;
-        E::decode_log(log).ok().map(|decoded| decoded.data)
+        if self.log.address != contract {
+            return None;
+        }
+        E::decode_log(&self.log).ok().map(|decoded| decoded.data)
     }
 }
 
@@ -381,8 +383,11 @@ impl Evm {
             calculate_initial_tx_gas(self.hard_fork, &data, kind.is_create(), 0, 0, 0, None);
         let transaction = self.transaction(from, kind, value, data, gas_limit)?;
         let hash = keccak256([from.as_slice(), &transaction.nonce.to_be_bytes()].concat());
+
         let outcome = self.execute(transaction)?;
+        // Commit before looking at the result: a failed transaction also uses its nonce.
         self.state.commit(outcome.state);
+
         let receipt = self.receipt(hash, outcome.result, intrinsic.initial_total_gas())?;
         self.gas.insert(hash, receipt.gas);
         self.events.extend(receipt.events.iter().cloned());
@@ -427,6 +432,7 @@ impl Evm {
                 cfg.chain_id = self.chain_id;
             })
             .build_mainnet();
+
         evm.transact(transaction)
             .map_err(|error| CallError::InvalidTransaction {
                 reason: error.to_string(),
@@ -458,6 +464,7 @@ impl Evm {
                     Output::Create(_, address) => address.unwrap_or_default(),
                     Output::Call(_) => Address::ZERO,
                 };
+
                 Ok(Receipt {
                     hash,
                     returned: output.into_data(),

@@ -27,8 +27,12 @@ pub(crate) fn run(loaded: &mut Option<Prover>, arguments: &[&[u8]]) -> Result<St
         return Err("the call has no name or no seed".into());
     };
     let random = &mut ChaCha20Rng::from_seed((*seed).try_into()?);
+
     match (from_utf8(name)?, arguments, &*loaded) {
-        ("load", [key], _) => Ok(describe(loaded.insert(Prover::new(zkey::read(key)?)?))),
+        ("load", [key], _) => {
+            let prover = Prover::new(zkey::read(key)?)?;
+            Ok(describe(loaded.insert(prover)))
+        }
         ("prove", [wires], Some(prover)) => {
             let wires = Zeroizing::new(wtns::read(wires)?);
             let proof = json::write_proof(&prover.prove(&wires, random)?);
@@ -36,12 +40,10 @@ pub(crate) fn run(loaded: &mut Option<Prover>, arguments: &[&[u8]]) -> Result<St
             Ok(format!(r#"{{"proof":{proof},"publicSignals":{public}}}"#))
         }
         ("verify", [proof, public], Some(prover)) => {
-            let (proof, public) = (json::read_proof(proof)?, json::read_public(public)?);
-            Ok(prover
-                .verifier()
-                .verify(&public, &proof)
-                .is_ok()
-                .to_string())
+            let proof = json::read_proof(proof)?;
+            let public = json::read_public(public)?;
+            let is_valid = prover.verifier().verify(&public, &proof).is_ok();
+            Ok(is_valid.to_string())
         }
         ("login-history", [wallet, service], _) => {
             let (wallet, service) = parse_login(wallet, service)?;
@@ -53,6 +55,7 @@ pub(crate) fn run(loaded: &mut Option<Prover>, arguments: &[&[u8]]) -> Result<St
             let disclosure = wallet
                 .history(&service)
                 .disclose(from_utf8(stored)?, request.policy);
+
             let review = json!({
                 "service": service.as_str(),
                 "policy": request.policy.to_string(),
@@ -68,14 +71,13 @@ pub(crate) fn run(loaded: &mut Option<Prover>, arguments: &[&[u8]]) -> Result<St
             let (wallet, service) = parse_login(wallet, service)?;
             let (prepared, _) = prepare_login(&wallet, &service, inputs)?;
             let wires = Zeroizing::new(witness::<Credential>(&prepared.public, &prepared.private)?);
-            Ok(format!(
-                r#""{}""#,
-                prepared.answer(prover.prove(&wires, random)?)
-            ))
+            let answer = prepared.answer(prover.prove(&wires, random)?);
+            Ok(format!(r#""{answer}""#))
         }
         ("vote-new-voter", [], _) => Ok(voting::new_voter(random)),
         ("vote-ballot", [secret, paper, choice], Some(prover)) => {
-            let (voter, choice) = (parse("the secret", secret)?, parse("the choice", choice)?);
+            let voter = parse("the secret", secret)?;
+            let choice = parse("the choice", choice)?;
             voting::ballot(prover, &voter, paper, choice, random)
         }
         ("vote-audit", [record, ballot_key, trustee_key], _) => {
@@ -90,14 +92,12 @@ pub(crate) fn run(loaded: &mut Option<Prover>, arguments: &[&[u8]]) -> Result<St
 /// Returns the size of a key's circuit, and the contributors that the key names.
 fn describe(prover: &Prover) -> String {
     let key = prover.key();
-    let contributors =
-        key.ceremony
-            .contributions
-            .iter()
-            .map(|contribution| match &contribution.source {
-                Source::Person { name } => name.as_deref().unwrap_or("(no name)"),
-                Source::Beacon { .. } => "a random beacon",
-            });
+    let contributions = key.ceremony.contributions.iter();
+    let contributors = contributions.map(|contribution| match &contribution.source {
+        Source::Person { name } => name.as_deref().unwrap_or("(no name)"),
+        Source::Beacon { .. } => "a random beacon",
+    });
+
     let description = json!({
         "constraints": key.constraints(),
         "publicInputs": key.public(),
@@ -122,6 +122,7 @@ fn prepare_login(
     let [request, list, now] = inputs else {
         return Err("expected request, list and time".into());
     };
+
     let request = parse("the request", request)?;
     let (root, list) = list.split_at_checked(32).ok_or("the list is empty")?;
     let root = read_number(root).ok_or("the list has no root")?;

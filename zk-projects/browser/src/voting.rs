@@ -33,11 +33,14 @@ pub(crate) fn ballot(
     random: &mut ChaCha20Rng,
 ) -> Result<String> {
     let private = serde_json::from_slice::<BallotPaper>(paper)?.fill(voter, choice, random)?;
-    let (public, nullifier) = (private.public(), private.nullifier());
+    let public = private.public();
+    let nullifier = private.nullifier();
     let wires = Zeroizing::new(witness::<Ballot>(&public, &private)?);
+
     let mut words = proof_words(&prover.prove(&wires, random)?).to_vec();
     words.extend([public.commitment, nullifier].map(number_bytes));
     words.extend(private.ciphertexts().map(number_bytes));
+
     let ballot = json!({
         "receipt": receipt(nullifier),
         "fingerprint": receipt(private.ciphertexts()[0]),

@@ -23,6 +23,13 @@ pub struct Demo {
     steps: Vec<Value>,
 }
 
+/// The result that a step of a demo must have.
+#[derive(Clone, Copy, PartialEq)]
+enum Expected {
+    Success,
+    Refusal,
+}
+
 impl Demo {
     /// Starts a demo of `zk-prove COMMAND`. Unless `json` is true, each step is printed when it
     /// ends.
@@ -49,12 +56,12 @@ impl Demo {
 
     /// Runs a command that must succeed. `arguments` are separated by spaces.
     pub fn run(&mut self, arguments: &str) -> Result<()> {
-        self.step(arguments, true)
+        self.step(arguments, Expected::Success)
     }
 
     /// Runs a verification that must refuse the proof.
     pub fn run_refused(&mut self, arguments: &str) -> Result<()> {
-        self.step(arguments, false)
+        self.step(arguments, Expected::Refusal)
     }
 
     /// Runs `setup`, `prove` with the options `inputs`, and [`Demo::verify_with_changes`]. Creates
@@ -79,10 +86,12 @@ impl Demo {
     ) -> Result<()> {
         let command = |proof, public| format!("{verify} --proof {proof} --public {public}");
         self.run(&command("proof.json", "public.json"))?;
+
         self.change_digit("proof.json", |text, at| {
             text.find("0x").is_some_and(|start| at > start)
         })?;
         self.run_refused(&command("changed-proof.json", "public.json"))?;
+
         self.change_digit("public.json", may_change)?;
         self.run_refused(&command("proof.json", "changed-public.json"))
     }
@@ -94,12 +103,13 @@ impl Demo {
         let digits = text.match_indices(|c: char| c.is_ascii_digit());
         let digits = digits.map(|(at, _)| at).filter(|at| allowed(&text, *at));
         let digits: Vec<usize> = digits.collect();
+
         let mut bytes = text.into_bytes();
         bytes[digits[OsRng.gen_range(0..digits.len())]] ^= 1;
         files::write(&self.path(&format!("changed-{name}")), bytes)
     }
 
-    fn step(&mut self, arguments: &str, must_succeed: bool) -> Result<()> {
+    fn step(&mut self, arguments: &str, expected: Expected) -> Result<()> {
         let line = format!("zk-prove {} {arguments}", self.command);
         progress(&format!("{line} ..."));
         let output = Command::new(std::env::current_exe()?)
@@ -109,6 +119,8 @@ impl Demo {
             .output()
             .with_context(|| format!("cannot start `{line}`"))?;
         progress("");
+
+        let must_succeed = expected == Expected::Success;
         let result = String::from_utf8_lossy(&output.stdout);
         // A refusal is a result on standard output. An error or a crash does not count as one.
         ensure!(
@@ -116,6 +128,7 @@ impl Demo {
             "`{line}` had an unexpected result: {result}{}",
             String::from_utf8_lossy(&output.stderr)
         );
+
         if self.json {
             let result: Value = serde_json::from_str(&result)?;
             self.steps

@@ -31,6 +31,7 @@ pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
         let bytes = secrets::read_private(path).map_err(|error| anyhow!("{error}"))?;
         return Ok(Zeroizing::new(bytes));
     }
+
     let mut bytes = Zeroizing::new(Vec::new());
     let read = io::stdin().read_to_end(&mut bytes);
     read.context("cannot read standard input")?;
@@ -53,16 +54,18 @@ pub fn write_proof(
     proof: &[u8],
     public: &str,
 ) -> Result<[PathBuf; 2]> {
-    let paths = ["proof.json", "public.json"].map(|name| directory.join(name));
+    let proof_path = directory.join("proof.json");
+    let public_path = directory.join("public.json");
     let file = ProofFile {
         protocol: protocol.to_owned(),
         proof: format!("0x{}", hex::encode(proof)),
     };
+
     // If a write fails, an old proof must not remain beside new public inputs.
-    let _ = fs::remove_file(&paths[0]);
-    write(&paths[1], public)?;
-    write(&paths[0], serde_json::to_string_pretty(&file)?)?;
-    Ok(paths)
+    let _ = fs::remove_file(&proof_path);
+    write(&public_path, public)?;
+    write(&proof_path, serde_json::to_string_pretty(&file)?)?;
+    Ok([proof_path, public_path])
 }
 
 /// Reads the bytes of a proof from a file that [`write_proof`] wrote for the same protocol.
@@ -77,6 +80,7 @@ pub fn read_proof(path: &Path, protocol: &str) -> Result<Vec<u8>> {
         found == protocol,
         "{name} is a proof for {found:?}, not for {protocol:?}: verify it with the command that created it"
     );
+
     proof
         .strip_prefix("0x")
         .and_then(|digits| hex::decode(digits).ok())

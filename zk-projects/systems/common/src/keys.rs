@@ -79,11 +79,13 @@ impl KeyDirectory {
             .with_context(|| {
                 format!("{name} does not contain keys for {protocol:?}: create them with `setup`")
             })?;
+
         let powers = files::read(&path.join(POWERS))?;
         ensure!(
             digest(&powers) == manifest.powers_sha256,
             "{name}/{POWERS} is damaged: copy the keys again"
         );
+
         Ok(Self {
             path: path.to_owned(),
             manifest,

@@ -36,6 +36,7 @@ impl Powers {
         let Some(path) = ptau else {
             return Ok(Self::insecure(log2));
         };
+
         let name = path.display();
         let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
         // SAFETY: this program never writes to the mapping. The file must not be changed while it
@@ -53,10 +54,12 @@ impl Powers {
             "the file has the size 2^{}, but this circuit needs 2^{log2}: use a larger file",
             file.power()
         );
+
         let report = |step: &'static str, done: u64, total: u64| {
             progress(&format!("{step}: {done} of {total}"));
         };
         ptau::powers::verify(&file, &mut OsRng, &report)?;
+
         let lagrange = file.is_prepared().then(|| file.lagrange(List::TauG1, log2));
         Ok(Self {
             g1: file.points(List::TauG1, 0, 1 << log2)?,

@@ -25,6 +25,7 @@ pub fn is_zero(number: &FpVar<Fr>) -> Result<Boolean<Fr>, SynthesisError> {
     let inverse = hint(&cs, || Ok(number.value()?.inverse().unwrap_or_default()))?;
     let is_nonzero = unchecked_bit(&cs, || Ok(number.value()? != Fr::ZERO))?;
     number.mul_equals(&inverse, &is_nonzero.clone().into())?;
+
     let is_zero = !is_nonzero;
     for factor in [number, &inverse] {
         factor.mul_equals(&is_zero.clone().into(), &FpVar::zero())?;

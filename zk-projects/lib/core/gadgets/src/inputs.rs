@@ -44,11 +44,16 @@ pub fn private_inputs<T: AsRef<[Fr]>>(
     count: usize,
     values: impl FnOnce() -> Result<T, SynthesisError>,
 ) -> Result<Vec<FpVar<Fr>>, SynthesisError> {
-    let values = (!cs.is_in_setup_mode()).then(values).transpose()?;
+    let values = if cs.is_in_setup_mode() {
+        None
+    } else {
+        Some(values()?)
+    };
     let values = values
         .as_ref()
         .map(T::as_ref)
         .filter(|all| all.len() == count);
+
     let value = |index: usize| Ok(values.ok_or(SynthesisError::AssignmentMissing)?[index]);
     mark_private(cs, name, || {
         (0..count)

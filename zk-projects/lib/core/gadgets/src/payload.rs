@@ -44,10 +44,14 @@ pub fn inputs(words: &[Fr]) -> [Fr; 3] {
     let commitment = chunks.fold(Fr::from(words.len() as u64), |state, chunk| {
         hash(&[&[state], chunk].concat())
     });
+
     let hashed = [&commitment].into_iter().chain(words).copied();
     let challenge = context::hash(&hashed.map(number_bytes).collect::<Vec<_>>());
-    let horner = |sum: Fr, word: &Fr| sum * challenge + word;
-    [commitment, challenge, words.iter().fold(Fr::ONE, horner)]
+
+    let evaluation = words
+        .iter()
+        .fold(Fr::ONE, |sum, word| sum * challenge + word);
+    [commitment, challenge, evaluation]
 }
 
 /// Constrains the three public inputs `public` to be the payload of `words`.
@@ -62,6 +66,7 @@ pub fn enforce(public: &[FpVar<Fr>; 3], words: &[FpVar<Fr>]) -> Result<(), Synth
         state = hash_variables(&[&[state], chunk].concat())?;
     }
     state.enforce_equal(commitment)?;
+
     let mut sum = FpVar::one();
     for word in words {
         sum = sum * challenge + word;

@@ -30,13 +30,12 @@ pub fn round_constants() -> Vec<u32> {
 fn root(number: u128, power: u32) -> u32 {
     // The largest results, the square root of 2^64 * 19 and the cube root of 2^96 * 311, are below
     // 2^35.
-    let bits = (0..36).rev().map(|bit| 1_u128 << bit);
-    let root = bits.fold(0, |root, bit| {
-        if (root | bit).pow(power) <= number {
-            root | bit
-        } else {
-            root
+    let mut root = 0_u128;
+    for bit in (0..36).rev() {
+        let candidate = root | 1 << bit;
+        if candidate.pow(power) <= number {
+            root = candidate;
         }
-    });
+    }
     root as u32
 }

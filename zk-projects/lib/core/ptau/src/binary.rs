@@ -64,6 +64,7 @@ impl<'a> Sections<'a> {
         if found != magic.as_bytes() {
             return Err(cursor.error_at(0, format!("begins with {found:?} instead of \"{magic}\"")));
         }
+
         let found = cursor.u32()?;
         if found != version {
             return Err(cursor.error_at(
@@ -73,35 +74,33 @@ impl<'a> Sections<'a> {
                 ),
             ));
         }
+
         let mut ranges = BTreeMap::new();
         for _ in missing..cursor.u32()? as usize {
             let at = cursor.offset();
             let number = cursor.u32()?;
             let length = cursor.u64()?;
+            let left = cursor.left();
+            if length > left as u64 {
+                let problem =
+                    format!("section {number} declares {length} bytes, but only {left} are left");
+                return Err(cursor.error_at(at, problem));
+            }
+
             let start = cursor.position;
-            let length = usize::try_from(length)
-                .ok()
-                .filter(|length| *length <= bytes.len() - start)
-                .ok_or_else(|| {
-                    cursor.error_at(
-                        at,
-                        format!(
-                            "section {number} declares {length} bytes, but only {} are left",
-                            bytes.len() - start
-                        ),
-                    )
-                })?;
-            cursor.position = start + length;
-            if ranges.insert(number, start..start + length).is_some() {
+            cursor.position += length as usize;
+            if ranges.insert(number, start..cursor.position).is_some() {
                 return Err(cursor.error_at(at, format!("section {number} occurs twice")));
             }
         }
+
         if cursor.position < bytes.len() {
             let rest = bytes.len() - cursor.position;
             return Err(cursor.error(format!(
                 "the file has {rest} unexpected bytes after the last section"
             )));
         }
+
         Ok(Self {
             file: magic,
             bytes,
@@ -329,7 +328,7 @@ pub struct List<'a> {
 
 impl<'a> List<'a> {
     /// Number of items that one thread reads at a time.
-    const TOGETHER: usize = 1 << 10;
+    const ITEMS_PER_TASK: usize = 1 << 10;
 
     /// Takes the rest of a section as `count` items of `item_bytes` bytes each.
     ///
@@ -394,9 +393,10 @@ impl<'a> List<'a> {
             }
             Ok(())
         };
+
         let mut items = vec![T::default(); self.count()];
-        let parts: Vec<_> = self.chunks(Self::TOGETHER).collect();
-        let parts = items.par_chunks_mut(Self::TOGETHER).zip(parts);
+        let parts: Vec<_> = self.chunks(Self::ITEMS_PER_TASK).collect();
+        let parts = items.par_chunks_mut(Self::ITEMS_PER_TASK).zip(parts);
         let error = parts.find_map_first(|(items, part)| fill(items, part.cursor).err());
         error.map_or(Ok(items), Err)
     }

@@ -40,6 +40,13 @@ const SIGMA: [[usize; 16]; 10] = [
     [10, 2, 8, 4, 7, 6, 1, 5, 15, 11, 9, 14, 3, 12, 13, 0],
 ];
 
+/// The position of a block in the message. The last block is compressed differently.
+#[derive(Clone, Copy, PartialEq)]
+enum BlockKind {
+    Inner,
+    Last,
+}
+
 /// A Blake2b-512 hash of a message that is not complete yet.
 #[derive(Clone)]
 pub(crate) struct Blake2b {
@@ -69,9 +76,10 @@ impl Blake2b {
         while !bytes.is_empty() {
             if self.filled == BLOCK {
                 self.compressed = self.compressed.wrapping_add(BLOCK as u64);
-                self.compress(false);
+                self.compress(BlockKind::Inner);
                 self.filled = 0;
             }
+
             let (now, later) = bytes.split_at(bytes.len().min(BLOCK - self.filled));
             self.block[self.filled..self.filled + now.len()].copy_from_slice(now);
             self.filled += now.len();
@@ -82,7 +90,8 @@ impl Blake2b {
     pub(crate) fn finish(mut self) -> [u8; 64] {
         self.compressed = self.compressed.wrapping_add(self.filled as u64);
         self.block[self.filled..].fill(0);
-        self.compress(true);
+        self.compress(BlockKind::Last);
+
         let mut hash = [0; 64];
         for (bytes, word) in hash.chunks_exact_mut(8).zip(self.chain) {
             bytes.copy_from_slice(&word.to_le_bytes());
@@ -123,20 +132,21 @@ impl Blake2b {
         })
     }
 
-    /// Compresses the block (RFC 7693, section 3.2). `last` is true for the last block of the
-    /// message.
-    fn compress(&mut self, last: bool) {
+    /// Compresses the block (RFC 7693, section 3.2).
+    fn compress(&mut self, kind: BlockKind) {
         let mut message = [0; 16];
         for (word, bytes) in message.iter_mut().zip(self.block.chunks_exact(8)) {
             *word = u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
         }
+
         let mut v = [0; 16];
         v[..8].copy_from_slice(&self.chain);
         v[8..].copy_from_slice(&IV);
         v[12] ^= self.compressed;
-        if last {
+        if kind == BlockKind::Last {
             v[14] = !v[14];
         }
+
         for round in 0..12 {
             let m = |index: usize| message[SIGMA[round % 10][index]];
             mix(&mut v, [0, 4, 8, 12], m(0), m(1));
@@ -148,6 +158,7 @@ impl Blake2b {
             mix(&mut v, [2, 7, 8, 13], m(12), m(13));
             mix(&mut v, [3, 4, 9, 14], m(14), m(15));
         }
+
         for (index, word) in self.chain.iter_mut().enumerate() {
             *word ^= v[index] ^ v[index + 8];
         }

@@ -125,6 +125,7 @@ pub fn beacon_secrets<const N: usize>(
     if !(MIN_BEACON_LOG2..=MAX_BEACON_LOG2).contains(&iterations_log2) {
         return Err(CeremonyError::BeaconIterations { iterations_log2 });
     }
+
     let total = 1_u64 << iterations_log2;
     let mut hash: [u8; 32] = Sha256::digest(value).into();
     for done in 1..total {
@@ -133,6 +134,7 @@ pub fn beacon_secrets<const N: usize>(
         }
         hash = Sha256::digest(hash).into();
     }
+
     let mut random = random::from_hash(&hash);
     let secrets = [(); N].map(|()| Zeroizing::new(random::number(&mut random)));
     let points = [(); N].map(|()| random::point_g1(&mut random));

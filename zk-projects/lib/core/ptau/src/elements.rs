@@ -23,6 +23,7 @@ pub fn read_modulus<F: PrimeField>(cursor: &mut Cursor<'_>) -> Result<(), Format
             format!("numbers have {width} bytes, but those of BN254 have {NUMBER_BYTES}"),
         ));
     }
+
     let at = cursor.offset();
     if cursor.take(NUMBER_BYTES)? != F::MODULUS.to_bytes_le() {
         return Err(cursor.error_at(

@@ -193,6 +193,7 @@ impl<'a> Ptau<'a> {
             ceremony_power,
             contributions: Vec::new(),
         };
+
         for list in List::ALL {
             let section = ptau.sections.section(list as u32)?;
             section.expect_left(list.powers(power), list.point_bytes(), "points")?;
@@ -204,6 +205,7 @@ impl<'a> Ptau<'a> {
         ptau.sections
             .section(BETA_G2)?
             .expect_left(1, G2Affine::BYTES, "points")?;
+
         ptau.contributions = read_contributions(ptau.sections.section(CONTRIBUTIONS)?)?;
         Ok(ptau)
     }
@@ -309,6 +311,7 @@ impl<'a> Ptau<'a> {
             let mut section = self.sections.section(number)?;
             writer.section(number, section.take(section.left())?)?;
         }
+
         for list in List::ALL {
             let bytes = list.lagrange(self.power) * list.point_bytes();
             let section = writer.begin(list.lagrange_section(), bytes as u64)?;
@@ -339,6 +342,7 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<(u32, u32), FormatError> {
     let power = cursor.u32()?;
     let ceremony_power = cursor.u32()?;
     cursor.end()?;
+
     if !(MIN_POWER..=MAX_POWER).contains(&power) {
         let problem = format!("the size 2^{power} is not between 2^{MIN_POWER} and 2^{MAX_POWER}");
         return Err(cursor.error_at(at, problem));
@@ -369,6 +373,7 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
     let alpha_g1 = read_point(cursor)?;
     let beta_g1 = read_point(cursor)?;
     let beta_g2 = read_point(cursor)?;
+
     // A contribution contains the G1 points of all three proofs before their G2 points.
     let mut proofs = [(); 3].map(|()| SecretProof {
         g1_s: G1Affine::identity(),
@@ -383,6 +388,7 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
         proof.g2_spx = read_point(cursor)?;
     }
     let [tau, alpha, beta] = proofs;
+
     let state = cursor.take(STATE_BYTES)?;
     Ok(PowersContribution {
         tau_g1,
@@ -414,11 +420,13 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
 pub fn write(powers: &Powers, out: &mut dyn Write) -> io::Result<()> {
     let contributions = contributions(&powers.contributions)?;
     let mut writer = Writer::new(out, MAGIC, VERSION, PLAIN.len() as u32)?;
+
     let mut header = Vec::new();
     write_modulus::<Fq>(&mut header);
     header.extend(powers.power.to_le_bytes());
     header.extend(powers.ceremony_power.to_le_bytes());
     writer.section(HEADER, &header)?;
+
     write_point_section(&mut writer, List::TauG1 as u32, &powers.tau_g1)?;
     write_point_section(&mut writer, List::TauG2 as u32, &powers.tau_g2)?;
     write_point_section(&mut writer, List::AlphaTauG1 as u32, &powers.alpha_tau_g1)?;
@@ -436,6 +444,7 @@ fn contributions(contributions: &[PowersContribution]) -> io::Result<Vec<u8>> {
         contribution.alpha_g1.write_montgomery(&mut out);
         contribution.beta_g1.write_montgomery(&mut out);
         contribution.beta_g2.write_montgomery(&mut out);
+
         let proofs = [&contribution.tau, &contribution.alpha, &contribution.beta];
         for proof in proofs {
             proof.g1_s.write_montgomery(&mut out);
@@ -444,6 +453,7 @@ fn contributions(contributions: &[PowersContribution]) -> io::Result<Vec<u8>> {
         for proof in proofs {
             proof.g2_spx.write_montgomery(&mut out);
         }
+
         out.extend(contribution.response_state);
         out.extend(contribution.next_challenge);
         write_source(&contribution.source, &mut out)?;

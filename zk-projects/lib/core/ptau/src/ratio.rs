@@ -6,16 +6,16 @@ use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{UniformRand, Zero};
 use rand_chacha::rand_core::CryptoRngCore;
 
-/// Returns whether `g1.1 = x g1.0` and `g2.1 = x g2.0` for the same x. Returns false if a point is
-/// the identity. Checks `e(g1.0, g2.1) = e(g1.1, g2.0)`.
+/// Returns whether `b = x a` and `d = x c` for the same x. Returns false if a point is
+/// the identity. Checks `e(a, d) = e(b, c)`.
 ///
 /// The points of G2 must be in the subgroup.
 #[must_use]
-pub fn same_ratio(g1: (G1Affine, G1Affine), g2: (G2Affine, G2Affine)) -> bool {
-    if g1.0.is_zero() || g1.1.is_zero() || g2.0.is_zero() || g2.1.is_zero() {
+pub fn same_ratio((a, b): (G1Affine, G1Affine), (c, d): (G2Affine, G2Affine)) -> bool {
+    if a.is_zero() || b.is_zero() || c.is_zero() || d.is_zero() {
         return false;
     }
-    Bn254::multi_pairing([g1.0, -g1.1], [g2.1, g2.0]).is_zero()
+    Bn254::multi_pairing([a, -b], [d, c]).is_zero()
 }
 
 /// Largest numerator and denominator that [`have_small_ratio`] tries.

@@ -54,6 +54,12 @@ pub fn read_hash(cursor: &mut Cursor<'_>) -> Result<[u8; HASH_BYTES], FormatErro
         .expect("the slice has the requested length"))
 }
 
+/// The kinds of contributions.
+mod kind {
+    pub(super) const PERSON: u32 = 0;
+    pub(super) const BEACON: u32 = 1;
+}
+
 /// The tags of a contribution's parameters. A file contains them in ascending order.
 mod parameter {
     pub(super) const NAME: u8 = 1;
@@ -72,7 +78,10 @@ pub fn read_source(cursor: &mut Cursor<'_>) -> Result<Source, FormatError> {
     let kind = cursor.u32()?;
     let length = cursor.u32()? as usize;
     let mut parameters = cursor.part(length)?;
-    let (mut name, mut iterations_log2, mut value) = (None, None, None);
+
+    let mut name = None;
+    let mut iterations_log2 = None;
+    let mut value = None;
     let mut last = 0;
     while parameters.left() > 0 {
         let at = parameters.offset();
@@ -86,6 +95,7 @@ pub fn read_source(cursor: &mut Cursor<'_>) -> Result<Source, FormatError> {
             ));
         }
         last = tag;
+
         match tag {
             parameter::NAME => {
                 let text = read_text(&mut parameters)?.to_vec();
@@ -98,9 +108,10 @@ pub fn read_source(cursor: &mut Cursor<'_>) -> Result<Source, FormatError> {
             _ => return Err(parameters.error_at(at, format!("parameter {tag} is unknown"))),
         }
     }
+
     match (kind, iterations_log2, value) {
-        (0, None, None) => Ok(Source::Person { name }),
-        (1, Some(iterations_log2), Some(value)) => Ok(Source::Beacon {
+        (kind::PERSON, None, None) => Ok(Source::Person { name }),
+        (kind::BEACON, Some(iterations_log2), Some(value)) => Ok(Source::Beacon {
             name,
             iterations_log2,
             value,
@@ -125,32 +136,34 @@ fn read_text<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], FormatError> {
 /// [`io::ErrorKind::InvalidInput`] for a value that does not fit into the format.
 pub fn write_source(source: &Source, out: &mut Vec<u8>) -> io::Result<()> {
     let (kind, parameters) = parameters(source)?;
-    out.extend(u32::from(kind).to_le_bytes());
+    out.extend(kind.to_le_bytes());
     out.extend((parameters.len() as u32).to_le_bytes());
     out.extend(parameters);
     Ok(())
 }
 
-fn parameters(source: &Source) -> io::Result<(u8, Vec<u8>)> {
+/// Returns the kind of a contribution, and its encoded parameters.
+fn parameters(source: &Source) -> io::Result<(u32, Vec<u8>)> {
     let mut out = Vec::new();
     let (Source::Person { name } | Source::Beacon { name, .. }) = source;
     if let Some(name) = name {
         out.push(parameter::NAME);
         write_text(name.as_bytes(), &mut out)?;
     }
+
     let Source::Beacon {
         iterations_log2,
         value,
         ..
     } = source
     else {
-        return Ok((0, out));
+        return Ok((kind::PERSON, out));
     };
     let iterations_log2 = u8::try_from(*iterations_log2)
         .map_err(|_| no_room("the beacon has more than 2^255 iterations"))?;
     out.extend([parameter::ITERATIONS, iterations_log2, parameter::BEACON]);
     write_text(value, &mut out)?;
-    Ok((1, out))
+    Ok((kind::BEACON, out))
 }
 
 fn write_text(text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {

@@ -48,6 +48,7 @@ impl<'e> Transaction<'e> {
                 None => batch.delete(key),
             };
         }
+
         if batch.is_empty() {
             Ok(())
         } else {
@@ -75,12 +76,14 @@ impl Reader for Transaction<'_> {
             Ok(entries) => entries,
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };
+
         for (key, value) in self.changes.iter().filter(|(key, _)| range.contains(key)) {
             match value {
                 Some(value) => entries.insert(key.clone(), value.clone()),
                 None => entries.remove(key),
             };
         }
+
         let entries = entries.into_iter().map(Ok);
         match direction {
             Direction::Forward => Box::new(entries),

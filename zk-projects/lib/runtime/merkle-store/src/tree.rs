@@ -28,7 +28,9 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
 
     fn key(&self, kind: &str, rest: &[&[u8]]) -> Vec<u8> {
         let mut key = format!("{}/{kind}", self.name).into_bytes();
-        rest.iter().for_each(|part| key.extend(*part));
+        for part in rest {
+            key.extend(*part);
+        }
         key
     }
 
@@ -76,6 +78,7 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         let Some(root) = nodes.last().map(|node| node.value) else {
             return Ok((count, self.root(transaction)?));
         };
+
         for node in &nodes {
             let key = self.node_key(node.level, node.position);
             transaction.put(key, number_bytes(node.value).to_vec());
@@ -99,6 +102,7 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
             return Ok(());
         }
         self.forget_roots_after(transaction, count)?;
+
         // Append the last leaf again, which computes the nodes above it. Nodes further to the right
         // stay in the engine, but are not read.
         let before = count.saturating_sub(1);
@@ -119,41 +123,51 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
     /// [`StoreError::WrongRoot`] if `leaves` do not lead to `root`. Also if the tree is full or the
     /// engine fails.
     pub fn follow(&self, engine: &impl Engine, leaves: &[Fr], root: Fr) -> Result<(), StoreError> {
-        let replace_after = |keep: usize| {
-            let mut transaction = Transaction::new(engine);
-            self.truncate(&mut transaction, keep as u64)?;
-            for piece in leaves[keep..].chunks(PIECE) {
-                self.append(&mut transaction, piece)?;
-                std::mem::replace(&mut transaction, Transaction::new(engine)).commit()?;
-            }
-            transaction.commit()?;
-            // Leaves that are all 0 have the root of the empty tree, whose count is always 0.
-            let count = if root == self.empty_root() {
-                Some(self.leaves(engine)?)
-            } else {
-                self.leaf_count_at_root(engine, root)?
-            };
-            if self.root(engine)? == root && count == Some(leaves.len() as u64) {
-                Ok(())
-            } else {
-                Err(StoreError::WrongRoot { tree: self.name })
-            }
-        };
         let stored = self
             .leaves(engine)
             .and_then(|count| self.first_leaves(engine, count));
-        let outcome = stored.and_then(|stored| {
-            replace_after(
-                stored
-                    .iter()
-                    .zip(leaves)
-                    .take_while(|(a, b)| a == b)
-                    .count(),
-            )
+        let result = stored.and_then(|stored| {
+            let unchanged = stored
+                .iter()
+                .zip(leaves)
+                .take_while(|(old, new)| old == new);
+            self.replace_after(engine, unchanged.count(), leaves, root)
         });
-        match outcome {
-            Ok(()) | Err(StoreError::Storage(_)) => outcome,
-            Err(_) => replace_after(0),
+
+        match result {
+            Ok(()) | Err(StoreError::Storage(_)) => result,
+            // The stored tree may be damaged, so keep nothing of it.
+            Err(_) => self.replace_after(engine, 0, leaves, root),
+        }
+    }
+
+    /// Keeps the first `keep` stored leaves, appends the rest of `leaves`, and checks the root.
+    fn replace_after(
+        &self,
+        engine: &impl Engine,
+        keep: usize,
+        leaves: &[Fr],
+        root: Fr,
+    ) -> Result<(), StoreError> {
+        let mut transaction = Transaction::new(engine);
+        self.truncate(&mut transaction, keep as u64)?;
+        for piece in leaves[keep..].chunks(PIECE) {
+            self.append(&mut transaction, piece)?;
+            transaction.commit()?;
+            transaction = Transaction::new(engine);
+        }
+        transaction.commit()?;
+
+        // Leaves that are all 0 have the root of the empty tree, whose count is always 0.
+        let count = if root == self.empty_root() {
+            Some(self.leaves(engine)?)
+        } else {
+            self.leaf_count_at_root(engine, root)?
+        };
+        if self.root(engine)? == root && count == Some(leaves.len() as u64) {
+            Ok(())
+        } else {
+            Err(StoreError::WrongRoot { tree: self.name })
         }
     }
 

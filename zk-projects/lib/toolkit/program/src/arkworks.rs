@@ -69,6 +69,7 @@ pub fn write_wtns(
     let failed = |error| ExportError::Write(path.to_owned(), error);
     let mut bytes = Zeroizing::new(Vec::new());
     wtns::write(&witness(circuit)?, &mut *bytes).map_err(failed)?;
+
     if path.is_file() {
         fs::remove_file(path).map_err(failed)?;
     }

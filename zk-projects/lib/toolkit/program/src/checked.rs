@@ -46,12 +46,13 @@ impl CheckedKeyCache {
         let Some(folder) = &self.folder else {
             return key.check_subgroup();
         };
+
         let entry = folder.join(key.subgroup_digest().to_string());
         if !entry.is_file() {
             key.check_subgroup()?;
             // An error only means that the points are checked again.
             let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-            let _remembered = made.and_then(|()| File::create_new(entry));
+            let _ = made.and_then(|()| File::create_new(entry));
         }
         Ok(())
     }

@@ -198,9 +198,11 @@ impl KeyDirectory {
         self.refuse_existing()?;
         let path = self.zkey_path(&circuit.name);
         key.check().map_err(invalid(&path))?;
+
         let mut bytes = Vec::new();
         zkey::write(key, &mut bytes).map_err(failed(&path))?;
         circuit.check_key(&KeyFile::parse(&bytes).map_err(invalid(&path))?, &path)?;
+
         fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let text = json::write_verifying_key(&key.verifying).map_err(invalid(&path))?;
         let manifest = Manifest {
@@ -213,6 +215,7 @@ impl KeyDirectory {
             public_inputs: circuit.public_inputs.clone(),
             circuit: circuit.r1cs.digest(),
         };
+
         write_new(&path, &bytes)?;
         write_new(&self.verification_key_path(), text.as_bytes())?;
         let mut text =
@@ -223,7 +226,7 @@ impl KeyDirectory {
     }
 
     /// Loads a proving key, which must belong to `circuit` if that is given. Checks that its points
-    /// are in the subgroup, unless the cache `remembered` contains them.
+    /// are in the subgroup, unless `cache` contains them.
     ///
     /// # Errors
     ///
@@ -231,13 +234,14 @@ impl KeyDirectory {
     pub fn load_prover(
         &self,
         circuit: Option<&Circuit>,
-        remembered: &CheckedKeyCache,
+        cache: &CheckedKeyCache,
     ) -> Result<(Prover, Manifest), KeyDirectoryError> {
         let manifest = self.load_manifest(circuit)?;
         let path = self.zkey_path(&manifest.statement);
         let bytes = read_file(&path, &manifest.zkey)?;
         let file = KeyFile::parse(&bytes).map_err(invalid(&path))?;
-        manifest.check_key(&file, &path, circuit, remembered)?;
+        manifest.check_key(&file, &path, circuit, cache)?;
+
         let key = file.load().map_err(invalid(&path))?;
         let prover = Prover::with_subgroup_checked(key).map_err(invalid(&path))?;
         Ok((prover, manifest))
@@ -258,7 +262,8 @@ impl KeyDirectory {
         let bytes = read_file(&path, &manifest.verification_key)?;
         let key = json::read_verifying_key(&bytes).map_err(invalid(&path))?;
         let inputs = manifest.public_inputs.len();
-        same(&path, "public inputs", &key.public(), &inputs)?;
+        check_equal(&path, "public inputs", &key.public(), &inputs)?;
+
         let verifier = Verifier::new(key).map_err(invalid(&path))?;
         let inputs = manifest.public_inputs.iter();
         let ranges = inputs.map(|input| (input.name.clone(), input.range));
@@ -280,12 +285,14 @@ impl KeyDirectory {
             _ => failed(&path)(source),
         })?;
         let manifest: Manifest = json::read_document("manifest", &bytes).map_err(invalid(&path))?;
-        same(&path, "format", &manifest.format, &FORMAT)?;
+        check_equal(&path, "format", &manifest.format, &FORMAT)?;
+
         if let Some(circuit) = circuit {
-            same(&path, "statement", &manifest.statement, &circuit.name)?;
-            let (found, expected) = (list(&manifest.public_inputs), list(&circuit.public_inputs));
-            same(&path, "public inputs", &found, &expected)?;
-            same(&path, "circuit", &manifest.circuit, &circuit.r1cs.digest())?;
+            check_equal(&path, "statement", &manifest.statement, &circuit.name)?;
+            let found = list(&manifest.public_inputs);
+            let expected = list(&circuit.public_inputs);
+            check_equal(&path, "public inputs", &found, &expected)?;
+            check_equal(&path, "circuit", &manifest.circuit, &circuit.r1cs.digest())?;
         }
         Ok(manifest)
     }
@@ -307,9 +314,9 @@ impl Manifest {
         key: &KeyFile<'_>,
         path: &Path,
         circuit: Option<&Circuit>,
-        remembered: &CheckedKeyCache,
+        cache: &CheckedKeyCache,
     ) -> Result<(), KeyDirectoryError> {
-        same(
+        check_equal(
             path,
             "contributions",
             &key.contributions(),
@@ -318,7 +325,7 @@ impl Manifest {
         if let Some(circuit) = circuit {
             circuit.check_key(key, path)?;
         }
-        remembered.check_subgroup(key).map_err(invalid(path))
+        cache.check_subgroup(key).map_err(invalid(path))
     }
 }
 
@@ -331,11 +338,12 @@ impl Circuit {
     /// [`KeyDirectoryError::Differs`], [`KeyDirectoryError::Invalid`].
     pub fn check_key(&self, key: &KeyFile<'_>, path: &Path) -> Result<(), KeyDirectoryError> {
         let r1cs = &self.r1cs;
-        same(path, "wires", &key.wires(), &r1cs.wires)?;
+        check_equal(path, "wires", &key.wires(), &r1cs.wires)?;
         let inputs = r1cs.public() as usize;
-        same(path, "public inputs", &key.public(), &inputs)?;
+        check_equal(path, "public inputs", &key.public(), &inputs)?;
         let constraints = key.constraints().map_err(invalid(path))?;
-        same(path, "constraints", &constraints, &r1cs.constraints())?;
+        check_equal(path, "constraints", &constraints, &r1cs.constraints())?;
+
         let other = key.first_other_constraint(r1cs, &mut OsRng);
         match other.map_err(invalid(path))? {
             None => Ok(()),
@@ -349,7 +357,7 @@ impl Circuit {
     }
 }
 
-fn same<T: PartialEq + Display>(
+fn check_equal<T: PartialEq + Display>(
     path: &Path,
     what: &'static str,
     found: &T,
@@ -396,7 +404,7 @@ pub(crate) fn check_digest(
     found: &Digest,
     expected: &Digest,
 ) -> Result<(), KeyDirectoryError> {
-    same(path, "digest of the file", found, expected)
+    check_equal(path, "digest of the file", found, expected)
 }
 
 fn write_new(path: &Path, bytes: &[u8]) -> Result<(), KeyDirectoryError> {

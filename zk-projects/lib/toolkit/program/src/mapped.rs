@@ -28,6 +28,7 @@ impl MappedFile {
         if path.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
+
         // SAFETY: this program never writes to the mapping, and readers copy the bytes that they
         // check. If another process changes the file meanwhile, numbers can be wrong, which the
         // checks on the copies detect. If another process truncates the file, this process is
@@ -37,7 +38,8 @@ impl MappedFile {
 
     /// Gives the memory of a range of bytes back to the operating system. They stay readable.
     pub fn release(&self, range: Range<usize>) {
-        let (map, advice) = (&self.0, UncheckedAdvice::DontNeed);
+        let map = &self.0;
+        let advice = UncheckedAdvice::DontNeed;
         // SAFETY: the mapping is shared and never written. So a page that is used again is read
         // from the file again, and has the same content.
         let released = unsafe { map.unchecked_advise_range(advice, range.start, range.len()) };

@@ -184,38 +184,46 @@ impl KeyDirectory {
         program: &dyn Program,
         input: &[u8],
         backend: Backend,
-        remembered: &CheckedKeyCache,
+        cache: &CheckedKeyCache,
     ) -> Result<Proved, ProgramError> {
-        let (began, circuit) = (Instant::now(), program.circuit());
+        let began = Instant::now();
+        let circuit = program.circuit();
         let manifest = self.load_manifest(circuit)?;
         let path = &self.zkey_path(&manifest.statement);
         let file = MappedFile::open(path).map_err(failed(path))?;
+
         let release = |range| file.release(range);
         let check_key = || -> Result<_, KeyDirectoryError> {
             check_digest(path, &file.digest(), &manifest.zkey)?;
             let key = KeyFile::parse(&file).map_err(invalid(path))?;
             let key = key.with_release(&release);
-            manifest.check_key(&key, path, circuit, remembered)?;
+            manifest.check_key(&key, path, circuit, cache)?;
             Ok((key, began.elapsed()))
         };
-        let (wires, witness, checked) = thread::scope(|scope| {
-            let (checking, began) = (scope.spawn(check_key), Instant::now());
-            (program.witness(input), began.elapsed(), checking.join())
+
+        let (wires, witness_time, checked_key) = thread::scope(|scope| {
+            let checking = scope.spawn(check_key);
+            let began = Instant::now();
+            let wires = program.witness(input);
+            (wires, began.elapsed(), checking.join())
         });
-        let (key, loading) = checked.expect("the checks of a key do not panic")?;
+        let (key, loading) = checked_key.expect("the checks of a key do not panic")?;
         let wires = wires.map_err(ProgramError::Witness)?;
-        let (began, public) = (Instant::now(), key.public());
+
+        let began = Instant::now();
+        let public = key.public();
         let proof = prove_once(key, &wires, backend).map_err(|error| match (error, circuit) {
             (ProveError::Key(error), _) => ProgramError::Keys(invalid(path)(error)),
             (error, Some(circuit)) => error.with_constraint(&circuit.r1cs, &wires).into(),
             (error, None) => error.into(),
         })?;
+
         Ok(Proved {
             proof,
             public: wires[1..=public].to_vec(),
             manifest,
             loading,
-            witness,
+            witness: witness_time,
             proving: began.elapsed(),
         })
     }
@@ -226,6 +234,7 @@ fn prove_once(key: KeyFile<'_>, wires: &[Fr], backend: Backend) -> Result<Proof,
     if backend == Backend::Keyproof {
         return prove_from_file(&key, wires, &mut OsRng);
     }
+
     let key = key.load().map_err(ReadError::from)?;
     let prover = Prover::with_subgroup_checked(key).map_err(ReadError::from)?;
     prover.with_backend(backend).prove(wires, &mut OsRng)

@@ -70,7 +70,8 @@ impl PointVariable {
     ///
     /// If arkworks' constraint system returns an error.
     pub fn enforce_on_curve(&self) -> Result<()> {
-        let (xx, yy) = (self.x.square()?, self.y.square()?);
+        let xx = self.x.square()?;
+        let yy = self.y.square()?;
         enforce_product(&(&xx * D), &yy, &(&xx * A + &yy - Fr::ONE))
     }
 
@@ -169,6 +170,7 @@ fn look_up(bits: &[Boolean<Fr>], table: &[Point]) -> PointVariable {
     let [b0, b1, b2] = [0, 1, 2].map(|index| bits.get(index).cloned().unwrap_or(Boolean::FALSE));
     let [b0, b1] = [b0, b1].map(FpVar::from);
     let both = &b0 * &b1;
+
     let coordinate = |of: fn(&Point) -> Fr| {
         let [low, high] = [0, 4].map(|first| {
             let [t0, t1, t2, t3] = [0, 1, 2, 3].map(|index| of(&table[first + index]));
@@ -176,6 +178,7 @@ fn look_up(bits: &[Boolean<Fr>], table: &[Point]) -> PointVariable {
         });
         select(&b2, &high, &low)
     };
+
     PointVariable {
         x: coordinate(|point| point.x),
         y: coordinate(|point| point.y),
@@ -226,16 +229,18 @@ impl Multiples {
         enforce_nonzero(&base.times_cofactor()?.x)?;
 
         let terms = MONTGOMERY_TERMS.min(bits - 1);
-        let mut power = Montgomery::of(&base)?;
+        let mut power = Montgomery::from_edwards(&base)?;
         let mut low = Vec::with_capacity(terms);
         for _ in 0..terms {
             let doubled = power.double()?;
             low.push(std::mem::replace(&mut power, doubled));
         }
+
         let mut high = vec![power.to_edwards()?];
         for index in 0..bits - 1 - terms {
             high.push(high[index].add(&high[index])?);
         }
+
         Ok(Self {
             base,
             is_identity,
@@ -260,10 +265,12 @@ impl Multiples {
         for (power, bit) in self.low.iter().zip(signs).skip(1) {
             sum = sum.add(&power.signed(bit))?;
         }
+
         let identity = PointVariable::identity();
         let correction = PointVariable::select(&bits[0], &identity, &self.base.negated());
         let mut sum = sum.to_edwards()?.add(&self.high[0])?;
         sum = sum.add(&correction)?;
+
         for (power, bit) in self.high[1..].iter().zip(high_bits) {
             let term = PointVariable::select(bit, power, &identity);
             sum = sum.add(&term)?;
@@ -280,7 +287,7 @@ struct Montgomery {
 }
 
 impl Montgomery {
-    fn of(point: &PointVariable) -> Result<Self> {
+    fn from_edwards(point: &PointVariable) -> Result<Self> {
         let u = (&point.y + Fr::ONE).mul_by_inverse_unchecked(&(FpVar::one() - &point.y))?;
         let v = u.mul_by_inverse_unchecked(&point.x)?;
         Ok(Self { u, v })
@@ -321,6 +328,7 @@ impl Montgomery {
         let rest = &self.u + other_u + MONTGOMERY_A;
         let u = hint(&cs, || Ok(slope.value()?.square() - rest.value()?))?;
         slope.square_equals(&(&u + rest))?;
+
         let distance = &self.u - &u;
         let v = hint(&cs, || {
             Ok(slope.value()? * distance.value()? - self.v.value()?)

@@ -82,6 +82,7 @@ pub fn verify(key: [Fr; 2], message: Fr, signature: &Signature) -> bool {
     if !a.is_on_curve() || !r.is_on_curve() {
         return false;
     }
+
     let a8 = a.mul_by_cofactor();
     !a8.is_zero() && (G * s - a8 * challenge(signature.r, key, message)).into_affine() == r
 }

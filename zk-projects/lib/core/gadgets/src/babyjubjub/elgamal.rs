@@ -67,6 +67,7 @@ pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u
 /// Does the work of [`logarithms`]. It is not generic, so that only this crate compiles it.
 fn search(points: &[Point], largest: u64) -> Option<Vec<u64>> {
     assert!(largest >> MESSAGE_BITS == 0, "the range is too large");
+
     // j G and -j G have the same y, so the table covers 2 * half + 1 numbers.
     let half = largest.isqrt();
     let table = BabySteps::new(half + 1);
@@ -100,6 +101,7 @@ impl BabySteps {
         let points = walk(ProjectivePoint::ZERO, G, count);
         let mut entries: Vec<u64> = points.map(|(j, y)| fingerprint(y) | j).collect();
         entries.sort_unstable();
+
         let mut table = Self {
             starts: vec![0; entries.len() / BUCKET_ENTRIES + 2],
             entries,
@@ -138,10 +140,10 @@ fn walk(mut start: ProjectivePoint, step: Point, count: u64) -> impl Iterator<It
         std::iter::successors(Some(ProjectivePoint::ZERO), move |sum| Some(*sum + step));
     let multiples = Vec::from_iter(multiples.take(count.min(BATCH as u64) as usize));
     let multiples = ProjectivePoint::normalize_batch(&multiples).into_iter();
-    let offsets = Vec::from_iter(multiples.map(|Point { x, y }| {
-        let (a, d) = (BabyJubjub::COEFF_A, BabyJubjub::COEFF_D);
-        (a * x, y, d * x * y)
-    }));
+    let offsets = Vec::from_iter(
+        multiples.map(|Point { x, y }| (BabyJubjub::COEFF_A * x, y, BabyJubjub::COEFF_D * x * y)),
+    );
+
     let batch_step = step * Scalar::from(BATCH as u64);
     let batches = std::iter::repeat_with(move || {
         let first = start.into_affine();

@@ -69,12 +69,14 @@ pub fn decode_checksummed<const N: usize>(
     if digits.len() != 2 * (N + CHECKSUM_BYTES) || !digits.bytes().all(is_digit) {
         return Err(ChecksumTextError::Malformed);
     }
+
     let (summed, checksum) = text.split_at(text.len() - 2 * CHECKSUM_BYTES);
     let mut found = [0; CHECKSUM_BYTES];
     read_digits(checksum, &mut found)?;
     if found != keccak(summed.as_bytes())[..CHECKSUM_BYTES] {
         return Err(ChecksumTextError::Checksum);
     }
+
     let mut content = Zeroizing::new([0; N]);
     read_digits(&digits[..2 * N], &mut *content)?;
     Ok(content)

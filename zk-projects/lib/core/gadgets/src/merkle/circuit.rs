@@ -41,12 +41,14 @@ impl PathVariables {
         depth: usize,
         value: impl FnOnce() -> Result<(Path<SIBLINGS>, Fr), SynthesisError>,
     ) -> Result<Self, SynthesisError> {
-        let (level_bits, arity) = (MerkleParams::<SIBLINGS>::BITS as usize, SIBLINGS + 1);
+        let level_bits = MerkleParams::<SIBLINGS>::BITS as usize;
+        let arity = SIBLINGS + 1;
         let numbers = private_inputs(cs, name, depth * (level_bits + arity), || {
             let (path, leaf) = value()?;
             let bits = (0..depth * level_bits).map(|bit| Fr::from(path.position >> bit & 1));
             Ok(Vec::from_iter(bits.chain(path.children(leaf).concat())))
         })?;
+
         let (bits, children) = numbers.split_at(depth * level_bits);
         Ok(Self {
             bits: bits.chunks(level_bits).map(Vec::from).collect(),
@@ -84,7 +86,8 @@ pub fn update_roots(
     new: &FpVar<Fr>,
     path: &PathVariables,
 ) -> Result<[FpVar<Fr>; 2], SynthesisError> {
-    let (mut old, mut new) = (old.clone(), new.clone());
+    let mut old = old.clone();
+    let mut new = new.clone();
     for (bits, children) in path.bits.iter().zip(&path.children) {
         // Move the difference of the two nodes to the selected child, one bit at a time. The
         // changes of the other children are 0.
@@ -96,6 +99,7 @@ pub fn update_roots(
         }
         let changed = children.iter().zip(&changes);
         let changed: Vec<FpVar<Fr>> = changed.map(|(child, change)| child + change).collect();
+
         old = parent(bits, children, &old)?;
         new = hash_variables(&changed)?;
     }
@@ -121,18 +125,20 @@ fn enforce_selected(
     children: &[FpVar<Fr>],
     node: &FpVar<Fr>,
 ) -> Result<(), SynthesisError> {
+    let (last_bit, lower_bits) = bits.split_last().expect("a level has at least one bit");
+
+    // Each bit halves the candidates.
     let mut row = children.to_vec();
-    for (index, bit) in bits.iter().enumerate() {
-        if index + 1 == bits.len() {
-            let difference = &row[1] - &row[0];
-            return difference.mul_equals(bit, &(node - &row[0]));
-        }
+    for bit in lower_bits {
         row = row
             .chunks(2)
             .map(|pair| (&pair[1] - &pair[0]) * bit + &pair[0])
             .collect();
     }
-    unreachable!("a level has at least one bit")
+
+    // One constraint makes the last choice and compares its result with `node`.
+    let difference = &row[1] - &row[0];
+    difference.mul_equals(last_bit, &(node - &row[0]))
 }
 
 #[cfg(test)]

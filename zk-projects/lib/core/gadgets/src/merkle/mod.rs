@@ -179,7 +179,8 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
     ///
     /// [`PathError`], which does not contain the position: it may be secret.
     pub fn check_path(self, position: u64, siblings: &[[Fr; SIBLINGS]]) -> Result<(), PathError> {
-        let (levels, depth) = (siblings.len(), self.depth);
+        let levels = siblings.len();
+        let depth = self.depth;
         if levels != depth as usize {
             return Err(PathError::Levels { levels, depth });
         }
@@ -231,8 +232,10 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
                 capacity: self.capacity(),
             });
         }
+
         let mut nodes = Vec::new();
-        let (mut first, mut new) = (count, leaves.to_vec());
+        let mut first = count;
+        let mut new = leaves.to_vec();
         for (level, zero) in (0..).zip(self.empty_subtree_roots().iter().copied()) {
             let placed = (first..).zip(&new);
             nodes.extend(placed.map(|(position, value)| Node {
@@ -243,6 +246,7 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
             if level == self.depth || new.is_empty() {
                 break;
             }
+
             // On each level, the first new node can have siblings on its left that existed before
             // the append.
             let left = first % Self::ARITY;
@@ -253,6 +257,7 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
             }
             children.append(&mut new);
             children.resize(children.len().next_multiple_of(SIBLINGS + 1), zero);
+
             new = children.chunks_exact(SIBLINGS + 1).map(hash).collect();
             first /= Self::ARITY;
         }
@@ -277,13 +282,15 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
                 leaves: count,
             });
         }
+
         let mut siblings = Vec::with_capacity(self.depth as usize);
         for (level, zero) in (0..self.depth).zip(self.empty_subtree_roots().iter().copied()) {
             let own = position >> (level * Self::BITS);
             // Nodes at `end` and to its right are roots of empty subtrees.
             let end = ((count - 1) >> (level * Self::BITS)) + 1;
-            let family = own - own % Self::ARITY;
-            let others = (family..family + Self::ARITY).filter(|position| *position != own);
+            let leftmost = own - own % Self::ARITY;
+            let others = (leftmost..leftmost + Self::ARITY).filter(|position| *position != own);
+
             let mut row = [Fr::ZERO; SIBLINGS];
             for (sibling, position) in row.iter_mut().zip(others) {
                 *sibling = if position < end {
@@ -432,8 +439,12 @@ impl<const SIBLINGS: usize> Tree<SIBLINGS> {
     #[must_use]
     pub fn from_bytes(shape: MerkleParams<SIBLINGS>, bytes: &[u8]) -> Option<Self> {
         let (count, mut rest) = bytes.split_first_chunk()?;
-        let count = Some(u64::from_be_bytes(*count)).filter(|count| *count <= shape.capacity());
-        let mut count = usize::try_from(count?).ok()?;
+        let count = u64::from_be_bytes(*count);
+        if count > shape.capacity() {
+            return None;
+        }
+        let mut count = usize::try_from(count).ok()?;
+
         let mut levels = Vec::new();
         for _ in 0..=shape.depth {
             let level = rest.split_off(..count.checked_mul(32)?)?;

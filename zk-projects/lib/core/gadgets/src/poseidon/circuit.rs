@@ -22,6 +22,7 @@ pub fn hash_variables(inputs: &[FpVar<Fr>]) -> Result<FpVar<Fr>, SynthesisError>
         .borrow()
         .is_some_and(|cs| cs.should_construct_matrices() || cs.should_generate_lc_assignments());
     let sum = |x: &FpVar<Fr>| Sum::new(x, needs_terms);
+
     let state = [FpVar::zero()].iter().chain(inputs).map(sum).collect();
     let power = |x: Sum| fifth_power(&x.into_variable(&cs)?).map(|power| sum(&power));
     permute(parameters(inputs.len()), state, power)?.into_variable(&cs)
@@ -57,7 +58,9 @@ impl Sum {
     }
 
     fn into_variable(self, cs: &ConstraintSystemRef<Fr>) -> Result<FpVar<Fr>, SynthesisError> {
-        if let Some(value) = self.value.filter(|_| self.is_constant) {
+        if self.is_constant
+            && let Some(value) = self.value
+        {
             return Ok(FpVar::Constant(value));
         }
         let variable = cs.new_lc(|| self.terms.expect("terms are kept if arkworks needs them"))?;

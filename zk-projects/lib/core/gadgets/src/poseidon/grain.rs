@@ -37,6 +37,7 @@ impl Grain {
                 position += 1;
             }
         }
+
         for _ in 0..160 {
             grain.step();
         }
@@ -54,9 +55,9 @@ impl Grain {
     /// returns the second bit of this pair.
     fn bit(&mut self) -> bool {
         loop {
-            let counts = self.step();
+            let is_kept = self.step();
             let bit = self.step();
-            if counts {
+            if is_kept {
                 return bit;
             }
         }

@@ -123,10 +123,12 @@ fn permute<E: Element, Error>(
             mixed(&state, &parameters.matrix)
         };
     }
+
     for (constant, matrix) in parameters.partial.iter().zip(&parameters.sparse) {
         let mut first = state[0].clone();
         first.add_constant(*constant);
         let first = power(first)?;
+
         state[0] = first.times(matrix.corner);
         let (head, rest) = state.split_at_mut(1);
         for ((other, row), column) in rest.iter_mut().zip(&matrix.row).zip(&matrix.column) {
@@ -134,6 +136,7 @@ fn permute<E: Element, Error>(
             other.add_multiple(&first, *column);
         }
     }
+
     let (last, rounds) = parameters.full[half..]
         .split_last()
         .expect("there are full rounds");
@@ -141,6 +144,8 @@ fn permute<E: Element, Error>(
         state = power_of_all(state, constants, &mut power)?;
         state = mixed(&state, &parameters.matrix);
     }
+
+    // The result is only the first number, so the last round needs only one row of the matrix.
     state = power_of_all(state, last, &mut power)?;
     Ok(combined(&state, &parameters.matrix[0]))
 }

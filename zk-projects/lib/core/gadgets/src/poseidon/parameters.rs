@@ -64,17 +64,20 @@ pub struct Parameters {
 impl Parameters {
     /// Generates the constants for 1 to 16 inputs.
     pub(super) fn generate(inputs: usize) -> Self {
-        let (width, partial_rounds) = (inputs + 1, PARTIAL_ROUNDS[inputs - 1]);
+        let width = inputs + 1;
+        let partial_rounds = PARTIAL_ROUNDS[inputs - 1];
         let small = |n: usize| u32::try_from(n).expect("at most 70");
         let mut grain = Grain::new(small(width), small(FULL_ROUNDS), small(partial_rounds));
         let mut rounds: Vec<Vec<Fr>> = (0..FULL_ROUNDS + partial_rounds)
             .map(|_| (0..width).map(|_| grain.uniform()).collect())
             .collect();
         let matrix = cauchy(width, &mut grain);
+
         let half = FULL_ROUNDS / 2;
         let partial = first_constants(&mut rounds[half..=half + partial_rounds], &matrix);
         let (before_partial, sparse) = sparse_matrices(&matrix, partial_rounds);
         rounds.drain(half..half + partial_rounds);
+
         Self {
             width,
             full: rounds,
@@ -98,7 +101,7 @@ fn cauchy(width: usize, grain: &mut Grain) -> Dense {
                 .collect::<Option<Vec<Fr>>>()
         };
         let distinct = (1..numbers.len()).all(|i| !numbers[..i].contains(&numbers[i]));
-        if let (true, Some(matrix)) = (distinct, xs.iter().map(row).collect()) {
+        if distinct && let Some(matrix) = xs.iter().map(row).collect() {
             return matrix;
         }
     }
@@ -130,12 +133,14 @@ fn sparse_matrices(matrix: &Dense, partial_rounds: usize) -> (Dense, Vec<Sparse>
             row: row_times(&current[0][1..], &inverse),
             column: current[1..].iter().map(|row| row[0]).collect(),
         });
+
         // The matrix of the previous round becomes [1 0; 0 rest] * matrix, where `rest` is the
         // current matrix without its first row and column.
         current = std::iter::once(matrix[0].clone())
             .chain(rest.iter().map(|row| row_times(row, &matrix[1..])))
             .collect();
     }
+
     sparse.reverse();
     (current, sparse)
 }
@@ -160,6 +165,7 @@ fn inverse(mut matrix: Dense) -> Dense {
     for (index, row) in matrix.iter_mut().enumerate() {
         row.extend((0..size).map(|column| Fr::from(u64::from(column == index))));
     }
+
     for pivot in 0..size {
         let found = (pivot..size).find(|row| matrix[*row][pivot] != Fr::ZERO);
         matrix.swap(
@@ -167,7 +173,10 @@ fn inverse(mut matrix: Dense) -> Dense {
             found.expect("parts of products of Cauchy matrices are invertible"),
         );
         let scale = matrix[pivot][pivot].inverse().expect("not zero");
-        matrix[pivot].iter_mut().for_each(|number| *number *= scale);
+        for number in &mut matrix[pivot] {
+            *number *= scale;
+        }
+
         let unit = matrix[pivot].clone();
         for (index, row) in matrix.iter_mut().enumerate() {
             let factor = row[pivot];
@@ -178,5 +187,6 @@ fn inverse(mut matrix: Dense) -> Dense {
             }
         }
     }
+
     matrix.into_iter().map(|row| row[size..].to_vec()).collect()
 }

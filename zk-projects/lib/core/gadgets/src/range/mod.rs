@@ -108,7 +108,8 @@ fn enforce_at_most(bits: &[Boolean<Fr>], largest: Fr) -> Result<(), SynthesisErr
 }
 
 fn unchecked_bits(number: &FpVar<Fr>, count: usize) -> Result<Vec<Boolean<Fr>>, SynthesisError> {
-    let (cs, integer) = (number.cs(), number.value().map(Fr::into_bigint));
+    let cs = number.cs();
+    let integer = number.value().map(Fr::into_bigint);
     (0..count)
         .map(|bit| unchecked_bit(&cs, || Ok(integer?.get_bit(bit))))
         .collect()

@@ -129,6 +129,7 @@ pub(super) fn apply(
     }
     progress.report(step, 4, 4);
     powers.beta_g2 = (powers.beta_g2 * **beta).into_affine();
+
     let proof = |which, secret| prove(which, challenge, points[usize::from(which)], secret);
     let mut contribution = PowersContribution {
         tau_g1: powers.tau_g1[1],
@@ -143,6 +144,7 @@ pub(super) fn apply(
         next_challenge: [0; 64],
         source,
     };
+
     let response = response_hash(&contribution).expect("the state was created by this function");
     contribution.next_challenge = next_challenge(&response, powers);
     powers.contributions.push(contribution);
@@ -163,6 +165,7 @@ fn times_powers<C: Split>(
         let mut powers = Zeroizing::new(Vec::with_capacity(chunk.len()));
         let all = std::iter::successors(Some(*first), |power| Some(*power * ratio));
         powers.extend(all.take(chunk.len()));
+
         let products = multiply(chunk, |index| -> Fr { powers[index] });
         chunk.copy_from_slice(&products);
     }
@@ -196,9 +199,11 @@ pub(super) fn proof_point(
 /// Returns the challenge of the first contribution: the hash of an empty response and of all points
 /// while all secrets are 1.
 pub(super) fn first_challenge(power: u32) -> [u8; 64] {
-    let (mut g1, mut g2) = (Vec::new(), Vec::new());
+    let mut g1 = Vec::new();
+    let mut g2 = Vec::new();
     G1Affine::generator().write_uncompressed(&mut g1);
     G2Affine::generator().write_uncompressed(&mut g2);
+
     let mut hash = Blake2b512::new();
     hash.update(Blake2b512::digest([]));
     for list in List::ALL {

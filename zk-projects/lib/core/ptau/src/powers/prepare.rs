@@ -84,6 +84,7 @@ where
     let powers: Vec<Affine<C>> = ptau.points(list, 0, list.powers(ptau.power()))?;
     let largest = list.largest_domain(ptau.power());
     let transform = Transform::<C>::new(largest, &powers);
+
     let mut done = 0;
     progress.report(step, done, list.lagrange(ptau.power()) as u64);
     for domain_log2 in 0..=largest {
@@ -113,9 +114,11 @@ impl<C: Split> Transform<C> {
                 .inverse()
                 .expect("neither a root of unity nor 2^k is zero")
         };
+
         let root = Fr::get_root_of_unity(size).expect("sizes are at most 2^28");
         let inverse_root = inverse(root);
         let factors = (0..size / 2).into_par_iter();
+
         let by_size = Factor::new::<C>(inverse(Fr::from(size)));
         let pairs: Vec<_> = powers.iter().map(|power| (by_size, *power)).collect();
         Self {
@@ -137,6 +140,7 @@ impl<C: Split> Transform<C> {
             }
             point
         });
+
         let divided: Vec<Projective<C>> = divided.collect();
         let points = Projective::normalize_batch(&divided);
         (0..log2).fold(points, |points, level| self.level(&points, level))
@@ -150,6 +154,7 @@ impl<C: Split> Transform<C> {
         let factors = (0..high.len()).map(|index| self.factors[index % length * stride]);
         let high = products(&factors.zip(high.iter().copied()).collect::<Vec<_>>());
         let pairs: Vec<_> = low.iter().copied().zip(high).collect();
+
         let mut next = Vec::with_capacity(points.len());
         for both in sums_and_differences(&pairs).chunks(length) {
             next.extend(both.iter().map(|(sum, _)| *sum));

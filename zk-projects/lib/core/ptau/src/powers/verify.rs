@@ -154,19 +154,22 @@ pub fn verify(
 ) -> Result<(), InvalidPowers> {
     let last = ptau.contributions().last();
     let last = last.ok_or(InvalidPowers::NoContribution)?;
-    let mut before = Before::first(ptau.ceremony_power());
+
+    let mut before = CeremonyState::first(ptau.ceremony_power());
     let count = ptau.contributions().len() as u64;
-    let mut challenge = before.challenge;
+    let mut last_challenge = before.challenge;
     for (number, contribution) in (1..).zip(ptau.contributions()) {
-        challenge = before.challenge;
-        before = contribution_follows(&before, contribution, progress)
+        last_challenge = before.challenge;
+        before = verify_contribution(&before, contribution, progress)
             .map_err(|problem| InvalidPowers::Contribution { number, problem })?;
         progress.report("verifying contributions", number as u64, count);
     }
+
     let powers = ptau.powers()?;
-    hashes_are_over(&challenge, &powers, last)?;
-    lists_are_of_powers(&powers, last, random, progress)?;
+    verify_hashes(&last_challenge, &powers, last)?;
+    verify_lists(&powers, last, random, progress)?;
     check_secrets(ptau, ptau.power())?;
+
     if ptau.is_prepared() {
         let step = "verifying Lagrange points";
         for (done, list) in (0..).zip(List::ALL) {
@@ -175,11 +178,11 @@ pub fn verify(
                 List::TauG1 => {
                     let next = next_power(ptau, &powers.tau_g1, last)?;
                     let tau_g1 = [&powers.tau_g1[..], &[next]].concat();
-                    lagrange_is_of(ptau, list, &tau_g1, random)?;
+                    verify_lagrange(ptau, list, &tau_g1, random)?;
                 }
-                List::TauG2 => lagrange_is_of(ptau, list, &powers.tau_g2, random)?,
-                List::AlphaTauG1 => lagrange_is_of(ptau, list, &powers.alpha_tau_g1, random)?,
-                List::BetaTauG1 => lagrange_is_of(ptau, list, &powers.beta_tau_g1, random)?,
+                List::TauG2 => verify_lagrange(ptau, list, &powers.tau_g2, random)?,
+                List::AlphaTauG1 => verify_lagrange(ptau, list, &powers.alpha_tau_g1, random)?,
+                List::BetaTauG1 => verify_lagrange(ptau, list, &powers.beta_tau_g1, random)?,
             }
         }
         progress.report(step, 4, 4);
@@ -202,6 +205,7 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
     if contributions.iter().all(|one| one.source.is_beacon()) {
         return Err(InvalidPowers::OnlyBeacons);
     }
+
     let count = List::TauG1.powers(domain_log2.clamp(1, ptau.power()));
     let powers: Vec<G1Affine> = ptau.points(List::TauG1, 1, count - 1)?;
     let one = G1Affine::generator();
@@ -209,6 +213,8 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
     if powers.iter().any(|power| power.x() == one.x()) {
         return Err(InvalidPowers::KnownSecret(Secret::Tau));
     }
+
+    // Compare each secret with 1 and with the secrets before it.
     let first = |list| Ok::<G1Affine, FormatError>(ptau.points(list, 0, 1)?[0]);
     let points = [
         one,
@@ -228,7 +234,7 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
 }
 
 /// Checks that all points follow from the secrets after the contribution `last`.
-fn lists_are_of_powers(
+fn verify_lists(
     powers: &Powers,
     last: &PowersContribution,
     random: &mut dyn CryptoRngCore,
@@ -237,7 +243,7 @@ fn lists_are_of_powers(
     let step = "verifying powers";
     for (done, list) in (0..).zip(List::ALL) {
         progress.report(step, done, 4);
-        list_is_of_powers(list, powers, last, random)?;
+        verify_list(list, powers, last, random)?;
     }
     progress.report(step, 4, 4);
     if powers.beta_g2 != last.beta_g2 {
@@ -248,7 +254,7 @@ fn lists_are_of_powers(
 
 /// tau, alpha and beta as points before a contribution, and the challenge for the contribution's
 /// proofs.
-struct Before {
+struct CeremonyState {
     tau_g1: G1Affine,
     tau_g2: G2Affine,
     alpha_g1: G1Affine,
@@ -257,7 +263,7 @@ struct Before {
     challenge: [u8; 64],
 }
 
-impl Before {
+impl CeremonyState {
     fn after(after: &PowersContribution) -> Self {
         Self {
             tau_g1: after.tau_g1,
@@ -270,7 +276,8 @@ impl Before {
     }
 
     fn first(ceremony_power: u32) -> Self {
-        let (g1, g2) = (G1Affine::generator(), G2Affine::generator());
+        let g1 = G1Affine::generator();
+        let g2 = G2Affine::generator();
         Self {
             tau_g1: g1,
             tau_g2: g2,
@@ -284,17 +291,18 @@ impl Before {
 
 /// Checks that the contribution `after` follows from the secrets and the challenge in `before`.
 /// Returns the secrets, as points, and the challenge after this contribution.
-fn contribution_follows(
-    before: &Before,
+fn verify_contribution(
+    before: &CeremonyState,
     after: &PowersContribution,
     progress: &dyn Progress,
-) -> Result<Before, PowersProblem> {
+) -> Result<CeremonyState, PowersProblem> {
     let spx = Secret::ALL.map(|secret| secret.proof(after).g2_spx);
     let mut g2 = spx.iter().chain([&after.tau_g2, &after.beta_g2]);
     if !g2.all(Point::in_subgroup) {
         return Err(PowersProblem::Subgroup);
     }
-    beacon_holds(after, progress)?;
+    verify_beacon(after, progress)?;
+
     let follows = [
         (Secret::Tau, before.tau_g1, after.tau_g1),
         (Secret::Alpha, before.alpha_g1, after.alpha_g1),
@@ -303,14 +311,15 @@ fn contribution_follows(
     for (which, (secret, g1_before, g1_after)) in (0..).zip(follows) {
         let proof = secret.proof(after);
         let g2_sp = proof_point(which, &before.challenge, proof.g1_s, proof.g1_sx);
-        let by_proof = (g2_sp, proof.g2_spx);
-        if !same_ratio((proof.g1_s, proof.g1_sx), by_proof) {
+        let ratio_g2 = (g2_sp, proof.g2_spx);
+        if !same_ratio((proof.g1_s, proof.g1_sx), ratio_g2) {
             return Err(PowersProblem::Proof(secret));
         }
-        if !same_ratio((g1_before, g1_after), by_proof) {
+        if !same_ratio((g1_before, g1_after), ratio_g2) {
             return Err(PowersProblem::G1(secret));
         }
     }
+
     for (secret, g2_before, g2_after) in [
         (Secret::Tau, before.tau_g2, after.tau_g2),
         (Secret::Beta, before.beta_g2, after.beta_g2),
@@ -320,15 +329,16 @@ fn contribution_follows(
             return Err(PowersProblem::G2(secret));
         }
     }
+
     if response_hash(after).is_none() {
         return Err(PowersProblem::State);
     }
-    Ok(Before::after(after))
+    Ok(CeremonyState::after(after))
 }
 
 /// Checks that a beacon's secrets follow from its value. Compares only points of G1, because the
 /// proofs of knowledge cover the points of G2.
-fn beacon_holds(
+fn verify_beacon(
     contribution: &PowersContribution,
     progress: &dyn Progress,
 ) -> Result<(), PowersProblem> {
@@ -340,6 +350,7 @@ fn beacon_holds(
     else {
         return Ok(());
     };
+
     let (secrets, points) = beacon_secrets::<3>(value, *iterations_log2, progress)?;
     for ((secret, number), point) in Secret::ALL.into_iter().zip(secrets).zip(points) {
         let proof = secret.proof(contribution);
@@ -352,7 +363,7 @@ fn beacon_holds(
 
 /// Checks that the hashes of the last contribution match the file's points. Skips a truncated file,
 /// which lacks some of the hashed points.
-fn hashes_are_over(
+fn verify_hashes(
     challenge: &[u8; 64],
     powers: &Powers,
     last: &PowersContribution,
@@ -360,12 +371,14 @@ fn hashes_are_over(
     if powers.power != powers.ceremony_power {
         return Ok(());
     }
+
     // Compare only the used part of the recorded state: snarkjs leaves old bytes in the rest of the
     // block.
     let recorded = Blake2b::resume(&last.response_state).map(|state| state.suspend());
     if recorded != Some(response_before_proofs(challenge, powers).suspend()) {
         return Err(InvalidPowers::Response);
     }
+
     let response = response_hash(last).ok_or(InvalidPowers::Response)?;
     if last.next_challenge != next_challenge(&response, powers) {
         return Err(InvalidPowers::Challenge);
@@ -375,26 +388,30 @@ fn hashes_are_over(
 
 /// Checks that a list begins with the secrets after the last contribution, and that the ratio of
 /// neighbouring points is tau.
-fn list_is_of_powers(
+fn verify_list(
     list: List,
     powers: &Powers,
     last: &PowersContribution,
     random: &mut dyn CryptoRngCore,
 ) -> Result<(), InvalidPowers> {
-    let (one_g1, one_g2) = (G1Affine::generator(), G2Affine::generator());
-    let begins = match list {
+    let one_g1 = G1Affine::generator();
+    let one_g2 = G2Affine::generator();
+    let begins_correctly = match list {
         List::TauG1 => powers.tau_g1[..2] == [one_g1, last.tau_g1],
         List::TauG2 => powers.tau_g2[..2] == [one_g2, last.tau_g2],
         List::AlphaTauG1 => powers.alpha_tau_g1[0] == last.alpha_g1,
         List::BetaTauG1 => powers.beta_tau_g1[0] == last.beta_g1,
     };
-    if !begins {
+    if !begins_correctly {
         return Err(InvalidPowers::Beginning { list });
     }
+
     if list == List::TauG2 && Point::find_non_subgroup_point(&powers.tau_g2).is_some() {
         return Err(InvalidPowers::Subgroup { list });
     }
-    let (by_tau_g1, by_tau_g2) = ((one_g1, last.tau_g1), (one_g2, last.tau_g2));
+
+    let by_tau_g1 = (one_g1, last.tau_g1);
+    let by_tau_g2 = (one_g2, last.tau_g2);
     let are_powers = match list {
         List::TauG1 => same_ratio(shifted(&powers.tau_g1, random), by_tau_g2),
         List::TauG2 => same_ratio(by_tau_g1, shifted(&powers.tau_g2, random)),
@@ -435,6 +452,7 @@ fn next_power(
             .take(points.len())
             .collect();
     let next = msm(&points, &values).into_affine();
+
     let by_tau = (G2Affine::generator(), last.tau_g2);
     if next.is_zero() || same_ratio((powers[powers.len() - 1], next), by_tau) {
         Ok(next)
@@ -445,7 +463,7 @@ fn next_power(
 
 /// Checks the Lagrange points of all domains. Evaluates random polynomials at tau twice, from the
 /// powers and from the Lagrange points, and compares the results.
-fn lagrange_is_of<C: Split>(
+fn verify_lagrange<C: Split>(
     ptau: &Ptau<'_>,
     list: List,
     powers: &[Affine<C>],
@@ -463,10 +481,12 @@ where
         for (sum, coefficient) in of_powers.iter_mut().zip(&coefficients) {
             *sum += coefficient;
         }
+
         let domain = Radix2EvaluationDomain::<Fr>::new(size).expect("domains are at most 2^28");
         of_lagrange.extend(domain.fft(&coefficients));
         points.extend(ptau.lagrange::<Affine<C>>(list, domain_log2)?);
     }
+
     if Point::find_non_subgroup_point(&points).is_some() {
         return Err(InvalidPowers::Subgroup { list });
     }
