@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::NodeId;
+use crate::{Index, NodeId};
 
 /// The members of a cluster: voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -29,6 +29,15 @@ pub struct Configuration {
     pub learners: BTreeSet<NodeId>,
     /// Voters of the old configuration that become learners when the membership change ends.
     pub incoming_learners: BTreeSet<NodeId>,
+}
+
+/// The latest configuration in a server's log. It is in effect even if it is not committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CurrentConfiguration<'a> {
+    /// Index of the log entry from which the configuration is in effect.
+    pub index: Index,
+    /// The voters and learners.
+    pub membership: &'a Configuration,
 }
 
 /// The result of an election, or of another question that the voters answer with yes or no.

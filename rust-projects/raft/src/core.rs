@@ -10,8 +10,8 @@ use crate::progress::{FlowControl, State};
 use crate::random::Random;
 use crate::writes::Writes;
 use crate::{
-    Appended, Configuration, Entry, Envelope, HardState, Index, Input, LogId, Message, NodeId,
-    Outgoing, Outputs, SnapshotMeta, Term, Time, Write, WriteNumber,
+    Appended, Configuration, CurrentConfiguration, Entry, Envelope, HardState, Index, Input, LogId,
+    Message, NodeId, Outgoing, Outputs, SnapshotMeta, Term, Time, Write, WriteNumber,
 };
 
 /// The configuration of a server. All servers of a cluster have the same values, except for the id.
@@ -503,7 +503,7 @@ impl Core {
     /// Returns the configuration that is in effect now, even if it is not committed, and the index
     /// of its log entry.
     #[must_use]
-    pub fn configuration(&self) -> (Index, &Configuration) {
+    pub fn configuration(&self) -> CurrentConfiguration<'_> {
         self.log.configuration()
     }
 

@@ -82,7 +82,7 @@ impl Core {
 
     /// Sends `request` to all other voters.
     fn ask_electorate(&mut self, term: Term, request: &Message) {
-        let (_, configuration) = self.log.configuration();
+        let configuration = self.log.configuration().membership;
         let others: Vec<_> = configuration
             .electorate()
             .filter(|&node| node != self.config.id)
@@ -110,7 +110,7 @@ impl Core {
             return;
         };
 
-        let (_, configuration) = self.log.configuration();
+        let configuration = self.log.configuration().membership;
         match configuration.tally(votes) {
             VoteResult::Won if matches!(self.role, RoleState::PreCandidate(_)) => {
                 self.start_election(ElectionCause::PreVoteWon);
@@ -248,8 +248,14 @@ impl Core {
             transfer: None,
         });
 
-        let (from, configuration) = self.log.configuration();
-        leader.update_members(configuration, from, self.config.id, last + 1, self.now);
+        let current = self.log.configuration();
+        leader.update_members(
+            current.membership,
+            current.index,
+            self.config.id,
+            last + 1,
+            self.now,
+        );
         let mut own = Progress::new(0, last + 1, self.now);
         own.record_match(self.writes.stable(), &self.log);
         leader.progress.insert(self.config.id, own);

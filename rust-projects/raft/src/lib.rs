@@ -122,7 +122,7 @@ mod snapshot;
 mod types;
 mod writes;
 
-pub use configuration::{ChangeError, Configuration, VoteResult};
+pub use configuration::{ChangeError, Configuration, CurrentConfiguration, VoteResult};
 pub use core::{Config, Core, PeerProgress, Role, Start};
 pub use input::{Input, Outgoing, Outputs, ReadState, Refused, Time};
 pub use liveness::{Liveness, MAX_BUSY_TIMEOUTS};

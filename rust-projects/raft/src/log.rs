@@ -10,7 +10,9 @@
 
 use std::collections::VecDeque;
 
-use crate::{Configuration, Entry, Index, LogId, Payload, SnapshotMeta, Term};
+use crate::{
+    Configuration, CurrentConfiguration, Entry, Index, LogId, Payload, SnapshotMeta, Term,
+};
 
 /// The entries that are not compacted, whether they are durable or not.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -162,12 +164,15 @@ impl Log {
     }
 
     /// Returns the current configuration, and the index of its entry.
-    pub(crate) fn configuration(&self) -> (Index, &Configuration) {
+    pub(crate) fn configuration(&self) -> CurrentConfiguration<'_> {
         let latest = self
             .configurations
             .last()
             .expect("the first configuration is never deleted");
-        (latest.from, &latest.configuration)
+        CurrentConfiguration {
+            index: latest.from,
+            membership: &latest.configuration,
+        }
     }
 
     /// Returns the configuration that was in effect at `index`, and all later ones. The entry at
@@ -310,8 +315,11 @@ mod tests {
                 known.or(kept.map(|entry| entry.id.term))
             );
         }
-        let (from, configuration) = log.configuration();
-        prop_assert_eq!((from, configuration.clone()), model.configuration_at(last));
+        let current = log.configuration();
+        prop_assert_eq!(
+            (current.index, current.membership.clone()),
+            model.configuration_at(last)
+        );
         for index in start..=last {
             let mut expected = vec![model.configuration_at(index).1];
             let later = model.kept().filter(|entry| entry.id.index > index);

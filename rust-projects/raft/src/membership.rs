@@ -27,14 +27,14 @@ impl Core {
             return Err(Refused::Transferring(transfer.to));
         }
 
-        let (from, configuration) = self.log.configuration();
+        let current = self.log.configuration();
         // Until an entry of its own term is committed, a leader may not know that an earlier
         // membership change is still in progress.
-        if from > self.committed || self.committed < leader.first_of_term {
+        if current.index > self.committed || self.committed < leader.first_of_term {
             return Err(ChangeError::UnderWay.into());
         }
 
-        let next = configuration.change_to(voters, learners)?;
+        let next = current.membership.change_to(voters, learners)?;
         self.append(Payload::Configuration(next));
         self.replicate();
         Ok(())
@@ -44,16 +44,16 @@ impl Core {
     /// committed and joint, the leader appends the final one. If it is final and the leader is
     /// not a member, the leader steps down (section 6).
     pub(crate) fn configuration_committed(&mut self) {
-        let (from, configuration) = self.log.configuration();
-        if from > self.committed || !matches!(self.role, RoleState::Leader(_)) {
+        let current = self.log.configuration();
+        if current.index > self.committed || !matches!(self.role, RoleState::Leader(_)) {
             return;
         }
 
-        if configuration.is_joint() {
-            let next = configuration.leave_joint();
+        if current.membership.is_joint() {
+            let next = current.membership.leave_joint();
             self.append(Payload::Configuration(next));
             self.replicate();
-        } else if !configuration.is_voter(self.config.id) {
+        } else if !current.membership.is_voter(self.config.id) {
             self.become_follower(self.hard_state.term, None);
         }
     }
@@ -67,7 +67,7 @@ impl Core {
     }
 
     fn try_transfer(&mut self, to: NodeId) -> Result<(), Refused> {
-        let (_, configuration) = self.log.configuration();
+        let configuration = self.log.configuration().membership;
         let RoleState::Leader(leader) = &mut self.role else {
             return Err(Refused::NotLeader(self.leader));
         };

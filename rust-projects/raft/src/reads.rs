@@ -108,7 +108,7 @@ impl Core {
     /// Answers the reads whose round of heartbeats was answered by a majority.
     pub(crate) fn confirm_reads(&mut self) {
         let own = self.config.id;
-        let (_, configuration) = self.log.configuration();
+        let configuration = self.log.configuration().membership;
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };

@@ -54,8 +54,14 @@ impl Core {
         };
         leader.uncommitted_bytes += size;
         if is_configuration {
-            let (from, configuration) = self.log.configuration();
-            leader.update_members(configuration, from, self.config.id, id.index, self.now);
+            let current = self.log.configuration();
+            leader.update_members(
+                current.membership,
+                current.index,
+                self.config.id,
+                id.index,
+                self.now,
+            );
         }
     }
 
@@ -228,7 +234,7 @@ impl Core {
     /// leader's current term. An entry of an earlier term can still be overwritten, even if a
     /// majority holds it (section 5.4.2, Figure 8).
     pub(crate) fn advance_commit(&mut self) {
-        let (_, configuration) = self.log.configuration();
+        let configuration = self.log.configuration().membership;
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
@@ -260,7 +266,7 @@ impl Core {
 
     /// Returns the time at which the leader must step down if a majority does not answer before.
     pub(crate) fn quorum_deadline(&self, leader: &Leader) -> Option<Time> {
-        let (_, configuration) = self.log.configuration();
+        let configuration = self.log.configuration().membership;
         let heard = configuration.quorum(|node| match leader.progress.get(&node) {
             Some(progress) if node != self.config.id => {
                 self.silent_since(progress.heard.max(progress.kept_alive))

@@ -109,7 +109,7 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     let settings = Settings::new(node);
     let (replica, mut log) = open(dir, &identity, settings, SEGMENT_BYTES, Arc::clone(&engine))?;
     let core = replica.core();
-    let members: Vec<_> = core.configuration().1.members().collect();
+    let members: Vec<_> = core.configuration().membership.members().collect();
     // A node that applies its own removal stops, so it could never start again.
     if !members.contains(&node) {
         return Err(DataDirError::NotMember(node));

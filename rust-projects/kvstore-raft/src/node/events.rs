@@ -26,7 +26,7 @@ impl Seen {
             voted_for: hard_state.voted_for,
             role: core.role(),
             leader: core.leader(),
-            configured: core.configuration().0,
+            configured: core.configuration().index,
         }
     }
 }
@@ -46,7 +46,7 @@ impl Observer {
         Self {
             metrics,
             led: seen.leader.map(|leader| (seen.term, leader)),
-            members: core.configuration().1.clone(),
+            members: core.configuration().membership.clone(),
             seen,
             is_clock_wrong: false,
         }
@@ -61,8 +61,8 @@ impl Observer {
         }
         let before = std::mem::replace(&mut self.seen, now);
         // Compaction changes the index `configured`, but not the members.
-        if now.configured != before.configured && *core.configuration().1 != self.members {
-            self.members = core.configuration().1.clone();
+        if now.configured != before.configured && *core.configuration().membership != self.members {
+            self.members = core.configuration().membership.clone();
             tracing::info!(
                 index = now.configured,
                 voters = ?self.members.voters,

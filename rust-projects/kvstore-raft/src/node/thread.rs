@@ -609,7 +609,7 @@ impl Node {
         if !speeds.take_alarm() {
             return Ok(());
         }
-        let fast = speeds.fast_majority(core.configuration().1, Instant::now());
+        let fast = speeds.fast_majority(core.configuration().membership, Instant::now());
         let peers = core.matched().filter(|(peer, _)| fast.contains(peer));
         let Some((to, _)) = peers.max_by_key(|&(_, matched)| matched) else {
             return Ok(());
@@ -746,7 +746,7 @@ impl Node {
             first: core.compacted().index + 1,
             log: self.log.stats(),
             leader_silent,
-            configuration: core.configuration().1.clone(),
+            configuration: core.configuration().membership.clone(),
             progress: progress.collect(),
             safe_point: safe_points.ok().flatten().map(|points| points.safe_point()),
         }

@@ -28,6 +28,7 @@ pub(crate) fn arguments(command: &Command, given: &[OsString]) -> Result<Vec<OsS
     if !is_supported(command) && !command.get_subcommands().any(is_supported) {
         return Ok(Vec::new());
     }
+
     // Required options may be in the file. The caller reports all other errors.
     let mut lenient = command.clone().ignore_errors(true);
     let Ok(matches) = lenient.try_get_matches_from_mut(given) else {
@@ -40,16 +41,17 @@ pub(crate) fn arguments(command: &Command, given: &[OsString]) -> Result<Vec<OsS
     let Ok(Some(path)) = matches.try_get_one::<PathBuf>(ID) else {
         return Ok(Vec::new());
     };
+
     let text = std::fs::read_to_string(path)
         .map_err(|error| format!("--config: cannot read {}: {error}", path.display()))?;
     let mut added = Vec::new();
     for (line, number) in text.lines().map(str::trim).zip(1..) {
-        if !line.is_empty() && !line.starts_with('#') {
-            let argument = argument(line, command, matches);
-            added.extend(
-                argument.map_err(|why| format!("{}, line {number}: {why}", path.display()))?,
-            );
+        if line.is_empty() || line.starts_with('#') {
+            continue;
         }
+        let argument = argument(line, command, matches)
+            .map_err(|why| format!("{}, line {number}: {why}", path.display()))?;
+        added.extend(argument);
     }
     Ok(added)
 }
@@ -75,6 +77,8 @@ fn argument(line: &str, command: &Command, given: &ArgMatches) -> Result<Option<
                 .to_owned(),
         );
     };
+
+    // The command line and the environment take precedence.
     if given.value_source(option.get_id().as_str()) > Some(ValueSource::DefaultValue) {
         return Ok(None);
     }

@@ -35,6 +35,7 @@ pub fn parse<A: Parser>() -> A {
             .error(clap::error::ErrorKind::InvalidValue, message)
             .exit(),
     }
+
     let matches = command
         .try_get_matches_from_mut(arguments)
         .unwrap_or_else(|error| error.exit());
@@ -45,6 +46,7 @@ pub fn parse<A: Parser>() -> A {
         clap_complete::generate(*shell, &mut command, name, &mut std::io::stdout());
         exit(0);
     }
+
     A::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
 }
 
@@ -109,12 +111,14 @@ pub fn address(text: &str) -> Result<SocketAddr, String> {
     if let Ok(addr) = text.parse() {
         return Ok(addr);
     }
+
     let Some((host, port)) = text.rsplit_once(':') else {
         return Err("expected HOST:PORT, such as 127.0.0.1:4000".to_owned());
     };
     let port: u16 = port
         .parse()
         .map_err(|_| format!("`{port}` is not a port: expected a number up to 65535"))?;
+
     let addrs: Vec<_> = (host, port)
         .to_socket_addrs()
         .map_err(|error| format!("cannot find the address of `{host}`: {error}"))?

@@ -87,11 +87,15 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
     ) {
         return Err(SecretError::Exposed(path.to_owned()));
     }
+
     // Reserve enough for the whole file: a growing vector would leave copies of the secret in
     // memory.
     let mut bytes = Vec::with_capacity(metadata.len().min(MAX_FILE_BYTES) as usize + 1);
-    let read = file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes);
-    if read.map_err(read_error)? as u64 > MAX_FILE_BYTES {
+    let len = file
+        .take(MAX_FILE_BYTES + 1)
+        .read_to_end(&mut bytes)
+        .map_err(read_error)?;
+    if len as u64 > MAX_FILE_BYTES {
         return Err(SecretError::TooLong {
             path: path.to_owned(),
             max: MAX_FILE_BYTES,
@@ -161,11 +165,13 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), SecretError> {
     if path.symlink_metadata().is_ok() {
         return Err(SecretError::Exists(path.to_owned()));
     }
+
     // A process id would not be unique among threads and containers.
     let number = RandomState::new().hash_one(path);
     let unfinished = path.with_file_name(format!("{number:016x}.unfinished"));
     let named = write_synced(&unfinished, bytes).and_then(|()| add_name(&unfinished, path));
     let _ = fs::remove_file(&unfinished);
+
     let synced = named.and_then(|()| sync_name(path).inspect_err(|_| drop(fs::remove_file(path))));
     synced.map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => SecretError::Exists(path.to_owned()),

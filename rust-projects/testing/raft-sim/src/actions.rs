@@ -372,7 +372,7 @@ impl Cluster {
 /// Counts the important events (listed in [`Sometimes`]) that happened in this step of a server.
 fn count(seen: &Seen<'_>, ends_job: bool, counters: &mut crate::counters::Counters) {
     let (before, after) = (&seen.before, &seen.after);
-    let configuration = seen.replica.core().configuration().1;
+    let configuration = seen.replica.core().configuration().membership;
     let mut when = |condition, what| counters.add_many(what, u64::from(condition));
     when(seen.newly_leads(), Sometimes::LeaderElected);
     let executed = ends_job && after.last != before.last;

@@ -119,7 +119,7 @@ impl Node {
     /// Returns the server's current configuration, or `None` if the server is not running.
     pub(crate) fn configuration(&self) -> Option<&Configuration> {
         let running = self.running.as_ref()?;
-        Some(running.replica.core().configuration().1)
+        Some(running.replica.core().configuration().membership)
     }
 }
 

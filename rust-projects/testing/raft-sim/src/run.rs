@@ -275,8 +275,8 @@ impl Run {
             .leader()
             .and_then(|id| self.cluster.replica(id));
         leader.is_some_and(|leader| {
-            let (from, configuration) = leader.core().configuration();
-            !configuration.is_joint() && from <= leader.core().committed()
+            let current = leader.core().configuration();
+            !current.membership.is_joint() && current.index <= leader.core().committed()
         })
     }
 

@@ -62,6 +62,14 @@ pub struct Stats {
     pub unused_bytes: u64,
 }
 
+/// The content of the frame for which the log needs room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RoomFor {
+    Entries,
+    /// Votes, purges or the state. On a full disk, only these may use the last spare segment.
+    Metadata,
+}
+
 impl RaftLog {
     /// Opens the log in `dir`, which is created if absent, and returns its content.
     ///
@@ -122,7 +130,7 @@ impl RaftLog {
             .any(|damage| damage.path == active_path)
         {
             // The active segment needs an intact state frame, because all others may be removed.
-            log.prepare_spare(0, false)?;
+            log.prepare_spare(0, RoomFor::Metadata)?;
             log.activate_spare()?;
         }
         Ok((log, recovered))
@@ -258,7 +266,13 @@ impl RaftLog {
                 max: MAX_FRAME_BYTES,
             });
         }
-        self.make_room(len, changes.iter().any(grows))?;
+
+        let room_for = if changes.iter().any(grows) {
+            RoomFor::Entries
+        } else {
+            RoomFor::Metadata
+        };
+        self.make_room(len, room_for)?;
         self.write_frame(BATCH, self.seq + 1, frame)?;
         self.seq += 1;
 
@@ -298,13 +312,12 @@ impl RaftLog {
     }
 
     /// Ensures that the active segment has room for a frame of `len` bytes, if necessary by
-    /// changing to the next segment. `grows` is true if the frame adds entries. On a full disk,
-    /// only frames without entries may use the spare segment.
-    pub(crate) fn make_room(&mut self, len: usize, grows: bool) -> Result<()> {
+    /// changing to the next segment.
+    pub(crate) fn make_room(&mut self, len: usize, room_for: RoomFor) -> Result<()> {
         if self.extend(len)? {
             Ok(())
         } else {
-            self.rotate(len, grows)
+            self.rotate(len, room_for)
         }
     }
 
@@ -318,13 +331,13 @@ impl RaftLog {
     }
 
     /// Changes to the next segment. The arguments are those of [`RaftLog::make_room`].
-    pub(crate) fn rotate(&mut self, len: usize, grows: bool) -> Result<()> {
-        if let Err(error) = self.prepare_spare(len, grows) {
+    pub(crate) fn rotate(&mut self, len: usize, room_for: RoomFor) -> Result<()> {
+        if let Err(error) = self.prepare_spare(len, room_for) {
             let is_full = matches!(error, Error::DiskFull { .. });
             if !is_full || self.remove_unneeded()? == 0 {
                 return Err(error);
             }
-            self.prepare_spare(len, grows)?;
+            self.prepare_spare(len, room_for)?;
         }
 
         self.activate_spare()?;
@@ -344,9 +357,9 @@ impl RaftLog {
     }
 
     /// Ensures that the first spare segment has room for a frame of `len` bytes, that there is a
-    /// second one, and that the active segment has room for its footer. If `grows` is false,
+    /// second one, and that the active segment has room for its footer. For [`RoomFor::Metadata`],
     /// the second spare segment may be missing on a full disk.
-    fn prepare_spare(&mut self, len: usize, grows: bool) -> Result<()> {
+    fn prepare_spare(&mut self, len: usize, room_for: RoomFor) -> Result<()> {
         let reserved = self.active.reserve_footer();
         self.or_full(reserved)?;
 
@@ -358,9 +371,10 @@ impl RaftLog {
             }
             None => self.create_spare(needed)?,
         }
+
         if self.spares.len() < 2 {
             match self.create_spare(0) {
-                Err(Error::DiskFull { .. }) if !grows => {}
+                Err(Error::DiskFull { .. }) if room_for == RoomFor::Metadata => {}
                 created => created?,
             }
         }

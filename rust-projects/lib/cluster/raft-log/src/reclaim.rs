@@ -4,6 +4,7 @@
 //! consecutive and a missing one is detected. A segment can be removed once all its entries are
 //! purged or replaced.
 
+use crate::log::RoomFor;
 use crate::{RaftLog, Result};
 
 /// Minimum size in bytes at which the active segment is ended early, because nearly all of its
@@ -29,7 +30,7 @@ impl RaftLog {
         if !keeps_active && self.active.position > EARLY_END_BYTES.max(16 * self.stats().live_bytes)
         {
             let before = self.closed.len() + 1;
-            self.rotate(0, false)?;
+            self.rotate(0, RoomFor::Metadata)?;
             removed += before - self.closed.len();
         }
         Ok(removed)

@@ -60,6 +60,7 @@ impl Directory {
                 found.push(self.find(id, path)?);
             }
         }
+
         // Sync the directory, because an earlier process may have created files and ended before it
         // synced the directory.
         self.files.sync_dir(&self.path)?;
@@ -72,6 +73,7 @@ impl Directory {
         let len = file.len()?;
         let mut bytes = vec![0; len.min(HEADER_LEN as u64) as usize];
         file.read_exact_at(&mut bytes, 0)?;
+
         let header = SegmentHeader::decode(&bytes, &LAYOUT).and_then(|header| {
             if header.id == id {
                 return Ok(header);
@@ -81,6 +83,7 @@ impl Directory {
                 header.id
             ))
         });
+
         Ok(Found {
             id,
             path,
@@ -219,6 +222,7 @@ impl Segment {
         if self.sealed {
             return Ok(());
         }
+
         // The footer states that everything before it is durable, so sync that first.
         self.sync()?;
         let footer = log::footer(self.header.salt, self.position, seq);

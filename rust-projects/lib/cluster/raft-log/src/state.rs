@@ -62,7 +62,7 @@ impl LogState {
                     entries,
                 } => {
                     if let Some(new) = hard_state {
-                        current = follow(current, *new)?;
+                        current = check_hard_state(current, *new)?;
                     }
                     if let Some(base) = base {
                         purged = base.last.index;
@@ -117,11 +117,15 @@ impl LogState {
     /// Removes the entries before index `from` and after index `to` from `runs`.
     fn clip_runs(&mut self, from: Index, to: Index) {
         self.runs.retain_mut(|run| {
-            let (first, last) = (run.first.max(from), run.last.min(to));
+            let first = run.first.max(from);
+            let last = run.last.min(to);
             if first > last {
                 return false;
             }
-            let (all, left) = (run.last - run.first + 1, last - first + 1);
+
+            // Assume that all entries of the run have the same size.
+            let all = run.last - run.first + 1;
+            let left = last - first + 1;
             run.bytes = (u128::from(run.bytes) * u128::from(left) / u128::from(all)) as u64;
             run.first = first;
             run.last = last;
@@ -147,7 +151,7 @@ impl LogState {
 
 /// Checks that the term does not decrease and that the vote does not change within a term (Raft
 /// paper, 5.2).
-fn follow(old: HardState, new: HardState) -> Result<HardState, &'static str> {
+fn check_hard_state(old: HardState, new: HardState) -> Result<HardState, &'static str> {
     if new.term < old.term {
         return Err("the term is lower than the current one");
     }

@@ -28,7 +28,16 @@ pub(crate) struct Read {
     pub(crate) steady_ms: u64,
 }
 
-pub(crate) enum Outcome {
+/// The limit on a read, which depends on the thread that executes it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadLimit {
+    /// The thread that runs Raft executes only short requests.
+    Short,
+    /// On another thread, a request may use its whole budget.
+    WholeBudget,
+}
+
+pub(crate) enum ReadOutcome {
     /// The replies to the first requests.
     Replies(Vec<Reply>),
     /// A key has expired after the last applied entry: see [`replica::Answer::Readable`].
@@ -44,12 +53,15 @@ impl Read {
         &self,
         applied: View<'_>,
         mut budget: Budget,
-        must_be_short: bool,
+        limit: ReadLimit,
         work_bytes: &mut usize,
-    ) -> storage::Result<Outcome> {
+    ) -> storage::Result<ReadOutcome> {
+        let must_be_short = limit == ReadLimit::Short;
         let mut view = applied;
         view.now.steady_ms = view.now.steady_ms.max(self.steady_ms);
-        let (mut effects, mut reply_bytes) = (Effects::default(), 0);
+
+        let mut effects = Effects::default();
+        let mut reply_bytes = 0;
         let mut replies = Vec::with_capacity(self.requests.len());
         for request in &self.requests {
             if must_be_short {
@@ -61,22 +73,26 @@ impl Read {
                 Err(commands::Error::OverBudget(_)) if must_be_short => break,
                 result => result.or_else(error_reply)?,
             };
+
+            reply_bytes += reply.memory_bytes();
             // The work of a scan depends on its pattern and on deleted keys, which are not counted.
-            reply_bytes +=
-                reply.memory_bytes() + usize::from(request.can_be_slow()) * SHORT_BYTES / 8;
+            if request.can_be_slow() {
+                reply_bytes += SHORT_BYTES / 8;
+            }
             replies.push(reply);
             if reply_bytes + effects.read_bytes >= SHORT_BYTES {
                 break;
             }
         }
+
         *work_bytes += reply_bytes + effects.read_bytes;
         Ok(if replies.is_empty() && !self.requests.is_empty() {
             *work_bytes += SHORT_BYTES;
-            Outcome::TooLong
+            ReadOutcome::TooLong
         } else if self.checks_expiry && effects.expired_from_ms > applied.now.steady_ms {
-            Outcome::NeedsBarrier
+            ReadOutcome::NeedsBarrier
         } else {
-            Outcome::Replies(replies)
+            ReadOutcome::Replies(replies)
         })
     }
 }
@@ -92,19 +108,20 @@ pub fn attested_value(
 ) -> storage::Result<Result<Option<Bytes>, String>> {
     let local = LocalState::default();
     let view = View::new(reader, now, &local);
-    let read = |name: &'static str| match Request::command(
-        Database::default(),
-        vec![name.into(), key.clone()],
-    ) {
-        Ok(request) => execute(&request, &view, &Budget::default(), &mut Effects::default())
-            .or_else(error_reply),
-        Err(refusal) => Ok(refusal),
+    let read = |name: &'static str| {
+        let request = match Request::command(Database::default(), vec![name.into(), key.clone()]) {
+            Ok(request) => request,
+            Err(refusal) => return Ok(refusal),
+        };
+        execute(&request, &view, &Budget::default(), &mut Effects::default()).or_else(error_reply)
     };
+
     if matches!(read("STRLEN")?, Reply::Integer(len) if len > MAX_ATTESTED_BYTES as i64) {
         return Ok(Err(format!(
             "ERR only values of up to {MAX_ATTESTED_BYTES} bytes can be attested: store the hash of a longer value"
         )));
     }
+
     Ok(match read("GET")? {
         Reply::Bulk(value) => Ok(Some(value)),
         Reply::Null => Ok(None),

@@ -13,7 +13,7 @@ use replica::{
 };
 use resp::Reply;
 
-use crate::reads::{Outcome, Read, SHORT_BYTES};
+use crate::reads::{Read, ReadLimit, ReadOutcome, SHORT_BYTES};
 use crate::snapshot::{error_reply, with_usage};
 use crate::writes::{LongRequests, Removed, Writer, can_be_slow, decode_replies, write_budget};
 
@@ -51,7 +51,7 @@ enum Done {
     /// A job's result, with the executor and its epoch.
     Job(JobResult, Box<Writer>, u64),
     /// The executed reads, and those that must wait for the next task.
-    Reads(Vec<(Read, storage::Result<Outcome>)>, LongReads),
+    Reads(Vec<(Read, storage::Result<ReadOutcome>)>, LongReads),
 }
 
 impl Task {
@@ -167,12 +167,12 @@ impl RedisReplica {
         {
             error_reply(error)?;
         }
+
         let was_leader = self.is_leader();
         let mut actions = self.replica.step(now, event)?;
-        if actions
-            .write
-            .as_ref()
-            .is_some_and(|it| it.snapshot.is_some())
+
+        if let Some(write) = &actions.write
+            && write.snapshot.is_some()
         {
             self.local = load_local_state(&self.replica)?;
         }
@@ -183,6 +183,7 @@ impl RedisReplica {
         if !was_leader || !self.is_leader() {
             self.local.record(actions.applied.ops());
         }
+
         if !self.is_leader() {
             self.executor = None;
             // The result of a former leader's script would be dropped.
@@ -191,6 +192,7 @@ impl RedisReplica {
             }
             actions.messages.extend(self.report_used_keys());
         }
+
         for (client, answer) in actions.answers.drain(..) {
             match (self.reads.remove(&client), answer) {
                 (Some(read), replica::Answer::Readable(time)) => self.read(Read {
@@ -216,9 +218,11 @@ impl RedisReplica {
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let has_work = !self.work.is_empty() || self.can_start_reads();
-        has_work
-            .then_some(self.now)
-            .or_else(|| self.replica.deadline())
+        if has_work {
+            Some(self.now)
+        } else {
+            self.replica.deadline()
+        }
     }
 
     /// Returns the new answers to clients.
@@ -272,6 +276,7 @@ impl RedisReplica {
             self.answers
                 .push((read.client, Answer::Refused(Refused::Busy)));
         }
+
         if self.can_start_reads() {
             self.start_reads()?;
         }
@@ -293,7 +298,8 @@ impl RedisReplica {
             }
             Done::Reads(executed, mut rest) => {
                 rest.append(&mut self.long_reads);
-                (self.has_read_task, self.long_reads) = (false, rest);
+                self.long_reads = rest;
+                self.has_read_task = false;
                 for (read, outcome) in executed {
                     self.finish_read(read, outcome?);
                 }
@@ -342,12 +348,15 @@ impl RedisReplica {
             work_bytes: 0,
             removed: Removed::default(),
         };
-        let (engine, epoch) = (self.machine().engine(), self.epoch);
+
+        let engine = self.machine().engine();
+        let epoch = self.epoch;
         if long_requests != LongRequests::Execute {
             let result = job.run(engine.latest(), &mut writer);
             self.finish_job(result, writer, epoch);
             return Ok(());
         }
+
         let snapshot = match self.memory_limit {
             Some(_) => with_usage(&**engine)?,
             None => engine.snapshot()?,
@@ -371,9 +380,9 @@ impl RedisReplica {
     fn read(&mut self, read: Read) -> Result<()> {
         let mut bytes = self.round_bytes;
         let outcome = if bytes < ROUND_BYTES || read.requests.is_empty() {
-            read.run(self.view(), self.budget, true, &mut bytes)?
+            read.run(self.view(), self.budget, ReadLimit::Short, &mut bytes)?
         } else {
-            Outcome::TooLong
+            ReadOutcome::TooLong
         };
         self.round_bytes = bytes;
         self.finish_read(read, outcome);
@@ -385,28 +394,35 @@ impl RedisReplica {
     }
 
     fn start_reads(&mut self) -> Result<()> {
-        let (snapshot, time) = (self.machine().engine().snapshot()?, self.machine().time());
-        let (local, budget) = (Arc::clone(&self.local), self.budget);
+        let snapshot = self.machine().engine().snapshot()?;
+        let time = self.machine().time();
+        let local = Arc::clone(&self.local);
+        let budget = self.budget;
         let mut reads = std::mem::take(&mut self.long_reads);
+
         let run = move || {
-            let (mut executed, mut bytes) = (Vec::new(), 0);
+            let mut executed = Vec::new();
+            let mut bytes = 0;
             while let Some((_, read)) = reads.pop_front_if(|_| bytes < ROUND_BYTES) {
                 let view = View::new(&*snapshot, time, &local);
-                let outcome = read.run(view, budget, false, &mut bytes);
+                let outcome = read.run(view, budget, ReadLimit::WholeBudget, &mut bytes);
                 executed.push((read, outcome));
             }
             Done::Reads(executed, reads)
         };
+
         self.has_read_task = true;
         self.work.push(Work::Run(Task(Box::new(run))));
         Ok(())
     }
 
-    fn finish_read(&mut self, mut read: Read, outcome: Outcome) {
+    fn finish_read(&mut self, mut read: Read, outcome: ReadOutcome) {
         match outcome {
-            Outcome::Replies(replies) => self.answers.push((read.client, Answer::Replies(replies))),
-            Outcome::TooLong => self.long_reads.push_back((self.now + MAX_WAIT, read)),
-            Outcome::NeedsBarrier => {
+            ReadOutcome::Replies(replies) => {
+                self.answers.push((read.client, Answer::Replies(replies)))
+            }
+            ReadOutcome::TooLong => self.long_reads.push_back((self.now + MAX_WAIT, read)),
+            ReadOutcome::NeedsBarrier => {
                 let barrier = vec![(read.client, replica::Request::Barrier)];
                 self.work.push(Work::Step(Event::Write(barrier)));
                 read.checks_expiry = false;
@@ -417,11 +433,16 @@ impl RedisReplica {
 
     /// Returns the message that tells the leader which keys it should not evict.
     fn report_used_keys(&mut self) -> Option<(raft::NodeId, PeerMessage)> {
-        let leader = self
-            .core()
-            .leader()
-            .filter(|_| self.next_report <= self.now)?;
-        let keys = Some(self.local.take_reads()).filter(|keys| !keys.is_empty())?;
+        let leader = self.core().leader()?;
+        if self.now < self.next_report {
+            return None;
+        }
+
+        let keys = self.local.take_reads();
+        if keys.is_empty() {
+            return None;
+        }
+
         self.next_report = self.now + REPORT_INTERVAL;
         Some((leader, PeerMessage::UsedKeys(keys)))
     }

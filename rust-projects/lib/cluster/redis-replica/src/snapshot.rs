@@ -24,36 +24,39 @@ pub(crate) fn error_reply(error: commands::Error) -> Result<Reply> {
 /// the engine has changed, which is too slow for eviction.
 pub(crate) fn with_usage(engine: &dyn StateEngine) -> Result<Snapshot> {
     let usage = (0..=u8::MAX).map(|column| engine.latest().usage(column));
-    Ok(Box::new(Measured(
-        engine.snapshot()?,
-        usage.collect::<Result<_>>()?,
-    )))
+    Ok(Box::new(MeasuredSnapshot {
+        snapshot: engine.snapshot()?,
+        usage: usage.collect::<Result<_>>()?,
+    }))
 }
 
-struct Measured(Snapshot, Vec<Usage>);
+struct MeasuredSnapshot {
+    snapshot: Snapshot,
+    usage: Vec<Usage>,
+}
 
-impl Reader for Measured {
+impl Reader for MeasuredSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.0.get(key)
+        self.snapshot.get(key)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        self.0.multi_get(keys)
+        self.snapshot.multi_get(keys)
     }
 
     fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
-        self.0.value_len(key)
+        self.snapshot.value_len(key)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        self.0.scan(range, direction)
+        self.snapshot.scan(range, direction)
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        self.0.scan_keys(range, direction)
+        self.snapshot.scan_keys(range, direction)
     }
 
     fn usage(&self, column: u8) -> Result<Usage> {
-        Ok(self.1[usize::from(column)])
+        Ok(self.usage[usize::from(column)])
     }
 }

@@ -53,7 +53,11 @@ pub(crate) fn can_be_slow(encoded: &Bytes) -> bool {
 
 pub(crate) fn decode_replies(replies: Vec<u8>) -> Option<Vec<Reply>> {
     let mut rest = Bytes::from(replies);
-    std::iter::from_fn(|| (!rest.is_empty()).then(|| decode_reply(&mut rest))).collect()
+    let mut decoded = Vec::new();
+    while !rest.is_empty() {
+        decoded.push(decode_reply(&mut rest)?);
+    }
+    Some(decoded)
 }
 
 /// The numbers of keys that a server has removed as the leader.
@@ -96,12 +100,14 @@ impl Writer {
         budget: Budget,
         transaction: &Transaction<'_>,
     ) -> (commands::Result<Reply>, executor::Effects) {
-        let (reader, now) = (transaction.reader(), transaction.now);
+        let reader = transaction.reader();
+        let now = transaction.now;
         let mut effects = executor::Effects::default();
         let execute = || {
             self.executor
                 .execute(request, reader, now, &budget, &mut effects)
         };
+
         // A retry would cause the same panic on the next leader.
         let result = catch_unwind(AssertUnwindSafe(execute)).unwrap_or_else(|_| {
             effects.clear();
@@ -109,6 +115,7 @@ impl Writer {
                 "ERR internal error; nothing was done, see the leader's log output",
             ))
         });
+
         self.work_bytes += effects.read_bytes;
         (result, effects)
     }
@@ -147,11 +154,11 @@ impl Writer {
             batch: executed.batch,
             frees_space: !executed.needs_space,
             broadcast: executed.messages,
-            ..only(&reply)
+            ..reply_only(&reply)
         };
         if effects.size() > max_bytes {
             self.local.restart_eviction();
-            effects = only(&Reply::error(format!(
+            effects = reply_only(&Reply::error(format!(
                 "ERR the request would write and return more than {max_bytes} bytes; nothing was done, ask for less at a time{}",
                 budget.advice
             )));
@@ -175,6 +182,7 @@ impl Writer {
     ) -> Result<bool, Failure> {
         let (result, executed) = self.run(step, self.budget, transaction);
         result.or_else(error_reply)?;
+
         if !executed.batch.is_empty() {
             let effects = Effects {
                 batch: executed.batch,
@@ -203,7 +211,7 @@ impl Writer {
 }
 
 /// Returns effects that consist of a reply.
-fn only(reply: &Reply) -> Effects {
+fn reply_only(reply: &Reply) -> Effects {
     let mut replies = Vec::new();
     encode_reply(reply, &mut replies);
     Effects {
@@ -224,12 +232,14 @@ impl Application for Writer {
         }
 
         let mut has_replies = false;
+        // The first byte is the mark that `can_be_slow` reads.
         let mut rest = encoded.slice(encoded.len().min(1)..);
         loop {
             let Some(request) = Request::decode(&mut rest) else {
                 let reply = Reply::error("ERR the leader does not know this command: upgrade it");
-                return Ok(transaction.write(only(&reply))?);
+                return Ok(transaction.write(reply_only(&reply))?);
             };
+
             self.catch_up(transaction)?;
             match self.serve(&request, transaction) {
                 // The client's server sends the remaining requests again.
@@ -249,9 +259,13 @@ impl Application for Writer {
     fn maintain(&mut self, transaction: &mut Transaction<'_>) -> Result<bool, Failure> {
         let mut has_more = true;
         for _ in 0..EXPIRY_STEPS {
-            has_more = has_more && self.remove_keys(&Request::expire(), transaction)?;
+            has_more = self.remove_keys(&Request::expire(), transaction)?;
+            if !has_more {
+                break;
+            }
         }
         self.catch_up(transaction)?;
+
         // While keys have TTLs, an empty entry saves the time for the next start.
         let now = transaction.now;
         if now.steady_ms >= transaction.logged_ms + SAVE_INTERVAL_MS
@@ -262,6 +276,7 @@ impl Application for Writer {
         {
             transaction.write(Effects::default())?;
         }
+
         Ok(has_more || (self.removed.evicted > 0 && self.local.needs_eviction()))
     }
 

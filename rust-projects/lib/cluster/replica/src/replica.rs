@@ -27,7 +27,7 @@ use crate::server::Server;
 use crate::settings::Settings;
 use crate::state::apply_state::StateEngine;
 use crate::state::error::StateMachineError;
-use crate::state::machine::{Outcome, StateMachine};
+use crate::state::machine::{EntryOutcome, StateMachine};
 use crate::state::registry::Registry;
 use crate::state::snapshot::Snapshot;
 
@@ -79,7 +79,7 @@ pub struct Replica {
     announcement: Announcement,
     stopping: Stopping,
     /// The list of members and their addresses that was last returned to the caller.
-    told_registry: Arc<Registry>,
+    reported_registry: Arc<Registry>,
     /// Term and leader after the last step, to notice a change.
     followed: Option<(Term, NodeId)>,
 }
@@ -111,6 +111,7 @@ impl Replica {
                 applied: applied.index,
             });
         }
+
         let mut start = raft::Start {
             hard_state: log.hard_state,
             compacted: log.compacted,
@@ -118,13 +119,14 @@ impl Replica {
             entries: log.entries,
             applied: applied.index,
         };
-        let anew = start.reconcile(applied, machine.configuration());
-        let anew = anew.then(|| SnapshotMeta {
+        let replaces_log = start.reconcile(applied, machine.configuration());
+        let snapshot = replaces_log.then(|| SnapshotMeta {
             id: 0,
             last: applied,
             configuration: machine.configuration().clone(),
         });
-        let told_registry = Arc::clone(machine.registry());
+
+        let reported_registry = Arc::clone(machine.registry());
         let started_in = start.hard_state.term;
         let core = Core::new(settings.raft.clone(), start, now.time, seed);
         let replica = Self {
@@ -139,10 +141,10 @@ impl Replica {
             announcement: Announcement::new(now.time),
             stopping: Stopping::default(),
             server: Server::new(settings, boot, now, core, machine),
-            told_registry,
+            reported_registry,
             followed: None,
         };
-        Ok((replica, anew))
+        Ok((replica, snapshot))
     }
 
     /// Processes an event and returns the work for the caller.
@@ -153,14 +155,16 @@ impl Replica {
     pub fn step(&mut self, now: Now, event: Event) -> Result<Actions, StateMachineError> {
         let time = self.server.now.time.max(now.time);
         self.server.now = Now { time, ..now };
+
         self.handle(event)?;
         if self.server.core.deadline().is_some_and(|at| at <= time) {
             self.server.drive(Input::Tick)?;
         }
+
         self.follow_leader()?;
         self.apply_committed()?;
         self.keep_deadlines()?;
-        self.tell_registry();
+        self.report_registry();
         Ok(std::mem::take(&mut self.server.actions))
     }
 
@@ -175,11 +179,13 @@ impl Replica {
     }
 
     fn handle(&mut self, event: Event) -> Result<(), StateMachineError> {
-        let (server, is_stopping) = (&mut self.server, self.stopping.deadline().is_some());
+        let server = &mut self.server;
+        let is_stopping = self.stopping.has_begun();
         let turn_away = |client| (client, Answer::NoLeader);
+
         match event {
             Event::Tick => server.drive(Input::Tick)?,
-            Event::Peer(from, message) => self.peer(from, message)?,
+            Event::Peer(from, message) => self.receive(from, message)?,
             Event::Snapshot(envelope, staged) => {
                 let before = server.machine.applied();
                 server.receive_snapshot(envelope, staged)?;
@@ -206,7 +212,7 @@ impl Replica {
                 let question = Question::Lead(server.core.hard_state().term);
                 self.reads.wait(server, client, question);
             }
-            Event::Changes(proposals) => self.changes.take_changes(server, proposals)?,
+            Event::Changes(proposals) => self.changes.propose_changes(server, proposals)?,
             Event::Executed(result) => self.proposals.finish(server, result)?,
             Event::Persisted(number) => {
                 server.drive(Input::Persisted(number))?;
@@ -232,10 +238,10 @@ impl Replica {
                 learners,
             } => self
                 .admin
-                .admin_command(server, client, Input::Change { voters, learners })?,
+                .propose_command(server, client, Input::Change { voters, learners })?,
             Event::Transfer { client, to } => {
                 self.admin
-                    .admin_command(server, client, Input::Transfer(to))?;
+                    .propose_command(server, client, Input::Transfer(to))?;
             }
             Event::AdminCommand(client, command) => {
                 self.admin.handle_admin_command(server, client, command)?;
@@ -251,7 +257,7 @@ impl Replica {
         self.server.core.observe(peer, at, hint);
     }
 
-    fn peer(&mut self, from: NodeId, message: PeerMessage) -> Result<(), StateMachineError> {
+    fn receive(&mut self, from: NodeId, message: PeerMessage) -> Result<(), StateMachineError> {
         let server = &mut self.server;
         match message {
             // Ignore this message, because the snapshot's data has not arrived. A complete snapshot
@@ -326,15 +332,18 @@ impl Replica {
         let server = &mut self.server;
         let term = server.core.hard_state().term;
         let leader = server.core.leader().map(|leader| (term, leader));
-        if leader == std::mem::replace(&mut self.followed, leader) {
+        if leader == self.followed {
             return Ok(());
         }
+
+        self.followed = leader;
         self.proposals.leader_changed(server);
         self.requests.try_again(server.now.time);
         self.reads.try_again(server.now.time);
         self.announcement.try_again(server.now.time);
+
         if server.is_leader() {
-            server.actions.learned = replay(&server.core, &server.machine)?.1;
+            server.actions.learned = replay(&server.core, &server.machine)?.batch;
         }
         Ok(())
     }
@@ -346,15 +355,18 @@ impl Replica {
         let Some(applied) = server.apply()? else {
             return Ok(());
         };
+
         self.maintenance.applied(&server.to_apply[..applied.count]);
         server.to_apply.drain(..applied.count);
-        (server.actions.applied, server.actions.broadcasts) = (applied.batch, applied.broadcasts);
+        server.actions.applied = applied.batch;
+        server.actions.broadcasts = applied.broadcasts;
+
         for outcome in applied.outcomes {
             let (origin, answer) = match outcome {
-                Outcome::Replies(origin, replies) => (origin, Answer::Replies(replies)),
-                Outcome::Claim(origin, claim) => (origin, Answer::Claim(claim)),
-                Outcome::Done(origin, id) => (origin, Answer::Done(id)),
-                Outcome::Changes(id, were_applied) => {
+                EntryOutcome::Replies(origin, replies) => (origin, Answer::Replies(replies)),
+                EntryOutcome::Claim(origin, claim) => (origin, Answer::Claim(claim)),
+                EntryOutcome::Done(origin, id) => (origin, Answer::Done(id)),
+                EntryOutcome::Changes { id, were_applied } => {
                     self.changes.changes_applied(server, id, were_applied);
                     continue;
                 }
@@ -364,6 +376,7 @@ impl Replica {
         Ok(())
     }
 
+    /// Lets each task do the work that is due.
     fn keep_deadlines(&mut self) -> Result<(), StateMachineError> {
         let server = &mut self.server;
         self.disks.update_alarm(server);
@@ -371,15 +384,18 @@ impl Replica {
         if let Some(offset_ms) = self.clocks.new_offset_ms.take() {
             self.proposals.set_offset(offset_ms);
         }
-        self.changes.retry_changes(server);
+
+        self.changes.abandon_if_deposed(server);
         self.requests.retry_requests(server);
         self.reads.retry_reads(server)?;
         self.maintenance.run_maintenance(server)?;
         self.announcement.retry_announcement(server)?;
         self.admin.finish_admin_commands(server)?;
+
         self.deliver_own_messages()?;
         self.proposals.keep_deadlines(&mut self.server)?;
         self.deliver_own_messages()?;
+
         let is_idle = self.requests.is_empty() && self.reads.is_empty() && self.changes.is_empty();
         self.stopping.continue_stopping(&mut self.server, is_idle);
         Ok(())
@@ -387,7 +403,7 @@ impl Replica {
 
     fn deliver_own_messages(&mut self) -> Result<(), StateMachineError> {
         while let Some(message) = self.server.loopback.pop_front() {
-            self.peer(self.server.core.id(), message)?;
+            self.receive(self.server.core.id(), message)?;
         }
         Ok(())
     }
@@ -395,18 +411,20 @@ impl Replica {
     /// Adds the list of members and their addresses to the actions of this step if it has changed.
     /// The leader also notifies removed servers, because the consensus core no longer sends
     /// messages to them.
-    fn tell_registry(&mut self) {
+    fn report_registry(&mut self) {
         let registry = self.server.machine.registry();
-        if Arc::ptr_eq(&self.told_registry, registry) {
+        if Arc::ptr_eq(&self.reported_registry, registry) {
             return;
         }
+
         if self.is_leader() {
-            let known = self.told_registry.members();
+            let known = self.reported_registry.members();
             let gone = known.filter(|(node, _)| registry.is_removed(*node));
             let messages = gone.map(|(node, _)| (node, PeerMessage::Removed));
             self.server.actions.messages.extend(messages);
         }
-        self.told_registry = Arc::clone(registry);
+
+        self.reported_registry = Arc::clone(registry);
         self.server.actions.registry = Some(Arc::clone(registry));
     }
 

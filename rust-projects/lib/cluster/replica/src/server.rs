@@ -103,7 +103,7 @@ impl Server {
     }
 
     /// Sends a message to a server, which may be this one.
-    pub(crate) fn tell(&mut self, to: NodeId, message: PeerMessage) {
+    pub(crate) fn send_to(&mut self, to: NodeId, message: PeerMessage) {
         if to == self.core.id() {
             self.loopback.push_back(message);
         } else {
@@ -152,7 +152,7 @@ impl Server {
     pub(crate) fn members(&self) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
         let Configuration {
             voters, learners, ..
-        } = self.core.configuration().1.leave_joint();
+        } = self.core.configuration().membership.leave_joint();
         (voters, learners)
     }
 
@@ -184,7 +184,7 @@ impl Server {
     }
 
     /// Returns the total size of the applied log entries after `index`, in bytes.
-    pub(crate) fn bytes_behind(&self, index: Index) -> usize {
+    pub(crate) fn bytes_after(&self, index: Index) -> usize {
         let applied = self.core.applied();
         let entries = self.core.entries().rev();
         entries
@@ -200,6 +200,7 @@ impl Server {
         if self.apply_again.is_some() {
             return false;
         }
+
         let waiting = || self.core.unapplied().chain(&self.to_apply);
         let entries = waiting().count() as u64;
         let bytes = || waiting().map(Entry::size).sum::<usize>();
@@ -261,6 +262,7 @@ impl Server {
             None if bodies.iter().any(needs_time) => return Ok(Err(Refused::NotLeader(None))),
             _ => {}
         }
+
         let stamp_ms = self.stamp_ms;
         let commands = bodies
             .into_iter()
@@ -274,6 +276,7 @@ impl Server {
         if self.to_apply.is_empty() || self.apply_again.is_some_and(|at| self.now.time < at) {
             return Ok(None);
         }
+
         let was_blocked = self.apply_again.take().is_some();
         // The second attempt includes more entries, because they may delete the values that do not
         // fit.
@@ -288,6 +291,7 @@ impl Server {
                 applied => return applied.map(Some),
             }
         }
+
         self.apply_again = Some(self.now.time + 2 * self.settings.retry);
         if !was_blocked {
             // Deletions must not wait for these entries: they may make room for them.
@@ -303,12 +307,14 @@ impl Server {
         if let Some(write) = out.write {
             self.join_write(write);
         }
+
         for outgoing in out.messages {
             match outgoing.after {
                 Some(_) => self.held.push(outgoing),
                 None => self.send(outgoing.envelope),
             }
         }
+
         self.to_apply.extend(out.apply);
         self.read_states.extend(out.reads);
         self.actions.load.extend(out.load);
@@ -325,12 +331,14 @@ impl Server {
             self.actions.write = Some(write);
             return;
         };
+
         before.number = write.number;
         before.hard_state = write.hard_state.or(before.hard_state);
         if write.snapshot.is_some() {
             before.snapshot = write.snapshot;
             before.entries.clear();
         }
+
         if let Some(first) = write.entries.first() {
             let first = first.id.index;
             before.entries.retain(|entry| entry.id.index < first);
@@ -353,6 +361,7 @@ impl Server {
         let staged = self.staged.take();
         let staged = staged.filter(|staged| staged.last() == meta.last);
         self.machine.install(staged.ok_or(StreamError::Other)?)?;
+
         // Drop the old snapshot. It is older than the new one, and belongs to the replaced engine.
         self.snapshot = None;
         self.to_apply.clear();

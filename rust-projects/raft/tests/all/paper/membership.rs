@@ -23,9 +23,11 @@ fn new_configuration_takes_effect_when_appended_to_the_log() {
     cluster.join(4);
     cluster.change(1, [1, 2, 4], []).unwrap();
     let expected = joint([1, 2, 4], [1, 2, 3]);
-    assert_eq!(cluster.core(1).configuration(), (2, &expected));
+    assert_eq!(cluster.core(1).configuration().index, 2);
+    assert_eq!(cluster.core(1).configuration().membership, &expected);
     cluster.deliver(1, 2);
-    assert_eq!(cluster.core(2).configuration(), (2, &expected));
+    assert_eq!(cluster.core(2).configuration().index, 2);
+    assert_eq!(cluster.core(2).configuration().membership, &expected);
     assert!(cluster.core(2).committed() < 2);
 }
 
@@ -59,7 +61,8 @@ fn restart_uses_the_latest_configuration_in_the_log() {
     cluster.sync(2, 1);
     cluster.crash(2);
     let expected = joint([1, 2], [1, 2, 3]);
-    assert_eq!(cluster.core(2).configuration(), (2, &expected));
+    assert_eq!(cluster.core(2).configuration().index, 2);
+    assert_eq!(cluster.core(2).configuration().membership, &expected);
     cluster.crash(1);
     let members = cluster.members(1);
     assert_eq!(
@@ -329,14 +332,16 @@ fn configuration_survives_compaction_and_truncation_of_the_log() {
     cluster.deliver(1, 2);
     assert!(cluster.members(2).is_joint());
     cluster.tell(3, 2, 2, crate::support::append(LogId::new(1, 3), &[2], 3));
+    assert_eq!(cluster.core(2).configuration().index, 3);
     assert_eq!(
-        cluster.core(2).configuration(),
-        (3, &Configuration::of_voters([1, 2]))
+        cluster.core(2).configuration().membership,
+        &Configuration::of_voters([1, 2])
     );
     cluster.persist(2);
     cluster.crash(2);
+    assert_eq!(cluster.core(2).configuration().index, 3);
     assert_eq!(
-        cluster.core(2).configuration(),
-        (3, &Configuration::of_voters([1, 2]))
+        cluster.core(2).configuration().membership,
+        &Configuration::of_voters([1, 2])
     );
 }

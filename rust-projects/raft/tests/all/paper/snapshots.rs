@@ -78,9 +78,10 @@ fn snapshot_beyond_the_log_replaces_log_and_state_machine() {
     cluster.tell(1, 2, 3, snapshot(3, 9));
     assert_eq!(cluster.terms(2), [0; 0]);
     assert_eq!(cluster.core(2).last(), LogId::new(3, 9));
+    assert_eq!(cluster.core(2).configuration().index, 9);
     assert_eq!(
-        cluster.core(2).configuration(),
-        (9, &Configuration::of_voters([1, 2]))
+        cluster.core(2).configuration().membership,
+        &Configuration::of_voters([1, 2])
     );
     assert_eq!(cluster.server(2).installed.len(), 1);
     assert_eq!(

@@ -153,7 +153,7 @@ impl Cluster {
 
     /// Returns the configuration that is in effect on a server.
     pub(crate) fn members(&self, id: NodeId) -> &Configuration {
-        self.core(id).configuration().1
+        self.core(id).configuration().membership
     }
 
     /// Returns the terms of a server's log entries. Compacted entries are left out.

@@ -61,7 +61,7 @@ pub(crate) struct NodeSummary {
 impl NodeSummary {
     pub(crate) fn of(replica: &Replica) -> Self {
         let core = replica.core();
-        let (from, configuration) = core.configuration();
+        let current = core.configuration();
         Self {
             term: core.hard_state().term,
             role: core.role(),
@@ -69,7 +69,7 @@ impl NodeSummary {
             committed: core.committed(),
             applied: replica.machine().applied(),
             compacted: core.compacted().index,
-            configuration: (from, configuration.is_joint()),
+            configuration: (current.index, current.membership.is_joint()),
         }
     }
 }

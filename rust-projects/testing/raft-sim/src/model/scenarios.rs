@@ -254,7 +254,7 @@ fn self_removal() -> RaftModel {
     script.settle(&[1, 2, 3]);
     script.change(1, &[2, 3]);
     script.settle_until(&[1, 2, 3], |state| {
-        !state.server(1).core.configuration().1.is_joint()
+        !state.server(1).core.configuration().membership.is_joint()
     });
     script.done(ONE_EACH)
 }

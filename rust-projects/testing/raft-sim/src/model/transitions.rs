@@ -190,7 +190,7 @@ impl RaftModel {
         }
         if is == Role::Leader && was != Role::Leader {
             self.seen.note(elected(term));
-            let (_, configuration) = core.configuration();
+            let configuration = core.configuration().membership;
             let votes = |node| {
                 let held = state.server(node).disk.hard_state;
                 held.term > term || held.term == term && held.voted_for == Some(id)

@@ -101,7 +101,7 @@ fn added_server_catches_up_and_votes_after_promotion() {
         cluster.admin_command(AdminCommand::Promote(4)),
         Answer::MembershipError(MembershipError::Votes(4))
     );
-    let (_, configuration) = cluster.servers[&4].core().configuration();
+    let configuration = cluster.servers[&4].core().configuration().membership;
     assert_eq!(configuration, &Configuration::of_voters(1..=4));
     let hash = |node: NodeId| cluster.servers[&node].machine().hash();
     assert_eq!(hash(4), hash(1));

@@ -76,6 +76,7 @@ impl Transaction<'_> {
     pub fn write(&mut self, mut effects: Effects) -> Result<(), Refused> {
         self.alarm.admit_over(&self.overlay, &mut effects)?;
         self.overlay.apply(effects.batch.ops());
+
         match &mut self.written {
             None => self.written = Some(effects),
             Some(all) => {
@@ -98,14 +99,21 @@ pub(crate) struct Task {
     pub(crate) headroom: u64,
 }
 
+/// The identity of a [`Job`]. The leader drops the result of any job except its latest one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct JobId {
+    pub(crate) term: Term,
+    pub(crate) number: u64,
+}
+
 /// Requests that the leader must execute, with the pending state before them.
 #[derive(Debug)]
 pub struct Job {
-    /// The leader's term, and the number of the job in it.
-    pub(crate) id: (Term, u64),
+    pub(crate) id: JobId,
     pub(crate) pending: PendingState,
     pub(crate) steady_ms: u64,
     pub(crate) alarm: DiskAlarm,
+    /// True if the job begins with [`Application::maintain`].
     pub(crate) maintains: bool,
     /// A new offset of the Unix time, which takes effect after the maintenance.
     pub(crate) offset_ms: Option<i64>,
@@ -115,7 +123,7 @@ pub struct Job {
 /// The result of a [`Job`], for [`crate::Event::Executed`].
 #[derive(Debug)]
 pub struct JobResult {
-    pub(crate) id: (Term, u64),
+    pub(crate) id: JobId,
     pub(crate) executed: storage::Result<Box<Executed>>,
 }
 
@@ -137,7 +145,7 @@ impl Job {
     /// Returns the leader's term. Within a term, the application sees every write.
     #[must_use]
     pub fn term(&self) -> Term {
-        self.id.0
+        self.id.term
     }
 
     /// Returns the requests for the application, so that the caller can choose a thread.
@@ -180,9 +188,11 @@ impl Job {
             refusals: Vec::new(),
             needs_maintenance: false,
         };
+
         if self.maintains {
             executed.maintain(self.offset_ms, &mut transaction, application)?;
         }
+
         for task in self.tasks {
             transaction.alarm.headroom = self.alarm.headroom.min(task.headroom);
             let outcome = executed.request(task, &mut transaction, application);
@@ -190,11 +200,13 @@ impl Job {
                 executed.push_maintenance(&mut transaction);
                 break;
             }
-            executed.refusals.push(split(outcome)?.err());
+
+            executed.refusals.push(separate_refusal(outcome)?.err());
             if application.should_yield() {
                 break;
             }
         }
+
         executed.pending.changes = transaction.overlay.into_changes();
         Ok(executed)
     }
@@ -207,9 +219,10 @@ impl Executed {
         transaction: &mut Transaction<'_>,
         application: &mut dyn Application,
     ) -> storage::Result<()> {
-        let has_more = split(application.maintain(transaction))?;
+        let has_more = separate_refusal(application.maintain(transaction))?;
         self.needs_maintenance = has_more == Ok(true);
         self.push_maintenance(transaction);
+
         // If the time goes back, expired keys that are still stored would exist again.
         if let Some(ms) = offset_ms
             && (ms > transaction.now.offset_ms || has_more == Ok(false))
@@ -230,12 +243,13 @@ impl Executed {
         if self.pending.state.sessions.contains(&task.origin) {
             return Ok(());
         }
+
         let source = Source::Request(task.origin);
         let body = match task.request {
             Request::Execute(request) => {
                 let outcome = match application.execute(&request, transaction) {
                     Err(Failure::Postponed) => return Err(Failure::Postponed),
-                    outcome => split(outcome)?,
+                    outcome => separate_refusal(outcome)?,
                 };
                 match (transaction.written.take(), outcome) {
                     (None, Err(why)) => return Err(why.into()),
@@ -249,6 +263,7 @@ impl Executed {
                 Body::AttestRequest(task.origin, request)
             }
         };
+
         self.push(body, transaction.now);
         Ok(())
     }
@@ -274,7 +289,7 @@ impl Executed {
 }
 
 /// Separates the failures that end the job from refusals.
-fn split<T>(result: Result<T, Failure>) -> storage::Result<Result<T, Refused>> {
+fn separate_refusal<T>(result: Result<T, Failure>) -> storage::Result<Result<T, Refused>> {
     match result {
         Ok(value) => Ok(Ok(value)),
         Err(Failure::Refused(why)) => Ok(Err(why)),

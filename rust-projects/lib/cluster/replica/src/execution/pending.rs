@@ -36,7 +36,8 @@ pub(crate) struct PendingState {
 
 impl PendingState {
     pub(crate) fn read(core: &Core, machine: &StateMachine) -> Result<Self, StateMachineError> {
-        let (state, batch) = replay(core, machine)?;
+        let Replayed { state, batch } = replay(core, machine)?;
+
         let mut overlay = Overlay::new(machine.engine().latest());
         overlay.apply(batch.ops());
         Ok(Self {
@@ -47,23 +48,30 @@ impl PendingState {
     }
 }
 
-/// Returns the time and the sessions after the whole log, and the application's changes in the
-/// entries that are not applied.
-pub(crate) fn replay(
-    core: &Core,
-    machine: &StateMachine,
-) -> Result<(ApplyState, Batch), StateMachineError> {
-    let (mut state, mut batch) = (machine.apply_state.clone(), Batch::new());
+/// The effect of the log entries that are not applied yet.
+pub(crate) struct Replayed {
+    /// The time and the sessions after the whole log.
+    pub(crate) state: ApplyState,
+    /// The application's changes in these entries.
+    pub(crate) batch: Batch,
+}
+
+/// Reads the log entries that the state machine has not applied yet.
+pub(crate) fn replay(core: &Core, machine: &StateMachine) -> Result<Replayed, StateMachineError> {
+    let mut state = machine.apply_state.clone();
+    let mut batch = Batch::new();
+
     let entries = core.entries().rev();
     let unapplied: Vec<_> = entries
         .take_while(|entry| entry.id.index > state.applied.index)
         .collect();
-    for record in unapplied.into_iter().rev().filter_map(Record::of) {
+
+    for record in unapplied.into_iter().rev().filter_map(Record::from_entry) {
         let record = record.map_err(malformed("log entry"))?;
         state.advance(&record);
         if let Body::Write(Source::Request(_) | Source::Maintenance, effects) = record.body {
             batch.extend(effects.batch);
         }
     }
-    Ok((state, batch))
+    Ok(Replayed { state, batch })
 }

@@ -68,6 +68,7 @@ impl Attestation {
         if key.starts_with(prefix) && key.len() <= MAX_ATTESTED_BYTES {
             return Ok(());
         }
+
         Err(format!(
             "ERR this cluster attests only keys that begin with '{}' and have up to {MAX_ATTESTED_BYTES} bytes",
             prefix.escape_ascii()
@@ -90,14 +91,18 @@ impl Attestation {
     /// the removal of a voter. `voters` is their number before the removal, and `responding`
     /// are the remaining ones that answer the leader.
     pub(crate) fn survives_removal(&self, voters: usize, responding: &BTreeSet<NodeId>) -> bool {
-        let able = || responding.iter().filter_map(|&node| self.key_of(node));
+        if !self.has_committee() {
+            return true;
+        }
+
+        let signers = || responding.iter().filter_map(|&node| self.key_of(node));
         let pending = self.pending.iter().map(|handover| &handover.members);
         let mut committees = pending.chain([&self.committee.members]);
-        !self.has_committee()
-            || (able().count() >= quorum(voters)
-                && committees.all(|members| has_quorum(members, able())))
+        signers().count() >= quorum(voters)
+            && committees.all(|members| has_quorum(members, signers()))
     }
 
+    /// Adds a member's signature to the pending handover. Ignores an invalid or repeated one.
     pub(crate) fn approve(&mut self, node: NodeId, epoch: u64, signature: Signature) {
         if let (Some(handover), Some(signer)) = (&mut self.pending, self.signers.get(&node))
             && epoch == self.committee.epoch
@@ -114,10 +119,12 @@ impl Attestation {
         if self.prefix.is_none() || configuration.is_joint() {
             return;
         }
+
         self.signers
             .retain(|node, _| configuration.members().any(|member| member == *node));
         self.lost_keys
             .retain(|node| self.signers.contains_key(node));
+
         let needed = quorum(self.committee.members.len());
         if let Some(handover) = self
             .pending
@@ -127,11 +134,14 @@ impl Attestation {
             self.handovers.insert(self.committee.epoch, handover);
             self.committee = next;
         }
+
         if !has_quorum(&self.committee.members, self.signers.values()) {
             // This committee can never sign again. Begin with a new one, which no contract knows.
             self.committee.members.clear();
             self.pending = None;
         }
+
+        // The voters can form a committee only when each of them has registered a key.
         let addresses = configuration
             .voters
             .iter()
@@ -139,13 +149,13 @@ impl Attestation {
         let Some(members) = addresses.collect::<Option<BTreeSet<_>>>() else {
             return;
         };
+
         if self.committee.members.is_empty() {
             self.committee = self.committee.next(members);
         } else if self.pending.is_none() && members != self.committee.members {
-            let signatures = Vec::new();
             self.pending = Some(Handover {
                 members,
-                signatures,
+                signatures: Vec::new(),
             });
         }
     }

@@ -113,7 +113,7 @@ impl Body {
 
 impl Record {
     /// Decodes a log entry. Returns `None` for Raft's own entries.
-    pub(crate) fn of(entry: &Entry) -> Option<Result<Self, Malformed>> {
+    pub(crate) fn from_entry(entry: &Entry) -> Option<Result<Self, Malformed>> {
         match &entry.payload {
             Payload::Command(command) => Some(Self::decode(command)),
             Payload::Noop | Payload::Configuration(_) => None,

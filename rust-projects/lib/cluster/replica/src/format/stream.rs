@@ -96,10 +96,11 @@ impl Totals {
     }
 }
 
-fn check(number: u64, behind_check: &[u8]) -> u32 {
+/// Returns the checksum of a chunk. It covers the chunk's number, to detect a wrong order.
+fn checksum(number: u64, rest_of_chunk: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&number.to_le_bytes());
-    hasher.update(behind_check);
+    hasher.update(rest_of_chunk);
     hasher.finalize()
 }
 
@@ -156,8 +157,10 @@ impl<'a> Encoder<'a> {
         out.put_u32_le(len);
         out.put_u8(kind);
         out.put_slice(payload);
-        let check = check(self.next, &out[4..]);
+
+        let check = checksum(self.next, &out[4..]);
         out[..4].copy_from_slice(&check.to_le_bytes());
+
         self.next += 1;
         out.into()
     }
@@ -174,11 +177,13 @@ impl<'a> Encoder<'a> {
             }
             self.totals.pairs += 1;
         }
+
         if self.waiting.is_empty() {
             self.stage = Stage::Ended;
             let totals = self.totals.encode();
             return Ok(self.chunk(END, &totals));
         }
+
         let len = self.waiting.len().min(self.chunk_bytes);
         let piece = self.waiting.split_to(len);
         self.totals.add(&piece);
@@ -240,11 +245,13 @@ impl Decoder {
             read_header(&self.held.split_to(HEADER_BYTES))?;
             self.has_header = true;
         }
+
         while let Some((kind, payload)) = self.next_chunk()? {
             if kind == END {
                 self.end(&payload)?;
                 continue;
             }
+
             self.totals.add(&payload);
             self.waiting.unsplit(payload);
             while let Some((key, value)) = self.next_pair() {
@@ -263,19 +270,23 @@ impl Decoder {
         if self.held.len() < CHUNK_HEAD_BYTES {
             return Ok(None);
         }
+
         let mut header = &self.held[..CHUNK_HEAD_BYTES];
-        let (found, len, kind) = (header.get_u32_le(), header.get_u32_le(), header.get_u8());
-        let len = usize::try_from(len).unwrap_or(usize::MAX);
+        let expected = header.get_u32_le();
+        let len = usize::try_from(header.get_u32_le()).unwrap_or(usize::MAX);
+        let kind = header.get_u8();
         if len > MAX_CHUNK_BYTES || !matches!(kind, DATA | END) {
             return Err(damaged);
         }
         if self.held.len() < CHUNK_HEAD_BYTES + len {
             return Ok(None);
         }
+
         let mut chunk = self.held.split_to(CHUNK_HEAD_BYTES + len);
-        if check(self.next, &chunk[4..]) != found {
+        if checksum(self.next, &chunk[4..]) != expected {
             return Err(damaged);
         }
+
         self.next += 1;
         chunk.advance(CHUNK_HEAD_BYTES);
         Ok(Some((kind, chunk)))
@@ -286,16 +297,17 @@ impl Decoder {
             let bytes = self.waiting.get(at..)?.first_chunk()?;
             usize::try_from(u32::from_le_bytes(*bytes)).ok()
         };
-        let key = len_at(0)?;
-        let value = len_at(4_usize.checked_add(key)?)?;
-        if self.waiting.len() < 8_usize.checked_add(key)?.checked_add(value)? {
+        let key_len = len_at(0)?;
+        let value_len = len_at(4_usize.checked_add(key_len)?)?;
+        if self.waiting.len() < 8_usize.checked_add(key_len)?.checked_add(value_len)? {
             return None;
         }
+
         let mut take = |len| {
             self.waiting.advance(4);
             self.waiting.split_to(len).freeze()
         };
-        Some((take(key), take(value)))
+        Some((take(key_len), take(value_len)))
     }
 
     fn end(&mut self, payload: &[u8]) -> Result<(), StreamError> {
@@ -374,7 +386,8 @@ mod tests {
     }
 
     fn decode(bytes: &[u8], piece: usize) -> Result<Pairs, StreamError> {
-        let (mut decoder, mut found) = (Decoder::default(), Vec::new());
+        let mut decoder = Decoder::default();
+        let mut found = Vec::new();
         for piece in bytes.chunks(piece) {
             decoder.feed(piece, |key, value| {
                 found.push((key, value));
@@ -446,10 +459,11 @@ mod tests {
         let chunks = chunks(&pairs(12), 50);
         assert!(chunks.len() > 5);
         for at in 1..chunks.len() - 1 {
-            let (mut left_out, mut repeated, mut exchanged) =
-                (chunks.clone(), chunks.clone(), chunks.clone());
+            let mut left_out = chunks.clone();
             left_out.remove(at);
+            let mut repeated = chunks.clone();
             repeated.insert(at, chunks[at].clone());
+            let mut exchanged = chunks.clone();
             exchanged.swap(at, at + 1);
             for changed in [left_out, repeated, exchanged] {
                 assert!(decode(&changed.concat(), usize::MAX).is_err(), "{at}");

@@ -41,7 +41,7 @@ enum Change {
 
 /// An operator's command that is in progress, and the client that waits for the answer.
 #[derive(Debug)]
-struct Pending {
+struct PendingCommand {
     client: Client,
     goal: Goal,
     deadline: Time,
@@ -50,7 +50,7 @@ struct Pending {
 /// The commands of operators that are in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Admin {
-    pending: Vec<Pending>,
+    pending: Vec<PendingCommand>,
 }
 
 impl Admin {
@@ -60,7 +60,7 @@ impl Admin {
 
     /// Passes `input`, which appends an entry to the log, to the consensus core. The client gets
     /// its answer once the entry is applied.
-    pub(crate) fn admin_command(
+    pub(crate) fn propose_command(
         &mut self,
         server: &mut Server,
         client: Client,
@@ -79,7 +79,7 @@ impl Admin {
     }
 
     fn wait_for(&mut self, server: &Server, client: Client, goal: Goal, timeout: Duration) {
-        self.pending.push(Pending {
+        self.pending.push(PendingCommand {
             client,
             goal,
             deadline: server.now.time + timeout,
@@ -97,15 +97,17 @@ impl Admin {
             server.refuse(client, Refused::NotLeader(server.core.leader()));
             return Ok(());
         }
+
         let change = match admin_command {
             AdminCommand::Add(node, member) => return self.add(server, client, node, member),
-            AdminCommand::Transfer(to) => return self.hand_over(server, client, to),
+            AdminCommand::Transfer(to) => return self.transfer_leadership(server, client, to),
             AdminCommand::Attest(prefix, cluster) => {
                 return self.set_attestation(server, client, prefix, cluster);
             }
             AdminCommand::Promote(node) => Change::Promote(node),
             AdminCommand::Remove(node) => Change::Remove(node),
         };
+
         let goal = Goal::Answered(change, server.core.heartbeat_round());
         self.wait_for(
             server,
@@ -123,7 +125,7 @@ impl Admin {
         prefix: Option<Bytes>,
         cluster: u128,
     ) -> Result<(), StateMachineError> {
-        let members = server.core.configuration().1.clone();
+        let members = server.core.configuration().membership.clone();
         match server.propose_records(vec![Body::Attest(prefix, cluster, members)])? {
             Ok(id) => self.wait_for(
                 server,
@@ -150,6 +152,7 @@ impl Admin {
             decline(server, client, why);
             return Ok(());
         }
+
         let is_known = registry
             .get(node)
             .is_some_and(|known| known.incarnation != 0);
@@ -160,6 +163,7 @@ impl Admin {
             decline(server, client, MembershipError::OtherData(node));
             return Ok(());
         }
+
         if !voters.contains(&node) && learners.insert(node) {
             let change = Input::Change { voters, learners };
             if let Err(why) = server.propose(change)? {
@@ -167,6 +171,7 @@ impl Admin {
                 return Ok(());
             }
         }
+
         match server.propose_records(vec![Body::Announce(node, member.clone())])? {
             Ok(id) => self.wait_for(
                 server,
@@ -185,38 +190,31 @@ impl Admin {
     fn continue_change(
         &mut self,
         server: &mut Server,
-        admin_command: Pending,
+        admin_command: PendingCommand,
         change: Change,
         round: u64,
     ) -> Result<(), StateMachineError> {
+        let client = admin_command.client;
+        if !server.is_leader() {
+            server.refuse(client, Refused::NotLeader(server.core.leader()));
+            return Ok(());
+        }
+
         let input = match change {
             Change::Promote(node) => promotion(server, node, round),
             Change::Remove(node) => removal(server, node, round),
         };
-        match (input, change) {
-            _ if !server.is_leader() => {
-                server.refuse(
-                    admin_command.client,
-                    Refused::NotLeader(server.core.leader()),
-                );
-            }
-            (Ok(input), Change::Promote(_)) => {
-                self.admin_command(server, admin_command.client, input)?;
-            }
-            (Ok(input), Change::Remove(node)) => {
-                self.remove(server, admin_command.client, node, input)?;
-            }
-            (
-                Err(
-                    MembershipError::NoMajority { .. }
-                    | MembershipError::NeededToSign(_)
-                    | MembershipError::CannotSign(_),
-                ),
-                _,
-            ) if server.now.time < admin_command.deadline => {
-                self.pending.push(admin_command);
-            }
-            (Err(why), _) => decline(server, admin_command.client, why),
+        match input {
+            Ok(input) => match change {
+                Change::Promote(_) => self.propose_command(server, client, input)?,
+                Change::Remove(node) => self.remove(server, client, node, input)?,
+            },
+            Err(
+                MembershipError::NoMajority { .. }
+                | MembershipError::NeededToSign(_)
+                | MembershipError::CannotSign(_),
+            ) if server.now.time < admin_command.deadline => self.pending.push(admin_command),
+            Err(why) => decline(server, client, why),
         }
         Ok(())
     }
@@ -239,10 +237,11 @@ impl Admin {
             server.refuse(client, why);
             return Ok(());
         }
-        self.admin_command(server, client, change)
+
+        self.propose_command(server, client, change)
     }
 
-    fn hand_over(
+    fn transfer_leadership(
         &mut self,
         server: &mut Server,
         client: Client,
@@ -253,6 +252,7 @@ impl Admin {
             self.wait_for(server, client, goal, Duration::ZERO);
             return Ok(());
         }
+
         let Some(to) = to.or_else(|| server.successor()) else {
             decline(server, client, MembershipError::NobodyElse);
             return Ok(());
@@ -295,6 +295,7 @@ fn decline(server: &mut Server, client: Client, why: MembershipError) {
         .push((client, Answer::MembershipError(why)));
 }
 
+/// Returns the membership change that makes the learner `node` a voter, if that is safe.
 fn promotion(server: &Server, node: NodeId, round: u64) -> Result<Input, MembershipError> {
     let (mut voters, mut learners) = server.members();
     if voters.contains(&node) {
@@ -303,20 +304,24 @@ fn promotion(server: &Server, node: NodeId, round: u64) -> Result<Input, Members
     if !learners.remove(&node) {
         return Err(MembershipError::NotAMember(node));
     }
+
     let matched = server.core.matched().find(|(peer, _)| *peer == node);
     let matched = matched.map_or(0, |(_, matched)| matched);
     let behind = lag(server, matched);
     if matched == 0 || behind > MAX_PROMOTION_LAG || matched < server.core.compacted().index {
         return Err(MembershipError::Behind { node, behind });
     }
+
     voters.insert(node);
     let responding = check_majority(server, &voters, round)?;
+
     let attestation = server.machine.attestation();
     if attestation.has_committee()
         && !(responding.contains(&node) && attestation.key_of(node).is_some())
     {
         return Err(MembershipError::CannotSign(node));
     }
+
     Ok(Input::Change { voters, learners })
 }
 
@@ -338,6 +343,7 @@ fn check_majority(
         .chain([server.core.id()])
         .filter(|node| voters.contains(node))
         .collect();
+
     if responding.len() > voters.len() / 2 {
         return Ok(responding);
     }
@@ -359,12 +365,14 @@ fn lag(server: &Server, matched: Index) -> Index {
     server.core.committed().saturating_sub(matched)
 }
 
+/// Returns the membership change that removes `node`, if that is safe.
 fn removal(server: &Server, node: NodeId, round: u64) -> Result<Input, MembershipError> {
     let (mut voters, mut learners) = server.members();
     if voters.remove(&node) {
         if voters.is_empty() {
             return Err(MembershipError::OnlyVoter(node));
         }
+
         let responding = check_majority(server, &voters, round)?;
         if !server
             .machine
@@ -376,12 +384,13 @@ fn removal(server: &Server, node: NodeId, round: u64) -> Result<Input, Membershi
     } else if !learners.remove(&node) {
         return Err(MembershipError::NotAMember(node));
     }
+
     Ok(Input::Change { voters, learners })
 }
 
 /// Returns the answer to an operator's command, or `None` if the command is still in progress.
 /// After its deadline, the answer may be that the outcome is unknown.
-fn outcome(server: &Server, admin_command: &Pending) -> Option<Answer> {
+fn outcome(server: &Server, admin_command: &PendingCommand) -> Option<Answer> {
     let is_late = admin_command.deadline <= server.now.time;
     match admin_command.goal {
         Goal::Answered(..) => None,
@@ -403,6 +412,7 @@ fn applied_outcome(server: &Server, id: LogId) -> Option<Answer> {
     if server.machine.applied().index < id.index {
         return None;
     }
+
     match server.core.term_at(id.index) {
         Some(term) if term == id.term => {
             (!server.machine.configuration().is_joint()).then_some(Answer::Done(id))

@@ -43,14 +43,16 @@ impl Announcement {
         };
         let own = own.clone();
         self.next_try = now + server.settings.retry;
+
         let id = server.core.id();
         if server.is_leader() {
             return announced(server, id, own);
         }
-        let everybody = server.core.configuration().1.members();
+
+        let members = server.core.configuration().membership.members();
         let others: Vec<_> = match server.core.leader() {
             Some(leader) => vec![leader],
-            None => everybody.filter(|&peer| peer != id).collect(),
+            None => members.filter(|&peer| peer != id).collect(),
         };
         let messages = others
             .into_iter()
@@ -69,9 +71,10 @@ fn unannounced(server: &Server) -> Option<&Member> {
     let registry = server.machine.registry();
     let id = server.core.id();
     let own = server.settings.member.as_ref()?;
-    let is_cut_off = server.core.leader().is_none() && !server.core.configuration().1.is_voter(id);
-    ((is_cut_off || registry.get(id) != Some(own)) && registry.admits(id, own).is_ok())
-        .then_some(own)
+    let is_cut_off =
+        server.core.leader().is_none() && !server.core.configuration().membership.is_voter(id);
+    let is_needed = is_cut_off || registry.get(id) != Some(own);
+    (is_needed && registry.admits(id, own).is_ok()).then_some(own)
 }
 
 /// Handles the address and version that a member has announced. If one of them is new, the
@@ -82,10 +85,11 @@ pub(crate) fn announced(
     member: Member,
 ) -> Result<(), StateMachineError> {
     let registry = server.machine.registry();
-    let is_news = registry.get(from) != Some(&member) && registry.admits(from, &member).is_ok();
-    let mut members = server.core.configuration().1.members();
-    if server.is_leader() && is_news && members.any(|node| node == from) {
-        drop(members);
+    let is_new = registry.get(from) != Some(&member) && registry.admits(from, &member).is_ok();
+    let configuration = server.core.configuration().membership;
+    let is_member = configuration.members().any(|node| node == from);
+
+    if server.is_leader() && is_new && is_member {
         // If the proposal is refused, the member announces itself again later.
         let _ = server.propose_records(vec![Body::Announce(from, member)])?;
     }

@@ -42,12 +42,13 @@ impl ProposedChanges {
         self.pending.is_empty()
     }
 
-    pub(crate) fn take_changes(
+    pub(crate) fn propose_changes(
         &mut self,
         server: &mut Server,
         proposals: Vec<(Client, Changes)>,
     ) -> Result<(), StateMachineError> {
-        let (mut clients, mut bodies) = (Vec::new(), Vec::new());
+        let mut clients = Vec::new();
+        let mut bodies = Vec::new();
         for (client, changes) in proposals {
             let effects = Effects {
                 batch: changes.batch,
@@ -66,15 +67,18 @@ impl ProposedChanges {
         if clients.is_empty() {
             return Ok(());
         }
+
         let proposed = if server.is_behind() {
             Err(Refused::Busy)
         } else {
             server.propose_records(bodies)?
         };
         match proposed {
-            Err(why) => clients
-                .into_iter()
-                .for_each(|client| server.refuse(client, why)),
+            Err(why) => {
+                for client in clients {
+                    server.refuse(client, why);
+                }
+            }
             // Answer the clients later, when their changes are applied.
             Ok(last) => {
                 self.term = last.term;
@@ -91,6 +95,7 @@ impl ProposedChanges {
         if id.term != self.term {
             return;
         }
+
         if let Some(client) = self.pending.remove(&id.index) {
             let answer = if were_applied {
                 Answer::Done(id)
@@ -103,15 +108,11 @@ impl ProposedChanges {
 
     /// Answers all waiting clients with [`Answer::Unknown`] if this server is no longer the leader.
     /// It cannot find out whether their changes will be committed.
-    pub(crate) fn retry_changes(&mut self, server: &mut Server) {
+    pub(crate) fn abandon_if_deposed(&mut self, server: &mut Server) {
         if !self.is_empty() && !server.leads_in(self.term) {
-            let pending = std::mem::take(&mut self.pending);
-            let answers = &mut server.actions.answers;
-            answers.extend(
-                pending
-                    .into_values()
-                    .map(|client| (client, Answer::Unknown)),
-            );
+            for client in std::mem::take(&mut self.pending).into_values() {
+                server.actions.answers.push((client, Answer::Unknown));
+            }
         }
     }
 }

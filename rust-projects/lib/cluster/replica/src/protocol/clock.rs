@@ -40,9 +40,14 @@ const MAX_TIME_MS: u64 = 1 << 45;
 struct Report {
     received: Time,
     wall: SteadyClock,
-    /// A lower and an upper bound of the server's steady time. They differ by the round trip of
-    /// the request.
-    steady: Option<[SteadyClock; 2]>,
+    steady: Option<ClockBounds>,
+}
+
+/// The bounds of a server's steady time. They differ by the round trip of the request.
+#[derive(Clone, Copy, Debug)]
+struct ClockBounds {
+    lower: SteadyClock,
+    upper: SteadyClock,
 }
 
 /// The clocks of the other servers.
@@ -108,18 +113,21 @@ impl Clocks {
                 steady_ms,
             } => {
                 self.last_replies.insert(from, now);
+
                 let round_trip = now.saturating_sub(request.sent);
                 if request.boot != server.boot || round_trip > server.settings.raft.election_timeout
                 {
                     return;
                 }
+
+                // The other server read its clocks at some time between the request and now.
                 let wall = SteadyClock::new(now - round_trip / 2, wall_ms.min(MAX_TIME_MS));
-                let steady = steady_ms.filter(|&ms| ms < 2 * MAX_TIME_MS).map(|ms| {
-                    [
-                        SteadyClock::new(now, ms),
-                        SteadyClock::new(request.sent, ms + 1),
-                    ]
-                });
+                let steady = steady_ms
+                    .filter(|&ms| ms < 2 * MAX_TIME_MS)
+                    .map(|ms| ClockBounds {
+                        lower: SteadyClock::new(now, ms),
+                        upper: SteadyClock::new(request.sent, ms + 1),
+                    });
                 self.reports.insert(
                     from,
                     Report {
@@ -128,8 +136,9 @@ impl Clocks {
                         steady,
                     },
                 );
-                if let Some([lower, _]) = steady {
-                    self.follow_steady_clocks(server, server.steady.unwrap_or(lower));
+
+                if let Some(bounds) = steady {
+                    self.follow_steady_clocks(server, server.steady.unwrap_or(bounds.lower));
                 }
             }
         }
@@ -138,28 +147,31 @@ impl Clocks {
     /// Sets the steady clock to `own`, limited to the lower and upper bound of the median of the
     /// voters' clocks. With an even number of clocks, the leader's clock breaks the tie.
     fn follow_steady_clocks(&mut self, server: &mut Server, own: SteadyClock) {
-        let (id, now) = (server.core.id(), server.now.time);
+        let now = server.now.time;
+        let own_bounds = ClockBounds {
+            lower: own,
+            upper: own,
+        };
         let bounds = |node| {
-            if node == id {
-                Some([own; 2])
+            if node == server.core.id() {
+                Some(own_bounds)
             } else {
                 self.reports.get(&node)?.steady
             }
         };
-        let mut all: Vec<_> = server
-            .core
-            .configuration()
-            .1
-            .electorate()
-            .filter_map(bounds)
-            .collect();
+
+        let voters = server.core.configuration().membership.electorate();
+        let mut all: Vec<_> = voters.filter_map(bounds).collect();
         if all.len() % 2 == 0 {
-            all.push(server.core.leader().and_then(bounds).unwrap_or([own; 2]));
+            all.push(server.core.leader().and_then(bounds).unwrap_or(own_bounds));
         }
-        let [lower, upper] = [0, 1].map(|side| {
-            all.sort_by_key(|bounds| bounds[side].read(now));
-            all[all.len() / 2][side]
-        });
+
+        let middle = all.len() / 2;
+        all.sort_by_key(|bounds| bounds.lower.read(now));
+        let lower = all[middle].lower;
+        all.sort_by_key(|bounds| bounds.upper.read(now));
+        let upper = all[middle].upper;
+
         server.steady = Some(match own.read(now) {
             ms if ms < lower.read(now) => lower,
             ms if ms > upper.read(now) => upper,
@@ -180,6 +192,7 @@ impl Clocks {
             Some(_) => {}
             None => self.start_steady_clock(server)?,
         }
+
         if self.clock_deadline(server).is_some_and(|due| due <= now) {
             self.request_clocks(server);
             self.compare_wall_clocks(server)?;
@@ -188,21 +201,17 @@ impl Clocks {
     }
 
     fn request_clocks(&mut self, server: &mut Server) {
-        let (id, boot, sent) = (server.core.id(), server.boot, server.now.time);
+        let boot = server.boot;
+        let sent = server.now.time;
         self.next_request = sent + server.steady.map_or(START_INTERVAL, |_| INTERVAL);
         self.reports
             .retain(|_, report| sent < report.received + REPORT_LIFETIME);
+
         let request = PeerMessage::Clock(ClockMessage::Request(ClockRequest { boot, sent }));
-        let others = server
-            .core
-            .configuration()
-            .1
-            .electorate()
-            .filter(|&node| node != id);
-        server
-            .actions
-            .messages
-            .extend(others.map(|node| (node, request.clone())));
+        let voters = server.core.configuration().membership.electorate();
+        for node in voters.filter(|&node| node != server.core.id()) {
+            server.actions.messages.push((node, request.clone()));
+        }
     }
 
     /// Starts the steady clock if this server is the leader, and a majority has replied that it
@@ -210,15 +219,21 @@ impl Clocks {
     fn start_steady_clock(&mut self, server: &mut Server) -> Result<(), StateMachineError> {
         let may_start =
             server.is_leader() && (has_applied_current_term(server) || leads_on_full_disk(server));
-        let Some(wall_ms) = may_start.then(|| self.median_wall_ms(server)).flatten() else {
+        if !may_start {
+            return Ok(());
+        }
+        let Some(wall_ms) = self.median_wall_ms(server) else {
             return Ok(());
         };
-        let (now, is_agreed) = (server.now.time, self.majority_shows(server, wall_ms));
+
+        let now = server.now.time;
+        let is_agreed = self.majority_shows(server, wall_ms);
         // If the clocks differ, the replies of the remaining voters can show which clock is right.
         if !is_agreed && now < *self.waiting_since.get_or_insert(now) + INTERVAL {
             return Ok(());
         }
-        let stopped = replay(&server.core, &server.machine)?.0.time;
+
+        let stopped = replay(&server.core, &server.machine)?.state.time;
         let resumed = stopped.resume(wall_ms);
         server.steady = Some(SteadyClock::new(now, resumed.steady_ms));
         if is_agreed && resumed.offset_ms != stopped.offset_ms {
@@ -233,17 +248,20 @@ impl Clocks {
         let agreed = self
             .median_wall_ms(server)
             .filter(|&ms| self.majority_shows(server, ms));
-        let (Some(wall_ms), Some(time), true) = (agreed, server.time(), server.is_leader()) else {
+        let leader_time = server.time().filter(|_| server.is_leader());
+        let Some((wall_ms, time)) = agreed.zip(leader_time) else {
             self.majority_jump = JumpDetector::default();
             self.wrong_since = None;
             return Ok(());
         };
+
         let now = server.now.time;
         if self.majority_jump.persists(now, time.skew_ms(wall_ms)) {
             self.new_offset_ms = Some(time.with_unix_ms(wall_ms).offset_ms);
             // A transfer of the leadership would keep the offset out of the log.
             return Ok(());
         }
+
         if self.shows(server, server.core.id(), wall_ms) {
             self.wrong_since = None;
         } else if now >= *self.wrong_since.get_or_insert(now) + JUMP_DELAY
@@ -268,11 +286,8 @@ impl Clocks {
     /// Returns the latest time that the wall clocks of a majority have reached. A minority cannot
     /// move this time into the future.
     fn median_wall_ms(&self, server: &Server) -> Option<u64> {
-        server
-            .core
-            .configuration()
-            .1
-            .quorum(|node| self.wall_ms_of(server, node))?
+        let configuration = server.core.configuration().membership;
+        configuration.quorum(|node| self.wall_ms_of(server, node))?
     }
 
     /// Returns whether the wall clock of a server shows about the time `wall_ms`.
@@ -282,12 +297,8 @@ impl Clocks {
     }
 
     fn majority_shows(&self, server: &Server, wall_ms: u64) -> bool {
-        server
-            .core
-            .configuration()
-            .1
-            .quorum(|node| self.shows(server, node, wall_ms))
-            == Some(true)
+        let configuration = server.core.configuration().membership;
+        configuration.quorum(|node| self.shows(server, node, wall_ms)) == Some(true)
     }
 }
 

@@ -63,6 +63,7 @@ impl Maintenance {
             self.unflushed_bytes = 0;
             server.actions.flush = Some(applied);
         }
+
         if server.is_leader() && applied >= self.last_check + server.settings.check_entries {
             self.last_check = applied;
             let (at, noted) = server.machine.apply_state.noted;
@@ -84,12 +85,15 @@ impl Maintenance {
         let Some(last) = self.compaction_end(server) else {
             return Ok(());
         };
+
         let configuration = server.core.configuration_at(last.index).clone();
         server.drive(Input::Compact(last.index))?;
-        let rest = server.bytes_behind(0);
+
+        let rest = server.bytes_after(0);
         let bytes = std::mem::replace(&mut self.log_bytes, rest).saturating_sub(rest);
         self.kept.push((last.index, bytes));
         self.release_kept_entries(server);
+
         // Drop an older snapshot, because the log does not continue from it any more. It would also
         // prevent the engine from deleting old data.
         server
@@ -103,20 +107,20 @@ impl Maintenance {
     /// and not among the latest entries that are usually kept.
     fn compaction_end(&mut self, server: &Server) -> Option<LogId> {
         let durable = self.flushed.min(server.core.applied());
-        let is_long = self.log_bytes >= server.settings.compact_bytes;
-        let mut kept = 0;
-        let mut before_tail = server
-            .core
-            .entries()
-            .rev()
-            .filter(|entry| {
-                kept += entry.size();
-                kept > server.settings.keep_bytes
-            })
-            .map(|entry| entry.id.index);
-        let usual = is_long.then(move || before_tail.find(|&index| index <= durable));
+        let mut usual = None;
+        if self.log_bytes >= server.settings.compact_bytes {
+            let mut tail_bytes = 0;
+            for entry in server.core.entries().rev() {
+                tail_bytes += entry.size();
+                if tail_bytes > server.settings.keep_bytes && entry.id.index <= durable {
+                    usual = Some(entry.id.index);
+                    break;
+                }
+            }
+        }
+
         let early = self.trim_to.take().map(|last| last.min(durable));
-        let end = usual.flatten().max(early)?;
+        let end = usual.max(early)?;
         let term = server.core.term_at(end)?;
         (end > server.core.compacted().index).then(|| LogId::new(term, end))
     }
@@ -130,15 +134,20 @@ impl Maintenance {
                     .core
                     .matched()
                     .any(|found| found == (peer, first - 1))
-                && server.bytes_behind(first - 1) <= server.settings.keep_bytes;
+                && server.bytes_after(first - 1) <= server.settings.keep_bytes;
+
             let needed = self.kept.iter().filter(|(last, _)| *last >= first);
             let bytes: usize = needed.map(|(_, bytes)| bytes).sum();
             let is_outrun = bytes as u64 > max_kept_bytes(server);
+
             if has_caught_up || is_outrun {
                 server.core.release_entries(peer);
             }
-            server.actions.outrun.extend(is_outrun.then_some(peer));
+            if is_outrun {
+                server.actions.outrun.push(peer);
+            }
         }
+
         let first = first_kept(server).unwrap_or(Index::MAX);
         self.kept.retain(|(last, _)| *last >= first);
     }

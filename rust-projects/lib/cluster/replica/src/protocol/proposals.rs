@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use raft::{Index, Input, NodeId, Refused, Term, Time};
 
-use crate::execution::job::{Job, JobResult, Task};
+use crate::execution::job::{Job, JobId, JobResult, Task};
 use crate::execution::pending::PendingState;
 use crate::format::request::{MAX_BOOT, RequestId};
 use crate::message::PeerMessage;
@@ -44,7 +44,7 @@ struct Attempt {
 }
 
 #[derive(Debug)]
-struct Running {
+struct RunningJob {
     attempts: Vec<Attempt>,
     maintains: bool,
     /// The time at which the leader announces that the job is still running.
@@ -63,14 +63,15 @@ pub(crate) struct Proposals {
     seen: BTreeMap<NodeId, (u64, u64)>,
     /// Each server limits its own unanswered requests, and so the size of this queue.
     queue: VecDeque<Attempt>,
-    running: Option<Running>,
+    running: Option<RunningJob>,
     /// Number of the latest job.
     jobs: u64,
     pending: Option<PendingState>,
     /// False until the core has confirmed that it accepts further entries.
     is_log_open: bool,
-    /// The time of the next maintenance, and the entry that must be applied before it.
-    next_maintenance: (Time, Index),
+    next_maintenance: Time,
+    /// The entry that must be applied before the next maintenance.
+    maintenance_after: Index,
     /// See [`Job::offset_ms`].
     offset_ms: Option<i64>,
 }
@@ -101,11 +102,13 @@ impl Proposals {
         if origin.node != from || origin.boot >= MAX_BOOT || origin.oldest > origin.sequence {
             return;
         }
+
         let seen = self.seen.entry(from).or_default();
         if (origin.boot, number) <= *seen || term <= self.started_in {
             return;
         }
         *seen = (origin.boot, number);
+
         let attempt = Attempt {
             task,
             number,
@@ -142,14 +145,20 @@ impl Proposals {
         let running = self.running.take().into_iter().flat_map(|job| job.attempts);
         let why = Refused::NotLeader(server.core.leader());
         refuse(server, running.chain(self.queue.drain(..)), why);
+
         self.pending = None;
-        (self.is_log_open, self.offset_ms, self.next_maintenance.1) = (false, None, 0);
-        (server.is_executing, server.stamp_ms) = (false, 0);
+        self.is_log_open = false;
+        self.offset_ms = None;
+        self.maintenance_after = 0;
+        server.is_executing = false;
+        server.stamp_ms = 0;
     }
 
     /// Lets the next job propose a new offset of the Unix time.
     pub(crate) fn set_offset(&mut self, offset_ms: i64) {
-        (self.offset_ms, self.next_maintenance) = (Some(offset_ms), (Time::ZERO, 0));
+        self.offset_ms = Some(offset_ms);
+        self.next_maintenance = Time::ZERO;
+        self.maintenance_after = 0;
     }
 
     /// Returns the time at which a job must begin, or must be announced.
@@ -163,8 +172,8 @@ impl Proposals {
     }
 
     fn maintenance_time(&self, server: &Server) -> Option<Time> {
-        let (time, index) = self.next_maintenance;
-        (index <= server.machine.applied().index).then_some(time)
+        let is_ready = self.maintenance_after <= server.machine.applied().index;
+        is_ready.then_some(self.next_maintenance)
     }
 
     pub(crate) fn take_job(
@@ -176,23 +185,32 @@ impl Proposals {
         let Some(time) = server.time().filter(|_| is_due) else {
             return Ok(None);
         };
+
         let pending = match self.pending.take() {
             Some(pending) if server.machine.applied().index < pending.read_up_to => pending,
             _ => PendingState::read(&server.core, &server.machine)?,
         };
+
+        // The time of the log must never go back.
         let logged_ms = server.stamp_ms.max(pending.state.time.steady_ms);
-        (server.is_executing, server.stamp_ms) = (true, time.steady_ms.max(logged_ms));
+        server.stamp_ms = time.steady_ms.max(logged_ms);
+        server.is_executing = true;
+
         let maintains = self.maintenance_time(server).is_some_and(|at| at <= now);
         let count = self.queue.len().min(MAX_JOB_REQUESTS);
-        let running = self.running.insert(Running {
+        let running = self.running.insert(RunningJob {
             attempts: self.queue.drain(..count).collect(),
             maintains,
             next_notice: now + server.settings.request_timeout / NOTICES_PER_TIMEOUT,
             is_long: false,
         });
+
         self.jobs += 1;
         Ok(Some(Job {
-            id: (server.core.hard_state().term, self.jobs),
+            id: JobId {
+                term: server.core.hard_state().term,
+                number: self.jobs,
+            },
             pending,
             steady_ms: server.stamp_ms,
             alarm: server.alarm,
@@ -208,15 +226,20 @@ impl Proposals {
         server: &mut Server,
         result: JobResult,
     ) -> Result<(), StateMachineError> {
-        let is_current = result.id == (server.core.hard_state().term, self.jobs);
+        let is_current =
+            result.id.term == server.core.hard_state().term && result.id.number == self.jobs;
         let Some(mut running) = self.running.take_if(|_| is_current) else {
             return Ok(());
         };
         let executed = *result.executed?;
-        (server.is_executing, self.is_log_open) = (false, false);
+        server.is_executing = false;
+        self.is_log_open = false;
+
+        // The requests that the job did not reach begin the next job, in the same order.
         for attempt in running.attempts.drain(executed.refusals.len()..).rev() {
             self.queue.push_front(attempt);
         }
+
         let delay = extra_time(executed.entries.iter().map(bytes::Bytes::len).sum());
         if !delay.is_zero() {
             server.announce_delay(delay);
@@ -225,6 +248,7 @@ impl Proposals {
             refuse(server, running.attempts, why);
             return Ok(());
         }
+
         self.pending = Some(executed.pending);
         for bytes in executed.written {
             server.alarm.count(bytes);
@@ -235,9 +259,13 @@ impl Proposals {
                 refuse(server, [attempt], why);
             }
         }
+
         if running.maintains {
-            let pause = server.settings.expiry_interval * u32::from(!executed.needs_maintenance);
-            self.next_maintenance = (server.now.time + pause, server.core.last().index);
+            self.maintenance_after = server.core.last().index;
+            self.next_maintenance = server.now.time;
+            if !executed.needs_maintenance {
+                self.next_maintenance += server.settings.expiry_interval;
+            }
         }
         Ok(())
     }
@@ -280,6 +308,6 @@ fn refuse(server: &mut Server, attempts: impl IntoIterator<Item = Attempt>, why:
             attempt: number,
             why,
         };
-        server.tell(task.origin.node, message);
+        server.send_to(task.origin.node, message);
     }
 }

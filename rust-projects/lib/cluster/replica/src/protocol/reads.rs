@@ -27,7 +27,7 @@ pub(crate) enum Question {
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct WaitingRead {
     client: Client,
     question: Question,
     /// Id of the first question to the leader after the read arrived. The answer to this or any
@@ -36,8 +36,9 @@ struct Waiting {
     deadline: Time,
 }
 
+/// A question about the commit index that the leader has not answered yet.
 #[derive(Debug)]
-struct Asked {
+struct OpenQuestion {
     id: u64,
     again: Time,
 }
@@ -46,11 +47,11 @@ struct Asked {
 #[derive(Debug)]
 pub(crate) struct Reads {
     last_id: u64,
-    waiting: Vec<Waiting>,
-    asked: Option<Asked>,
+    waiting: Vec<WaitingRead>,
+    asked: Option<OpenQuestion>,
     /// Reads for which the leader has returned a commit index. Each read waits until the entry at
     /// this index is applied.
-    ready: Vec<(Index, Waiting)>,
+    ready: Vec<(Index, WaitingRead)>,
     /// The earliest time at which this server can ask the leader for the commit index again.
     not_before: Time,
 }
@@ -68,7 +69,7 @@ impl Reads {
         }
     }
 
-    fn all(&self) -> impl Iterator<Item = &Waiting> {
+    fn all(&self) -> impl Iterator<Item = &WaitingRead> {
         let ready = self.ready.iter().map(|(_, waiting)| waiting);
         self.waiting.iter().chain(ready)
     }
@@ -95,7 +96,7 @@ impl Reads {
     }
 
     pub(crate) fn wait(&mut self, server: &Server, client: Client, question: Question) {
-        self.waiting.push(Waiting {
+        self.waiting.push(WaitingRead {
             client,
             question,
             first_id: self.last_id + 1,
@@ -107,7 +108,7 @@ impl Reads {
         let is_latest = self.asked.take_if(|asked| asked.id == read.id).is_some();
         match read.index {
             Some(index) => {
-                let is_served = |waiting: &mut Waiting| waiting.first_id <= read.id;
+                let is_served = |waiting: &mut WaitingRead| waiting.first_id <= read.id;
                 let served = self.waiting.extract_if(.., is_served);
                 self.ready.extend(served.map(|waiting| (index, waiting)));
             }
@@ -122,16 +123,18 @@ impl Reads {
         let now = server.now.time;
         self.refuse_to_lead(server);
         self.take_answers(server);
+
         self.asked.take_if(|asked| asked.again <= now);
         let may_ask = self.asked.is_none() && self.not_before <= now;
         if may_ask && !self.waiting.is_empty() {
             self.last_id += 1;
             let id = self.last_id;
             let again = now + server.settings.retry;
-            self.asked = Some(Asked { id, again });
+            self.asked = Some(OpenQuestion { id, again });
             server.drive(Input::Read { id })?;
             self.take_answers(server);
         }
+
         self.answer_ready(server);
         self.time_out_reads(server, now);
         Ok(())
@@ -144,7 +147,8 @@ impl Reads {
         let leads = server.is_leader().then_some(term);
         let refusal = Answer::Refused(Refused::NotLeader(server.core.leader()));
         let answers = &mut server.actions.answers;
-        let mut is_kept = |waiting: &Waiting| match waiting.question {
+
+        let mut is_kept = |waiting: &WaitingRead| match waiting.question {
             Question::Lead(term) if leads != Some(term) => {
                 answers.push((waiting.client, refusal.clone()));
                 false
@@ -164,6 +168,7 @@ impl Reads {
     fn answer_ready(&mut self, server: &mut Server) {
         let Some(now) = server.time() else { return };
         let applied = server.machine.applied().index;
+
         for (_, waiting) in self.ready.extract_if(.., |(index, _)| *index <= applied) {
             let answer = match waiting.question {
                 Question::Read => Answer::Readable(now),
@@ -181,7 +186,7 @@ impl Reads {
     fn time_out_reads(&mut self, server: &mut Server, now: Time) {
         let earliest = server.earliest_timeout();
         let answers = &mut server.actions.answers;
-        let mut request_timeout = |waiting: &mut Waiting| {
+        let mut keeps_waiting = |waiting: &mut WaitingRead| {
             waiting.deadline = waiting.deadline.max(earliest);
             let is_old = waiting.deadline <= now;
             if is_old {
@@ -189,8 +194,7 @@ impl Reads {
             }
             !is_old
         };
-        self.waiting.retain_mut(&mut request_timeout);
-        self.ready
-            .retain_mut(|(_, waiting)| request_timeout(waiting));
+        self.waiting.retain_mut(&mut keeps_waiting);
+        self.ready.retain_mut(|(_, waiting)| keeps_waiting(waiting));
     }
 }

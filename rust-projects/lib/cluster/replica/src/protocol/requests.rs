@@ -20,7 +20,7 @@ use crate::state::sessions::WINDOW;
 const BYTES_PER_RETRY: usize = 256 << 10;
 
 #[derive(Debug)]
-struct Pending {
+struct PendingRequest {
     client: Client,
     request: Request,
     /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may
@@ -28,7 +28,7 @@ struct Pending {
     open: BTreeSet<u64>,
     /// Term and leader of the last attempt; `None` before the first attempt, and after a refused
     /// attempt.
-    given: Option<(Term, NodeId)>,
+    sent_to: Option<(Term, NodeId)>,
     next_try: Time,
     deadline: Time,
 }
@@ -36,7 +36,7 @@ struct Pending {
 /// Requests of this server's clients that are not applied yet, by sequence number.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
-    pending: BTreeMap<u64, Pending>,
+    pending: BTreeMap<u64, PendingRequest>,
     last_sequence: u64,
     /// Number of attempts to send a request since this server's start, over all requests.
     attempts: u64,
@@ -110,31 +110,30 @@ impl Requests {
         server: &mut Server,
         requests: Vec<(Client, Request)>,
     ) {
-        let mut taken = Vec::new();
+        let mut accepted = Vec::new();
         let is_behind = server.is_behind();
         for (client, request) in requests {
             let next = self.last_sequence + 1;
             if is_behind || next >= self.oldest(next) + WINDOW {
-                server
-                    .actions
-                    .answers
-                    .push((client, Answer::Refused(Refused::Busy)));
+                server.refuse(client, Refused::Busy);
                 continue;
             }
+
             self.last_sequence = next;
             let timeout = server.settings.request_timeout + extra_time(request.size());
-            let pending = Pending {
+            let pending = PendingRequest {
                 client,
                 request,
                 open: BTreeSet::new(),
-                given: None,
+                sent_to: None,
                 next_try: server.now.time,
                 deadline: server.now.time + timeout,
             };
             self.pending.insert(next, pending);
-            taken.push(next);
+            accepted.push(next);
         }
-        self.submit(server, &taken);
+
+        self.submit(server, &accepted);
     }
 
     /// Forwards the requests with these sequence numbers. Without a leader, the requests wait.
@@ -147,6 +146,7 @@ impl Requests {
             }
             return;
         };
+
         let term = server.core.hard_state().term;
         let retry = server.settings.retry * self.retry_intervals();
         for &sequence in sequences {
@@ -154,18 +154,21 @@ impl Requests {
             let Some(pending) = self.pending.get_mut(&sequence) else {
                 continue;
             };
+
             // A message to this server itself cannot be lost.
-            if server.core.id() == leader && pending.given == Some((term, leader)) {
+            if server.core.id() == leader && pending.sent_to == Some((term, leader)) {
                 pending.next_try = pending.deadline;
                 continue;
             }
-            pending.given = Some((term, leader));
+
+            pending.sent_to = Some((term, leader));
             self.attempts += 1;
             let attempt = self.attempts;
             pending.open.insert(attempt);
             pending.next_try = server.now.time + retry;
+
             let request = pending.request.clone();
-            server.tell(
+            server.send_to(
                 leader,
                 PeerMessage::Forward {
                     term,
@@ -197,21 +200,22 @@ impl Requests {
         attempt: u64,
         why: Refused,
     ) {
-        let Some(pending) = self
-            .pending
-            .get_mut(&sequence)
-            .filter(|_| boot == server.boot)
-        else {
+        if boot != server.boot {
+            return;
+        }
+        let Some(pending) = self.pending.get_mut(&sequence) else {
             return;
         };
+
         pending.open.remove(&attempt);
-        pending.given = None;
-        if pending.open.is_empty() {
-            pending.next_try = pending
-                .next_try
-                .min(server.now.time + server.settings.retry);
+        pending.sent_to = None;
+        if !pending.open.is_empty() {
+            return;
         }
-        if matches!(why, Refused::Busy | Refused::DiskFull) && pending.open.is_empty() {
+
+        let retry_at = server.now.time + server.settings.retry;
+        pending.next_try = pending.next_try.min(retry_at);
+        if matches!(why, Refused::Busy | Refused::DiskFull) {
             server.refuse(pending.client, why);
             self.pending.remove(&sequence);
         }
@@ -223,23 +227,23 @@ impl Requests {
         if self.deadline().is_none_or(|deadline| deadline > now) {
             return;
         }
+
         for pending in self.pending.values_mut() {
             pending.deadline = pending.deadline.max(server.earliest_timeout());
         }
-        let old = self
+        let expired = self
             .pending
             .extract_if(.., |_, pending| pending.deadline <= now);
-        server.actions.answers.extend(old.map(|(_, pending)| {
-            let is_certain = pending.open.is_empty();
-            (
-                pending.client,
-                if is_certain {
-                    Answer::NoLeader
-                } else {
-                    Answer::Unknown
-                },
-            )
-        }));
+        for (_, pending) in expired {
+            // An attempt that was not refused may still be committed.
+            let answer = if pending.open.is_empty() {
+                Answer::NoLeader
+            } else {
+                Answer::Unknown
+            };
+            server.actions.answers.push((pending.client, answer));
+        }
+
         let due = self
             .pending
             .iter()

@@ -44,24 +44,28 @@ const STALL_CHECKS: u32 = 4;
 pub(crate) struct Disks {
     /// The room that other servers have reported, and the time of the report.
     pub(crate) reports: BTreeMap<NodeId, (Headroom, Time)>,
-    /// The last time at which the server was not idle, and the size of the log in bytes at that
-    /// time.
-    busy: (Time, u64),
-    /// The time at which the log may be shortened next, and the last entry that may then be
-    /// removed.
-    next_trim: (Time, Index),
+    /// The last time at which the server was not idle.
+    busy_at: Time,
+    /// The size of the log at `busy_at`.
+    busy_log_bytes: u64,
+    /// The time at which the log may be shortened next.
+    next_trim: Time,
+    /// The last entry that may be removed at `next_trim`.
+    next_trim_to: Index,
     stall: Option<Stall>,
 }
 
 /// A period in which a majority has stored none of the leader's uncommitted entries.
 #[derive(Clone, Copy, Debug)]
 struct Stall {
-    /// The leader's term, and the last entry that a majority has stored.
-    stored: (Term, Index),
+    term: Term,
+    /// The last entry that a majority has stored.
+    stored: Index,
     /// Number of checks at which a majority had answered a new heartbeat.
     checks: u32,
-    /// The time of the last check, and the latest round of heartbeats at that time.
-    checked: (Time, u64),
+    checked_at: Time,
+    /// The latest round of heartbeats at `checked_at`.
+    checked_round: u64,
 }
 
 impl Disks {
@@ -71,12 +75,14 @@ impl Disks {
             .map_or(AMPLE_HEADROOM, |(headroom, _)| headroom.for_all)
     }
 
+    /// Handles a measurement of this server's disk. A leader without space may step down.
     pub(crate) fn measured(
         &mut self,
         server: &mut Server,
         space: Space,
     ) -> Result<(), StateMachineError> {
-        let (now, applied) = (server.now.time, server.machine.applied().index);
+        let now = server.now.time;
+        let applied = server.machine.applied().index;
         let unapplied = server
             .core
             .entries()
@@ -87,29 +93,28 @@ impl Disks {
         server.alarm.spent = unapplied.map(Entry::size).sum::<usize>() as u64;
         server.alarm.for_deletions = space.reserved_for_deletions / 2;
         server.space = Some(space);
+
         self.reports
             .retain(|_, (_, at)| now < *at + REPORT_LIFETIME);
         let headroom = own_report(server);
         if headroom.for_all < AMPLE_HEADROOM {
-            let peers = server
-                .core
-                .configuration()
-                .1
-                .members()
-                .filter(|&peer| peer != server.core.id());
-            server
-                .actions
-                .messages
-                .extend(peers.map(|peer| (peer, PeerMessage::Headroom(headroom))));
+            let members = server.core.configuration().membership.members();
+            for peer in members.filter(|&peer| peer != server.core.id()) {
+                let report = PeerMessage::Headroom(headroom);
+                server.actions.messages.push((peer, report));
+            }
         }
+
+        let has_refused = std::mem::take(&mut server.alarm.has_refused);
         // A leader that cannot apply its log answers no reads, so some clients never get as far as
         // a write.
-        if (std::mem::take(&mut server.alarm.has_refused) || server.apply_again.is_some())
+        if (has_refused || server.apply_again.is_some())
             && let Some(to) = self.leader_with_more_headroom(server)
         {
             // If the transfer fails, a later measurement starts another one.
             let _ = server.propose(Input::Transfer(to))?;
         }
+
         if self.is_stalled(server) {
             server.drive(Input::Resign)?;
         }
@@ -119,28 +124,34 @@ impl Disks {
     /// Returns true if a majority keeps answering this leader's heartbeats, but stores no entries.
     /// A slow disk or network is not such a stall, because it delays the heartbeats too.
     fn is_stalled(&mut self, server: &Server) -> bool {
-        let (earlier, core) = (self.stall.take(), &server.core);
-        let (term, committed) = (core.hard_state().term, core.committed());
+        let earlier = self.stall.take();
+        let now = server.now.time;
+        let core = &server.core;
+        let term = core.hard_state().term;
+        let committed = core.committed();
         if !server.is_leader()
             || committed == core.last().index
             || self.cluster_headroom(server, for_all) >= AMPLE_HEADROOM
         {
             return false;
         }
-        let members = core.configuration().1;
+
+        let members = core.configuration().membership;
         let peer = |node| core.progress().find(|peer| peer.node == node);
-        let stored = members.quorum(|node| peer(node).map_or(0, |peer| peer.matched));
-        let (stored, checked) = (
-            (term, stored.unwrap_or(0)),
-            (server.now.time, core.heartbeat_round()),
-        );
-        let mut stall = earlier
-            .filter(|stall| stall.stored == stored)
-            .unwrap_or(Stall {
+        let stored = members
+            .quorum(|node| peer(node).map_or(0, |peer| peer.matched))
+            .unwrap_or(0);
+        let mut stall = match earlier {
+            Some(stall) if stall.term == term && stall.stored == stored => stall,
+            _ => Stall {
+                term,
                 stored,
                 checks: 0,
-                checked,
-            });
+                checked_at: now,
+                checked_round: core.heartbeat_round(),
+            },
+        };
+
         // If followers lack committed entries, the next leader could not commit either. Unlike this
         // leader, it could not even answer reads.
         let answers_reads = core.term_at(committed) == Some(term);
@@ -149,10 +160,12 @@ impl Disks {
             Some(peer) if peer.gets_snapshot || (answers_reads && peer.matched < committed) => 0,
             peer => peer.map_or(0, |peer| peer.round),
         });
-        let (time, round) = stall.checked;
-        if answered > Some(round) && server.now.time >= time + server.settings.raft.election_timeout
-        {
-            (stall.checks, stall.checked) = (stall.checks + 1, checked);
+
+        let is_due = now >= stall.checked_at + server.settings.raft.election_timeout;
+        if is_due && answered > Some(stall.checked_round) {
+            stall.checks += 1;
+            stall.checked_at = now;
+            stall.checked_round = core.heartbeat_round();
         }
         self.stall = Some(stall);
         stall.checks >= STALL_CHECKS
@@ -173,7 +186,7 @@ impl Disks {
             // A server that does not answer counts like the server with the least room.
             _ => least,
         };
-        let members = server.core.configuration().1;
+        let members = server.core.configuration().membership;
         members.quorum(headroom).unwrap_or(least)
     }
 
@@ -209,40 +222,44 @@ impl Disks {
     /// the server is idle and has little data.
     pub(crate) fn trim_log(&mut self, server: &mut Server, space: Space) -> Option<Index> {
         let now = server.now.time;
-        if space.log_bytes.abs_diff(self.busy.1) >= IDLE_BYTES {
-            self.busy = (now, space.log_bytes);
+        if space.log_bytes.abs_diff(self.busy_log_bytes) >= IDLE_BYTES {
+            self.busy_at = now;
+            self.busy_log_bytes = space.log_bytes;
         }
-        let (due, last) = self.next_trim;
-        if now < due {
+        if now < self.next_trim {
             return None;
         }
+
         server.alarm.emergency = EMERGENCY_BYTES;
+        self.next_trim = now + server.settings.retry;
         // Entries that were applied since the last trim stay until the next trim: this server may
         // become the leader of a follower that lacks them.
-        self.next_trim = (now + server.settings.retry, server.machine.applied().index);
+        let last = std::mem::replace(&mut self.next_trim_to, server.machine.applied().index);
+
         let is_scarce =
             self.cluster_headroom(server, for_all) < SMALL_BYTES.max(space.log_bytes / 2);
-        let is_wasteful = now >= self.busy.0 + IDLE_TIME
+        let is_wasteful = now >= self.busy_at + IDLE_TIME
             && space.data_bytes < server.settings.keep_bytes as u64
             && (space.log_bytes > SMALL_BYTES || server.snapshot.is_some());
-        if is_scarce || is_wasteful {
-            // Keep the entries that a follower lacks, unless a snapshot is smaller.
-            let compacted = server.core.compacted().index;
-            // A follower that does not answer must not fill the disk.
-            let has_headroom = own_headroom(server) >= SMALL_BYTES;
-            let needed = server
-                .core
-                .progress()
-                .filter(|peer| has_headroom || now < peer.heard + REPORT_LIFETIME)
-                .map(|peer| peer.matched)
-                .filter(|&matched| {
-                    matched >= compacted
-                        && server.bytes_behind(matched) as u64 <= space.data_bytes + IDLE_BYTES
-                });
-            let last = needed.fold(last, Index::min);
-            return (last > compacted).then_some(last);
+        if !is_scarce && !is_wasteful {
+            return None;
         }
-        None
+
+        // Keep the entries that a follower lacks, unless a snapshot is smaller.
+        let compacted = server.core.compacted().index;
+        // A follower that does not answer must not fill the disk.
+        let has_headroom = own_headroom(server) >= SMALL_BYTES;
+        let needed = server
+            .core
+            .progress()
+            .filter(|peer| has_headroom || now < peer.heard + REPORT_LIFETIME)
+            .map(|peer| peer.matched)
+            .filter(|&matched| {
+                matched >= compacted
+                    && server.bytes_after(matched) as u64 <= space.data_bytes + IDLE_BYTES
+            });
+        let last = needed.fold(last, Index::min);
+        (last > compacted).then_some(last)
     }
 }
 
@@ -276,17 +293,19 @@ pub(crate) fn admit_message(server: &mut Server, message: &Message) -> bool {
     let (Some(own), Message::Append { entries, .. }) = (server.space, message) else {
         return true;
     };
+
     let bytes = entries.iter().map(Entry::size).sum::<usize>() as u64;
     let frees_space = || {
         let purposes: Vec<_> = entries
             .iter()
-            .filter_map(|entry| match Record::of(entry)?.ok()?.body {
+            .filter_map(|entry| match Record::from_entry(entry)?.ok()?.body {
                 Body::Write(_, effects) => Some(purpose(&effects)),
                 _ => None,
             })
             .collect();
         purposes.contains(&Purpose::Essential) || !purposes.contains(&Purpose::Growth)
     };
+
     // The leader may have accepted these writes just before the disk became full, so they can
     // use a part of the reserve.
     let fits = 2 * (server.alarm.spent + bytes)

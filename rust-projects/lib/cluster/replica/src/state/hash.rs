@@ -14,6 +14,7 @@ pub(crate) fn state_hash(before: u64, id: LogId, changes: &[Op]) -> u64 {
     // differences, but not deliberate ones.
     let mut low = crc32fast::Hasher::new();
     let mut high = crc32fast::Hasher::new_with_initial(0x6b70_7266);
+
     for hasher in [&mut low, &mut high] {
         for number in [before, id.term, id.index] {
             hasher.update(&number.to_le_bytes());
@@ -34,6 +35,7 @@ pub(crate) fn state_hash(before: u64, id: LogId, changes: &[Op]) -> u64 {
             }
         }
     }
+
     u64::from(high.finalize()) << 32 | u64::from(low.finalize())
 }
 

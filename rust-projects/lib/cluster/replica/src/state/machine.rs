@@ -48,12 +48,15 @@ pub type ValueReader =
 
 /// The result of an applied entry, for a client that may wait for it.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum EntryOutcome {
     Replies(RequestId, Vec<u8>),
     Claim(RequestId, Result<Box<Claim>, String>),
     Done(RequestId, LogId),
-    /// An entry with a caller's changes, and whether they were applied.
-    Changes(LogId, bool),
+    /// An entry with a caller's changes. They are skipped if the region's epoch has changed.
+    Changes {
+        id: LogId,
+        were_applied: bool,
+    },
 }
 
 /// The result of [`StateMachine::apply`].
@@ -62,7 +65,7 @@ pub(crate) struct Applied {
     /// Number of applied entries.
     pub(crate) count: usize,
     pub(crate) batch: Batch,
-    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) outcomes: Vec<EntryOutcome>,
     pub(crate) broadcasts: Vec<(LogId, Vec<u8>)>,
 }
 
@@ -102,6 +105,7 @@ impl StateMachine {
         let reader = engine.latest();
         let stored = load(reader, APPLY_STATE_KEY, ApplyState::decode)?;
         let attestation = load(reader, STATE_KEY, |bytes| codec::decode(bytes))?;
+
         Ok(Self {
             apply_state: stored.unwrap_or_else(|| ApplyState {
                 configuration: founders.clone(),
@@ -173,9 +177,12 @@ impl StateMachine {
     ) -> Result<Applied, StateMachineError> {
         let engine = Arc::clone(&self.engine);
         // Only attestation reads data, so the overlay gets the changes only when it is needed.
-        let (mut overlay, mut overlaid) = (Overlay::new(engine.latest()), 0);
-        let (mut applied, mut bytes) = (Applied::default(), 0);
+        let mut overlay = Overlay::new(engine.latest());
+        let mut overlaid = 0;
+        let mut bytes = 0;
+        let mut applied = Applied::default();
         let batch = &mut applied.batch;
+
         for entry in entries {
             let before = batch.len();
             match &entry.payload {
@@ -184,34 +191,37 @@ impl StateMachine {
                 Payload::Command(command) => {
                     let mut record = Record::decode(command).map_err(malformed("log entry"))?;
                     self.apply_state.advance(&record);
+
                     if matches!(record.body, Body::AttestRequest(..)) {
                         overlay.apply(&batch.ops()[overlaid..]);
-                        (overlaid, bytes) = (before, bytes + ATTESTATION_BYTES);
+                        overlaid = before;
+                        bytes += ATTESTATION_BYTES;
                     }
+
                     if let Body::Write(_, effects) = &mut record.body
                         && !effects.broadcast.is_empty()
                     {
                         let broadcast = std::mem::take(&mut effects.broadcast);
                         applied.broadcasts.push((entry.id, broadcast));
                     }
-                    let values = (&overlay as &dyn Reader, read_value);
-                    applied.outcomes.extend(self.apply_one(
-                        entry.id,
-                        record.body,
-                        values,
-                        batch,
-                    )?);
+
+                    let outcome =
+                        self.apply_one(entry.id, record.body, &overlay, read_value, batch)?;
+                    applied.outcomes.extend(outcome);
                 }
             }
+
             let state = &mut self.apply_state;
             state.hash = state_hash(state.hash, entry.id, &batch.ops()[before..]);
             state.applied = entry.id;
+
             applied.count += 1;
             bytes += entry.size();
             if bytes + CHANGE_BYTES * batch.len() >= max_bytes {
                 break;
             }
         }
+
         batch.put(APPLY_STATE_KEY, self.apply_state.encode());
         engine.submit(batch).or_else(|error| match error {
             storage::Error::DiskFull { .. } => engine.submit(&without_overwritten(batch)),
@@ -225,30 +235,35 @@ impl StateMachine {
         &mut self,
         id: LogId,
         body: Body,
-        values: (&dyn Reader, ValueReader),
+        reader: &dyn Reader,
+        read_value: ValueReader,
         batch: &mut Batch,
-    ) -> Result<Option<Outcome>, StateMachineError> {
+    ) -> Result<Option<EntryOutcome>, StateMachineError> {
         match body {
             Body::Write(Source::Changes(epoch), _) if epoch != self.epoch => {
-                return Ok(Some(Outcome::Changes(id, false)));
+                return Ok(Some(EntryOutcome::Changes {
+                    id,
+                    were_applied: false,
+                }));
             }
             Body::Write(source, effects) => {
                 batch.extend(effects.batch);
                 return Ok(match source {
-                    Source::Request(origin) => Some(Outcome::Replies(origin, effects.replies)),
-                    Source::Changes(_) => Some(Outcome::Changes(id, true)),
+                    Source::Request(origin) => Some(EntryOutcome::Replies(origin, effects.replies)),
+                    Source::Changes(_) => Some(EntryOutcome::Changes {
+                        id,
+                        were_applied: true,
+                    }),
                     Source::Maintenance => None,
                 });
             }
             Body::AttestRequest(origin, AttestRequest::Claim(key)) => {
-                return Ok(Some(Outcome::Claim(
-                    origin,
-                    self.claim(key, id.index, values)?,
-                )));
+                let claim = self.claim(key, id.index, reader, read_value)?;
+                return Ok(Some(EntryOutcome::Claim(origin, claim)));
             }
             Body::AttestRequest(origin, request) => {
                 self.attest(&request, origin.node, batch);
-                return Ok(Some(Outcome::Done(origin, id)));
+                return Ok(Some(EntryOutcome::Done(origin, id)));
             }
             Body::Check { at, noted } => self.check_hash(id.index, at, noted)?,
             Body::Attest(prefix, id, members) => self.set_prefix(prefix, id, members, batch),
@@ -281,7 +296,8 @@ impl StateMachine {
     /// Applies a [`Body::Check`] in the entry `index`. `noted` is the leader's hash at entry `at`.
     fn check_hash(&mut self, index: Index, at: Index, noted: u64) -> Result<(), StateMachineError> {
         // Compare only if this server's previous check is also entry `at`.
-        if at == self.apply_state.noted.0 && noted != self.apply_state.noted.1 {
+        let (own_at, own_hash) = self.apply_state.noted;
+        if at == own_at && noted != own_hash {
             return Err(StateMachineError::Diverged { index });
         }
         self.apply_state.noted = (index, self.apply_state.hash);
@@ -332,8 +348,9 @@ impl StateMachine {
     /// still knows it.
     #[must_use]
     pub fn claim_message(&self, index: Index) -> Option<Hash> {
-        let position = self.claims.binary_search_by_key(&index, |claim| claim.0);
-        position.ok().map(|position| self.claims[position].1)
+        let position = self.claims.binary_search_by_key(&index, |&(at, _)| at);
+        let (_, message) = self.claims[position.ok()?];
+        Some(message)
     }
 
     /// Applies a log entry that turns attestation on or off.
@@ -346,7 +363,8 @@ impl StateMachine {
     ) {
         self.apply_state.configuration = members;
         self.change_attestation(batch, |state| {
-            (state.prefix, state.cluster) = (prefix, cluster);
+            state.prefix = prefix;
+            state.cluster = cluster;
         });
     }
 
@@ -355,6 +373,7 @@ impl StateMachine {
         let mut state = Attestation::clone(&self.attestation);
         change(&mut state);
         state.follow(&self.apply_state.configuration);
+
         if state.prefix != self.attestation.prefix {
             self.claims.clear();
         }
@@ -386,7 +405,8 @@ impl StateMachine {
         &mut self,
         key: Bytes,
         index: Index,
-        (reader, read_value): (&dyn Reader, ValueReader),
+        reader: &dyn Reader,
+        read_value: ValueReader,
     ) -> storage::Result<Result<Box<Claim>, String>> {
         if let Err(refusal) = self.attestation.admit(&key) {
             return Ok(Err(refusal));
@@ -395,6 +415,7 @@ impl StateMachine {
             Ok(value) => value,
             Err(refusal) => return Ok(Err(refusal)),
         };
+
         let committee = &self.attestation.committee;
         let claim = Claim {
             epoch: committee.epoch,
@@ -403,6 +424,7 @@ impl StateMachine {
             key,
             value,
         };
+
         if self.claims.len() == KEPT_CLAIMS {
             self.claims.pop_front();
         }
@@ -423,7 +445,8 @@ fn load<T>(
 /// Returns `batch` without the changes of single keys that a later change in it overwrites or
 /// deletes.
 fn without_overwritten(batch: &Batch) -> Batch {
-    let (mut ranges, mut keys) = (Vec::new(), BTreeMap::new());
+    let mut ranges = Vec::new();
+    let mut keys = BTreeMap::new();
     for op in batch.ops() {
         match op {
             Op::Put { key, .. } | Op::Delete { key } => {
@@ -439,6 +462,7 @@ fn without_overwritten(batch: &Batch) -> Batch {
             }
         }
     }
+
     ranges
         .into_iter()
         .chain(keys.into_values())

@@ -32,13 +32,13 @@ impl Registry {
         for pair in reader.scan(&KeyRange::prefix(&[COLUMN]), Direction::Forward) {
             let (key, value) = pair?;
             registry
-                .take(&key, &value)
+                .load_member(&key, &value)
                 .map_err(malformed("registry of the nodes"))?;
         }
         Ok(registry)
     }
 
-    fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), Malformed> {
+    fn load_member(&mut self, key: &[u8], value: &[u8]) -> Result<(), Malformed> {
         let node = key.get(1..).and_then(|rest| rest.try_into().ok());
         let node = NodeId::from_be_bytes(node.ok_or(Malformed)?);
 
@@ -104,8 +104,8 @@ impl Registry {
     /// servers.
     pub(crate) fn retain(&mut self, configuration: &Configuration, batch: &mut Batch) {
         let members: BTreeSet<_> = configuration.members().collect();
-        let gone: Vec<_> = self.members.keys().copied().collect();
-        for node in gone.into_iter().filter(|node| !members.contains(node)) {
+        let known: Vec<_> = self.members.keys().copied().collect();
+        for node in known.into_iter().filter(|node| !members.contains(node)) {
             self.members.remove(&node);
             self.removed.insert(node);
             batch.put(key(node), codec::encode(&None::<Member>));

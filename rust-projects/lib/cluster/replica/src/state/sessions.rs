@@ -47,6 +47,7 @@ impl Sessions {
         if self.contains(origin) {
             return false;
         }
+
         let session = self.0.entry(origin.node).or_default();
         if origin.boot > session.boot {
             *session = Session {
@@ -55,6 +56,8 @@ impl Sessions {
             };
         }
         session.above.insert(origin.sequence);
+
+        // Raise `low` as far as possible, so that `above` stays small.
         session.low = session.low.max(origin.oldest.saturating_sub(1));
         while session.above.remove(&(session.low + 1)) {
             session.low += 1;

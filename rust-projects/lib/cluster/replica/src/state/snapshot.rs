@@ -77,6 +77,7 @@ impl SnapshotWriter {
             unsynced_bytes,
             apply_state,
         } = self;
+
         decoder.feed(bytes, |key, value| {
             if key == APPLY_STATE_KEY {
                 *apply_state = Some(value);
@@ -85,11 +86,13 @@ impl SnapshotWriter {
             if !is_wanted(&key) {
                 return Ok(());
             }
+
             *batch_bytes += key.len() + value.len();
             batch.put(key, value);
             if *batch_bytes < BATCH_BYTES {
                 return Ok(());
             }
+
             *unsynced_bytes += std::mem::take(batch_bytes);
             engine.submit(&std::mem::take(batch))?;
             if *unsynced_bytes < SYNC_BYTES {
@@ -112,6 +115,7 @@ impl SnapshotWriter {
         self.decoder.finish()?;
         let apply_state = self.apply_state.ok_or(StreamError::Other)?;
         let mut apply_state = ApplyState::decode(&apply_state).map_err(malformed("snapshot"))?;
+
         change(&mut apply_state);
         self.batch.put(APPLY_STATE_KEY, apply_state.encode());
         engine.submit(&self.batch)?;
@@ -125,7 +129,7 @@ impl SnapshotWriter {
 /// of the old cluster.
 pub struct Restore<'a> {
     engine: &'a dyn StateEngine,
-    filling: SnapshotWriter,
+    writer: SnapshotWriter,
 }
 
 impl std::fmt::Debug for Restore<'_> {
@@ -140,7 +144,7 @@ impl<'a> Restore<'a> {
     pub fn new(engine: &'a dyn StateEngine) -> Self {
         Self {
             engine,
-            filling: SnapshotWriter::default(),
+            writer: SnapshotWriter::default(),
         }
     }
 
@@ -152,7 +156,7 @@ impl<'a> Restore<'a> {
     /// after an error, because it contains only a part of the snapshot.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), StateMachineError> {
         let is_data = |key: &[u8]| !Registry::holds_key(key) && key != attest::STATE_KEY;
-        self.filling.take(self.engine, bytes, is_data)
+        self.writer.take(self.engine, bytes, is_data)
     }
 
     /// Ends the restore after the last byte. When this function returns, the state is durable. The
@@ -161,7 +165,7 @@ impl<'a> Restore<'a> {
     /// # Errors
     /// Errors of the engine, and an incomplete snapshot. Delete the engine after an error.
     pub fn finish(self, founder: NodeId) -> Result<SnapshotMeta, StateMachineError> {
-        let apply_state = self.filling.finish(self.engine, |apply_state| {
+        let apply_state = self.writer.finish(self.engine, |apply_state| {
             apply_state.configuration = Configuration::of_voters([founder]);
             // Delete all sessions, because the new cluster's member counts its starts from 1 again.
             apply_state.sessions = Sessions::default();

@@ -40,7 +40,7 @@ pub trait Staging: Send {
 /// Writes a received snapshot to a new engine.
 pub struct SnapshotReceiver {
     staging: Box<dyn Staging>,
-    filling: SnapshotWriter,
+    writer: SnapshotWriter,
     /// The entry with which the snapshot must end; `None` if any entry is accepted.
     last: Option<LogId>,
 }
@@ -59,7 +59,7 @@ impl SnapshotReceiver {
     pub fn new(staging: Box<dyn Staging>, snapshot: &SnapshotMeta) -> Self {
         Self {
             staging,
-            filling: SnapshotWriter::default(),
+            writer: SnapshotWriter::default(),
             last: Some(snapshot.last),
         }
     }
@@ -69,7 +69,7 @@ impl SnapshotReceiver {
     pub fn unannounced(staging: Box<dyn Staging>) -> Self {
         Self {
             staging,
-            filling: SnapshotWriter::default(),
+            writer: SnapshotWriter::default(),
             last: None,
         }
     }
@@ -82,7 +82,7 @@ impl SnapshotReceiver {
     /// call this function again after an error.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), StateMachineError> {
         let engine = &**self.staging.engine();
-        self.filling.take(engine, bytes, |_| true)
+        self.writer.take(engine, bytes, |_| true)
     }
 
     /// Ends the snapshot after the last byte. When this function returns, the received data is
@@ -94,13 +94,14 @@ impl SnapshotReceiver {
     pub fn finish(self) -> Result<ReceivedSnapshot, StateMachineError> {
         let Self {
             staging,
-            filling,
+            writer,
             last,
         } = self;
-        let apply_state = filling.finish(&**staging.engine(), |_| {})?;
+        let apply_state = writer.finish(&**staging.engine(), |_| {})?;
         if last.is_some_and(|last| last != apply_state.applied) {
             return Err(StreamError::Other.into());
         }
+
         let apply_state = Box::new(apply_state);
         Ok(ReceivedSnapshot {
             staging,
