@@ -112,14 +112,8 @@ impl Supervisor {
             engine,
         )?;
         // An operator may restore a backup on several nodes, and expect them to form one cluster.
-        if !config.peers().is_empty()
-            && replica
-                .core()
-                .configuration()
-                .membership
-                .members()
-                .eq([config.id])
-        {
+        let configuration = replica.core().configuration().membership;
+        if !config.peers().is_empty() && configuration.members().eq([config.id]) {
             tracing::warn!(
                 "this node is the only member of its cluster, and --peer does not add members: start the other nodes with empty data directories and --join"
             );

@@ -7,7 +7,7 @@ use replica::{Actions, Event};
 
 use crate::cluster::{Cluster, LocalEvent, Notification, ScheduledEvent, Stepped, position};
 use crate::counters::Sometimes;
-use crate::invariants::{NodeSummary, Seen, broken, must_stop};
+use crate::invariants::{NodeSummary, ObservedStep, broken, must_stop};
 use crate::node::{CrashPoint, Stop, kind};
 use crate::transport::Transfer;
 
@@ -25,6 +25,7 @@ impl Cluster {
             return Ok(false);
         };
         self.now = self.now.max(at);
+
         if let Some(mut later) = self.paused(&planned) {
             if let ScheduledEvent::Tick(id) = planned {
                 // A process that continues after a pause may process its timers or the received
@@ -38,18 +39,19 @@ impl Cluster {
             self.queue.push(later, planned);
             return Ok(true);
         }
+
         match planned {
             ScheduledEvent::Tick(id) => self.tick(id, at)?,
             ScheduledEvent::Deliver {
                 from,
                 to,
-                parcel,
+                packet,
                 old,
-            } => self.deliver(from, to, parcel, old)?,
+            } => self.deliver(from, to, packet, old)?,
             ScheduledEvent::Stage(transfer) => self.stage(transfer)?,
             ScheduledEvent::ReceivedSnapshot(transfer, staged) => self.staged(transfer, staged)?,
             ScheduledEvent::Local { node, boot, event } => {
-                if self.is_start(node, boot) {
+                if self.runs_since(node, boot) {
                     self.local(node, event)?;
                 }
             }
@@ -87,7 +89,7 @@ impl Cluster {
     }
 
     /// Returns whether the server is running and has not restarted since its start number `boot`.
-    pub(crate) fn is_start(&self, id: NodeId, boot: u64) -> bool {
+    pub(crate) fn runs_since(&self, id: NodeId, boot: u64) -> bool {
         let node = self.node(id);
         node.running.is_some() && node.boot == boot
     }
@@ -101,26 +103,30 @@ impl Cluster {
             return Ok(());
         }
         node.tick_at = None;
+
         let local = node.now(now).time;
         let deadline = node
             .running
             .as_ref()
             .and_then(|running| running.replica.deadline());
-        if deadline.is_some_and(|deadline| deadline <= local) {
-            if node.overdue.0 != now {
-                node.overdue = (now, 0);
-            }
-            node.overdue.1 += 1;
-            if node.overdue.1 > MAX_TICKS {
-                return broken(
-                    "deadlines",
-                    format!("server {id} requests too many ticks at the same time"),
-                );
-            }
-            return self.feed(id, Event::Tick);
+        if deadline.is_none_or(|deadline| deadline > local) {
+            self.plan_tick(id);
+            return Ok(());
         }
-        self.plan_tick(id);
-        Ok(())
+
+        if node.last_due_tick != now {
+            node.last_due_tick = now;
+            node.due_ticks = 0;
+        }
+        node.due_ticks += 1;
+        if node.due_ticks > MAX_TICKS {
+            return broken(
+                "deadlines",
+                format!("server {id} requests too many ticks at the same time"),
+            );
+        }
+
+        self.feed(id, Event::Tick)
     }
 
     /// Plans a tick at the server's deadline, unless an earlier tick is already planned.
@@ -134,6 +140,7 @@ impl Cluster {
         let Some(at) = deadline.map(|deadline| node.clock.when(deadline).max(now)) else {
             return;
         };
+
         if node.tick_at.is_none_or(|planned| at < planned) {
             node.tick_at = Some(at);
             self.queue.push(at, ScheduledEvent::Tick(id));
@@ -152,18 +159,22 @@ impl Cluster {
         let Some(running) = &mut node.running else {
             return Ok(());
         };
-        let (event_kind, before) = (kind(&event), running.glimpse);
+
+        let event_kind = kind(&event);
+        let before = running.summary;
         let ends_job = matches!(event, Event::Executed(_));
         let text = if self.trace.is_recording() {
             format!("{event:?}")
         } else {
             String::new()
         };
+
         let stepped = running.replica.step(at, event);
         self.steps += 1;
         let actions = stepped.map_err(must_stop(id))?;
-        let after = NodeSummary::of(&running.replica);
-        running.glimpse = after;
+        let after = NodeSummary::new(&running.replica);
+        running.summary = after;
+
         self.trace.mix(&[
             u64::try_from(now.as_nanos()).unwrap_or(u64::MAX),
             id,
@@ -176,7 +187,8 @@ impl Cluster {
         ]);
         self.trace
             .line(self.steps, now, id, || (text, Some(format!("{after:?}"))));
-        let seen = Seen {
+
+        let seen = ObservedStep {
             node: id,
             before,
             after,
@@ -185,11 +197,13 @@ impl Cluster {
         };
         count(&seen, ends_job, &mut self.counters);
         self.invariants.check(&seen, &mut self.counters)?;
+
         let first_kept = running.replica.first_kept();
         let work = running.replica.take_work().map_err(must_stop(id))?;
         let answers = running.replica.take_answers();
         self.node_mut(id).disk.keep_purged(first_kept);
         self.handle_actions(id, actions, answers);
+
         for work in work {
             match work {
                 Work::Step(event) => self.feed(id, event)?,
@@ -226,6 +240,7 @@ impl Cluster {
     ) {
         let crash = self.crash_point(id, &actions);
         let point = crash.map(|(point, _)| point);
+
         if point != Some(CrashPoint::BeforeWrite) {
             if let Some(write) = &actions.write
                 && !self.append(id, write)
@@ -233,33 +248,37 @@ impl Cluster {
                 return;
             }
             let messages = actions.messages.len();
-            let leave = match point {
+            let sent = match point {
                 Some(CrashPoint::AfterWrite) => 0,
                 Some(CrashPoint::AmongMessages) => messages / 2,
                 _ => messages,
             };
-            for (to, message) in actions.messages.into_iter().take(leave) {
+            for (to, message) in actions.messages.into_iter().take(sent) {
                 self.post(id, to, message);
             }
         }
+
         if let Some((point, how)) = crash {
             self.counters.add(Sometimes::CrashInStep);
             self.note(id, || format!("crash {point:?}"));
             self.stop(id, how);
             return;
         }
+
         for (client, answer) in answers {
             self.count_answer(&answer);
-            let occurrence = Notification::Answered {
+            let notification = Notification::Answered {
                 node: id,
                 client,
                 answer,
             };
-            self.occurrences.push(occurrence);
+            self.notifications.push(notification);
         }
+
         if let Some(index) = actions.flush {
             self.flush(id, index);
         }
+
         for (to, indexes) in actions.load {
             let entries = self.node_mut(id).disk.read(indexes);
             if !entries.is_empty() {
@@ -269,6 +288,7 @@ impl Cluster {
             let event = LocalEvent::Feed(Event::Loaded { to, entries });
             self.plan(done, id, self.node(id).boot, event);
         }
+
         if let Some((last, configuration)) = actions.purge {
             let purged = self.node_mut(id).disk.purge(last, &configuration);
             if let Err(failed) = purged {
@@ -294,6 +314,7 @@ impl Cluster {
             return false;
         }
         node.appended = write.number;
+
         let first = write.entries.first().map(|entry| entry.id.index);
         if let Some(snapshot) = &write.snapshot {
             node.installed = Some(snapshot.last.index);
@@ -303,6 +324,7 @@ impl Cluster {
             node.installed = None;
             self.counters.add(Sometimes::WentOnBehindSnapshot);
         }
+
         self.begin_sync(id);
         true
     }
@@ -312,10 +334,12 @@ impl Cluster {
         if node.syncing || node.synced == node.appended {
             return;
         }
+
         node.syncing = true;
         let speed = node.disk_speed;
         let done = self.now + self.random.micros(speed.sync_low_us, speed.sync_high_us);
-        let (boot, number) = (node.boot, node.appended);
+        let boot = node.boot;
+        let number = node.appended;
         self.plan(done, id, boot, LocalEvent::Synced(number));
     }
 
@@ -325,14 +349,17 @@ impl Cluster {
             self.disk_failed(id, failed);
             return Ok(());
         }
+
         node.synced = number;
         node.syncing = false;
-        let (boot, late) = (node.boot, node.disk_speed.late);
+        let boot = node.boot;
+        let late = node.disk_speed.late;
         self.begin_sync(id);
+
         if self.random.chance(late) {
             self.counters.add(Sometimes::CompletionLate);
-            let told = self.now + self.random.micros(1000, 40_000);
-            self.plan(told, id, boot, LocalEvent::Persisted);
+            let reported_at = self.now + self.random.micros(1000, 40_000);
+            self.plan(reported_at, id, boot, LocalEvent::Persisted);
             return Ok(());
         }
         self.feed(id, Event::Persisted(number))
@@ -370,11 +397,12 @@ impl Cluster {
 }
 
 /// Counts the important events (listed in [`Sometimes`]) that happened in this step of a server.
-fn count(seen: &Seen<'_>, ends_job: bool, counters: &mut crate::counters::Counters) {
-    let (before, after) = (&seen.before, &seen.after);
+fn count(seen: &ObservedStep<'_>, ends_job: bool, counters: &mut crate::counters::Counters) {
+    let ObservedStep { before, after, .. } = seen;
     let configuration = seen.replica.core().configuration().membership;
     let mut when = |condition, what| counters.add_many(what, u64::from(condition));
     when(seen.newly_leads(), Sometimes::LeaderElected);
+
     let executed = ends_job && after.last != before.last;
     when(
         executed && before.committed < before.last.index,
@@ -389,16 +417,21 @@ fn count(seen: &Seen<'_>, ends_job: bool, counters: &mut crate::counters::Counte
         ends_job && before.role != Role::Leader,
         Sometimes::JobOutlivedLeader,
     );
+
     let deposed = before.role == Role::Leader && after.role != Role::Leader;
     when(deposed, Sometimes::LeaderDeposed);
     let left = deposed && before.term == after.term && !configuration.is_voter(seen.node);
     when(left, Sometimes::LeaderRemoved);
-    let (was, is) = (before.configuration, after.configuration);
-    when(!was.1 && is.1, Sometimes::EnteredJoint);
-    when(was.1 && !is.1 && is.0 > was.0, Sometimes::LeftJoint);
-    when(is.0 < was.0, Sometimes::ChangeUndone);
-    let learner = is.0 > was.0 && !configuration.learners.is_empty();
+
+    let (old_index, was_joint) = before.configuration;
+    let (new_index, is_joint) = after.configuration;
+    let is_newer = new_index > old_index;
+    when(!was_joint && is_joint, Sometimes::EnteredJoint);
+    when(was_joint && !is_joint && is_newer, Sometimes::LeftJoint);
+    when(new_index < old_index, Sometimes::ChangeUndone);
+    let learner = is_newer && !configuration.learners.is_empty();
     when(learner, Sometimes::LearnerAdded);
+
     when(after.compacted > before.compacted, Sometimes::LogCompacted);
     let Some(write) = &seen.actions.write else {
         return;

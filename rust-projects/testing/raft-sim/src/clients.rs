@@ -48,11 +48,15 @@ struct Key {
 /// One operation of a request that has no answer yet.
 #[derive(Clone, Debug)]
 struct Part {
+    /// Position in `Clients::keys`.
     key: usize,
+    /// Position in the key's history.
     call: usize,
+    /// The result of [`MonotonicReads::begin`] for this operation.
     at_least: i64,
 }
 
+/// A request that has no answer yet.
 #[derive(Debug)]
 struct Waiting {
     client: usize,
@@ -80,8 +84,10 @@ pub(crate) struct Clients {
     moments: u64,
     exactly_once: ExactlyOnce,
     monotonic_reads: MonotonicReads,
-    /// Number of linearizable histories, and number of histories whose check took too long.
-    pub(crate) judged: (u64, u64),
+    /// Number of linearizable histories.
+    pub(crate) linearizable: u64,
+    /// Number of histories whose check took too long.
+    pub(crate) inconclusive: u64,
     /// Number of requests that were executed.
     pub(crate) served: u64,
 }
@@ -105,11 +111,11 @@ pub(crate) fn read_request(name: &str) -> Vec<Request> {
 impl Clients {
     pub(crate) fn new(mut random: Random) -> Self {
         let clients = random.between(2, 6);
-        Self::of(clients, random)
+        Self::with_count(clients, random)
     }
 
     /// Creates this number of clients.
-    pub(crate) fn of(clients: u64, mut random: Random) -> Self {
+    pub(crate) fn with_count(clients: u64, mut random: Random) -> Self {
         let slots = usize::try_from(random.between(2, 6)).unwrap_or(2);
         let think_us = random.between(1, 10) * 4000;
         let mut all = Self {
@@ -125,9 +131,11 @@ impl Clients {
             moments: 0,
             exactly_once: ExactlyOnce::default(),
             monotonic_reads: MonotonicReads::default(),
-            judged: (0, 0),
+            linearizable: 0,
+            inconclusive: 0,
             served: 0,
         };
+
         for slot in 0..slots {
             let key = all.new_key(slot);
             all.current.push(key);
@@ -188,6 +196,7 @@ impl Clients {
             return Ok(());
         };
         self.next[client] = None;
+
         let reads = self.random.chance(400);
         let mut parts = Vec::new();
         let mut requests = Vec::new();
@@ -204,6 +213,8 @@ impl Clients {
         if cluster.network.is_partitioned() {
             cluster.counters.add(Sometimes::AskedInPartition);
         }
+
+        // Some increments become a transaction: WATCH, GET, and then SET.
         let mut stage = None;
         let key = &self.keys[parts[0].key];
         if requests.len() == 1
@@ -214,17 +225,15 @@ impl Clients {
             requests[0] = Request::watch(Default::default(), &[key.name.clone().into()]);
             stage = Some(WatchStage::Watch(requests[0].clone()));
         }
-        self.send(
-            Waiting {
-                client,
-                node,
-                reads,
-                parts,
-                stage,
-            },
-            requests,
-            cluster,
-        )
+
+        let waiting = Waiting {
+            client,
+            node,
+            reads,
+            parts,
+            stage,
+        };
+        self.send(waiting, requests, cluster)
     }
 
     /// Sends the next request of an increment with WATCH, or ends the increment.
@@ -261,6 +270,7 @@ impl Clients {
                 return self.answered(&waiting, &Answer::Stale, cluster.now());
             }
         };
+
         waiting.reads = matches!(stage, WatchStage::Get(_));
         waiting.stage = Some(stage);
         self.send(waiting, request, cluster)
@@ -274,6 +284,7 @@ impl Clients {
             cluster.write(node, request)?
         };
         self.waiting.insert(asked, waiting);
+
         // The server may have crashed while it processed this request.
         if cluster.replica(node).is_none() {
             self.stopped(node, cluster)?;
@@ -289,12 +300,14 @@ impl Clients {
             self.current[slot] = self.new_key(slot);
         }
         let key = self.current[slot];
+
         self.moments += 1;
         let operation = match (reads || self.random.chance(100), is_counter(slot)) {
             (true, _) => Operation::Get,
             (false, true) => Operation::Increment,
             (false, false) => Operation::Set(i64::try_from(self.moments).unwrap_or(0)),
         };
+
         let name = &self.keys[key].name;
         let request = match operation {
             Operation::Get => read_request(name),
@@ -311,6 +324,7 @@ impl Clients {
             Operation::Set(value) => request(&["SET", name, &value.to_string()]),
             Operation::Delete => request(&["DEL", name]),
         };
+
         let known = &mut self.keys[key];
         known.open += 1;
         known.calls.push(Call {
@@ -318,6 +332,7 @@ impl Clients {
             called: self.moments,
             returned: None,
         });
+
         let at_least = self.monotonic_reads.begin(&known.name);
         let call = known.calls.len() - 1;
         let part = Part {
@@ -329,8 +344,12 @@ impl Clients {
     }
 
     /// Processes a notification from the cluster: a server has answered a client, or has stopped.
-    pub(crate) fn notice(&mut self, occurrence: &Notification, cluster: &mut Cluster) -> Stepped {
-        match occurrence {
+    pub(crate) fn handle_notification(
+        &mut self,
+        notification: &Notification,
+        cluster: &mut Cluster,
+    ) -> Stepped {
+        match notification {
             Notification::Stopped(node) => self.stopped(*node, cluster),
             Notification::Answered {
                 node,
@@ -367,6 +386,7 @@ impl Clients {
         if !self.retired {
             self.next[waiting.client] = Some(now + think);
         }
+
         self.moments += 1;
         for (position, part) in waiting.parts.iter().enumerate() {
             match answer {
@@ -374,7 +394,7 @@ impl Clients {
                     let value = value(replies.get(position))?;
                     self.returned(part, value)?;
                 }
-                Answer::Unknown => self.never_returned(part, true),
+                Answer::Unknown => self.outcome_unknown(part),
                 Answer::Refused(_)
                 | Answer::MembershipError(_)
                 | Answer::Stale
@@ -382,17 +402,16 @@ impl Clients {
                 | Answer::Leads(_)
                 | Answer::Readable(_)
                 | Answer::Claim(_)
-                | Answer::Done(_) => {
-                    self.never_returned(part, false);
-                }
+                | Answer::Done(_) => self.not_executed(part),
             }
         }
         self.served += u64::from(matches!(answer, Answer::Replies(_)));
+
         let keys = waiting.parts.iter().map(|part| part.key);
         for key in keys.collect::<std::collections::BTreeSet<_>>() {
             let is_done = self.keys[key].calls.len() >= MAX_OPERATIONS && self.keys[key].open == 0;
             if is_done && !self.current.contains(&key) {
-                self.judge(key)?;
+                self.check_history(key)?;
             }
         }
         Ok(())
@@ -409,6 +428,7 @@ impl Clients {
             Operation::Increment | Operation::Delete => Told::Number(value),
         };
         call.returned = Some((self.moments, told));
+
         match call.operation {
             Operation::Set(_) | Operation::Delete => return Ok(()),
             Operation::Increment => self.exactly_once.incremented(&key.name, value)?,
@@ -420,28 +440,30 @@ impl Clients {
         Ok(())
     }
 
-    /// Records the end of an operation without a result. `may_have_happened` is false if the
-    /// operation certainly had no effect.
-    fn never_returned(&mut self, part: &Part, may_have_happened: bool) {
+    /// Records the end of an operation that may have taken effect.
+    fn outcome_unknown(&mut self, part: &Part) {
         let key = &mut self.keys[part.key];
         key.open -= 1;
-        let call = &mut key.calls[part.call];
-        if !may_have_happened || call.operation == Operation::Get {
-            // Replace the operation by a read without an answer, because such a read has no
-            // influence on the check of the history.
-            call.operation = Operation::Get;
-        } else if call.operation == Operation::Increment {
+        if key.calls[part.call].operation == Operation::Increment {
             self.exactly_once.unknown(&key.name);
         }
     }
 
+    /// Records the end of an operation that certainly had no effect.
+    fn not_executed(&mut self, part: &Part) {
+        let key = &mut self.keys[part.key];
+        key.open -= 1;
+        // A read without an answer has no influence on the check of the history.
+        key.calls[part.call].operation = Operation::Get;
+    }
+
     /// Checks that the complete history of a key is linearizable.
-    fn judge(&mut self, key: usize) -> Stepped {
+    fn check_history(&mut self, key: usize) -> Stepped {
         let key = &mut self.keys[key];
         let calls = std::mem::take(&mut key.calls);
         match search(&calls, MAX_STATES) {
-            Verdict::Linearizable => self.judged.0 += 1,
-            Verdict::Inconclusive => self.judged.1 += 1,
+            Verdict::Linearizable => self.linearizable += 1,
+            Verdict::Inconclusive => self.inconclusive += 1,
             Verdict::Impossible => {
                 return broken(
                     "linearizability",
@@ -453,8 +475,8 @@ impl Clients {
     }
 
     /// Checks the histories of all keys that are not checked yet.
-    pub(crate) fn judge_all(&mut self) -> Stepped {
-        (0..self.keys.len()).try_for_each(|key| self.judge(key))
+    pub(crate) fn check_histories(&mut self) -> Stepped {
+        (0..self.keys.len()).try_for_each(|key| self.check_history(key))
     }
 
     /// Returns the names of all counters that the clients have used.

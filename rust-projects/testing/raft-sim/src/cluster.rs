@@ -78,7 +78,7 @@ pub(crate) enum ScheduledEvent {
     Deliver {
         from: NodeId,
         to: NodeId,
-        parcel: Packet,
+        packet: Packet,
         old: bool,
     },
     /// The next chunk of a snapshot arrives at its receiver.
@@ -132,7 +132,7 @@ pub struct Cluster {
     pub(crate) now: Time,
     pub(crate) random: Random,
     pub(crate) invariants: Invariants,
-    pub(crate) occurrences: Vec<Notification>,
+    pub(crate) notifications: Vec<Notification>,
     /// The behaviour of the network, which the caller can change at any time.
     pub network: Network,
     /// Number of times that each important event has happened.
@@ -166,13 +166,14 @@ impl Cluster {
             settings.raft.id = id;
             Node::new(settings, disk(id, founders))
         });
+
         Self {
             nodes: nodes.collect(),
             queue: Queue::default(),
             now: Time::ZERO,
             random: Random::new(setup.seed),
             invariants: Invariants::default(),
-            occurrences: Vec::new(),
+            notifications: Vec::new(),
             network: Network::default(),
             counters: Counters::default(),
             trace: if setup.record {
@@ -229,12 +230,12 @@ impl Cluster {
         self.clients += 1;
         let client = self.clients;
         let event = event(client);
+
         let node = self.node(id);
         if node.running.is_none() || node.paused_until <= self.now {
             self.feed(id, event)?;
         } else {
-            let (until, boot) = (node.paused_until, node.boot);
-            self.plan(until, id, boot, LocalEvent::Feed(event));
+            self.plan(node.paused_until, id, node.boot, LocalEvent::Feed(event));
         }
         Ok(client)
     }
@@ -299,7 +300,7 @@ impl Cluster {
 
     /// Returns all notifications since the last call of this function.
     pub fn take_occurrences(&mut self) -> Vec<Notification> {
-        std::mem::take(&mut self.occurrences)
+        std::mem::take(&mut self.notifications)
     }
 
     /// Waits for the answer to a request, for at most the time `at_most`. Returns `None` if there
@@ -311,17 +312,18 @@ impl Cluster {
         let mut found = None;
         let limit = self.now + at_most;
         loop {
-            for occurrence in self.take_occurrences() {
+            for notification in self.take_occurrences() {
                 if let Notification::Answered {
                     client: answered,
                     answer,
                     ..
-                } = occurrence
+                } = notification
                     && answered == client
                 {
                     found = Some(answer);
                 }
             }
+
             if found.is_some() || self.next_time().is_none_or(|next| next > limit) {
                 return Ok(found);
             }

@@ -18,13 +18,16 @@ impl Cluster {
     /// Returns a [`Violation`] if the server cannot start, or if the data on its disk violates an
     /// invariant.
     pub fn start(&mut self, id: NodeId) -> Stepped {
-        let (now, seed) = (self.now, self.random.number());
+        let now = self.now;
+        let seed = self.random.number();
         let node = &mut self.nodes[position(id)];
         if node.running.is_some() {
             return Ok(());
         }
+
         node.boot += 1;
-        let (settings, engine) = (node.settings.clone(), node.states.engine());
+        let settings = node.settings.clone();
+        let engine = node.states.engine();
         let recovered = match node.disk.open() {
             Ok(recovered) => recovered,
             Err(failed) => {
@@ -32,26 +35,30 @@ impl Cluster {
                 return Ok(());
             }
         };
+
         let opened = Replica::open(settings, engine, recovered, node.boot, node.now(now), seed);
-        let (replica, anew) = opened.map_err(|error| Violation {
+        let (replica, log_base) = opened.map_err(|error| Violation {
             invariant: "restart",
             what: format!("server {id} does not start: {error}"),
         })?;
-        if let Some(snapshot) = &anew {
+
+        if let Some(snapshot) = &log_base {
             self.counters.add(Sometimes::LogAnew);
             if let Err(failed) = node.disk.restart(snapshot) {
                 self.disk_failed(id, failed);
                 return Ok(());
             }
         }
+
         self.invariants.check_started(id, &replica)?;
-        let glimpse = NodeSummary::of(&replica);
+        let summary = NodeSummary::new(&replica);
         let budget = executor::Budget {
             clock: || Time::ZERO,
             ..Default::default()
         };
         let replica = RedisReplica::new(replica, budget).map_err(must_stop(id))?;
-        node.running = Some(Running { replica, glimpse });
+        node.running = Some(Running { replica, summary });
+
         self.note(id, || "start".to_owned());
         self.plan_tick(id);
         Ok(())
@@ -89,15 +96,20 @@ impl Cluster {
     }
 
     fn go_down(&mut self, id: NodeId, how: Stop) {
-        let (now, power_lost) = (self.now, how == Stop::PowerLoss);
+        let power_lost = how == Stop::PowerLoss;
         let node = &mut self.nodes[position(id)];
         node.running = None;
         let lost_writes = node.disk.crash(power_lost, &mut self.random);
         let crashed = node.states.crash(power_lost, &mut self.random);
         let lost_batches = crashed.expect("an engine in memory accepts the same batches again");
-        (node.appended, node.synced, node.syncing) = (0, 0, false);
-        (node.crash_point, node.tick_at) = (None, None);
-        node.paused_until = now;
+
+        node.appended = 0;
+        node.synced = 0;
+        node.syncing = false;
+        node.crash_point = None;
+        node.tick_at = None;
+        node.paused_until = self.now;
+
         let counters = &mut self.counters;
         counters.add(if power_lost {
             Sometimes::PowerLost
@@ -106,7 +118,8 @@ impl Cluster {
         });
         counters.add_many(Sometimes::LogWriteLost, lost_writes);
         counters.add_many(Sometimes::EngineRolledBack, u64::from(lost_batches > 0));
-        self.occurrences.push(Notification::Stopped(id));
+
+        self.notifications.push(Notification::Stopped(id));
         self.note(id, || {
             format!("{how:?}: {lost_writes} log writes and {lost_batches} batches lost")
         });

@@ -117,8 +117,8 @@ impl Counters {
 
     /// Adds the counts of another simulation to these counts.
     pub fn join(&mut self, other: &Self) {
-        for (mine, theirs) in self.0.iter_mut().zip(&other.0) {
-            *mine += theirs;
+        for (total, count) in self.0.iter_mut().zip(&other.0) {
+            *total += count;
         }
     }
 

@@ -75,7 +75,7 @@ pub trait LogDisk: std::fmt::Debug {
 }
 
 #[derive(Clone, Debug)]
-enum Pending {
+enum UnsyncedChange {
     Write(Write),
     Purge(LogId, Configuration),
 }
@@ -85,7 +85,7 @@ enum Pending {
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
     durable: Start,
-    pending: VecDeque<Pending>,
+    pending: VecDeque<UnsyncedChange>,
     /// All entries that were in the log since the start of the server, including the purged ones.
     entries: BTreeMap<Index, Entry>,
     full: bool,
@@ -107,6 +107,7 @@ impl MemoryDisk {
         }
     }
 
+    /// Counts an operation of the disk. Fails from the planned power failure on.
     fn operation(&mut self) -> Result<(), DiskFailed> {
         match &mut self.power_left {
             None => Ok(()),
@@ -118,10 +119,10 @@ impl MemoryDisk {
         }
     }
 
-    fn make_durable(&mut self, pending: Pending) {
+    fn make_durable(&mut self, pending: UnsyncedChange) {
         match pending {
-            Pending::Purge(last, configuration) => self.durable.purge(last, configuration),
-            Pending::Write(write) => {
+            UnsyncedChange::Purge(last, configuration) => self.durable.purge(last, configuration),
+            UnsyncedChange::Write(write) => {
                 assert!(self.durable.write(write), "the log on the disk has a gap");
             }
         }
@@ -149,7 +150,7 @@ impl LogDisk for MemoryDisk {
         if self.full {
             return Err(DiskFailed::Full);
         }
-        self.pending.push_back(Pending::Write(write.clone()));
+        self.pending.push_back(UnsyncedChange::Write(write.clone()));
         self.entries.extend(write.entries.iter().map(with_index));
         Ok(())
     }
@@ -162,7 +163,7 @@ impl LogDisk for MemoryDisk {
 
     fn purge(&mut self, last: LogId, configuration: &Configuration) -> Result<(), DiskFailed> {
         self.operation()?;
-        let purge = Pending::Purge(last, configuration.clone());
+        let purge = UnsyncedChange::Purge(last, configuration.clone());
         self.pending.push_back(purge);
         Ok(())
     }
@@ -171,8 +172,8 @@ impl LogDisk for MemoryDisk {
         self.operation()?;
         while let Some(pending) = self.pending.pop_front() {
             match pending {
-                Pending::Write(write) if write.number > up_to => {
-                    self.pending.push_front(Pending::Write(write));
+                UnsyncedChange::Write(write) if write.number > up_to => {
+                    self.pending.push_front(UnsyncedChange::Write(write));
                     break;
                 }
                 pending => self.make_durable(pending),
@@ -194,8 +195,9 @@ impl LogDisk for MemoryDisk {
                 self.make_durable(pending);
             }
         }
+
         let lost = std::mem::take(&mut self.pending);
-        let writes = |pending: &&Pending| matches!(pending, Pending::Write(_));
+        let writes = |pending: &&UnsyncedChange| matches!(pending, UnsyncedChange::Write(_));
         lost.iter().filter(writes).count() as u64
     }
 

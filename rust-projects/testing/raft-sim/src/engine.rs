@@ -33,7 +33,7 @@ impl SimStates {
     /// Creates a new, empty engine for a snapshot.
     pub(crate) fn stage(&self) -> Box<dyn Staging> {
         let engine = Arc::new(SimEngine::default());
-        Box::new(Beside {
+        Box::new(StagedEngine {
             states: self.clone(),
             shared: Arc::clone(&engine) as _,
             engine,
@@ -56,13 +56,13 @@ impl SimStates {
     }
 }
 
-struct Beside {
+struct StagedEngine {
     states: SimStates,
     engine: Arc<SimEngine>,
     shared: Arc<dyn StateEngine>,
 }
 
-impl Staging for Beside {
+impl Staging for StagedEngine {
     fn engine(&self) -> &Arc<dyn StateEngine> {
         &self.shared
     }
@@ -120,6 +120,7 @@ impl SimEngine {
         } else {
             unsynced
         };
+
         let mut all = Batch::new();
         for pair in disk.durable.scan(&KeyRange::all(), Direction::Forward) {
             let (key, value) = pair?;
@@ -130,6 +131,7 @@ impl SimEngine {
         for batch in disk.since.iter().take(usize::try_from(kept).unwrap_or(0)) {
             engine.submit(batch)?;
         }
+
         // Everything that a restarted server reads from its disk is durable.
         engine.sync()?;
         Ok((engine, unsynced - kept))

@@ -62,11 +62,13 @@ impl ExpiryClient {
         if self.next_time().is_none_or(|next| next > cluster.now()) {
             return Ok(());
         }
+
         let running = cluster.ids().filter(|&id| cluster.replica(id).is_some());
         let Some(node) = self.random.pick(&running.collect::<Vec<_>>()) else {
             self.pause(cluster.now());
             return Ok(());
         };
+
         self.keys += u64::from(self.key.is_none());
         let name = format!("ttl.{}", self.keys);
         let client = if self.key.is_some() {
@@ -94,19 +96,25 @@ impl ExpiryClient {
     }
 
     /// Processes a notification from the cluster if it ends the current request.
-    pub(crate) fn notice(&mut self, occurrence: &Notification, cluster: &mut Cluster) -> Stepped {
-        let Some(waiting) = self.waiting else {
+    pub(crate) fn handle_notification(
+        &mut self,
+        notification: &Notification,
+        cluster: &mut Cluster,
+    ) -> Stepped {
+        let Some((asked_node, own_client)) = self.waiting else {
             return Ok(());
         };
-        match occurrence {
-            Notification::Stopped(node) if *node == waiting.0 => {}
-            Notification::Answered { client, answer, .. } if *client == waiting.1 => {
+
+        match notification {
+            Notification::Stopped(node) if *node == asked_node => {}
+            Notification::Answered { client, answer, .. } if *client == own_client => {
                 if let Answer::Replies(replies) = answer {
                     self.answered(&replies[0], cluster)?;
                 }
             }
             _ => return Ok(()),
         }
+
         self.pause(cluster.now());
         Ok(())
     }
@@ -117,7 +125,10 @@ impl ExpiryClient {
     }
 
     fn answered(&mut self, reply: &Reply, cluster: &mut Cluster) -> Stepped {
-        let (sent, now) = (self.request_time, cluster.now());
+        let sent = self.request_time;
+        let now = cluster.now();
+
+        // Without a key, this is the reply to SET.
         let (Some(key), &Reply::Integer(ms)) = (&mut self.key, reply) else {
             // The steady clock of a server can be behind by the delay of a message. Servers ignore
             // replies that take longer than this.
@@ -133,6 +144,7 @@ impl ExpiryClient {
             });
             return Ok(());
         };
+
         let remaining = u64::try_from(ms).ok().map(Time::from_millis);
         if key.was_reported_expired {
             self.key = None;
@@ -142,6 +154,7 @@ impl ExpiryClient {
             };
         }
         key.was_reported_expired = remaining.is_none();
+
         if self.checked_from.is_none_or(|from| key.sent < from)
             || cluster.counters.count(Sometimes::ClockRateChanged) > 0
         {
@@ -150,6 +163,7 @@ impl ExpiryClient {
         if cluster.counters.count(Sometimes::LeaderWallJumped) > 0 {
             cluster.counters.add(Sometimes::TtlCheckedAfterJump);
         }
+
         let (earliest, latest) = key.expires;
         if now + remaining.unwrap_or_default() < earliest
             || remaining.is_some_and(|rest| sent + rest > latest)

@@ -101,11 +101,13 @@ impl Faults {
         for &fault in Fault::ALL {
             // Draw random numbers even for the kinds of faults in `without`. So leaving out one
             // kind hardly changes the faults of the other kinds.
-            let (chosen, first) = (random.chance(600), random.micros(100_000, 2 * every_us));
+            let chosen = random.chance(600);
+            let first = random.micros(100_000, 2 * every_us);
             if chosen && !without.contains(&fault) {
                 queue.push(first, ScheduledEvent::Fault(fault));
             }
         }
+
         Self {
             random,
             queue,
@@ -118,7 +120,7 @@ impl Faults {
     }
 
     /// Starts and ends the faults whose time has come.
-    pub(crate) fn strike(&mut self, cluster: &mut Cluster) -> Stepped {
+    pub(crate) fn inject(&mut self, cluster: &mut Cluster) -> Stepped {
         let now = cluster.now();
         while self.next_time().is_some_and(|next| next <= now) {
             let Some((_, planned)) = self.queue.pop() else {
@@ -134,8 +136,8 @@ impl Faults {
                     cluster.set_disk_speed(id, DiskSpeed::default());
                 }
                 ScheduledEvent::Fault(fault) => {
-                    self.later(cluster, 1000, 2 * self.every_us, planned);
-                    self.strike_one(fault, cluster)?;
+                    self.plan(cluster, 1000, 2 * self.every_us, planned);
+                    self.inject_one(fault, cluster)?;
                 }
             }
         }
@@ -144,21 +146,23 @@ impl Faults {
 
     /// Plans the restart of a server that has stopped.
     pub(crate) fn stopped(&mut self, id: NodeId, cluster: &Cluster) {
-        self.later(cluster, 1000, 600_000, ScheduledEvent::Start(id));
+        self.plan(cluster, 1000, 600_000, ScheduledEvent::Start(id));
     }
 
     fn heal_network(&self, cluster: &mut Cluster) {
         let network = &mut cluster.network;
-        (network.loss, network.duplicate, network.straggle) = (0, 0, 0);
+        network.loss = 0;
+        network.duplicate = 0;
+        network.straggle = 0;
         network.delay_high_us = 1500;
     }
 
-    fn later(&mut self, cluster: &Cluster, low_us: u64, high_us: u64, planned: ScheduledEvent) {
+    fn plan(&mut self, cluster: &Cluster, low_us: u64, high_us: u64, planned: ScheduledEvent) {
         let at = cluster.now() + self.random.micros(low_us, high_us);
         self.queue.push(at, planned);
     }
 
-    fn server(&mut self, cluster: &Cluster) -> NodeId {
+    fn random_server(&mut self, cluster: &Cluster) -> NodeId {
         let ids: Vec<_> = cluster.ids().collect();
         // Choose the leader more often than other servers, because its faults test more parts of
         // the protocol.
@@ -166,7 +170,7 @@ impl Faults {
         leader.or_else(|| self.random.pick(&ids)).unwrap_or(1)
     }
 
-    fn how(&mut self) -> Stop {
+    fn random_stop(&mut self) -> Stop {
         if self.random.chance(700) {
             Stop::PowerLoss
         } else {
@@ -174,11 +178,11 @@ impl Faults {
         }
     }
 
-    fn strike_one(&mut self, fault: Fault, cluster: &mut Cluster) -> Stepped {
-        let id = self.server(cluster);
+    fn inject_one(&mut self, fault: Fault, cluster: &mut Cluster) -> Stepped {
+        let id = self.random_server(cluster);
         match fault {
             Fault::Crash => {
-                let how = self.how();
+                let how = self.random_stop();
                 cluster.stop(id, how);
             }
             Fault::CrashInStep if self.random.chance(400) => {
@@ -195,7 +199,7 @@ impl Faults {
                     CrashPoint::Staging(true),
                 ];
                 let point = self.random.pick(&points).unwrap_or(points[0]);
-                let how = self.how();
+                let how = self.random_stop();
                 cluster.crash_in_step(id, point, how);
             }
             Fault::CrashAll => {
@@ -210,7 +214,7 @@ impl Faults {
                     // Connections to a server that was paused for long are lost, and it takes some
                     // time until they are established again.
                     cluster.disconnect(id);
-                    self.later(cluster, 200_000, 1_000_000, ScheduledEvent::HealLinks);
+                    self.plan(cluster, 200_000, 1_000_000, ScheduledEvent::HealLinks);
                 }
             }
             Fault::Partition | Fault::OneWay => self.partition(fault, cluster),
@@ -223,16 +227,16 @@ impl Faults {
                 cluster.set_clock_rate(id, rate);
                 cluster.counters.add(Sometimes::ClockRateChanged);
             }
-            Fault::WallJump => self.jump(id, cluster),
+            Fault::WallJump => self.jump_wall_clocks(id, cluster),
             Fault::SlowDisk => self.slow_down(id, cluster),
             Fault::FullDisk => {
                 cluster.set_disk_full(id, true);
-                self.later(cluster, 20_000, 400_000, ScheduledEvent::HealDisk(id));
+                self.plan(cluster, 20_000, 400_000, ScheduledEvent::HealDisk(id));
             }
             Fault::Members => self.change_members(id, cluster)?,
             Fault::Transfer => {
                 if let Some(leader) = cluster.leader() {
-                    let to = self.server(cluster);
+                    let to = self.random_server(cluster);
                     cluster.transfer(leader, to)?;
                 }
             }
@@ -248,7 +252,7 @@ impl Faults {
             late: self.random.below(600),
         };
         cluster.set_disk_speed(id, speed);
-        self.later(cluster, 50_000, 1_500_000, ScheduledEvent::HealDisk(id));
+        self.plan(cluster, 50_000, 1_500_000, ScheduledEvent::HealDisk(id));
     }
 
     fn partition(&mut self, fault: Fault, cluster: &mut Cluster) {
@@ -258,6 +262,7 @@ impl Faults {
             Some(leader) => id == leader,
             None => self.random.chance(500),
         });
+
         if fault == Fault::Partition {
             cluster.partition(&[&here, &there]);
         } else {
@@ -270,7 +275,8 @@ impl Faults {
                 format!("messages from {here:?} to {there:?} are lost")
             });
         }
-        self.later(cluster, 20_000, 1_500_000, ScheduledEvent::HealLinks);
+
+        self.plan(cluster, 20_000, 1_500_000, ScheduledEvent::HealLinks);
     }
 
     /// Isolates the leader and slows its clock down, so that it does not step down before the other
@@ -279,6 +285,7 @@ impl Faults {
         let Some(leader) = cluster.leader() else {
             return;
         };
+
         for id in cluster.ids() {
             let rate = if id == leader {
                 TRUE_RATE / 8
@@ -287,28 +294,30 @@ impl Faults {
             };
             cluster.set_clock_rate(id, rate);
         }
+
         cluster.counters.add(Sometimes::ClockRateChanged);
         cluster.disconnect(leader);
-        self.later(cluster, 100_000, 800_000, ScheduledEvent::HealLinks);
+        self.plan(cluster, 100_000, 800_000, ScheduledEvent::HealLinks);
     }
 
     fn disturb_network(&mut self, fault: Fault, cluster: &mut Cluster) {
-        let much = self.random.between(5, 300);
+        let per_mille = self.random.between(5, 300);
         let network = &mut cluster.network;
         match fault {
-            Fault::Loss => network.loss = much,
-            Fault::Duplicate => network.duplicate = much,
-            Fault::Old => network.old = 1 + much / 20,
+            Fault::Loss => network.loss = per_mille,
+            Fault::Duplicate => network.duplicate = per_mille,
+            Fault::Old => network.old = 1 + per_mille / 20,
             _ => {
-                network.straggle = much;
-                network.delay_high_us = 1500 + 100 * much;
+                network.straggle = per_mille;
+                network.delay_high_us = 1500 + 100 * per_mille;
             }
         }
-        cluster.note(0, || format!("{fault}: {much} of 1000 messages"));
-        self.later(cluster, 50_000, 3_000_000, ScheduledEvent::HealNetwork);
+
+        cluster.note(0, || format!("{fault}: {per_mille} of 1000 messages"));
+        self.plan(cluster, 50_000, 3_000_000, ScheduledEvent::HealNetwork);
     }
 
-    fn jump(&mut self, id: NodeId, cluster: &mut Cluster) {
+    fn jump_wall_clocks(&mut self, id: NodeId, cluster: &mut Cluster) {
         let most = self
             .random
             .pick(&[50, 5000, 3_600_000, 86_400_000])
@@ -320,15 +329,18 @@ impl Faults {
             (-by, Sometimes::WallJumpedBack)
         };
         cluster.counters.add(direction);
+
         let all = self.random.chance(300);
-        cluster
-            .counters
-            .add_many(Sometimes::AllWallsJumped, all.into());
+        if all {
+            cluster.counters.add(Sometimes::AllWallsJumped);
+        }
+
         // Half of the clocks are corrected later.
         let correction = self
             .random
             .chance(500)
             .then(|| cluster.now() + self.random.micros(10_000, 8_000_000));
+
         for id in cluster.ids().filter(|&other| all || other == id) {
             cluster.jump_wall(id, by);
             if cluster.leader() == Some(id) {
@@ -341,7 +353,8 @@ impl Faults {
     }
 
     fn change_members(&mut self, id: NodeId, cluster: &mut Cluster) -> Stepped {
-        let (mut voters, mut learners) = (BTreeSet::new(), BTreeSet::new());
+        let mut voters = BTreeSet::new();
+        let mut learners = BTreeSet::new();
         for id in cluster.ids() {
             match self.random.below(10) {
                 0..=5 => {
@@ -353,6 +366,7 @@ impl Faults {
                 _ => {}
             }
         }
+
         let at = cluster.leader().unwrap_or(id);
         cluster.change(at, voters, learners).map(drop)
     }

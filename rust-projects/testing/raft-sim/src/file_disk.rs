@@ -59,10 +59,10 @@ impl FileDisk {
     }
 
     fn recovered(&self, found: raft_log::Recovered) -> Recovered {
-        let (compacted, configuration) = found.base.map_or_else(
-            || (LogId::default(), self.founders.clone()),
-            |base| (base.last, base.configuration),
-        );
+        let (compacted, configuration) = match found.base {
+            Some(base) => (base.last, base.configuration),
+            None => (LogId::default(), self.founders.clone()),
+        };
         Recovered {
             hard_state: found.hard_state,
             compacted,
@@ -125,6 +125,7 @@ impl LogDisk for FileDisk {
             self.files = self.files.fork();
             return 0;
         }
+
         let modes = [
             CrashMode::LoseAll,
             CrashMode::KeepAll,
@@ -134,6 +135,7 @@ impl LogDisk for FileDisk {
         let mode = random.pick(&modes).unwrap_or(CrashMode::LoseAll);
         let tearings = [Tearing::Page, Tearing::Sector, Tearing::Byte];
         let tearing = random.pick(&tearings).unwrap_or(Tearing::Page);
+
         self.files = self.files.crash_torn(mode, tearing);
         match mode {
             CrashMode::LoseAll => self.unsynced,

@@ -17,6 +17,8 @@ use raft_sim::{Counters, Fault, Options, RunReport};
 
 /// A run with at least this many seeds must contain all events of [`raft_sim::Sometimes`].
 const MANY_SEEDS: u64 = 500;
+/// Number of failed runs that are shrunk and get a trace.
+const EXPLAINED_FAILURES: usize = 3;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -85,6 +87,7 @@ fn main() -> ExitCode {
 /// Runs all seeds, and returns a description of each failure.
 fn run(arguments: &Arguments) -> Vec<String> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+
     // Do not print the message of a panic, because the results below contain it.
     std::panic::set_hook(Box::new(|_| {}));
     let started = Instant::now();
@@ -92,13 +95,13 @@ fn run(arguments: &Arguments) -> Vec<String> {
     let elapsed = started.elapsed();
     drop(std::panic::take_hook());
     print(&total, elapsed, cores);
+
     let mut findings = Vec::new();
-    for (options, violation) in total.failed.iter().take(3) {
+    for (options, violation) in total.failed.iter().take(EXPLAINED_FAILURES) {
         findings.push(explain(options, violation, arguments));
     }
-    if total.failed.len() > 3 {
-        let more = total.failed[3..].iter();
-        findings.extend(more.map(|(options, violation)| format!("{violation}\n  {options}")));
+    for (options, violation) in total.failed.iter().skip(EXPLAINED_FAILURES) {
+        findings.push(format!("{violation}\n  {options}"));
     }
     if arguments.seeds >= MANY_SEEDS {
         let missing = total.counters.missing().into_iter();
@@ -111,6 +114,7 @@ fn run_all(arguments: &Arguments, cores: usize) -> Total {
     let without: BTreeSet<_> = arguments.without.iter().copied().collect();
     let next = AtomicU64::new(0);
     let total = Mutex::new(Total::default());
+
     std::thread::scope(|scope| {
         for _ in 0..cores {
             scope.spawn(|| {
@@ -119,6 +123,7 @@ fn run_all(arguments: &Arguments, cores: usize) -> Total {
                     if seed >= arguments.seeds {
                         return;
                     }
+
                     let options = Options {
                         without: without.clone(),
                         ..Options::new(arguments.start + seed, arguments.events)
@@ -174,6 +179,7 @@ fn explain(options: &Options, violation: &str, arguments: &Arguments) -> String 
             "{violation}\n  {options}\n  does not fail again: the simulation is not deterministic"
         );
     };
+
     let path = arguments.traces.join(format!("seed-{}.json", smaller.seed));
     let written = std::fs::create_dir_all(&arguments.traces).and_then(|()| {
         let text = serde_json::to_string_pretty(&outcome.lines)?;
@@ -183,6 +189,7 @@ fn explain(options: &Options, violation: &str, arguments: &Arguments) -> String 
         Ok(()) => path.display().to_string(),
         Err(error) => format!("cannot write {}: {error}", path.display()),
     };
+
     let violation = outcome
         .violation
         .map_or_else(|| violation.to_owned(), |violation| violation.to_string());

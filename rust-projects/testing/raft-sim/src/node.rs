@@ -59,7 +59,7 @@ pub enum Stop {
 #[derive(Debug)]
 pub(crate) struct Running {
     pub(crate) replica: RedisReplica,
-    pub(crate) glimpse: NodeSummary,
+    pub(crate) summary: NodeSummary,
 }
 
 #[derive(Debug)]
@@ -74,8 +74,10 @@ pub(crate) struct Node {
     pub(crate) boot: u64,
     /// Time of the next planned tick; `None` if no tick is planned.
     pub(crate) tick_at: Option<Time>,
-    /// Time of the last tick that was due, and the number of due ticks at this time.
-    pub(crate) overdue: (Time, u32),
+    /// Time of the last tick that was due.
+    pub(crate) last_due_tick: Time,
+    /// Number of ticks that were due at `last_due_tick`.
+    pub(crate) due_ticks: u32,
     /// Time at which the server's pause ends. It is in the past if the server is not paused.
     pub(crate) paused_until: Time,
     pub(crate) syncing: bool,
@@ -99,7 +101,8 @@ impl Node {
             disk_speed: DiskSpeed::default(),
             boot: 0,
             tick_at: None,
-            overdue: (Time::ZERO, 0),
+            last_due_tick: Time::ZERO,
+            due_ticks: 0,
             paused_until: Time::ZERO,
             syncing: false,
             appended: 0,

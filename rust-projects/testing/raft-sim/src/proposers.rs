@@ -32,7 +32,7 @@ enum Stage {
 }
 
 #[derive(Debug)]
-struct Decision {
+struct OpenTransaction {
     client: Client,
     stage: Stage,
     at_least: i64,
@@ -44,7 +44,7 @@ pub(crate) struct TransactionClients {
     random: Random,
     next: Option<Time>,
     /// For each server, the transaction that is in progress.
-    under_way: BTreeMap<NodeId, Decision>,
+    under_way: BTreeMap<NodeId, OpenTransaction>,
     /// For each server, the last term in which a majority confirmed it as the leader, and its
     /// engine at that time.
     confirmed: BTreeMap<NodeId, (Term, Weak<dyn StateEngine>)>,
@@ -85,6 +85,7 @@ impl TransactionClients {
             return Ok(());
         }
         self.next = Some(now + self.random.micros(1000, 30_000));
+
         let free: Vec<_> = cluster
             .ids()
             .filter(|id| cluster.replica(*id).is_some() && !self.under_way.contains_key(id))
@@ -98,6 +99,7 @@ impl TransactionClients {
                 None => return Ok(()),
             },
         };
+
         let at_least = self.monotonic_reads.begin(COUNTER);
         match self.presumed(node, cluster) {
             Some(lead) if self.random.chance(500) => {
@@ -106,12 +108,12 @@ impl TransactionClients {
             }
             _ => {
                 let client = cluster.lead(node)?;
-                let decision = Decision {
+                let transaction = OpenTransaction {
                     client,
                     stage: Stage::Asked,
                     at_least,
                 };
-                self.begin(node, decision, cluster)
+                self.begin(node, transaction, cluster)
             }
         }
     }
@@ -140,6 +142,7 @@ impl TransactionClients {
         let Some(replica) = cluster.replica(node) else {
             return Ok(());
         };
+
         let epoch = replica.machine().epoch();
         let value = counter(lead.engine.latest())? + 1;
         let mut batch = Batch::new();
@@ -150,17 +153,23 @@ impl TransactionClients {
             batch,
             frees_space: false,
         };
+
         let client = cluster.propose_changes(node, changes)?;
-        let decision = Decision {
+        let transaction = OpenTransaction {
             client,
             stage: Stage::Proposed(value),
             at_least,
         };
-        self.begin(node, decision, cluster)
+        self.begin(node, transaction, cluster)
     }
 
-    fn begin(&mut self, node: NodeId, decision: Decision, cluster: &mut Cluster) -> Stepped {
-        self.under_way.insert(node, decision);
+    fn begin(
+        &mut self,
+        node: NodeId,
+        transaction: OpenTransaction,
+        cluster: &mut Cluster,
+    ) -> Stepped {
+        self.under_way.insert(node, transaction);
         // The server may have crashed while it processed this request.
         match cluster.replica(node) {
             Some(_) => Ok(()),
@@ -170,12 +179,12 @@ impl TransactionClients {
 
     /// Processes an answer, or the stop of a server. Returns true if the answer belongs to a
     /// transaction.
-    pub(crate) fn notice(
+    pub(crate) fn handle_notification(
         &mut self,
-        occurrence: &Notification,
+        notification: &Notification,
         cluster: &mut Cluster,
     ) -> Stepped<bool> {
-        let (node, client, answer) = match occurrence {
+        let (node, client, answer) = match notification {
             Notification::Stopped(node) => {
                 self.stopped(*node, cluster)?;
                 return Ok(false);
@@ -186,12 +195,13 @@ impl TransactionClients {
                 answer,
             } => (*node, *client, answer),
         };
+
         let found = self.under_way.get(&node);
-        if found.is_none_or(|decision| decision.client != client) {
+        if found.is_none_or(|transaction| transaction.client != client) {
             return Ok(false);
         }
-        if let Some(decision) = self.under_way.remove(&node) {
-            self.answered(node, &decision, answer, cluster)?;
+        if let Some(transaction) = self.under_way.remove(&node) {
+            self.answered(node, &transaction, answer, cluster)?;
         }
         Ok(true)
     }
@@ -199,7 +209,7 @@ impl TransactionClients {
     fn stopped(&mut self, node: NodeId, cluster: &mut Cluster) -> Stepped {
         self.confirmed.remove(&node);
         match self.under_way.remove(&node) {
-            Some(decision) => self.answered(node, &decision, &Answer::Unknown, cluster),
+            Some(transaction) => self.answered(node, &transaction, &Answer::Unknown, cluster),
             None => Ok(()),
         }
     }
@@ -207,17 +217,18 @@ impl TransactionClients {
     fn answered(
         &mut self,
         node: NodeId,
-        decision: &Decision,
+        transaction: &OpenTransaction,
         answer: &Answer,
         cluster: &mut Cluster,
     ) -> Stepped {
-        match (&decision.stage, answer) {
+        match (&transaction.stage, answer) {
             (Stage::Asked, Answer::Leads(lead)) => {
                 let engine = std::sync::Arc::downgrade(&lead.engine);
                 self.confirmed.insert(node, (lead.term, engine));
                 let seen = counter(lead.engine.latest())?;
-                self.monotonic_reads.end(COUNTER, decision.at_least, seen)?;
-                self.propose(node, lead, decision.at_least, cluster)
+                self.monotonic_reads
+                    .end(COUNTER, transaction.at_least, seen)?;
+                self.propose(node, lead, transaction.at_least, cluster)
             }
             // The client has not sent a change yet, so there is nothing to check.
             (Stage::Asked, _) => Ok(()),
@@ -226,7 +237,8 @@ impl TransactionClients {
                 self.exactly_once.incremented(COUNTER, *value)?;
                 // The transaction must have read at least the value that was known when it began.
                 let seen = value - 1;
-                self.monotonic_reads.end(COUNTER, decision.at_least, seen)?;
+                self.monotonic_reads
+                    .end(COUNTER, transaction.at_least, seen)?;
                 self.monotonic_reads.end(COUNTER, 0, *value)
             }
             (Stage::Proposed(_), Answer::Unknown) => {

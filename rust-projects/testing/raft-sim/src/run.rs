@@ -105,13 +105,14 @@ pub fn run(options: &Options) -> RunReport {
             what: message(&*panic),
         }),
     };
+
     RunReport {
         events: run.cluster.steps(),
         hash: run.cluster.trace.hash(),
         counters: run.cluster.counters,
         served: run.clients.served,
-        linearizable: run.clients.judged.0,
-        inconclusive: run.clients.judged.1,
+        linearizable: run.clients.linearizable,
+        inconclusive: run.clients.inconclusive,
         violation,
         lines: run.cluster.trace.into_lines(),
     }
@@ -144,8 +145,10 @@ impl Run {
             seed: random.number(),
             record: options.record,
         };
+
         // Half of the runs use the log of a real node, which is slower than the disk in memory.
-        let (on_files, mut entropy) = (random.chance(500), random.fork());
+        let on_files = random.chance(500);
+        let mut entropy = random.fork();
         let cluster = Cluster::with_disks(&setup, |_, founders| {
             if on_files {
                 Box::new(FileDisk::new(founders, entropy.number()))
@@ -153,6 +156,7 @@ impl Run {
                 Box::new(MemoryDisk::new(founders))
             }
         });
+
         Self {
             cluster,
             clients: Clients::new(random.fork()),
@@ -169,9 +173,11 @@ impl Run {
         while self.cluster.steps() < self.events && self.cluster.now() < LONGEST {
             self.advance()?;
         }
-        self.mend()?;
+
+        self.end_faults()?;
         self.settle()?;
-        self.clients.judge_all()?;
+
+        self.clients.check_histories()?;
         self.check_members()?;
         self.check_counters()
     }
@@ -185,10 +191,11 @@ impl Run {
             .into_iter()
             .flatten()
             .min();
+
         match (drivers, self.cluster.next_time()) {
             (Some(driver), next) if next.is_none_or(|next| driver < next) => {
                 self.cluster.pass_to(driver);
-                self.faults.strike(&mut self.cluster)?;
+                self.faults.inject(&mut self.cluster)?;
                 self.clients.ask(&mut self.cluster)?;
                 self.proposers.ask(&mut self.cluster)?;
                 self.expiring.ask(&mut self.cluster)?;
@@ -203,17 +210,24 @@ impl Run {
                 );
             }
         }
-        self.notice()
+
+        self.handle_notifications()
     }
 
-    fn notice(&mut self) -> Stepped {
+    fn handle_notifications(&mut self) -> Stepped {
         self.expiring.watch(&self.cluster);
-        for occurrence in self.cluster.take_occurrences() {
-            self.expiring.notice(&occurrence, &mut self.cluster)?;
-            if !self.proposers.notice(&occurrence, &mut self.cluster)? {
-                self.clients.notice(&occurrence, &mut self.cluster)?;
+        for notification in self.cluster.take_occurrences() {
+            self.expiring
+                .handle_notification(&notification, &mut self.cluster)?;
+            if !self
+                .proposers
+                .handle_notification(&notification, &mut self.cluster)?
+            {
+                self.clients
+                    .handle_notification(&notification, &mut self.cluster)?;
             }
-            match &occurrence {
+
+            match &notification {
                 Notification::Stopped(node) => self.faults.stopped(*node, &self.cluster),
                 Notification::Answered {
                     node,
@@ -227,7 +241,7 @@ impl Run {
     }
 
     /// Ends all faults, and starts all servers that are not running.
-    fn mend(&mut self) -> Stepped {
+    fn end_faults(&mut self) -> Stepped {
         self.cluster.network = Network::default();
         for id in self.cluster.ids() {
             self.cluster.set_disk_full(id, false);
@@ -236,6 +250,7 @@ impl Run {
             self.cluster.pause(id, Duration::ZERO);
             self.cluster.cancel_crash(id);
         }
+
         self.clients.retire();
         self.proposers.retire();
         self.cluster.start_all()
@@ -259,13 +274,14 @@ impl Run {
                     ),
                 );
             }
+
             if !self.cluster.step()? {
                 return broken(
                     "liveness",
                     "no further event is planned, but the run is not complete",
                 );
             }
-            self.notice()?;
+            self.handle_notifications()?;
         }
     }
 
@@ -297,6 +313,7 @@ impl Run {
             let get = request(&["GET", "last"]);
             self.expect(id, Cluster::read, &get, &resp::Reply::Bulk(value.into()))?;
         }
+
         let is_equal = |cluster: &Cluster| {
             let state = |&id: &NodeId| {
                 let machine = cluster.replica(id)?.machine();
@@ -312,6 +329,7 @@ impl Run {
                 format!("the states of members {members:?} do not become equal"),
             );
         }
+
         let contents: Vec<_> = members
             .iter()
             .map(|&id| self.cluster.contents(id))
@@ -369,6 +387,7 @@ impl Run {
         if let Some(replica) = self.cluster.replica(member) {
             self.proposers.ended(replica.machine().engine().latest())?;
         }
+
         let gets = names.iter().flat_map(|name| read_request(name));
         let client = self.cluster.read(member, gets.collect())?;
         let Some(Answer::Replies(replies)) = self.cluster.wait(client, RECOVERY)? else {
@@ -386,12 +405,14 @@ fn settings(random: &mut Random) -> Settings {
     let mut settings = Settings::new(0);
     settings.retry = random.micros(80_000, 500_000);
     settings.request_timeout = random.micros(500_000, 4_000_000);
+
     settings.flush_bytes = usize::try_from(random.between(100, 3000)).unwrap_or(100);
     settings.compact_bytes = usize::try_from(random.between(100, 4000)).unwrap_or(100);
     let keep = if random.chance(500) { 0 } else { 1500 };
     settings.keep_bytes = usize::try_from(random.below(keep)).unwrap_or(0);
     settings.pin_bytes = 2 * settings.compact_bytes;
     settings.check_entries = random.between(3, 40);
+
     let flow = &mut settings.raft.flow;
     flow.max_message_bytes = usize::try_from(random.between(1, 2000)).unwrap_or(1);
     flow.max_inflight_bytes = usize::try_from(random.between(1, 8000)).unwrap_or(1);

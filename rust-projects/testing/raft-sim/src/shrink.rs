@@ -15,6 +15,7 @@ pub fn shrink(options: &Options) -> Option<(Options, RunReport)> {
         let same = outcome.violation.as_ref()?.invariant == invariant;
         same.then_some(outcome.events)
     };
+
     let mut events = fails(&best)?;
     loop {
         let before = best.clone();
@@ -27,21 +28,26 @@ pub fn shrink(options: &Options) -> Option<(Options, RunReport)> {
             if candidate < best.events
                 && let Some(seen) = fails(&fewer)
             {
-                (best, events) = (fewer, seen);
+                best = fewer;
+                events = seen;
             }
         }
+
         for &fault in Fault::ALL {
             let mut fewer = best.clone();
             if fewer.without.insert(fault)
                 && let Some(seen) = fails(&fewer)
             {
-                (best, events) = (fewer, seen);
+                best = fewer;
+                events = seen;
             }
         }
+
         if best == before {
             break;
         }
     }
+
     best.record = true;
     let outcome = run(&best);
     Some((best, outcome))

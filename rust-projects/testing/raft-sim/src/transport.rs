@@ -21,12 +21,12 @@ const CHUNK_BYTES: usize = 500;
 pub(crate) struct Transfer {
     pub(crate) to: NodeId,
     /// Number of the receiver's start when the transfer began. A restart ends the transfer.
-    start: u64,
+    receiver_boot: u64,
     envelope: Envelope,
     chunks: Arc<[Bytes]>,
     next: usize,
     /// Number of the sender's start when the transfer began.
-    boot: u64,
+    sender_boot: u64,
     /// True for a copy of a snapshot that arrives much later. The sender does not learn whether
     /// the copy arrived.
     old: bool,
@@ -37,7 +37,7 @@ pub(crate) struct Transfer {
 impl Cluster {
     /// Sends a message from one server to another.
     pub(crate) fn post(&mut self, from: NodeId, to: NodeId, message: PeerMessage) {
-        let parcel = match message {
+        let packet = match message {
             PeerMessage::Raft(envelope) => match &envelope.message {
                 Message::InstallSnapshot { snapshot, .. } => {
                     let data = self
@@ -57,60 +57,64 @@ impl Cluster {
                 message => {
                     if matches!(message, Message::TimeoutNow) {
                         self.counters.add(Sometimes::TransferAsked);
-                        let partitioned = u64::from(self.network.is_partitioned());
-                        self.counters
-                            .add_many(Sometimes::TransferInPartition, partitioned);
+                        if self.network.is_partitioned() {
+                            self.counters.add(Sometimes::TransferInPartition);
+                        }
                     }
                     Packet::Message(PeerMessage::Raft(envelope))
                 }
             },
             message => Packet::Message(message),
         };
-        self.dispatch(from, to, &parcel);
+
+        self.dispatch(from, to, &packet);
     }
 
-    fn dispatch(&mut self, from: NodeId, to: NodeId, parcel: &Packet) {
+    fn dispatch(&mut self, from: NodeId, to: NodeId, packet: &Packet) {
         if self.network.is_blocked(from, to) {
             self.counters.add(Sometimes::MessageBlocked);
-            self.lose(from, to, parcel);
+            self.lose(from, to, packet);
             return;
         }
+
         let (arrivals, last_is_old) = self.network.arrivals(&mut self.random);
         let soon = arrivals.len() - usize::from(last_is_old);
         match soon {
             0 => {
                 self.counters.add(Sometimes::MessageLost);
-                self.lose(from, to, parcel);
+                self.lose(from, to, packet);
             }
             1 => {}
             _ => self.counters.add(Sometimes::MessageDuplicated),
         }
+
         // Send additional late copies of snapshots. Snapshots are rare, and late copies of
         // snapshots are more dangerous than late copies of other messages.
-        if matches!(parcel, Packet::Snapshot(..))
+        if matches!(packet, Packet::Snapshot(..))
             && let Some(after) = self.network.old_snapshot(&mut self.random)
         {
             let planned = ScheduledEvent::Deliver {
                 from,
                 to,
-                parcel: parcel.clone(),
+                packet: packet.clone(),
                 old: true,
             };
             self.queue.push(self.now + after, planned);
         }
+
         for (position, after) in arrivals.into_iter().enumerate() {
             let planned = ScheduledEvent::Deliver {
                 from,
                 to,
-                parcel: parcel.clone(),
+                packet: packet.clone(),
                 old: position == soon,
             };
             self.queue.push(self.now + after, planned);
         }
     }
 
-    fn lose(&mut self, from: NodeId, to: NodeId, parcel: &Packet) {
-        if let Packet::Snapshot(_, _, boot) = parcel {
+    fn lose(&mut self, from: NodeId, to: NodeId, packet: &Packet) {
+        if let Packet::Snapshot(_, _, boot) = packet {
             self.counters.add(Sometimes::SnapshotLost);
             self.report_snapshot(from, *boot, to, false);
         }
@@ -118,26 +122,27 @@ impl Cluster {
 
     /// Tells the sender of a snapshot, with a delay, whether the snapshot was delivered.
     fn report_snapshot(&mut self, node: NodeId, boot: u64, to: NodeId, delivered: bool) {
-        let told = self.now + self.random.micros(500, 50_000);
+        let reported_at = self.now + self.random.micros(500, 50_000);
         let sent = Event::SnapshotSent { to, delivered };
-        self.plan(told, node, boot, LocalEvent::Feed(sent));
+        self.plan(reported_at, node, boot, LocalEvent::Feed(sent));
     }
 
     pub(crate) fn deliver(
         &mut self,
         from: NodeId,
         to: NodeId,
-        parcel: Packet,
+        packet: Packet,
         old: bool,
     ) -> Stepped {
         if self.network.is_blocked(from, to) || self.node(to).running.is_none() {
-            self.lose(from, to, &parcel);
+            self.lose(from, to, &packet);
             return Ok(());
         }
         if old {
             self.counters.add(Sometimes::OldMessage);
         }
-        match parcel {
+
+        match packet {
             Packet::Message(message) => self.feed(to, Event::Peer(from, message)),
             Packet::Snapshot(envelope, chunks, boot) => {
                 let Message::InstallSnapshot { snapshot, .. } = &envelope.message else {
@@ -147,11 +152,11 @@ impl Cluster {
                 let transfer = Transfer {
                     receiving: Some(SnapshotReceiver::new(staging, snapshot)),
                     to,
-                    start: self.node(to).boot,
+                    receiver_boot: self.node(to).boot,
                     envelope,
                     chunks,
                     next: 0,
-                    boot,
+                    sender_boot: boot,
                     old,
                 };
                 self.stage(transfer)
@@ -161,19 +166,24 @@ impl Cluster {
 
     /// Delivers the next chunk of a snapshot. The receiver writes the chunk to a new engine.
     pub(crate) fn stage(&mut self, mut transfer: Transfer) -> Stepped {
-        let (from, to) = (transfer.envelope.from, transfer.to);
+        let from = transfer.envelope.from;
+        let to = transfer.to;
+
         self.crash_in_staging(to, false);
-        if !self.is_start(to, transfer.start) {
+        if !self.runs_since(to, transfer.receiver_boot) {
             self.counters.add(Sometimes::CrashWhileStaging);
-            self.report_snapshot(from, transfer.boot, to, false);
+            self.report_snapshot(from, transfer.sender_boot, to, false);
             return Ok(());
         }
-        let is_cut = self.network.is_blocked(from, to) || !self.is_start(from, transfer.boot);
+
+        let is_cut =
+            self.network.is_blocked(from, to) || !self.runs_since(from, transfer.sender_boot);
         if is_cut && !transfer.old {
             self.counters.add(Sometimes::SnapshotBrokenOff);
-            self.report_snapshot(from, transfer.boot, to, false);
+            self.report_snapshot(from, transfer.sender_boot, to, false);
             return Ok(());
         }
+
         let failed = |error: replica::StateMachineError| Violation {
             invariant: "snapshot",
             what: format!("server {to} cannot receive a snapshot from server {from}: {error}"),
@@ -181,6 +191,7 @@ impl Cluster {
         let Some(mut receiving) = transfer.receiving.take() else {
             return Ok(());
         };
+
         let later = self.now + self.random.micros(100, 3000);
         if let Some(chunk) = transfer.chunks.get(transfer.next) {
             receiving.take(chunk).map_err(failed)?;
@@ -198,19 +209,22 @@ impl Cluster {
     /// Delivers a snapshot whose chunks have all arrived. The receiver decides whether to install
     /// the snapshot.
     pub(crate) fn staged(&mut self, transfer: Transfer, staged: ReceivedSnapshot) -> Stepped {
-        let (from, to) = (transfer.envelope.from, transfer.to);
+        let from = transfer.envelope.from;
+        let to = transfer.to;
+
         self.crash_in_staging(to, true);
-        let arrived = self.is_start(to, transfer.start);
-        self.report_snapshot(from, transfer.boot, to, arrived);
+        let arrived = self.runs_since(to, transfer.receiver_boot);
+        self.report_snapshot(from, transfer.sender_boot, to, arrived);
         if !arrived {
             self.counters.add(Sometimes::CrashBeforeSwitch);
             return Ok(());
         }
+
         let last = staged.last().index;
-        let is_behind = |replica: &replica::Replica| replica.core().committed() >= last;
-        let refused = self.replica(to).is_some_and(is_behind);
-        self.counters
-            .add_many(Sometimes::SnapshotRefused, u64::from(refused));
+        let has_entries = |replica: &replica::Replica| replica.core().committed() >= last;
+        if self.replica(to).is_some_and(has_entries) {
+            self.counters.add(Sometimes::SnapshotRefused);
+        }
         self.feed(to, Event::Snapshot(transfer.envelope, staged))
     }
 

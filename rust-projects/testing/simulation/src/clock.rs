@@ -73,9 +73,9 @@ impl Default for Clock {
     }
 }
 
-fn scale(time: Time, by: u64, of: u64) -> Time {
+fn scale(time: Time, numerator: u64, denominator: u64) -> Time {
     let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-    Time::from_nanos(nanos.saturating_mul(by) / of)
+    Time::from_nanos(nanos.saturating_mul(numerator) / denominator)
 }
 
 #[cfg(test)]

@@ -89,6 +89,7 @@ impl Network {
         if random.chance(self.duplicate) {
             arrivals.push(self.delay(random));
         }
+
         let old = random.chance(self.old);
         if old {
             arrivals.push(random.micros(500_000, 10_000_000));

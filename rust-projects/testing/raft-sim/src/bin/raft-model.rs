@@ -49,6 +49,7 @@ fn main() -> ExitCode {
         }
         return ExitCode::from(2);
     };
+
     let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let mut failed = false;
     for scenario in chosen {
@@ -59,6 +60,7 @@ fn main() -> ExitCode {
             Extent::Nearest(transitions) => check_nearest(model, transitions),
         };
         print_report(&report);
+
         for event in scenario.meets {
             if report.count(*event) == 0 {
                 println!("  never happened: {event:?}");
@@ -80,12 +82,14 @@ fn print_report(report: &CheckReport) {
         report.time.as_secs_f64(),
         if report.complete { ", complete" } else { "" },
     );
+
     let counts: Vec<_> = Event::ALL
         .iter()
         .filter(|event| report.count(**event) > 0)
         .map(|event| format!("{event:?} {}", report.count(*event)))
         .collect();
     println!("  events: {}", counts.join(", "));
+
     if let Some(violation) = &report.violation {
         println!("  VIOLATED: {}", violation.rule);
         for (state, action) in &violation.path {

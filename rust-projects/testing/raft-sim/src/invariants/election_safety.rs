@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use raft::{Message, NodeId, Term};
 use replica::{PeerMessage, Replica};
 
-use super::{Checked, Seen, broken};
+use super::{Checked, ObservedStep, broken};
 
 const NAME: &str = "election safety";
 
@@ -21,8 +21,10 @@ pub(super) struct ElectionSafety {
 }
 
 impl ElectionSafety {
-    pub(super) fn check(&mut self, seen: &Seen<'_>) -> Checked {
-        let (node, term) = (seen.node, seen.after.term);
+    pub(super) fn check(&mut self, seen: &ObservedStep<'_>) -> Checked {
+        let node = seen.node;
+        let term = seen.after.term;
+
         if seen.newly_leads() {
             let leader = *self.leaders.entry(term).or_insert(node);
             if leader != node {
@@ -32,9 +34,11 @@ impl ElectionSafety {
                 );
             }
         }
+
         if term < seen.before.term {
             return broken(NAME, format!("server {node} went back to term {term}"));
         }
+
         for (to, message) in &seen.actions.messages {
             if let PeerMessage::Raft(envelope) = message {
                 self.promise(node, *to, envelope.term, &envelope.message)?;
@@ -59,6 +63,7 @@ impl ElectionSafety {
             Message::AppendReply { .. } | Message::HeartbeatReply { .. } => {}
             _ => return Ok(()),
         }
+
         let promised = self.promised.entry(node).or_default();
         *promised = term.max(*promised);
         Ok(())

@@ -11,22 +11,33 @@ use super::{Checked, broken};
 
 #[derive(Debug, Default)]
 pub(super) struct EqualReplicas {
-    /// For each log index, the state's hash and time after this entry, and the first server that
-    /// applied the entry.
-    states: BTreeMap<Index, (u64, u64, NodeId)>,
+    /// For each log index, the state of the first server that applied the entry.
+    states: BTreeMap<Index, AppliedState>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct AppliedState {
+    node: NodeId,
+    hash: u64,
+    time_ms: u64,
 }
 
 impl EqualReplicas {
     pub(super) fn check(&mut self, node: NodeId, machine: &StateMachine) -> Checked {
         let index = machine.applied().index;
-        let (hash, time_ms) = (machine.hash(), machine.time().unix_ms());
-        let first = *self.states.entry(index).or_insert((hash, time_ms, node));
-        if (first.0, first.1) != (hash, time_ms) {
+        let state = AppliedState {
+            node,
+            hash: machine.hash(),
+            time_ms: machine.time().unix_ms(),
+        };
+
+        let first = self.states.entry(index).or_insert(state);
+        if first.hash != state.hash || first.time_ms != state.time_ms {
             return broken(
                 "equal replicas",
                 format!(
                     "after log entry {index}, the state of server {node} differs from that of server {}",
-                    first.2
+                    first.node
                 ),
             );
         }

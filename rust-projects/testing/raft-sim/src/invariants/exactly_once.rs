@@ -9,6 +9,7 @@ use super::{Checked, broken};
 
 #[derive(Debug, Default)]
 struct Counter {
+    /// The values that increments have returned.
     given: BTreeSet<i64>,
     /// Number of increments with an unknown outcome.
     unknown: i64,
@@ -47,9 +48,10 @@ impl ExactlyOnce {
     /// # Errors
     /// Returns an error if the value does not match the number of increments.
     pub(crate) fn ended(&self, counter: &str, value: i64) -> Checked {
-        let (given, unknown) = self.counters.get(counter).map_or((0, 0), |counter| {
-            (counter.given.len() as i64, counter.unknown)
-        });
+        let known = self.counters.get(counter);
+        let given = known.map_or(0, |known| known.given.len() as i64);
+        let unknown = known.map_or(0, |known| known.unknown);
+
         if value < given || value > given + unknown {
             return broken(
                 "exactly once",

@@ -3,14 +3,15 @@
 
 use raft::Role;
 
-use super::{Checked, Seen, broken};
+use super::{Checked, ObservedStep, broken};
 
-pub(super) fn check(seen: &Seen<'_>) -> Checked {
-    let (before, after) = (&seen.before, &seen.after);
+pub(super) fn check(seen: &ObservedStep<'_>) -> Checked {
+    let ObservedStep { before, after, .. } = seen;
     let leads_on = before.role == Role::Leader && after.role == Role::Leader;
     if !leads_on || before.term != after.term {
         return Ok(());
     }
+
     let overwrites = seen.actions.write.as_ref().is_some_and(|write| {
         let first = write.entries.first();
         write.snapshot.is_some() || first.is_some_and(|first| first.id.index <= before.last.index)

@@ -5,7 +5,7 @@
 
 use raft::{Index, Role, Term};
 
-use super::{Checked, Seen, broken};
+use super::{Checked, ObservedStep, broken};
 use crate::counters::{Counters, Sometimes};
 
 const NAME: &str = "leader completeness";
@@ -18,7 +18,7 @@ pub(super) struct LeaderCompleteness {
 }
 
 impl LeaderCompleteness {
-    pub(super) fn check(&mut self, seen: &Seen<'_>, counters: &mut Counters) -> Checked {
+    pub(super) fn check(&mut self, seen: &ObservedStep<'_>, counters: &mut Counters) -> Checked {
         if seen.newly_leads() {
             self.check_leader(seen)?;
         }
@@ -33,7 +33,7 @@ impl LeaderCompleteness {
         self.committed.get(position).copied()
     }
 
-    fn check_leader(&self, seen: &Seen<'_>) -> Checked {
+    fn check_leader(&self, seen: &ObservedStep<'_>) -> Checked {
         let core = seen.replica.core();
         for index in core.compacted().index + 1..=self.committed.len() as u64 {
             let Some((entry, committer)) = self.known(index) else {
@@ -54,7 +54,12 @@ impl LeaderCompleteness {
 
     /// Records that a server knows the entry at `index` to be committed. Checks that all servers
     /// have the same committed entry.
-    fn commit(&mut self, seen: &Seen<'_>, index: Index, counters: &mut Counters) -> Checked {
+    fn commit(
+        &mut self,
+        seen: &ObservedStep<'_>,
+        index: Index,
+        counters: &mut Counters,
+    ) -> Checked {
         // An entry that is missing in the log came with a snapshot. State Machine Safety checks
         // this case.
         let Some(term) = seen.replica.core().term_at(index) else {
@@ -87,11 +92,13 @@ impl LeaderCompleteness {
     }
 }
 
-fn check_counted(seen: &Seen<'_>) -> Checked {
-    let (before, after) = (&seen.before, &seen.after);
+/// Checks that a leader advances its commit index only to an entry of its own term.
+fn check_counted(seen: &ObservedStep<'_>) -> Checked {
+    let ObservedStep { before, after, .. } = seen;
     if after.role != Role::Leader || after.committed == before.committed {
         return Ok(());
     }
+
     let entry = seen.replica.core().term_at(after.committed);
     if entry.is_some_and(|entry| entry != after.term) {
         return broken(

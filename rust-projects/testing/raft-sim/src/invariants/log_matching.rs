@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use raft::{LogId, Payload};
 
-use super::{Checked, Seen, broken};
+use super::{Checked, ObservedStep, broken};
 
 #[derive(Debug, Default)]
 pub(super) struct LogMatching {
@@ -18,7 +18,7 @@ pub(super) struct LogMatching {
 }
 
 impl LogMatching {
-    pub(super) fn check(&mut self, seen: &Seen<'_>) -> Checked {
+    pub(super) fn check(&mut self, seen: &ObservedStep<'_>) -> Checked {
         let Some(write) = &seen.actions.write else {
             return Ok(());
         };
@@ -29,6 +29,7 @@ impl LogMatching {
         let Some(term) = seen.replica.core().term_at(before) else {
             return Ok(());
         };
+
         let mut previous = LogId::new(term, before);
         for entry in &write.entries {
             if entry.id.index != previous.index + 1 || entry.id.term < previous.term {
@@ -40,6 +41,7 @@ impl LogMatching {
                     ),
                 );
             }
+
             let this = (hash(&entry.payload), previous);
             let known = *self.entries.entry(entry.id).or_insert(this);
             if known != this {

@@ -59,7 +59,7 @@ pub(crate) struct NodeSummary {
 }
 
 impl NodeSummary {
-    pub(crate) fn of(replica: &Replica) -> Self {
+    pub(crate) fn new(replica: &Replica) -> Self {
         let core = replica.core();
         let current = core.configuration();
         Self {
@@ -75,7 +75,7 @@ impl NodeSummary {
 }
 
 /// One step of a server: the server's state before and after the step, and the resulting actions.
-pub(crate) struct Seen<'a> {
+pub(crate) struct ObservedStep<'a> {
     pub(crate) node: NodeId,
     pub(crate) before: NodeSummary,
     pub(crate) after: NodeSummary,
@@ -83,7 +83,7 @@ pub(crate) struct Seen<'a> {
     pub(crate) actions: &'a Actions,
 }
 
-impl Seen<'_> {
+impl ObservedStep<'_> {
     /// Returns whether the server became the leader in this step.
     pub(crate) fn newly_leads(&self) -> bool {
         self.after.role == Role::Leader
@@ -103,7 +103,7 @@ pub(crate) struct Invariants {
 
 impl Invariants {
     /// Checks all invariants after a step of a server.
-    pub(crate) fn check(&mut self, seen: &Seen<'_>, counters: &mut Counters) -> Checked {
+    pub(crate) fn check(&mut self, seen: &ObservedStep<'_>, counters: &mut Counters) -> Checked {
         self.election_safety.check(seen)?;
         leader_append_only::check(seen)?;
         self.log_matching.check(seen)?;

@@ -10,14 +10,14 @@ use super::{Checked, broken};
 #[derive(Debug, Default)]
 pub(crate) struct MonotonicReads {
     /// For each counter, the greatest value that any client has received.
-    told: BTreeMap<String, i64>,
+    highest: BTreeMap<String, i64>,
 }
 
 impl MonotonicReads {
     /// Returns the smallest value that a read of `counter` may return if the read begins now.
     #[must_use]
     pub(crate) fn begin(&self, counter: &str) -> i64 {
-        self.told.get(counter).copied().unwrap_or(0)
+        self.highest.get(counter).copied().unwrap_or(0)
     }
 
     /// Checks and records a value that a client has read. `at_least` is the result of
@@ -34,8 +34,9 @@ impl MonotonicReads {
                 ),
             );
         }
-        let told = self.told.entry(counter.to_owned()).or_insert(0);
-        *told = value.max(*told);
+
+        let highest = self.highest.entry(counter.to_owned()).or_insert(0);
+        *highest = value.max(*highest);
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use raft::{Index, NodeId, Payload, Term};
 
-use super::{Checked, Seen, broken};
+use super::{Checked, ObservedStep, broken};
 
 const NAME: &str = "state machine safety";
 
@@ -21,11 +21,13 @@ pub(super) struct StateMachineSafety {
 }
 
 impl StateMachineSafety {
-    pub(super) fn check(&mut self, seen: &Seen<'_>) -> Checked {
-        let (before, after) = (seen.before.applied, seen.after.applied);
+    pub(super) fn check(&mut self, seen: &ObservedStep<'_>) -> Checked {
+        let before = seen.before.applied;
+        let after = seen.after.applied;
         if after == before {
             return Ok(());
         }
+
         if after.index <= before.index {
             return broken(
                 NAME,
@@ -44,6 +46,7 @@ impl StateMachineSafety {
                 ),
             );
         }
+
         let core = seen.replica.core();
         let known = self.applied.len();
         for index in before.index + 1..after.index {
@@ -52,6 +55,7 @@ impl StateMachineSafety {
             }
         }
         self.apply(seen, after.index, after.term)?;
+
         if self.applied.len() > known {
             self.check_requests(seen, known as Index)?;
         }
@@ -65,7 +69,7 @@ impl StateMachineSafety {
         self.applied.get(position).copied()
     }
 
-    fn apply(&mut self, seen: &Seen<'_>, index: Index, term: Term) -> Checked {
+    fn apply(&mut self, seen: &ObservedStep<'_>, index: Index, term: Term) -> Checked {
         let position = usize::try_from(index - 1).unwrap_or(usize::MAX);
         match self.applied.get(position) {
             Some(&known) if known == term => Ok(()),
@@ -91,7 +95,7 @@ impl StateMachineSafety {
     }
 
     /// Checks that the request of no newly applied entry was already in an earlier entry.
-    fn check_requests(&mut self, seen: &Seen<'_>, after: Index) -> Checked {
+    fn check_requests(&mut self, seen: &ObservedStep<'_>, after: Index) -> Checked {
         let core = seen.replica.core();
         let start = core.compacted().index;
         let skip = usize::try_from(after.saturating_sub(start)).unwrap_or(0);

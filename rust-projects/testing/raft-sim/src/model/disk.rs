@@ -23,7 +23,7 @@ pub(super) struct Server {
     /// Writes that the disk has not carried out yet.
     pub(super) unsynced: VecDeque<Write>,
     /// Number of the last durable write, if it has not been reported to the core yet.
-    pub(super) untold: Option<WriteNumber>,
+    pub(super) unreported: Option<WriteNumber>,
     /// Messages that wait until a write is durable.
     pub(super) held: Vec<Outgoing>,
     /// Index of the last entry that the state machine has applied.
@@ -36,14 +36,16 @@ impl Hash for Server {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.core.hash(state);
         (&self.disk, &self.snapshot).hash(state);
+
         let first = self.unsynced.front().map_or(0, |write| write.number);
         state.write_usize(self.unsynced.len());
         for write in &self.unsynced {
             (&write.hard_state, &write.snapshot, &write.entries).hash(state);
         }
+
         // Leave out the number of this write, because it follows from the first number in
         // `unsynced`.
-        self.untold.is_some().hash(state);
+        self.unreported.is_some().hash(state);
         state.write_usize(self.held.len());
         for held in &self.held {
             let after = held.after.map(|number| number.wrapping_sub(first));
@@ -88,7 +90,7 @@ impl Server {
             disk,
             snapshot: None,
             unsynced: VecDeque::new(),
-            untold: None,
+            unreported: None,
             held: Vec::new(),
             applied: 0,
         }
@@ -104,10 +106,11 @@ impl Server {
     pub(super) fn sync(&mut self, count: usize) -> (Vec<Outgoing>, bool) {
         let mut whole = true;
         for write in self.unsynced.drain(..count) {
-            self.untold = Some(write.number);
+            self.unreported = Some(write.number);
             whole &= self.disk.write(write);
         }
-        let done = self.untold.unwrap_or(0);
+
+        let done = self.unreported.unwrap_or(0);
         let held = std::mem::take(&mut self.held).into_iter();
         let (free, held) = held.partition(|held| held.after.is_none_or(|after| after <= done));
         self.held = held;
@@ -124,6 +127,7 @@ impl Server {
         if let Some(snapshot) = &self.snapshot {
             let _ = self.disk.reconcile(snapshot.last, &snapshot.configuration);
         }
+
         let config = config(self.core.id(), max_message_bytes);
         self.core = Core::new(config, self.disk.clone(), Time::ZERO, 0);
         // The disk does not store the applied index, because a restart computes it from the
@@ -131,7 +135,7 @@ impl Server {
         self.applied = std::mem::take(&mut self.disk.applied);
         self.unsynced.clear();
         self.held.clear();
-        self.untold = None;
+        self.unreported = None;
         whole
     }
 
@@ -142,12 +146,14 @@ impl Server {
         if index <= self.disk.compacted.index {
             return None;
         }
+
         let last = LogId::new(self.core.term_at(index)?, index);
         let meta = SnapshotMeta {
             id: index,
             last,
             configuration: self.core.configuration_at(index).clone(),
         };
+
         self.disk.purge(last, meta.configuration.clone());
         self.snapshot = Some(meta.clone());
         Some(meta)

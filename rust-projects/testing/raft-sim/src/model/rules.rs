@@ -106,9 +106,9 @@ impl Event {
 /// For each event, how often it happened in all transitions. This includes transitions to states
 /// that were visited before.
 #[derive(Debug, Default)]
-pub(super) struct Seen([AtomicU64; Event::ALL.len()]);
+pub(super) struct EventCounts([AtomicU64; Event::ALL.len()]);
 
-impl Seen {
+impl EventCounts {
     pub(super) fn note(&self, event: Event) {
         self.0[event as usize].fetch_add(1, Ordering::Relaxed);
     }
@@ -124,10 +124,12 @@ impl Seen {
 /// also for a majority of the old voters. This function does not use the code of `raft`, because it
 /// could then not find errors there.
 pub(super) fn majority(configuration: &Configuration, agrees: impl Fn(NodeId) -> bool) -> bool {
-    let of = |half: &BTreeSet<NodeId>| {
+    let is_majority = |half: &BTreeSet<NodeId>| {
         half.is_empty() || 2 * half.iter().filter(|&&node| agrees(node)).count() > half.len()
     };
-    !configuration.voters.is_empty() && of(&configuration.voters) && of(&configuration.outgoing)
+    !configuration.voters.is_empty()
+        && is_majority(&configuration.voters)
+        && is_majority(&configuration.outgoing)
 }
 
 /// Returns true if the log on a disk contains the entry `id`, or contained it before compaction.
@@ -139,17 +141,18 @@ pub(super) fn holds(disk: &Start, id: LogId) -> bool {
 
 /// Returns true if two logs are equal up to the last entry that both contain.
 pub(super) fn logs_match(a: &Server, b: &Server) -> bool {
-    let theirs: Vec<&Entry> = b.core.entries().collect();
-    let Some(first) = theirs.first().map(|entry| entry.id.index) else {
+    let b_entries: Vec<&Entry> = b.core.entries().collect();
+    let Some(first) = b_entries.first().map(|entry| entry.id.index) else {
         return true;
     };
+
     let mut shared = false;
     for entry in a.core.entries().rev() {
         let other = entry
             .id
             .index
             .checked_sub(first)
-            .and_then(|at| theirs.get(usize::try_from(at).ok()?));
+            .and_then(|at| b_entries.get(usize::try_from(at).ok()?));
         let Some(other) = other else { continue };
         shared |= other.id == entry.id;
         if shared && **other != *entry {
@@ -168,6 +171,7 @@ pub(super) fn only_appended(before: &Server, after: &Server) -> bool {
     if led(before).is_none() || led(before) != led(after) {
         return true;
     }
+
     let compacted = after.core.compacted().index;
     let kept = before
         .core

@@ -11,8 +11,8 @@ use crate::model::rules::Event::{
     ElectedInTerm2, ElectedLater, Forgotten, Installed, JointCommitted, Lost, OlderTermCommitted,
     ReadAnswered, ReadFailed, Restored, SteppedDown, Truncated, WriteLost,
 };
-use crate::model::rules::Seen;
-use crate::model::state::{Hashed, Left, Sent, State};
+use crate::model::rules::EventCounts;
+use crate::model::state::{Budget, Hashed, Sent, State};
 use crate::model::transitions::{Action, RaftModel};
 
 /// A scenario that the model checker can run.
@@ -144,7 +144,7 @@ pub fn find(name: &str) -> Option<&'static Scenario> {
 
 /// Allows no commands, crashes or other additional events. Only elections, messages and writes
 /// happen.
-const NONE: Left = Left {
+const NONE: Budget = Budget {
     commands: 0,
     crashes: 0,
     duplicates: 0,
@@ -155,14 +155,14 @@ const NONE: Left = Left {
 };
 
 /// Allows one command and one crash, besides elections, messages and writes.
-const ONE_EACH: Left = Left {
+const ONE_EACH: Budget = Budget {
     commands: 1,
     crashes: 1,
     ..NONE
 };
 
 /// Allows one resignation and one crash, besides elections, messages and writes.
-const RESIGN: Left = Left {
+const RESIGN: Budget = Budget {
     resignations: 1,
     crashes: 1,
     ..NONE
@@ -210,9 +210,11 @@ fn lagging() -> RaftModel {
 
 fn figure_8() -> RaftModel {
     let mut model = begin(3, NONE);
-    (model.start.left.commands, model.start.left.heartbeats) = (1, 3);
+    model.start.left.commands = 1;
+    model.start.left.heartbeats = 3;
     model.max_term = 4;
     model.one_entry_a_message();
+
     let mut script = Script::new(model);
     script.elect(1, &[1, 2, 3]);
     script.settle(&[1, 2, 3]);
@@ -220,6 +222,7 @@ fn figure_8() -> RaftModel {
     script.settle(&[1]);
     script.elect(3, &[2, 3]);
     script.settle(&[3]);
+
     // Server 1 learns of term 2, and then wins the election of term 3. Server 3 learns of term 3
     // from server 2.
     script.act(Action::Heartbeat(1));
@@ -237,7 +240,7 @@ fn figure_8() -> RaftModel {
         };
         state.wire.iter().any(is_old)
     });
-    script.done(Left { crashes: 1, ..NONE })
+    script.done(Budget { crashes: 1, ..NONE })
 }
 
 fn joint() -> RaftModel {
@@ -245,7 +248,7 @@ fn joint() -> RaftModel {
     script.elect(1, &[1, 2, 3]);
     script.settle(&[1, 2, 3]);
     script.change(1, &[1, 4]);
-    script.done(Left { crashes: 1, ..NONE })
+    script.done(Budget { crashes: 1, ..NONE })
 }
 
 fn self_removal() -> RaftModel {
@@ -260,7 +263,7 @@ fn self_removal() -> RaftModel {
 }
 
 fn snapshot() -> RaftModel {
-    snapshot_on_its_way().done(Left {
+    snapshot_on_its_way().done(Budget {
         duplicates: 1,
         ..ONE_EACH
     })
@@ -268,9 +271,11 @@ fn snapshot() -> RaftModel {
 
 fn snapshot_on_its_way() -> Script {
     let mut model = begin(3, NONE);
-    (model.start.left.commands, model.start.left.heartbeats) = (3, 3);
+    model.start.left.commands = 3;
+    model.start.left.heartbeats = 3;
     model.start.left.snapshots = 2;
     model.max_term = 3;
+
     let mut script = Script::new(model);
     // Server 3 becomes the leader of term 1, in which server 1 was also a candidate. It appends
     // entries that no other server receives.
@@ -280,10 +285,12 @@ fn snapshot_on_its_way() -> Script {
     script.act(Action::Propose(3));
     script.act(Action::Propose(3));
     script.settle(&[3]);
+
     script.elect(1, &[1, 2]);
     script.settle(&[1, 2]);
     script.act(Action::Heartbeat(1));
     script.settle(&[1, 2]);
+
     script.act(Action::Snapshot(1));
     script.act(Action::Heartbeat(1));
     script.settle_until(&[1, 3], |state| state.wire.iter().any(is_snapshot));
@@ -299,27 +306,34 @@ fn old_snapshot() -> RaftModel {
     let old = script.hold(is_snapshot);
     script.state.left.duplicates = 1;
     script.act(Action::Duplicate(old));
-    let (to, delivered) = (3, true);
-    let sent = Input::SnapshotSent { to, delivered };
+    let sent = Input::SnapshotSent {
+        to: 3,
+        delivered: true,
+    };
     script.model.input(&mut script.state, 1, sent);
+
     script.act(Action::Propose(1));
     script.settle(&[1, 2, 3]);
     script.act(Action::Heartbeat(1));
     script.settle(&[1, 2, 3]);
     script.act(Action::Snapshot(3));
-    script.done(Left { crashes: 1, ..NONE })
+    script.done(Budget { crashes: 1, ..NONE })
 }
 
 fn read() -> RaftModel {
     let mut model = begin(3, NONE);
-    (model.start.left.commands, model.start.left.heartbeats) = (1, 1);
+    model.start.left.commands = 1;
+    model.start.left.heartbeats = 1;
+
     let mut script = Script::new(model);
     script.elect(1, &[1, 2, 3]);
     script.settle(&[1, 2, 3]);
+
     script.act(Action::Heartbeat(1));
     let answered = |state: &State| state.wire.iter().any(|sent| sent.value.from == 2);
     script.settle_until(&[1, 2], answered);
     script.hold(|sent| sent.value.from == 2);
+
     // Server 2 has received the command before it wins term 2. It does not know that the command is
     // committed.
     script.act(Action::Propose(1));
@@ -327,7 +341,7 @@ fn read() -> RaftModel {
     script.settle(&[1]);
     script.elect(2, &[2, 3]);
     script.settle(&[2]);
-    script.done(Left {
+    script.done(Budget {
         heartbeats: 1,
         reads: 2,
         ..NONE
@@ -347,7 +361,9 @@ fn resign() -> RaftModel {
 
 fn resign_early() -> RaftModel {
     let mut model = begin(3, NONE);
-    (model.max_term, model.max_in_flight) = (3, 2);
+    model.max_term = 3;
+    model.max_in_flight = 2;
+
     let mut script = Script::new(model);
     // Only servers 1 and 2 have the first entry, and only server 1 knows that it is committed.
     script.elect(1, &[1, 2]);
@@ -359,7 +375,7 @@ fn resign_early() -> RaftModel {
 
 /// Returns a model with this number of servers, in which nothing has happened yet. Servers 1 to 3
 /// are the members of the cluster, and the others can be added later.
-fn begin(servers: NodeId, left: Left) -> RaftModel {
+fn begin(servers: NodeId, left: Budget) -> RaftModel {
     let max_message_bytes = 1 << 20;
     let configuration = |id| match id {
         1..=3 => Configuration::of_voters(1..=3),
@@ -367,6 +383,7 @@ fn begin(servers: NodeId, left: Left) -> RaftModel {
     };
     let servers =
         (1..=servers).map(|id| Hashed::new(Server::new(id, configuration(id), max_message_bytes)));
+
     RaftModel {
         start: State {
             servers: servers.collect(),
@@ -382,7 +399,7 @@ fn begin(servers: NodeId, left: Left) -> RaftModel {
         max_message_bytes,
         pre_vote_messages: false,
         late_completions: false,
-        seen: Seen::default(),
+        seen: EventCounts::default(),
     }
 }
 
@@ -463,12 +480,12 @@ impl Script {
                 self.act(Action::Sync(id, 1));
                 continue;
             }
+
             let mut wire = state.wire.iter();
             let Some(sent) = wire.find(|sent| !self.held.contains(sent)).cloned() else {
                 return;
             };
-            let (from, to) = (sent.value.from, sent.value.to);
-            if among.contains(&from) && among.contains(&to) {
+            if among.contains(&sent.value.from) && among.contains(&sent.value.to) {
                 self.act(Action::Deliver(sent));
             } else {
                 self.act(Action::Lose(sent));
@@ -478,11 +495,11 @@ impl Script {
 
     /// Returns a model that begins in the current state. `left` limits the events that can still
     /// happen.
-    fn done(self, left: Left) -> RaftModel {
+    fn done(self, left: Budget) -> RaftModel {
         let start = State { left, ..self.state };
         RaftModel {
             start,
-            seen: Seen::default(),
+            seen: EventCounts::default(),
             ..self.model
         }
     }

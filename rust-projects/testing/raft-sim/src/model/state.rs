@@ -48,7 +48,7 @@ pub type Sent = Arc<Hashed<Envelope>>;
 
 /// For each kind of event, how often it may still happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Left {
+pub(super) struct Budget {
     /// Number of commands that may be proposed.
     pub(super) commands: u8,
     /// Number of crashes that may still happen.
@@ -89,7 +89,7 @@ pub struct State {
     /// began.
     pub(super) reads: Vec<(u64, Index)>,
     /// Limits on the events that may still happen.
-    pub(super) left: Left,
+    pub(super) left: Budget,
     /// The first rule that was violated on the way to this state.
     pub(super) broken: Option<Rule>,
 }
@@ -98,7 +98,7 @@ impl State {
     /// Returns server `id`.
     #[must_use]
     pub(super) fn server(&self, id: NodeId) -> &Server {
-        &self.servers[place(id)].value
+        &self.servers[position(id)].value
     }
 
     /// Returns the ids of all servers.
@@ -107,8 +107,8 @@ impl State {
     }
 
     pub(super) fn put(&mut self, server: Server) {
-        let place = place(server.core.id());
-        self.servers[place] = Hashed::new(server);
+        let position = position(server.core.id());
+        self.servers[position] = Hashed::new(server);
     }
 
     /// Adds a message to the network. A message that is already there is not added again.
@@ -128,7 +128,7 @@ impl State {
     }
 }
 
-fn place(id: NodeId) -> usize {
+fn position(id: NodeId) -> usize {
     usize::try_from(id - 1).expect("servers are few")
 }
 
@@ -137,7 +137,7 @@ fn place(id: NodeId) -> usize {
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for server in &self.servers {
-            let (core, disk) = (&server.value.core, &server.value.disk);
+            let Server { core, disk, .. } = &server.value;
             let terms: Vec<_> = core.entries().map(|entry| entry.id.term).collect();
             let durable: Vec<_> = disk.entries.iter().map(|entry| entry.id.term).collect();
             writeln!(
@@ -154,6 +154,7 @@ impl fmt::Display for State {
                 server.value.unsynced.len(),
             )?;
         }
+
         for sent in &self.wire {
             let Envelope {
                 from,

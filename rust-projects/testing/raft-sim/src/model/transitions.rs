@@ -8,7 +8,7 @@ use stateright::{Model, Property};
 
 use crate::model::disk::Server;
 use crate::model::rules::{
-    Event, Rule, Seen, elected, holds, logs_match, majority, only_appended, truncated,
+    Event, EventCounts, Rule, elected, holds, logs_match, majority, only_appended, truncated,
 };
 use crate::model::state::{Committed, Sent, State};
 
@@ -61,7 +61,7 @@ pub struct RaftModel {
     /// for the write are still sent at once.
     pub(super) late_completions: bool,
     /// Number of times that each event has happened.
-    pub(super) seen: Seen,
+    pub(super) seen: EventCounts,
 }
 
 impl RaftModel {
@@ -75,13 +75,13 @@ impl RaftModel {
             server.applied = snapshot.last.index;
             server.snapshot = Some(snapshot);
         }
-        let mut applied = server.applied;
         for outgoing in out.messages {
             match outgoing.after {
                 None => state.send(outgoing.envelope),
                 Some(_) => server.held.push(outgoing),
             }
         }
+
         if !only_appended(before, &server) {
             state.breaks(Rule::LeaderAppendOnly);
         }
@@ -89,6 +89,8 @@ impl RaftModel {
             self.seen.note(Event::Truncated);
         }
         self.note_commit(state, before, &server);
+
+        let mut applied = server.applied;
         for entry in out.apply {
             let known = usize::try_from(applied).ok();
             let known = known.and_then(|index| state.committed.get(index));
@@ -98,6 +100,7 @@ impl RaftModel {
             applied += 1;
         }
         server.applied = applied;
+
         for read in out.reads {
             let Some(at) = state.reads.iter().position(|&(id, _)| id == read.id) else {
                 state.breaks(Rule::ReadSafety);
@@ -110,8 +113,9 @@ impl RaftModel {
                 None => self.seen.note(Event::ReadFailed),
             }
         }
+
         state.put(server);
-        self.judge(state, before, id);
+        self.check_leaders_and_logs(state, before, id);
     }
 
     /// Adds the entries that `server` now knows to be committed to the list of all committed
@@ -123,10 +127,8 @@ impl RaftModel {
             .entries()
             .filter(|entry| entry.id.index <= core.committed())
         {
-            match state
-                .committed
-                .get(usize::try_from(entry.id.index - 1).unwrap_or(usize::MAX))
-            {
+            let position = usize::try_from(entry.id.index - 1).unwrap_or(usize::MAX);
+            match state.committed.get(position) {
                 Some(committed) if committed.entry != *entry => {
                     state.breaks(Rule::CommittedNeverUndone);
                 }
@@ -140,11 +142,13 @@ impl RaftModel {
                 }
             }
         }
+
         if core.committed() < before.core.committed()
             || core.committed() > state.committed.len() as u64
         {
             state.breaks(Rule::CommittedNeverUndone);
         }
+
         if core.committed() > known
             && before.core.role() == Role::Leader
             && before.core.hard_state().term == core.hard_state().term
@@ -181,14 +185,16 @@ impl RaftModel {
     }
 
     /// Checks the rules about leaders and logs after a step of server `id`.
-    fn judge(&self, state: &mut State, before: &Server, id: NodeId) {
+    fn check_leaders_and_logs(&self, state: &mut State, before: &Server, id: NodeId) {
         let core = &state.server(id).core;
         let term = core.hard_state().term;
-        let (was, is) = (before.core.role(), core.role());
-        if was == Role::Leader && is != Role::Leader && before.core.hard_state().term == term {
+        let was_leader = before.core.role() == Role::Leader;
+        let is_leader = core.role() == Role::Leader;
+        if was_leader && !is_leader && before.core.hard_state().term == term {
             self.seen.note(Event::SteppedDown);
         }
-        if is == Role::Leader && was != Role::Leader {
+
+        if is_leader && !was_leader {
             self.seen.note(elected(term));
             let configuration = core.configuration().membership;
             let votes = |node| {
@@ -200,6 +206,7 @@ impl RaftModel {
             if !majority(configuration, votes) {
                 state.breaks(Rule::VotesAreDurable);
             }
+
             match state.leaders.iter().find(|&&(led, _)| led == term) {
                 Some(&(_, leader)) if leader != id => state.breaks(Rule::ElectionSafety),
                 Some(_) => {}
@@ -209,6 +216,7 @@ impl RaftModel {
                 }
             }
         }
+
         if !leaders_are_complete(state) {
             state.breaks(Rule::LeaderCompleteness);
         }
@@ -234,6 +242,8 @@ impl RaftModel {
             self.input(state, id, Input::Campaign);
             return true;
         }
+
+        // The whole pre-vote is one step: a copy of each peer answers at once.
         let before = state.server(id).clone();
         let mut server = before.clone();
         let mut out = server.step(Input::Campaign);
@@ -252,6 +262,7 @@ impl RaftModel {
             reads.append(&mut out.reads);
             out.reads = reads;
         }
+
         if server.core.role() != Role::Candidate {
             return false;
         }
@@ -271,6 +282,7 @@ impl RaftModel {
         let mut server = state.server(id).clone();
         let (free, whole) = server.sync(count);
         state.put(server);
+
         for outgoing in free {
             state.send(outgoing.envelope);
         }
@@ -284,7 +296,7 @@ impl RaftModel {
 
     fn tell(&self, state: &mut State, id: NodeId) {
         let mut server = state.server(id).clone();
-        if let Some(number) = server.untold.take() {
+        if let Some(number) = server.unreported.take() {
             let before = server.clone();
             let out = server.step(Input::Persisted(number));
             self.handle_outputs(state, &before, server, out);
@@ -299,12 +311,14 @@ impl RaftModel {
         } else {
             Event::CleanCrash
         });
+
         if !server.crash(survive, self.max_message_bytes) {
             state.breaks(Rule::NoGap);
         }
         if server.core.last() > state.server(id).core.last() {
             self.seen.note(Event::Restored);
         }
+
         let snapshot = server.snapshot.clone();
         state.put(server);
         // Forget the reads of this server's clients. The clients repeat their reads with new ids.
@@ -331,8 +345,9 @@ impl RaftModel {
         if left.crashes > 0 {
             actions.extend((0..=writes).map(|survive| Action::Crash(id, survive)));
         }
-        let (role, term) = (server.core.role(), server.core.hard_state().term);
-        if role == Role::Leader {
+
+        let term = server.core.hard_state().term;
+        if server.core.role() == Role::Leader {
             if left.commands > 0 {
                 actions.push(Action::Propose(id));
             }
@@ -342,17 +357,19 @@ impl RaftModel {
             if left.resignations > 0 {
                 actions.push(Action::Resign(id));
             }
-        } else if term < self.max_term && (id == 1 || !is_founded_only(state)) {
+        } else if term < self.max_term && (id == 1 || !is_before_first_election(state)) {
             actions.push(Action::Campaign(id));
         }
+
         if left.reads > 0 {
             actions.push(Action::Read(id));
         }
         if left.snapshots > 0 && server.applied > server.disk.compacted.index {
             actions.push(Action::Snapshot(id));
         }
+
         actions.extend((1..=writes).map(|count| Action::Sync(id, count)));
-        if server.untold.is_some() {
+        if server.unreported.is_some() {
             actions.push(Action::Tell(id));
         }
     }
@@ -360,7 +377,7 @@ impl RaftModel {
 
 /// Returns true if no server has started an election yet. All servers are then equal, so it is
 /// enough if server 1 starts the first election.
-fn is_founded_only(state: &State) -> bool {
+fn is_before_first_election(state: &State) -> bool {
     state.servers.iter().all(|server| {
         server.value.core.hard_state().term == 0 && server.value.core.role() == Role::Follower
     })
@@ -391,12 +408,14 @@ impl Model for RaftModel {
         if state.broken.is_some() {
             return;
         }
+
         // A message that never arrives has the same effect as a lost one. So messages are lost only
         // if there are too many on the network.
         if state.wire.len() > self.max_in_flight {
             actions.extend(state.wire.iter().cloned().map(Action::Lose));
             return;
         }
+
         // The depth-first search tries the last action in the list first. So rare actions are at
         // the beginning: they are then tried in more states.
         for id in state.ids() {
@@ -474,6 +493,7 @@ impl Model for RaftModel {
         fn holds<const RULE: usize>(_: &RaftModel, state: &State) -> bool {
             state.broken.is_none_or(|rule| rule as usize != RULE)
         }
+
         vec![
             Property::always("Election Safety", holds::<0>),
             Property::always("Leader Append-Only", holds::<1>),

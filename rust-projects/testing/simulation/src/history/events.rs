@@ -20,10 +20,16 @@ pub(super) struct Events {
     events: Vec<Event>,
     next: Vec<usize>,
     previous: Vec<usize>,
-    /// The nodes of each operation's call and answer; `None` if the operation has no answer.
-    places: Vec<(usize, Option<usize>)>,
+    operations: Vec<OperationNodes>,
     /// Number of answers in the list.
     answers: usize,
+}
+
+/// The nodes of one operation in the list.
+#[derive(Clone, Copy, Debug)]
+struct OperationNodes {
+    call: usize,
+    answer: Option<usize>,
 }
 
 /// The position before the first node and after the last one.
@@ -32,7 +38,7 @@ pub(super) const END: usize = 0;
 impl Events {
     /// Creates the list of all calls and answers. If their times are equal, calls come before
     /// answers, so that the operations count as concurrent.
-    pub(super) fn of(calls: &[Call]) -> Self {
+    pub(super) fn new(calls: &[Call]) -> Self {
         let mut moments = Vec::with_capacity(calls.len() * 2);
         for (number, call) in calls.iter().enumerate() {
             moments.push((call.called, 0, Event::Called(number)));
@@ -42,23 +48,29 @@ impl Events {
             }
         }
         moments.sort_by_key(|&(at, kind, _)| (at, kind));
-        let mut places = vec![(END, None); calls.len()];
+
+        let unlinked = OperationNodes {
+            call: END,
+            answer: None,
+        };
+        let mut operations = vec![unlinked; calls.len()];
         let mut answers = 0;
         for (position, &(_, _, event)) in moments.iter().enumerate() {
             match event {
-                Event::Called(number) => places[number].0 = position + 1,
+                Event::Called(number) => operations[number].call = position + 1,
                 Event::Returned(number) => {
-                    places[number].1 = Some(position + 1);
+                    operations[number].answer = Some(position + 1);
                     answers += 1;
                 }
             }
         }
+
         let nodes = moments.len() + 1;
         Self {
             events: moments.into_iter().map(|(_, _, event)| event).collect(),
             next: (0..nodes).map(|node| (node + 1) % nodes).collect(),
             previous: (0..nodes).map(|node| (node + nodes - 1) % nodes).collect(),
-            places,
+            operations,
             answers,
         }
     }
@@ -81,12 +93,12 @@ impl Events {
 
     /// Returns the node with the call of operation `number`.
     pub(super) fn call_of(&self, number: usize) -> usize {
-        self.places[number].0
+        self.operations[number].call
     }
 
     /// Removes the call and the answer of operation `number` from the list.
     pub(super) fn take(&mut self, number: usize) {
-        let (call, answer) = self.places[number];
+        let OperationNodes { call, answer } = self.operations[number];
         self.unlink(call);
         if let Some(answer) = answer {
             self.unlink(answer);
@@ -97,7 +109,7 @@ impl Events {
     /// Puts the call and the answer of operation `number` back into the list. This must be the
     /// operation that was removed last.
     pub(super) fn put_back(&mut self, number: usize) {
-        let (call, answer) = self.places[number];
+        let OperationNodes { call, answer } = self.operations[number];
         if let Some(answer) = answer {
             self.link(answer);
             self.answers += 1;
@@ -106,13 +118,15 @@ impl Events {
     }
 
     fn unlink(&mut self, node: usize) {
-        let (previous, next) = (self.previous[node], self.next[node]);
+        let previous = self.previous[node];
+        let next = self.next[node];
         self.next[previous] = next;
         self.previous[next] = previous;
     }
 
     fn link(&mut self, node: usize) {
-        let (previous, next) = (self.previous[node], self.next[node]);
+        let previous = self.previous[node];
+        let next = self.next[node];
         self.next[previous] = node;
         self.previous[next] = node;
     }

@@ -26,6 +26,7 @@ pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
         }
     }
     let values_are_unique = !increments && writers.values().all(|&count| count == 1);
+
     let mut first_seen = BTreeMap::new();
     for (value, at) in calls.iter().filter_map(seen) {
         if !increments && !writers.contains_key(&value) {
@@ -34,11 +35,12 @@ pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
         let first = first_seen.entry(value).or_insert(at);
         *first = at.min(*first);
     }
-    let matter = calls.iter().filter(|call| {
+
+    let relevant = calls.iter().filter(|call| {
         // A read without an answer says nothing about the state.
         call.returned.is_some() || call.operation != Operation::Get
     });
-    let mut calls: Vec<_> = matter.copied().collect();
+    let mut calls: Vec<_> = relevant.copied().collect();
     if values_are_unique {
         calls.iter_mut().for_each(|call| bound(call, &first_seen));
     }

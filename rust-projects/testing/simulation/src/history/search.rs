@@ -45,8 +45,10 @@ struct Search {
     /// a value may have several writers.
     reads_left: HashMap<i64, usize>,
     events: Events,
+    /// One bit for each call, set while the call is in the order.
     done: Vec<u64>,
     state: State,
+    /// The visited pairs of `done` and `state`.
     seen: HashSet<(Box<[u64]>, State)>,
     stack: Vec<Taken>,
 }
@@ -69,6 +71,7 @@ impl Search {
                 *reads_left.entry(value).or_default() += 1;
             }
         }
+
         let alike = calls.iter().map(|call| match call.operation {
             _ if call.returned.is_some() => None,
             Operation::Increment => Some(Alike::Increment),
@@ -82,8 +85,9 @@ impl Search {
         if !values_are_unique {
             reads_left.clear();
         }
+
         Self {
-            events: Events::of(&calls),
+            events: Events::new(&calls),
             done: vec![0; calls.len().div_ceil(64)],
             state: None,
             seen: HashSet::new(),
@@ -191,6 +195,7 @@ impl Search {
         if state != self.state && self.is_still_read() {
             return None;
         }
+
         match self.alike[number] {
             Some(alike) if !self.is_of_use(alike, number) => None,
             _ => Some(state),
@@ -220,7 +225,8 @@ impl Search {
 
     fn take(&mut self, taken: Taken) {
         let number = taken.number;
-        self.state = self.calls[number].operation.apply(self.state).0;
+        let (state, _) = self.calls[number].operation.apply(self.state);
+        self.state = state;
         self.done[number / 64] |= 1 << (number % 64);
         self.count_read(number, |left| *left -= 1);
         self.events.take(number);

@@ -164,7 +164,7 @@ pub struct Checked {
 /// The first [`Anomaly`] that was found.
 pub fn check(history: &[Transaction]) -> Result<Checked, Box<Anomaly>> {
     let happened = happened(history)?;
-    let graph = Graph::of(history, &happened)?;
+    let graph = Graph::new(history, &happened)?;
     match graph.circle() {
         Some(circle) => Err(Box::new(Anomaly::Circle(circle))),
         None => Ok(Checked {
@@ -186,9 +186,11 @@ fn seen(transaction: &Transaction) -> impl Iterator<Item = (u64, Option<Writer>)
 /// Returns for each transaction whether it was committed. Fails if a transaction read a value that
 /// no committed transaction wrote.
 fn happened(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
-    let told = history.iter();
-    let told = told.map(|transaction| matches!(transaction.fate, Fate::Committed(_)));
-    let mut happened: Vec<_> = told.collect();
+    let mut happened: Vec<_> = history
+        .iter()
+        .map(|transaction| matches!(transaction.fate, Fate::Committed(_)))
+        .collect();
+
     for (reader, transaction) in history.iter().enumerate() {
         for (key, writer) in seen(transaction) {
             let Some(writer) = writer else { continue };
@@ -229,7 +231,7 @@ struct Graph {
 }
 
 impl Graph {
-    fn of(history: &[Transaction], happened: &[bool]) -> Result<Self, Box<Anomaly>> {
+    fn new(history: &[Transaction], happened: &[bool]) -> Result<Self, Box<Anomaly>> {
         // For each version of a key, the transaction that overwrote it.
         let mut next = HashMap::new();
         for (writer, transaction) in history.iter().enumerate().filter(|(at, _)| happened[*at]) {
@@ -240,6 +242,7 @@ impl Graph {
                 }
             }
         }
+
         let mut graph = Self {
             transactions: history.len(),
             follows: vec![Vec::new(); history.len()],
@@ -256,6 +259,7 @@ impl Graph {
                 }
             }
         }
+
         graph.add_moments(history);
         Ok(graph)
     }
@@ -265,16 +269,16 @@ impl Graph {
         self.dependencies += 1;
     }
 
+    /// Adds the dependencies on time. A chain of nodes for the end times needs far fewer edges than
+    /// one for each pair of transactions.
     fn add_moments(&mut self, history: &[Transaction]) {
-        let ends = history.iter().enumerate();
-        let ends = ends.filter_map(|(at, transaction)| match transaction.fate {
-            Fate::Committed(moment) => Some((moment, at)),
-            Fate::Aborted | Fate::Unknown => None,
-        });
         let mut moments = BTreeMap::<u64, Vec<usize>>::new();
-        for (moment, at) in ends {
-            moments.entry(moment).or_default().push(at);
+        for (at, transaction) in history.iter().enumerate() {
+            if let Fate::Committed(moment) = transaction.fate {
+                moments.entry(moment).or_default().push(at);
+            }
         }
+
         let mut nodes = BTreeMap::new();
         for (moment, ended) in moments {
             let node = self.follows.len();
@@ -287,6 +291,7 @@ impl Graph {
                 self.depends(at, node, Dependency::Time);
             }
         }
+
         for (at, transaction) in history.iter().enumerate() {
             if let Some((_, &node)) = nodes.range(..transaction.called).next_back() {
                 self.depends(node, at, Dependency::Time);
@@ -305,12 +310,14 @@ impl Graph {
             OnPath,
             Done,
         }
+
         let index = |(node, by_anti): State| 2 * node + usize::from(by_anti);
         let mut marks = vec![Mark::New; 2 * self.follows.len()];
         for start in 0..self.follows.len() {
             if marks[index((start, false))] != Mark::New {
                 continue;
             }
+
             // The current path of the search: for each state, the dependency that led to it, and
             // how many of the state's own dependencies were already followed.
             let mut path: Vec<(State, Dependency, usize)> =
@@ -324,10 +331,12 @@ impl Graph {
                     continue;
                 };
                 *tried += 1;
+
                 let is_anti = matches!(how, Dependency::Anti(_));
                 if by_anti && is_anti {
                     continue;
                 }
+
                 let state = (then, is_anti);
                 match marks[index(state)] {
                     Mark::Done => {}

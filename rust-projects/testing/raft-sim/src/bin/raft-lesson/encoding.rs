@@ -92,7 +92,9 @@ pub(crate) fn message_to_json(message: &Message) -> Option<Value> {
 pub(crate) fn message_from_json(message: &Value, members: &Configuration) -> Option<Message> {
     let number = |name: &str| message[name].as_u64();
     let id = |name: &str| id_from_json(&message[name]);
-    let (session, granted) = (number("session").unwrap_or(0), message["granted"] == true);
+    let session = number("session").unwrap_or(0);
+    let granted = message["granted"] == true;
+
     Some(match message["type"].as_str()? {
         "PreVote" => Message::PreVote { last: id("last")? },
         "PreVoteReply" => Message::PreVoteReply { granted },

@@ -88,6 +88,7 @@ impl Server {
             entries: entries.collect(),
             applied: compacted.index,
         };
+
         let config =
             Config::new(event["id"].as_u64()?).with_election_timeout(Time::from_millis(300));
         let now = Time::from_millis(event["now"].as_u64()?);
@@ -100,6 +101,7 @@ impl Server {
             snapshot: Value::Null,
             answer: Answer::default(),
         };
+
         if compacted.index > 0 {
             server.install(compacted, &disk["snapshot"]["state"])?;
         }
@@ -122,15 +124,19 @@ impl Server {
             _ => Input::Tick,
         };
         self.run(now, input, event)?;
+
         let size: usize = self.core.entries().map(Entry::size).sum();
         if self.limit.is_some_and(|limit| size as u64 >= limit) {
             let input = self.compact(self.core.applied(), &json!(self.store));
             self.run(now, input, event)?;
         }
+
+        // Delete the entries from the disk that were compacted or truncated.
         let log = self.core.compacted().index + 1..=self.core.last().index;
         for index in self.stored.extract_if(.., |index| !log.contains(index)) {
             self.answer.write.insert(index.to_string(), Value::Null);
         }
+
         let role = match self.core.role() {
             Role::Follower | Role::PreCandidate => "follower",
             Role::Candidate => "candidate",
@@ -167,6 +173,7 @@ impl Server {
             self.install(snapshot.last, &event["message"]["state"])?;
             self.save_snapshot(snapshot.last);
         }
+
         if let Some(write) = outputs.write {
             if let Some(HardState { term, voted_for }) = write.hard_state {
                 self.answer.write.insert("term".into(), term.into());
@@ -181,6 +188,7 @@ impl Server {
             // The simulator delays all effects of an answer until its write is on the disk.
             inputs.push(Input::Persisted(write.number));
         }
+
         for outgoing in outputs.messages {
             let Envelope {
                 to, term, message, ..
@@ -196,6 +204,7 @@ impl Server {
             }
             self.answer.send.push(json!({"to": to, "message": encoded}));
         }
+
         for entry in &outputs.apply {
             let command = encoding::command(entry);
             let reply = self.store.apply(&command);
@@ -206,6 +215,7 @@ impl Server {
                 .apply
                 .push(json!({"index": entry.id.index, "command": command}));
         }
+
         if outputs.snapshot_wanted {
             inputs.push(Input::SnapshotTaken(encoding::snapshot(
                 self.core.compacted(),
@@ -227,10 +237,8 @@ impl Server {
     /// Stores `state` as the snapshot up to `index` if it is newer than the latest one. Returns the
     /// input that compacts the log.
     fn compact(&mut self, index: Index, state: &Value) -> Input {
-        if let Some(term) = self
-            .core
-            .term_at(index)
-            .filter(|_| index > self.core.compacted().index)
+        if index > self.core.compacted().index
+            && let Some(term) = self.core.term_at(index)
         {
             self.snapshot = state.clone();
             self.save_snapshot(LogId::new(term, index));

@@ -16,15 +16,15 @@ impl Store {
     /// Executes an event `request` unless it was executed before. Returns the reply, or `None` if
     /// no client waits for one.
     pub(crate) fn apply(&mut self, request: &Value) -> Option<Value> {
-        let (client, number) = (request["client"].as_u64()?, request["number"].as_u64()?);
-        if self
-            .sessions
-            .get(&client)
-            .is_none_or(|(latest, _)| number > *latest)
-        {
+        let client = request["client"].as_u64()?;
+        let number = request["number"].as_u64()?;
+
+        let session = self.sessions.get(&client);
+        if session.is_none_or(|(latest, _)| number > *latest) {
             let result = self.execute(&request["command"])?;
             self.sessions.insert(client, (number, result));
         }
+
         let (latest, result) = self.sessions.get(&client)?;
         (*latest == number).then(|| json!({"client": client, "number": number, "result": result}))
     }
