@@ -344,11 +344,7 @@ impl Clients {
     }
 
     /// Processes a notification from the cluster: a server has answered a client, or has stopped.
-    pub(crate) fn handle_notification(
-        &mut self,
-        notification: &Notification,
-        cluster: &mut Cluster,
-    ) -> Stepped {
+    pub(crate) fn notify(&mut self, notification: &Notification, cluster: &mut Cluster) -> Stepped {
         match notification {
             Notification::Stopped(node) => self.stopped(*node, cluster),
             Notification::Answered {

@@ -299,7 +299,7 @@ impl Cluster {
     }
 
     /// Returns all notifications since the last call of this function.
-    pub fn take_occurrences(&mut self) -> Vec<Notification> {
+    pub fn take_notifications(&mut self) -> Vec<Notification> {
         std::mem::take(&mut self.notifications)
     }
 
@@ -312,7 +312,7 @@ impl Cluster {
         let mut found = None;
         let limit = self.now + at_most;
         loop {
-            for notification in self.take_occurrences() {
+            for notification in self.take_notifications() {
                 if let Notification::Answered {
                     client: answered,
                     answer,

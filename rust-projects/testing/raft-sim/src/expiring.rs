@@ -96,11 +96,7 @@ impl ExpiryClient {
     }
 
     /// Processes a notification from the cluster if it ends the current request.
-    pub(crate) fn handle_notification(
-        &mut self,
-        notification: &Notification,
-        cluster: &mut Cluster,
-    ) -> Stepped {
+    pub(crate) fn notify(&mut self, notification: &Notification, cluster: &mut Cluster) -> Stepped {
         let Some((asked_node, own_client)) = self.waiting else {
             return Ok(());
         };

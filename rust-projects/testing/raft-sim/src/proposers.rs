@@ -179,7 +179,7 @@ impl TransactionClients {
 
     /// Processes an answer, or the stop of a server. Returns true if the answer belongs to a
     /// transaction.
-    pub(crate) fn handle_notification(
+    pub(crate) fn notify(
         &mut self,
         notification: &Notification,
         cluster: &mut Cluster,

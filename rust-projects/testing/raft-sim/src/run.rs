@@ -216,15 +216,10 @@ impl Run {
 
     fn handle_notifications(&mut self) -> Stepped {
         self.expiring.watch(&self.cluster);
-        for notification in self.cluster.take_occurrences() {
-            self.expiring
-                .handle_notification(&notification, &mut self.cluster)?;
-            if !self
-                .proposers
-                .handle_notification(&notification, &mut self.cluster)?
-            {
-                self.clients
-                    .handle_notification(&notification, &mut self.cluster)?;
+        for notification in self.cluster.take_notifications() {
+            self.expiring.notify(&notification, &mut self.cluster)?;
+            if !self.proposers.notify(&notification, &mut self.cluster)? {
+                self.clients.notify(&notification, &mut self.cluster)?;
             }
 
             match &notification {

@@ -419,7 +419,7 @@ impl RedisReplica {
     fn finish_read(&mut self, mut read: Read, outcome: ReadOutcome) {
         match outcome {
             ReadOutcome::Replies(replies) => {
-                self.answers.push((read.client, Answer::Replies(replies)))
+                self.answers.push((read.client, Answer::Replies(replies)));
             }
             ReadOutcome::TooLong => self.long_reads.push_back((self.now + MAX_WAIT, read)),
             ReadOutcome::NeedsBarrier => {

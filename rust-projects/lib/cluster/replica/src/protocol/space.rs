@@ -290,7 +290,10 @@ fn for_all(headroom: &Headroom) -> u64 {
 /// Returns false if this follower has no space for the entries in `message`. The leader sends
 /// them again later.
 pub(crate) fn admit_message(server: &mut Server, message: &Message) -> bool {
-    let (Some(own), Message::Append { entries, .. }) = (server.space, message) else {
+    let Some(own) = server.space else {
+        return true;
+    };
+    let Message::Append { entries, .. } = message else {
         return true;
     };
 
