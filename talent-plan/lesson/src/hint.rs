@@ -80,7 +80,14 @@ fn function_length(lines: &[&str]) -> usize {
 mod tests {
     #[test]
     fn function_with_a_long_signature_includes_its_body() {
-        let lines = ["fn f(", "    x: u8,", ") -> u8 {", "    x", "}", "fn g() {}"];
+        let lines = [
+            "fn f(",
+            "    x: u8,",
+            ") -> u8 {",
+            "    x",
+            "}",
+            "fn g() {}",
+        ];
         assert_eq!(super::function_length(&lines), 5);
     }
 }

@@ -117,8 +117,8 @@ impl Supervisor {
         )?;
 
         // An operator may restore a backup on several nodes, and expect them to form one cluster.
-        if !config.peers().is_empty() && replica.core().configuration().1.members().eq([config.id])
-        {
+        let configuration = replica.core().configuration().membership;
+        if !config.peers().is_empty() && configuration.members().eq([config.id]) {
             tracing::warn!(
                 "this node is the only member of its cluster, and --peer does not add members: start the other nodes with empty data directories and --join"
             );
