@@ -2,7 +2,7 @@
 //! so the results show the work of Percolator without network or disk.
 
 use criterion::{Bencher, BenchmarkId, Criterion};
-use percolator::client::{CommitBy, Config};
+use percolator::client::{CommitProtocol, Config};
 use percolator::{Client, Clock, Local};
 use storage::MemoryEngine;
 
@@ -11,9 +11,9 @@ use crate::group;
 pub(crate) fn bench(criterion: &mut Criterion) {
     let mut group = group(criterion, "percolator", 1);
     for (name, commit) in [
-        ("two-phase", CommitBy::TwoPhases),
-        ("async", CommitBy::Prewrites),
-        ("one-phase", CommitBy::OnePhase),
+        ("two-phase", CommitProtocol::TwoPhases),
+        ("async", CommitProtocol::Async),
+        ("one-phase", CommitProtocol::OnePhase),
     ] {
         for keys in [1, 8] {
             group.bench_with_input(BenchmarkId::new(name, keys), &(commit, keys), increment);
@@ -21,7 +21,7 @@ pub(crate) fn bench(criterion: &mut Criterion) {
     }
 }
 
-fn increment(bencher: &mut Bencher<'_>, &(commit, keys): &(CommitBy, u8)) {
+fn increment(bencher: &mut Bencher<'_>, &(commit, keys): &(CommitProtocol, u8)) {
     let store = Local::open(MemoryEngine::new(), SystemClock).unwrap();
     let config = Config {
         commit,

@@ -26,7 +26,7 @@ pub(crate) fn bench(criterion: &mut Criterion) {
 fn replicate(bencher: &mut Bencher<'_>, &batch: &usize) {
     let ids = [LEADER, 2, 3];
     let start = Start {
-        configuration: Configuration::of_voters(ids),
+        configuration: Configuration::from_voters(ids),
         ..Start::default()
     };
     let mut cores = ids.map(|id| Core::new(Config::new(id), start.clone(), Time::ZERO, id));

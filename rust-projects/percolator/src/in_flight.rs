@@ -18,9 +18,9 @@
 //! # Limits
 //!
 //! The state is in the leader's memory only. A new leader must take a timestamp from the oracle and
-//! pass it to [`ConcurrencyManager::saw`] before the first such commit. Read timestamps are not
-//! checked: one far in the future would raise the timestamps of all later commits of this kind. So
-//! a server must refuse timestamps that its oracle did not issue.
+//! pass it to [`ConcurrencyManager::update_max_ts`] before the first such commit. Read timestamps
+//! are not checked: one far in the future would raise the timestamps of all later commits of this
+//! kind. So a server must refuse timestamps that its oracle did not issue.
 //!
 //! # How it works
 //!
@@ -57,7 +57,7 @@ impl ConcurrencyManager {
     }
 
     /// Records a read at `ts`, on this leader or an earlier one.
-    pub fn saw(&mut self, ts: Timestamp) {
+    pub fn update_max_ts(&mut self, ts: Timestamp) {
         self.max_read_ts = self.max_read_ts.max(ts);
     }
 
@@ -138,7 +138,7 @@ impl ConcurrencyManager {
     fn record_read(&mut self, at: &ReadAt) {
         // A read of the latest version has no timestamp that later commits must exceed.
         if at.ts != Timestamp::MAX {
-            self.saw(at.ts);
+            self.update_max_ts(at.ts);
         }
     }
 }
@@ -233,12 +233,12 @@ mod tests {
                 _ if !self.reader_passed => {}
                 _ if by_range => {
                     let pairs = scan.execute(columns).unwrap().reply;
-                    self.saw = match pairs.into_iter().next() {
+                    self.update_max_ts = match pairs.into_iter().next() {
                         None => Some(None),
                         Some(pair) => pair.value.ok().map(Some),
                     };
                 }
-                _ => self.saw = get.execute(columns).ok().map(|effects| effects.reply),
+                _ => self.update_max_ts = get.execute(columns).ok().map(|effects| effects.reply),
             }
         }
     }
@@ -261,7 +261,7 @@ mod tests {
                     reader_passed: false,
                     saw: None,
                 };
-                all.in_flight.saw(Timestamp(30));
+                all.in_flight.update_max_ts(Timestamp(30));
 
                 let mut reader = 0;
                 let mut writer = 0;
@@ -276,7 +276,7 @@ mod tests {
                 }
 
                 let commit_ts = all.effects.unwrap().reply.min_commit_ts;
-                match all.saw {
+                match all.update_max_ts {
                     None => refused += 1,
                     Some(None) => {
                         unseen += 1;
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn commit_in_progress_blocks_only_reads_that_could_see_it() {
         let mut in_flight = ConcurrencyManager::new();
-        in_flight.saw(Timestamp(30));
+        in_flight.update_max_ts(Timestamp(30));
         let [mut asynchronous, _] = modes().map(request);
         in_flight.begin(7, &mut asynchronous);
         let mut read = |ts| in_flight.read_keys(&["k".into()], &ReadAt::new(ts));

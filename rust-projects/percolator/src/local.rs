@@ -75,7 +75,7 @@ impl<E: Engine, C: Clock> Local<E, C> {
         let mut in_flight = ConcurrencyManager::new();
         // All timestamps issued before the restart lie below the end of the oracle's reserved
         // window.
-        in_flight.saw(Timestamp::new(window_ms, 0));
+        in_flight.update_max_ts(Timestamp::new(window_ms, 0));
 
         Ok(Self {
             engine,

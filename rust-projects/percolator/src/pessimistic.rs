@@ -112,7 +112,7 @@ impl Request for Acquire {
     fn announce(&mut self, _: Ticket, in_flight: &mut ConcurrencyManager) -> Announced {
         // The request reads up to this timestamp. If its locks expire, other transactions must
         // still commit above it.
-        in_flight.saw(self.for_update_ts.max(self.accepts_up_to));
+        in_flight.update_max_ts(self.for_update_ts.max(self.accepts_up_to));
         Ok(())
     }
 }

@@ -59,20 +59,20 @@ pub enum ChangeError {
     NoVoters,
     /// The same server was named as a voter and as a learner.
     #[error("server {0} cannot be both a voter and a learner")]
-    Both(NodeId),
+    VoterAndLearner(NodeId),
     /// An earlier membership change is not finished, or the leader has not committed an entry of
     /// its own term yet.
     #[error("an earlier membership change is still in progress; try again later")]
-    UnderWay,
+    InProgress,
     /// The requested members are equal to the current ones.
     #[error("the cluster already has these members")]
-    Nothing,
+    Unchanged,
 }
 
 impl Configuration {
     /// Returns a simple configuration with these voters and no learners.
     #[must_use]
-    pub fn of_voters(voters: impl IntoIterator<Item = NodeId>) -> Self {
+    pub fn from_voters(voters: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             voters: voters.into_iter().collect(),
             ..Self::default()
@@ -152,16 +152,16 @@ impl Configuration {
         learners: BTreeSet<NodeId>,
     ) -> Result<Self, ChangeError> {
         if self.is_joint() {
-            return Err(ChangeError::UnderWay);
+            return Err(ChangeError::InProgress);
         }
         if voters.is_empty() {
             return Err(ChangeError::NoVoters);
         }
         if let Some(&both) = voters.intersection(&learners).next() {
-            return Err(ChangeError::Both(both));
+            return Err(ChangeError::VoterAndLearner(both));
         }
         if voters == self.voters && learners == self.learners {
-            return Err(ChangeError::Nothing);
+            return Err(ChangeError::Unchanged);
         }
 
         // Learners do not count in a majority, so they can change in one step.
@@ -271,7 +271,7 @@ mod tests {
         changed.prop_filter_map("a change", |(old, watch, new, learn)| {
             let old = Configuration {
                 learners: set(watch).difference(&old).copied().collect(),
-                ..Configuration::of_voters(old)
+                ..Configuration::from_voters(old)
             };
             let learners = set(learn).difference(&new).copied().collect();
             let changed = old.change_to(new, learners).ok()?;
@@ -333,20 +333,20 @@ mod tests {
             new in voters(),
             learn in 0..1u32 << SERVERS,
         ) {
-            let old = Configuration::of_voters(old);
+            let old = Configuration::from_voters(old);
             let learners: BTreeSet<_> = set(learn).difference(&new).copied().collect();
             let Ok(changed) = old.change_to(new.clone(), learners.clone()) else {
                 prop_assert_eq!((&old.voters, &old.learners), (&new, &learners));
                 return Ok(());
             };
             let last = changed.leave_joint();
-            let asked = Configuration { learners, ..Configuration::of_voters(new) };
+            let asked = Configuration { learners, ..Configuration::from_voters(new) };
             prop_assert_eq!(&last, &asked);
             let all: BTreeSet<_> = old.voters.iter().copied().chain(last.members()).collect();
             if changed.is_joint() {
                 prop_assert_eq!(changed.members().collect::<BTreeSet<_>>(), all);
                 let again = changed.change_to(old.voters, BTreeSet::new());
-                prop_assert_eq!(again, Err(ChangeError::UnderWay));
+                prop_assert_eq!(again, Err(ChangeError::InProgress));
             } else {
                 prop_assert_eq!(&changed, &asked);
                 prop_assert_eq!(&old.voters, &asked.voters);
@@ -363,6 +363,6 @@ mod tests {
         let refused = nobody.change_to(BTreeSet::new(), BTreeSet::from([1]));
         assert_eq!(refused, Err(ChangeError::NoVoters));
         let both = nobody.change_to(BTreeSet::from([1]), BTreeSet::from([1]));
-        assert_eq!(both, Err(ChangeError::Both(1)));
+        assert_eq!(both, Err(ChangeError::VoterAndLearner(1)));
     }
 }

@@ -58,7 +58,7 @@
 //! let mut servers = BTreeMap::new();
 //! for id in 1..=3 {
 //!     let start = Start {
-//!         configuration: Configuration::of_voters(1..=3),
+//!         configuration: Configuration::from_voters(1..=3),
 //!         ..Start::default()
 //!     };
 //!     let seed = id;

@@ -268,7 +268,7 @@ mod tests {
                 push(term, Payload::Command(bytes.into()));
             }
             Step::Configuration(voters) => {
-                let members = Configuration::of_voters(1..=*voters);
+                let members = Configuration::from_voters(1..=*voters);
                 push(last.term, Payload::Configuration(members));
             }
             Step::Truncate(at) if last.index > model.start.index => {
@@ -287,7 +287,7 @@ mod tests {
             Step::Truncate(_) | Step::Compact(_) => {}
             Step::Reset(ahead) => {
                 let last = LogId::new(last.term + 1, last.index + ahead);
-                let configuration = Configuration::of_voters(1..=*ahead);
+                let configuration = Configuration::from_voters(1..=*ahead);
                 log.reset(&SnapshotMeta {
                     id: 1,
                     last,
@@ -342,7 +342,7 @@ mod tests {
     proptest! {
         #[test]
         fn log_behaves_like_a_list_of_entries(steps in prop::collection::vec(step(), 1..40)) {
-            let configuration = Configuration::of_voters([1]);
+            let configuration = Configuration::from_voters([1]);
             let mut log = Log::new(LogId::default(), configuration.clone());
             let mut model = Model { entries: Vec::new(), start: LogId::default(), configuration };
             for step in &steps {
@@ -357,7 +357,7 @@ mod tests {
             first in 1..20u64,
             max_bytes in 0..200usize,
         ) {
-            let configuration = Configuration::of_voters([1]);
+            let configuration = Configuration::from_voters([1]);
             let mut log = Log::new(LogId::default(), configuration.clone());
             let mut model = Model { entries: Vec::new(), start: LogId::default(), configuration };
             for step in &steps {

@@ -31,7 +31,7 @@ impl Core {
         // Until an entry of its own term is committed, a leader may not know that an earlier
         // membership change is still in progress.
         if current.index > self.committed || self.committed < leader.first_of_term {
-            return Err(ChangeError::UnderWay.into());
+            return Err(ChangeError::InProgress.into());
         }
 
         let next = current.membership.change_to(voters, learners)?;

@@ -152,7 +152,7 @@ pub(crate) fn compacted_index(dir: &Path, segment_bytes: u64) -> Result<raft::In
 fn recovered(identity: &Identity, found: raft_log::Recovered) -> Recovered {
     // The list of initial members is empty if this node joined the cluster later. The members are
     // then in the log.
-    let founders = Configuration::of_voters(identity.founders.keys().copied());
+    let founders = Configuration::from_voters(identity.founders.keys().copied());
     let (compacted, configuration) = match found.base {
         Some(base) => (base.last, base.configuration),
         None => (raft::LogId::default(), founders),

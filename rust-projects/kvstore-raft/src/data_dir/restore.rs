@@ -123,7 +123,7 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
 
     let last = core.last();
     let term = core.hard_state().term.max(last.term) + 1;
-    let alone = Configuration::of_voters([node]);
+    let alone = Configuration::from_voters([node]);
     let payloads = [
         Some(Payload::Configuration(alone.clone())),
         replica.end_of_attestation(alone),
@@ -184,7 +184,7 @@ mod tests {
             }),
             entries: vec![Entry {
                 id: LogId::new(1, 1),
-                payload: Payload::Configuration(Configuration::of_voters([2])),
+                payload: Payload::Configuration(Configuration::from_voters([2])),
             }],
             ..Write::default()
         };

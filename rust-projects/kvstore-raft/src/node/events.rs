@@ -160,7 +160,7 @@ mod tests {
     impl Watched {
         fn new(voters: u64) -> Self {
             let start = Start {
-                configuration: Configuration::of_voters(1..=voters),
+                configuration: Configuration::from_voters(1..=voters),
                 ..Start::default()
             };
             let core = Core::new(Config::new(1), start, Time::ZERO, 1);

@@ -107,7 +107,7 @@ pub(super) mod tests {
             inbox.keep_alives().take().remove(&1)
         });
         assert_eq!(hint, Liveness::KeepAlive { term: 7, leader: 1 });
-        let members = raft::Configuration::of_voters([1]);
+        let members = raft::Configuration::from_voters([1]);
         test_support::until("the leader reports a fast disk", || {
             inbox
                 .disk_speeds()

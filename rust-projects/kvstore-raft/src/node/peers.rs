@@ -814,7 +814,8 @@ mod tests {
         batch.put(&b"value"[..], vec![0; 8 << 20]);
         engine.submit(&batch).unwrap();
         engine.commit().unwrap();
-        let machine = StateMachine::open(Arc::new(engine), &raft::Configuration::of_voters([1, 2]));
+        let machine =
+            StateMachine::open(Arc::new(engine), &raft::Configuration::from_voters([1, 2]));
         let data = machine.unwrap().export().unwrap();
         let envelope = raft::Envelope {
             from: 1,

@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn successors_need_a_majority_with_fast_disks() {
         let (speeds, now) = (DiskSpeeds::default(), Instant::now());
-        let members = Configuration::of_voters([1, 2, 3]);
+        let members = Configuration::from_voters([1, 2, 3]);
         speeds.record_report(2, true, now);
         speeds.record_report(3, true, now);
         assert_eq!(speeds.fast_majority(&members, now), [2, 3]);

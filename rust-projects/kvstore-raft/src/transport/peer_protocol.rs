@@ -113,7 +113,7 @@ mod tests {
         let payloads = [
             Payload::Noop,
             Payload::Command(command),
-            Payload::Configuration(Configuration::of_voters([1, 2])),
+            Payload::Configuration(Configuration::from_voters([1, 2])),
             Payload::Command(Bytes::new()),
         ];
         let entries = payloads.map(|payload| Entry { id, payload }).to_vec();

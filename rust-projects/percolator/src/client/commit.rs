@@ -4,7 +4,7 @@ use bytes::Bytes;
 use storage::KeyRange;
 
 use super::locks::AsyncOutcome;
-use super::{AskError, Client, ClientError, CommitBy, Store, Transaction};
+use super::{AskError, Client, ClientError, CommitProtocol, Store, Transaction};
 use crate::{
     Commit, Error, Intent, Mode, Mutation, Prewrite, Prewritten, Refusal, Rollback, Timestamp,
 };
@@ -133,12 +133,12 @@ impl<S: Store> Client<S> {
         let max_read_ts = Timestamp::ZERO;
         let fits_in_one_request = secondaries.len() < self.config.keys_per_request;
         match self.config.commit {
-            CommitBy::OnePhase if fits_in_one_request => Mode::OnePhase { max_read_ts },
-            CommitBy::Prewrites => Mode::Async {
+            CommitProtocol::OnePhase if fits_in_one_request => Mode::OnePhase { max_read_ts },
+            CommitProtocol::Async => Mode::Async {
                 secondaries: secondaries.to_vec(),
                 max_read_ts,
             },
-            CommitBy::TwoPhases | CommitBy::OnePhase => Mode::TwoPhases,
+            CommitProtocol::TwoPhases | CommitProtocol::OnePhase => Mode::TwoPhases,
         }
     }
 

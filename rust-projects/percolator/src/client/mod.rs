@@ -142,19 +142,19 @@ pub struct Config {
     /// Largest number of keys in one request.
     pub keys_per_request: usize,
     /// The commit protocol.
-    pub commit: CommitBy,
+    pub commit: CommitProtocol,
 }
 
 /// The commit protocol of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum CommitBy {
+pub enum CommitProtocol {
     /// Two-phase commit as in the Percolator paper, section 2.2: the transaction is committed once
     /// its primary key is committed.
     #[default]
     TwoPhases,
     /// Asynchronous commit: the transaction is committed once all keys are prewritten, so the
     /// client need not wait for a second phase.
-    Prewrites,
+    Async,
     /// One-phase commit: a single request commits all keys. If the keys do not fit into one
     /// request, the client uses two phases.
     OnePhase,
@@ -169,7 +169,7 @@ impl Default for Config {
             retries: 6,
             first_pause_ms: 100,
             keys_per_request: 256,
-            commit: CommitBy::TwoPhases,
+            commit: CommitProtocol::TwoPhases,
         }
     }
 }

@@ -173,28 +173,28 @@ impl Model {
         granted
     }
 
-    fn status(&mut self, txn: u64, expired: bool, force: bool) -> Told {
+    fn status(&mut self, txn: u64, expired: bool, force: bool) -> Response {
         let state = &mut self.0[primary(txn)];
         match (state.lock, state.ends.get(&txn)) {
-            (Some((owner, _)), _) if owner == txn && !expired => Told::Alive,
+            (Some((owner, _)), _) if owner == txn && !expired => Response::Alive,
             (Some((owner, _)), _) if owner == txn => {
                 state.finish(txn, End::RolledBack);
-                Told::RolledBack
+                Response::RolledBack
             }
-            (_, Some(End::Committed(at, _))) => Told::Committed(*at),
-            (_, Some(End::RolledBack)) => Told::RolledBack,
+            (_, Some(End::Committed(at, _))) => Response::Committed(*at),
+            (_, Some(End::RolledBack)) => Response::RolledBack,
             (_, None) if force => {
                 state.ends.insert(txn, End::RolledBack);
-                Told::RolledBack
+                Response::RolledBack
             }
-            (_, None) => Told::Refused,
+            (_, None) => Response::Refused,
         }
     }
 }
 
 /// The answer to a status request.
 #[derive(Debug, PartialEq, Eq)]
-enum Told {
+enum Response {
     Alive,
     Committed(u64),
     RolledBack,
@@ -254,14 +254,14 @@ fn ask_status(
     let (told, changes) = match request.execute(columns) {
         Ok(effects) => (
             match effects.reply {
-                TxnStatus::Alive { .. } => Told::Alive,
-                TxnStatus::Committed(at) => Told::Committed(at.0),
-                TxnStatus::RolledBack(_) => Told::RolledBack,
+                TxnStatus::Alive { .. } => Response::Alive,
+                TxnStatus::Committed(at) => Response::Committed(at.0),
+                TxnStatus::RolledBack(_) => Response::RolledBack,
                 other => panic!("{other:?} without pessimistic locks"),
             },
             effects.changes,
         ),
-        Err(_) => (Told::Refused, Batch::new()),
+        Err(_) => (Response::Refused, Batch::new()),
     };
     assert_eq!(told, model.status(txn, expired, force), "{request:?}");
     changes

@@ -9,7 +9,7 @@ use redis_replica::Answer;
 use replica::Client;
 use resp::Reply;
 use simulation::Random;
-use simulation::history::{Call, Operation, Told, Verdict, search};
+use simulation::history::{Call, Operation, Response, Verdict, search};
 
 use crate::cluster::{Cluster, Notification, Stepped, request};
 use crate::counters::Sometimes;
@@ -418,10 +418,10 @@ impl Clients {
         key.open -= 1;
         let call = &mut key.calls[part.call];
         let told = match call.operation {
-            Operation::Set(_) => Told::Done,
+            Operation::Set(_) => Response::Done,
             // A missing value is read as 0, which no client writes.
-            Operation::Get => Told::Value((value != 0).then_some(value)),
-            Operation::Increment | Operation::Delete => Told::Number(value),
+            Operation::Get => Response::Value((value != 0).then_some(value)),
+            Operation::Increment | Operation::Delete => Response::Number(value),
         };
         call.returned = Some((self.moments, told));
 

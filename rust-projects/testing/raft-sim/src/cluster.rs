@@ -158,7 +158,7 @@ impl Cluster {
     ) -> Self {
         let nodes = (1..=setup.servers).map(|id| {
             let founders = if setup.founders.contains(&id) {
-                Configuration::of_voters(setup.founders.iter().copied())
+                Configuration::from_voters(setup.founders.iter().copied())
             } else {
                 Configuration::default()
             };

@@ -213,7 +213,7 @@ mod tests {
                 unused_bytes: 0,
             },
             leader_silent: Duration::from_millis(silent_ms),
-            configuration: Configuration::of_voters([1, 2]),
+            configuration: Configuration::from_voters([1, 2]),
             progress: [].into(),
             safe_point: Some(Timestamp::new(1500, 7)),
         }

@@ -554,7 +554,7 @@ impl Store {
         // Boxed, because this call is recursive.
         let now = Box::pin(self.next_timestamp()).await?;
         let mut state = self.state();
-        state.in_flight.saw(now);
+        state.in_flight.update_max_ts(now);
         state.synced_in = state.synced_in.max(term);
         Ok(())
     }

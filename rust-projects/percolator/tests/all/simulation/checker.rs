@@ -13,7 +13,7 @@ use percolator::{
 use simulation::history::snapshot::{self, Fate, Transaction};
 use storage::{Batch, Direction, KeyRange, Op, Reader};
 
-use super::workload::{ACCOUNTS, BALANCE, LISTS, Seen, Told, appended, list, total};
+use super::workload::{ACCOUNTS, BALANCE, LISTS, Response, Seen, appended, list, total};
 
 /// All committed versions of a key by commit timestamp, each with the start timestamp of its writer
 /// and the value.
@@ -167,9 +167,9 @@ fn no_circle(history: &[Seen], committed: &Committed) -> Result<(), String> {
         Transaction {
             called: seen.from,
             fate: match (seen.told, end) {
-                (Told::Committed(_), _) => Fate::Committed(seen.to),
-                (Told::Aborted, _) | (Told::Unknown, None) => Fate::Aborted,
-                (Told::Unknown, Some(_)) => Fate::Unknown,
+                (Response::Committed(_), _) => Fate::Committed(seen.to),
+                (Response::Aborted, _) | (Response::Unknown, None) => Fate::Aborted,
+                (Response::Unknown, Some(_)) => Fate::Unknown,
             },
             reads: reads.into_iter().map(|(_, seen)| seen).collect(),
             writes: writes.into_iter().map(|(_, seen)| seen).collect(),
@@ -236,11 +236,13 @@ fn all_or_nothing(seen: &Seen, committed: &Committed) -> Result<Option<Timestamp
     ends.dedup();
     match (ends[..].first().copied().flatten(), seen.told) {
         _ if ends.len() > 1 => Err(format!("committed in part, at {ends:?}: {seen:?}")),
-        (Some(end), Told::Committed(at)) if at != end => {
+        (Some(end), Response::Committed(at)) if at != end => {
             Err(format!("committed at {end}: {seen:?}"))
         }
-        (Some(end), Told::Aborted) => Err(format!("committed at {end} though aborted: {seen:?}")),
-        (None, Told::Committed(_)) if !seen.writes.is_empty() => {
+        (Some(end), Response::Aborted) => {
+            Err(format!("committed at {end} though aborted: {seen:?}"))
+        }
+        (None, Response::Committed(_)) if !seen.writes.is_empty() => {
             Err(format!("not committed: {seen:?}"))
         }
         (end, _) => Ok(end),
@@ -290,7 +292,7 @@ fn nothing_lost_of_lists(committed: &Committed) -> Result<(), String> {
 /// started.
 fn real_time(history: &[Seen]) -> Result<(), String> {
     for early in history {
-        let Told::Committed(commit_ts) = early.told else {
+        let Response::Committed(commit_ts) = early.told else {
             continue;
         };
         let late = history
@@ -323,7 +325,7 @@ mod tests {
         start: u64,
         reads: &[(&'static str, &'static str)],
         writes: &[(&'static str, &'static str)],
-        told: Told,
+        told: Response,
     ) -> Seen {
         let map = |pairs: &[(&'static str, &'static str)]| {
             let pairs = pairs.iter();
@@ -334,8 +336,8 @@ mod tests {
         Seen {
             from: start,
             to: match told {
-                Told::Committed(at) => at.0,
-                Told::Aborted | Told::Unknown => start,
+                Response::Committed(at) => at.0,
+                Response::Aborted | Response::Unknown => start,
             },
             start_ts: Timestamp(start),
             reads: map(reads),
@@ -345,8 +347,8 @@ mod tests {
         }
     }
 
-    fn at(ts: u64) -> Told {
-        Told::Committed(Timestamp(ts))
+    fn at(ts: u64) -> Response {
+        Response::Committed(Timestamp(ts))
     }
 
     #[test]
@@ -372,19 +374,23 @@ mod tests {
         assert!(found(&[stale], &recorded()).contains("should be"));
         let both = [("a", "1"), ("b", "1")];
         let in_part = committed(&[("a", 3, 6, "1")]);
-        assert!(found(&[seen(3, &[], &both, Told::Unknown)], &in_part).contains("in part"));
+        assert!(found(&[seen(3, &[], &both, Response::Unknown)], &in_part).contains("in part"));
         assert!(
-            found(&[seen(3, &[], &both, Told::Aborted)], &recorded()).contains("though aborted")
+            found(&[seen(3, &[], &both, Response::Aborted)], &recorded())
+                .contains("though aborted")
         );
         assert!(found(&[seen(3, &[], &both, at(7))], &recorded()).contains("committed at 6"));
         assert!(found(&[seen(9, &[], &both, at(12))], &recorded()).contains("not committed"));
-        let mut late = [seen(3, &[], &both, at(6)), seen(4, &[], &[], Told::Aborted)];
+        let mut late = [
+            seen(3, &[], &both, at(6)),
+            seen(4, &[], &[], Response::Aborted),
+        ];
         late[1].from = 7;
         assert!(found(&late, &recorded()).contains("began after"));
         let lost = committed(&[("a", 3, 6, "1"), ("a", 4, 7, "2")]);
         let update = [
-            seen(3, &[], &[("a", "1")], Told::Unknown),
-            seen(4, &[], &[("a", "2")], Told::Unknown),
+            seen(3, &[], &[("a", "1")], Response::Unknown),
+            seen(4, &[], &[("a", "2")], Response::Unknown),
         ];
         assert!(found(&update, &lost).contains("both committed"));
         let list = committed(&[("list0", 1, 2, "1 "), ("list0", 3, 6, "3 ")]);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use percolator::client::{CommitBy, CommitOutcome, Config, Transaction};
+use percolator::client::{CommitOutcome, CommitProtocol, Config, Transaction};
 use percolator::{Client, Timestamp};
 use storage::{Direction, KeyRange};
 
@@ -23,12 +23,12 @@ pub(crate) const CONFIG: Config = Config {
     retries: 4,
     first_pause_ms: 20,
     keys_per_request: 1,
-    commit: CommitBy::TwoPhases,
+    commit: CommitProtocol::TwoPhases,
 };
 
 /// The result of a transaction as reported to its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum Response {
     Committed(Timestamp),
     Aborted,
     /// The outcome is undetermined, or the client crashed.
@@ -49,7 +49,7 @@ pub(crate) struct Seen {
     /// The values that the pessimistic lock requests returned.
     pub(crate) locked: BTreeMap<Bytes, Option<Bytes>>,
     pub(crate) writes: BTreeMap<Bytes, Option<Bytes>>,
-    pub(crate) told: Told,
+    pub(crate) told: Response,
 }
 
 impl Seen {
@@ -62,7 +62,7 @@ impl Seen {
             reads: BTreeMap::new(),
             locked: BTreeMap::new(),
             writes: BTreeMap::new(),
-            told: Told::Aborted,
+            told: Response::Aborted,
         }
     }
 }
@@ -100,14 +100,18 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
         let link = Link::new(world, client);
         let from = world.state().moment;
         let (commit, name) = match world.state().random.below(3) {
-            0 => (CommitBy::TwoPhases, "committed in two phases"),
-            1 => (CommitBy::Prewrites, "committed by prewrites"),
-            _ => (CommitBy::OnePhase, "committed in one phase"),
+            0 => (CommitProtocol::TwoPhases, "committed in two phases"),
+            1 => (CommitProtocol::Async, "committed by prewrites"),
+            _ => (CommitProtocol::OnePhase, "committed in one phase"),
         };
         let config = Config {
             commit,
             // No transaction here writes more than two keys.
-            keys_per_request: if commit == CommitBy::OnePhase { 2 } else { 1 },
+            keys_per_request: if commit == CommitProtocol::OnePhase {
+                2
+            } else {
+                1
+            },
             ..CONFIG
         };
         let connection = Client::new(&link, config);
@@ -134,12 +138,12 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
 
         let (told, what) = match outcome {
             _ if link.has_crashed() => (
-                Told::Unknown,
+                Response::Unknown,
                 "clients that died with a transaction under way",
             ),
-            None | Some(CommitOutcome::Aborted(_)) => (Told::Aborted, "aborted"),
-            Some(CommitOutcome::Committed(commit_ts)) => (Told::Committed(commit_ts), name),
-            Some(CommitOutcome::Undetermined) => (Told::Unknown, "undetermined"),
+            None | Some(CommitOutcome::Aborted(_)) => (Response::Aborted, "aborted"),
+            Some(CommitOutcome::Committed(commit_ts)) => (Response::Committed(commit_ts), name),
+            Some(CommitOutcome::Undetermined) => (Response::Unknown, "undetermined"),
         };
         one.told = told;
         world.state().counters.count(what);

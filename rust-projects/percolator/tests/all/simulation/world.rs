@@ -298,7 +298,7 @@ impl State {
             // from the oracle.
             self.in_flight = ConcurrencyManager::new();
             let now = self.timestamp();
-            self.in_flight.saw(now);
+            self.in_flight.update_max_ts(now);
             self.counters.count("leader changes");
         }
         if self.random.chance(faults.oracle_failover) {

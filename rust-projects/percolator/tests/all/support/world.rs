@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use percolator::client::{AskError, CommitBy, CommitOutcome, Config, Store, Transaction};
+use percolator::client::{AskError, CommitOutcome, CommitProtocol, Config, Store, Transaction};
 use percolator::{Client, Clock, Local, MvccReader, Refusal, Request, Timestamp};
 use storage::{KeyRange, MemoryEngine};
 
@@ -67,7 +67,7 @@ pub(crate) const LAB: Config = Config {
     retries: 3,
     first_pause_ms: 100,
     keys_per_request: 1,
-    commit: CommitBy::TwoPhases,
+    commit: CommitProtocol::TwoPhases,
 };
 
 impl World {

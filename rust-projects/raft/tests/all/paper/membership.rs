@@ -6,12 +6,12 @@ use raft::{ChangeError, Configuration, Input, LogId, Message, Refused, Role};
 
 use crate::support::Cluster;
 
-const UNDER_WAY: Result<LogId, Refused> = Err(Refused::Change(ChangeError::UnderWay));
+const UNDER_WAY: Result<LogId, Refused> = Err(Refused::Change(ChangeError::InProgress));
 
 fn joint(new: impl IntoIterator<Item = u64>, old: impl IntoIterator<Item = u64>) -> Configuration {
     Configuration {
         outgoing: old.into_iter().collect(),
-        ..Configuration::of_voters(new)
+        ..Configuration::from_voters(new)
     }
 }
 
@@ -45,7 +45,7 @@ fn overwritten_configuration_is_no_longer_in_effect() {
     for server in [1, 2, 3] {
         assert_eq!(
             *cluster.members(server),
-            Configuration::of_voters([1, 2, 3])
+            Configuration::from_voters([1, 2, 3])
         );
     }
     assert_eq!(cluster.terms(1), [1, 2]);
@@ -67,7 +67,7 @@ fn restart_uses_the_latest_configuration_in_the_log() {
     let members = cluster.members(1);
     assert_eq!(
         *members,
-        Configuration::of_voters([1, 2, 3]),
+        Configuration::from_voters([1, 2, 3]),
         "never durable"
     );
 }
@@ -132,7 +132,7 @@ fn joint_configuration_ends_only_after_it_is_committed() {
     cluster.persist(1);
     assert!(cluster.members(1).is_joint());
     cluster.settle();
-    assert_eq!(*cluster.members(1), Configuration::of_voters([1, 2, 4]));
+    assert_eq!(*cluster.members(1), Configuration::from_voters([1, 2, 4]));
     assert_eq!(cluster.core(1).committed(), 3);
 }
 
@@ -146,7 +146,7 @@ fn new_leader_completes_an_unfinished_membership_change() {
     cluster.persist(2);
     cluster.cut.insert(1);
     cluster.elect(2);
-    assert_eq!(*cluster.members(2), Configuration::of_voters([2, 3]));
+    assert_eq!(*cluster.members(2), Configuration::from_voters([2, 3]));
     assert_eq!(cluster.core(2).committed(), cluster.core(2).last().index);
 }
 
@@ -194,7 +194,7 @@ fn removed_server_can_campaign_until_removal_is_committed() {
     let mut cluster = Cluster::with_leader([1, 2]);
     cluster.change(1, [2], []).unwrap();
     cluster.settle();
-    assert_eq!(cluster.members(2), &Configuration::of_voters([2]));
+    assert_eq!(cluster.members(2), &Configuration::from_voters([2]));
     // In this second cluster, the leader fails while its log is the only one that contains the last
     // entry.
     let mut cluster = Cluster::with_leader([1, 2]);
@@ -204,7 +204,7 @@ fn removed_server_can_campaign_until_removal_is_committed() {
     cluster.persist(2);
     cluster.deliver(2, 1);
     cluster.persist(1);
-    assert_eq!(cluster.members(1), &Configuration::of_voters([2]));
+    assert_eq!(cluster.members(1), &Configuration::from_voters([2]));
     cluster.wire.clear();
     cluster.crash(1);
     cluster.wait(150);
@@ -217,7 +217,7 @@ fn removed_server_can_campaign_until_removal_is_committed() {
     );
     cluster.run(2000);
     assert_eq!(cluster.role(2), Role::Leader);
-    assert_eq!(cluster.members(2), &Configuration::of_voters([2]));
+    assert_eq!(cluster.members(2), &Configuration::from_voters([2]));
 }
 
 /// A server also answers candidates that are not in its configuration, because this configuration
@@ -304,11 +304,11 @@ fn invalid_membership_changes_are_refused() {
     assert_eq!(cluster.change(1, [], [4]), refused(ChangeError::NoVoters));
     assert_eq!(
         cluster.change(1, [1, 4], [4]),
-        refused(ChangeError::Both(4))
+        refused(ChangeError::VoterAndLearner(4))
     );
     assert_eq!(
         cluster.change(1, [1, 2, 3], []),
-        refused(ChangeError::Nothing)
+        refused(ChangeError::Unchanged)
     );
     assert_eq!(cluster.change(2, [1], []), Err(Refused::NotLeader(Some(1))));
     assert_eq!(
@@ -335,13 +335,13 @@ fn configuration_survives_compaction_and_truncation_of_the_log() {
     assert_eq!(cluster.core(2).configuration().index, 3);
     assert_eq!(
         cluster.core(2).configuration().membership,
-        &Configuration::of_voters([1, 2])
+        &Configuration::from_voters([1, 2])
     );
     cluster.persist(2);
     cluster.crash(2);
     assert_eq!(cluster.core(2).configuration().index, 3);
     assert_eq!(
         cluster.core(2).configuration().membership,
-        &Configuration::of_voters([1, 2])
+        &Configuration::from_voters([1, 2])
     );
 }

@@ -11,7 +11,7 @@ fn snapshot(term: u64, index: u64) -> Message {
         snapshot: SnapshotMeta {
             id: 7,
             last: LogId::new(term, index),
-            configuration: Configuration::of_voters([1, 2]),
+            configuration: Configuration::from_voters([1, 2]),
         },
     }
 }
@@ -81,7 +81,7 @@ fn snapshot_beyond_the_log_replaces_log_and_state_machine() {
     assert_eq!(cluster.core(2).configuration().index, 9);
     assert_eq!(
         cluster.core(2).configuration().membership,
-        &Configuration::of_voters([1, 2])
+        &Configuration::from_voters([1, 2])
     );
     assert_eq!(cluster.server(2).installed.len(), 1);
     assert_eq!(
@@ -122,7 +122,7 @@ fn restart_discards_a_log_that_conflicts_with_the_snapshot() {
         assert_eq!(cluster.core(2).compacted(), LogId::new(term, index));
         assert_eq!(cluster.terms(2), [0; 0]);
         assert_eq!(cluster.core(2).committed(), index);
-        assert_eq!(cluster.members(2), &Configuration::of_voters([1, 2]));
+        assert_eq!(cluster.members(2), &Configuration::from_voters([1, 2]));
         cluster.tell(1, 2, 3, append(LogId::new(term, index), &[3], index));
         assert_eq!(acknowledged(&mut cluster), index + 1);
     }

@@ -69,7 +69,7 @@ impl Cluster {
             tune,
             starts: 0,
         };
-        let configuration = Configuration::of_voters(voters);
+        let configuration = Configuration::from_voters(voters);
         for id in configuration.voters.clone() {
             let disk = Start {
                 configuration: configuration.clone(),

@@ -127,7 +127,7 @@ async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, time_limit:
         let ticket = shared.recorder.begin(&mut rng);
         let (outcome, node) = ask(&shared, node, &ticket, time_limit).await;
         connection = node;
-        let is_good = matches!(outcome, Outcome::Told(_));
+        let is_good = matches!(outcome, Outcome::Response(_));
         if let Some((key, calls)) = shared.recorder.end(&ticket, outcome) {
             let shared = Arc::clone(&shared);
             tokio::task::spawn_blocking(move || shared.judge(key, &calls, "during the run"));
@@ -156,7 +156,7 @@ async fn ask(
     match outcome(ticket.operation, &reply) {
         // Keep the connection only if the node has executed the request. Otherwise the client
         // connects to another node.
-        Ok(outcome @ Outcome::Told(_)) => (outcome, Some(node)),
+        Ok(outcome @ Outcome::Response(_)) => (outcome, Some(node)),
         Ok(outcome) => (outcome, None),
         Err(what) => {
             shared.violated(what);
@@ -197,7 +197,7 @@ async fn read_once(shared: &Shared, addr: SocketAddr, key: usize) -> bool {
     let ticket = shared.recorder.begin_last_read(key);
     let (outcome, _) = ask(shared, node, &ticket, TIME_LIMITS[1]).await;
     shared.recorder.end(&ticket, outcome);
-    matches!(outcome, Outcome::Told(_))
+    matches!(outcome, Outcome::Response(_))
 }
 
 /// Checks the histories of all keys, on all processor cores.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use resp::Reply;
-use simulation::history::{Call, Operation, Told, Verdict};
+use simulation::history::{Call, Operation, Response, Verdict};
 
 use super::locked;
 
@@ -39,7 +39,7 @@ pub(crate) struct Ticket {
 /// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    Told(Told),
+    Response(Response),
     /// The outcome is unknown: the operation may have taken effect, or may still do so.
     Unknown,
     /// The operation had no effect and never will have one.
@@ -173,7 +173,7 @@ impl Recorder {
         let now = self.now();
         let is_read = ticket.operation == Operation::Get;
         match outcome {
-            Outcome::Told(_) => inner.counts.answered += 1,
+            Outcome::Response(_) => inner.counts.answered += 1,
             Outcome::Unknown => inner.counts.unknown += 1,
             Outcome::NotDone => inner.counts.not_done += 1,
         }
@@ -181,7 +181,7 @@ impl Recorder {
         key.under_way -= 1;
         let call = &mut key.calls[ticket.call];
         match outcome {
-            Outcome::Told(told) => call.returned = Some((nanos(now), told)),
+            Outcome::Response(told) => call.returned = Some((nanos(now), told)),
             Outcome::Unknown => {}
             // Replace an operation without effect by a read without a result. Such a read fits into
             // every history.
@@ -189,7 +189,7 @@ impl Recorder {
         }
         let is_done = key.is_retired && key.under_way == 0;
         let history = is_done.then(|| (ticket.key, key.calls.clone()));
-        if !is_read && matches!(outcome, Outcome::Told(_)) {
+        if !is_read && matches!(outcome, Outcome::Response(_)) {
             inner.acknowledged(now);
         }
         history
@@ -280,18 +280,20 @@ pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, St
         {
             return Ok(Outcome::NotDone);
         }
-        (Operation::Set(_), Reply::Simple(text)) if text == "OK" => Some(Told::Done),
-        (Operation::Set(_), Reply::Integer(0 | 1)) => Some(Told::Done),
-        (Operation::Get, Reply::Null | Reply::Integer(0)) => Some(Told::Value(None)),
-        (Operation::Get, Reply::Integer(len)) => Some(Told::Value(Some(*len))),
-        (Operation::Increment, Reply::Bulk(score)) => number(score).map(Told::Number),
-        (Operation::Get, Reply::Bulk(text)) => number(text).map(|value| Told::Value(Some(value))),
+        (Operation::Set(_), Reply::Simple(text)) if text == "OK" => Some(Response::Done),
+        (Operation::Set(_), Reply::Integer(0 | 1)) => Some(Response::Done),
+        (Operation::Get, Reply::Null | Reply::Integer(0)) => Some(Response::Value(None)),
+        (Operation::Get, Reply::Integer(len)) => Some(Response::Value(Some(*len))),
+        (Operation::Increment, Reply::Bulk(score)) => number(score).map(Response::Number),
+        (Operation::Get, Reply::Bulk(text)) => {
+            number(text).map(|value| Response::Value(Some(value)))
+        }
         (Operation::Delete | Operation::Increment, Reply::Integer(number)) => {
-            Some(Told::Number(*number))
+            Some(Response::Number(*number))
         }
         _ => None,
     };
-    told.map(Outcome::Told)
+    told.map(Outcome::Response)
         .ok_or_else(|| format!("unexpected reply to {operation:?}: {reply:?}"))
 }
 
@@ -411,7 +413,7 @@ mod tests {
                 .call(key, Operation::Set(5), recorder.now());
             recorder.end(&ticket, end);
             let read = recorder.begin_last_read(key);
-            recorder.end(&read, Outcome::Told(Told::Value(Some(5))));
+            recorder.end(&read, Outcome::Response(Response::Value(Some(5))));
             let verdict = search(&recorder.history(key), 1000);
             let expected = match end {
                 Outcome::NotDone => Verdict::Impossible,

@@ -378,7 +378,7 @@ fn resign_early() -> RaftModel {
 fn begin(servers: NodeId, left: Budget) -> RaftModel {
     let max_message_bytes = 1 << 20;
     let configuration = |id| match id {
-        1..=3 => Configuration::of_voters(1..=3),
+        1..=3 => Configuration::from_voters(1..=3),
         _ => Configuration::default(),
     };
     let servers =

@@ -56,7 +56,7 @@ pub enum Operation {
 
 /// The answer to an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum Response {
     /// The answer to [`Operation::Set`].
     Done,
     /// The answer to [`Operation::Get`]: the value, or `None` if there was none.
@@ -76,7 +76,7 @@ pub struct Call {
     /// The time of the answer on the same clock, and the answer. `None` means that the outcome is
     /// unknown: the operation may take effect at any time after its call, or never. An
     /// operation that certainly had no effect must not be in the history.
-    pub returned: Option<(u64, Told)>,
+    pub returned: Option<(u64, Response)>,
 }
 
 /// Result of a search for a linearization.
@@ -96,15 +96,15 @@ type State = Option<i64>;
 impl Operation {
     /// Returns the state after the operation, and its answer. A sum that does not fit in 64 bits
     /// wraps around.
-    fn apply(self, state: State) -> (State, Told) {
+    fn apply(self, state: State) -> (State, Response) {
         match self {
-            Self::Set(value) => (Some(value), Told::Done),
-            Self::Delete => (None, Told::Number(i64::from(state.is_some()))),
+            Self::Set(value) => (Some(value), Response::Done),
+            Self::Delete => (None, Response::Number(i64::from(state.is_some()))),
             Self::Increment => {
                 let sum = state.unwrap_or(0).wrapping_add(1);
-                (Some(sum), Told::Number(sum))
+                (Some(sum), Response::Number(sum))
             }
-            Self::Get => (state, Told::Value(state)),
+            Self::Get => (state, Response::Value(state)),
         }
     }
 }

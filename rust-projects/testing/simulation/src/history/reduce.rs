@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Call, Operation, Told};
+use crate::history::{Call, Operation, Response};
 
 /// A simplified history.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
 /// read, has no answer, or found no value.
 fn seen(call: &Call) -> Option<(i64, u64)> {
     match (call.operation, call.returned) {
-        (Operation::Get, Some((at, Told::Value(Some(value))))) => Some((value, at)),
+        (Operation::Get, Some((at, Response::Value(Some(value))))) => Some((value, at)),
         _ => None,
     }
 }
@@ -65,6 +65,6 @@ fn bound(call: &mut Call, first_seen: &BTreeMap<i64, u64>) {
     if let (Operation::Set(value), None) = (call.operation, call.returned)
         && let Some(&at) = first_seen.get(&value)
     {
-        call.returned = Some((at, Told::Done));
+        call.returned = Some((at, Response::Done));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use crate::history::events::{END, Event, Events};
 use crate::history::reduce::{Reduced, reduce};
-use crate::history::{Call, Operation, State, Told, Verdict};
+use crate::history::{Call, Operation, Response, State, Verdict};
 
 /// Searches for an order that explains these calls on a key that is missing at first. Gives up
 /// after `max_states` states. The calls may be in any order.
@@ -67,7 +67,7 @@ impl Search {
         } = reduced;
         let mut reads_left = HashMap::new();
         for call in &calls {
-            if let Some((_, Told::Value(Some(value)))) = call.returned {
+            if let Some((_, Response::Value(Some(value)))) = call.returned {
                 *reads_left.entry(value).or_default() += 1;
             }
         }
@@ -137,7 +137,7 @@ impl Search {
             .find(|&number| {
                 let call = &self.calls[number];
                 call.operation == Operation::Get
-                    && call.returned.map(|(_, told)| told) == Some(Told::Value(self.state))
+                    && call.returned.map(|(_, told)| told) == Some(Response::Value(self.state))
             })
             .map(|number| {
                 Next::Take(Taken {
@@ -244,7 +244,7 @@ impl Search {
     }
 
     fn count_read(&mut self, number: usize, change: impl FnOnce(&mut usize)) {
-        if let Some((_, Told::Value(Some(value)))) = self.calls[number].returned
+        if let Some((_, Response::Value(Some(value)))) = self.calls[number].returned
             && let Some(left) = self.reads_left.get_mut(&value)
         {
             change(left);

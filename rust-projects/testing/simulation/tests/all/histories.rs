@@ -1,11 +1,11 @@
 //! Tests of the search with short histories: some that a linearizable store can produce, and some
 //! that it cannot.
 
-use simulation::history::{Call, Operation, Told, Verdict, search};
+use simulation::history::{Call, Operation, Response, Verdict, search};
 
 const STATES: usize = 100_000;
 
-fn call(operation: Operation, called: u64, returned: Option<(u64, Told)>) -> Call {
+fn call(operation: Operation, called: u64, returned: Option<(u64, Response)>) -> Call {
     Call {
         operation,
         called,
@@ -14,11 +14,15 @@ fn call(operation: Operation, called: u64, returned: Option<(u64, Told)>) -> Cal
 }
 
 fn set(value: i64, called: u64, returned: u64) -> Call {
-    call(Operation::Set(value), called, Some((returned, Told::Done)))
+    call(
+        Operation::Set(value),
+        called,
+        Some((returned, Response::Done)),
+    )
 }
 
 fn get(value: impl Into<Option<i64>>, called: u64, returned: u64) -> Call {
-    let told = Told::Value(value.into());
+    let told = Response::Value(value.into());
     call(Operation::Get, called, Some((returned, told)))
 }
 
@@ -26,7 +30,7 @@ fn delete(number: i64, called: u64, returned: u64) -> Call {
     call(
         Operation::Delete,
         called,
-        Some((returned, Told::Number(number))),
+        Some((returned, Response::Number(number))),
     )
 }
 
@@ -34,7 +38,7 @@ fn increment(number: i64, called: u64, returned: u64) -> Call {
     call(
         Operation::Increment,
         called,
-        Some((returned, Told::Number(number))),
+        Some((returned, Response::Number(number))),
     )
 }
 

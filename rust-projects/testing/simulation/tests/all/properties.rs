@@ -2,7 +2,7 @@
 //! agrees with a trial of all orders.
 
 use proptest::prelude::*;
-use simulation::history::{Call, Operation, Told, Verdict, search};
+use simulation::history::{Call, Operation, Response, Verdict, search};
 
 const STATES: usize = 1_000_000;
 
@@ -27,19 +27,19 @@ fn plans(kinds: std::ops::Range<u8>, longest: usize) -> impl Strategy<Value = Ve
     prop::collection::vec(plan, 1..longest)
 }
 
-fn apply(operation: Operation, state: &mut Option<i64>) -> Told {
+fn apply(operation: Operation, state: &mut Option<i64>) -> Response {
     match operation {
         Operation::Set(value) => {
             *state = Some(value);
-            Told::Done
+            Response::Done
         }
-        Operation::Delete => Told::Number(i64::from(state.take().is_some())),
+        Operation::Delete => Response::Number(i64::from(state.take().is_some())),
         Operation::Increment => {
             let sum = state.unwrap_or(0) + 1;
             *state = Some(sum);
-            Told::Number(sum)
+            Response::Number(sum)
         }
-        Operation::Get => Told::Value(*state),
+        Operation::Get => Response::Value(*state),
     }
 }
 
@@ -79,7 +79,7 @@ fn read_at_end(calls: &mut Vec<Call>, value: Option<i64>) {
     calls.push(Call {
         operation: Operation::Get,
         called: at,
-        returned: Some((at + 1, Told::Value(value))),
+        returned: Some((at + 1, Response::Value(value))),
     });
 }
 
@@ -116,10 +116,10 @@ fn any_call() -> impl Strategy<Value = Call> {
     (operation, moments, 0..4_i64, prop::bool::weighted(0.8)).prop_map(
         |(operation, (called, length), number, is_answered)| {
             let told = match operation {
-                Operation::Set(_) => Told::Done,
-                Operation::Delete => Told::Number(number % 2),
-                Operation::Increment => Told::Number(1 + number % 3),
-                Operation::Get => Told::Value((number > 0).then_some(number)),
+                Operation::Set(_) => Response::Done,
+                Operation::Delete => Response::Number(number % 2),
+                Operation::Increment => Response::Number(1 + number % 3),
+                Operation::Get => Response::Value((number > 0).then_some(number)),
             };
             Call {
                 operation,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use simulation::history;
-use simulation::history::{Call, Operation, Told, Verdict};
+use simulation::history::{Call, Operation, Response, Verdict};
 
 use super::answer::Reply;
 use super::cluster::{Cluster, Due, Source};
@@ -58,21 +58,21 @@ impl Request {
     }
 
     /// Returns the meaning of a result, or `None` if it has the wrong type for this request.
-    fn parse_result(&self, result: &Value) -> Option<Told> {
+    fn parse_result(&self, result: &Value) -> Option<Response> {
         match self.call.operation {
-            Operation::Set(_) => (result == "OK").then_some(Told::Done),
-            Operation::Increment => result.as_i64().map(Told::Number),
-            _ if result.is_null() => Some(Told::Value(None)),
-            _ => Some(Told::Value(Some(result.as_i64()?))),
+            Operation::Set(_) => (result == "OK").then_some(Response::Done),
+            Operation::Increment => result.as_i64().map(Response::Number),
+            _ if result.is_null() => Some(Response::Value(None)),
+            _ => Some(Response::Value(Some(result.as_i64()?))),
         }
     }
 
     fn describe(&self) -> String {
         let end = match self.call.returned {
             None => "no reply yet".to_owned(),
-            Some((at, Told::Done)) => format!("\"OK\" at {at}"),
-            Some((at, Told::Number(number))) => format!("{number} at {at}"),
-            Some((at, Told::Value(value))) => format!("{} at {at}", json!(value)),
+            Some((at, Response::Done)) => format!("\"OK\" at {at}"),
+            Some((at, Response::Number(number))) => format!("{number} at {at}"),
+            Some((at, Response::Value(value))) => format!("{} at {at}", json!(value)),
         };
         format!(
             "client {} sent {} at {}: {end}",

@@ -30,7 +30,7 @@ impl Server {
         settings.raft.max_uncommitted_bytes = 1;
         let log = Recovered {
             hard_state,
-            configuration: Configuration::of_voters([1]),
+            configuration: Configuration::from_voters([1]),
             ..Recovered::default()
         };
         let now = Now::default();

@@ -102,7 +102,7 @@ fn added_server_catches_up_and_votes_after_promotion() {
         Answer::MembershipError(MembershipError::Votes(4))
     );
     let configuration = cluster.servers[&4].core().configuration().membership;
-    assert_eq!(configuration, &Configuration::of_voters(1..=4));
+    assert_eq!(configuration, &Configuration::from_voters(1..=4));
     let hash = |node: NodeId| cluster.servers[&node].machine().hash();
     assert_eq!(hash(4), hash(1));
 }

@@ -133,7 +133,7 @@ impl Cluster {
             outrun: Vec::new(),
             slow: None,
         };
-        let founders = Configuration::of_voters(1..=founders);
+        let founders = Configuration::from_voters(1..=founders);
         there.for_each(|node| cluster.start(node, &founders, &settings));
         cluster.pass(2000);
         cluster

@@ -242,7 +242,7 @@ mod tests {
             prop::option::of(argument).prop_map(|prefix| Body::Attest(
                 prefix,
                 7,
-                Configuration::of_voters([1, 2])
+                Configuration::from_voters([1, 2])
             )),
             Just(Body::AttestRequest(
                 origin,

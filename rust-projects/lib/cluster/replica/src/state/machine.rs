@@ -479,7 +479,7 @@ mod tests {
     fn machine() -> StateMachine {
         StateMachine::open(
             Arc::new(MemoryEngine::new()),
-            &Configuration::of_voters([1]),
+            &Configuration::from_voters([1]),
         )
         .unwrap()
     }

@@ -155,7 +155,7 @@ mod tests {
             registry.announce(node, member(node.into(), 1), &mut batch);
         }
         registry.announce(2, member(2, 7), &mut batch);
-        registry.retain(&Configuration::of_voters([1, 2]), &mut batch);
+        registry.retain(&Configuration::from_voters([1, 2]), &mut batch);
         let engine = MemoryEngine::new();
         engine.write(&batch).unwrap();
         let found = Registry::load(&engine).unwrap();
@@ -193,7 +193,7 @@ mod tests {
         let mut registry = Registry::default();
         let mut batch = Batch::new();
         registry.announce(4, member(9, 2), &mut batch);
-        registry.retain(&Configuration::of_voters([1]), &mut batch);
+        registry.retain(&Configuration::from_voters([1]), &mut batch);
         assert_eq!(
             registry.admits(4, &member(9, 2)),
             Err(MembershipError::WasRemoved(4))

@@ -166,7 +166,7 @@ impl<'a> Restore<'a> {
     /// Errors of the engine, and an incomplete snapshot. Delete the engine after an error.
     pub fn finish(self, founder: NodeId) -> Result<SnapshotMeta, StateMachineError> {
         let apply_state = self.writer.finish(self.engine, |apply_state| {
-            apply_state.configuration = Configuration::of_voters([founder]);
+            apply_state.configuration = Configuration::from_voters([founder]);
             // Delete all sessions, because the new cluster's member counts its starts from 1 again.
             apply_state.sessions = Sessions::default();
         })?;

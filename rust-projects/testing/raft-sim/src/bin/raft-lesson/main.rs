@@ -69,7 +69,7 @@ struct Server {
 impl Server {
     fn start(event: &Value) -> Option<Self> {
         let disk = &event["disk"];
-        let members = Configuration::of_voters(
+        let members = Configuration::from_voters(
             event["servers"]
                 .as_array()?
                 .iter()

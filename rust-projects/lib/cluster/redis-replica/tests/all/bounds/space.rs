@@ -236,7 +236,7 @@ fn with_small_first_disk(size: NodeId, change: fn(&mut Settings)) -> (Cluster, F
     };
     let engine = Arc::new(LogEngine::open(Path::new("/state"), options).unwrap());
     let log = Recovered {
-        configuration: Configuration::of_voters(1..=size),
+        configuration: Configuration::from_voters(1..=size),
         ..Recovered::default()
     };
     let mut settings = Settings::new(1);
