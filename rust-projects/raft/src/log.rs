@@ -306,7 +306,8 @@ mod tests {
         prop_assert_eq!(log.start(), model.start);
         prop_assert_eq!(log.last(), model.last());
         prop_assert!(log.entries().eq(model.kept()));
-        let (start, last) = (model.start.index, model.last().index);
+        let start = model.start.index;
+        let last = model.last().index;
         for index in 0..=last + 2 {
             let kept = model.kept().find(|entry| entry.id.index == index);
             let known = (index == start).then_some(model.start.term);
@@ -402,7 +403,8 @@ mod tests {
                 }
                 log
             };
-            let (one, other) = (build([&shared, &ours], 0), build([&shared, &theirs], 1));
+            let one = build([&shared, &ours], 0);
+            let other = build([&shared, &theirs], 1);
             let common = (0..=one.last().index.min(other.last().index))
                 .rev()
                 .find(|&index| one.term_at(index) == other.term_at(index));

@@ -203,80 +203,81 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn durable_index_never_exceeds_the_last_entry_on_disk(
-            steps in prop::collection::vec(step(), 1..60),
-        ) {
-            let mut writes = Writes::new(0);
-            let mut replay = Replay::default();
-            for step in steps {
-                match step {
-                    Step::Write { dropped, written } => {
-                        let first = replay.last() - dropped.min(replay.log.len() as u64) + 1;
-                        if first <= replay.last() {
-                            writes.overwrite(first);
+            #[test]
+            fn durable_index_never_exceeds_the_last_entry_on_disk(
+                steps in prop::collection::vec(step(), 1..60),
+            ) {
+                let mut writes = Writes::new(0);
+                let mut replay = Replay::default();
+                for step in steps {
+                    match step {
+                        Step::Write { dropped, written } => {
+                            let first = replay.last() - dropped.min(replay.log.len() as u64) + 1;
+                            if first <= replay.last() {
+                                writes.overwrite(first);
+                            }
+                            replay.log.truncate(usize::try_from(first - 1 - replay.start).unwrap());
+                            for _ in 0..written {
+                                replay.next_entry += 1;
+                                replay.log.push(replay.next_entry);
+                            }
+                            let number = writes.begin(replay.last());
+                            replay.queue.push_back((number, replay.start, replay.log.clone()));
                         }
-                        replay.log.truncate(usize::try_from(first - 1 - replay.start).unwrap());
-                        for _ in 0..written {
-                            replay.next_entry += 1;
-                            replay.log.push(replay.next_entry);
+                        Step::Reset(ahead) => {
+                            replay.start = replay.last() + ahead;
+                            replay.log.clear();
+                            writes.reset(replay.start);
+                            let number = writes.begin(replay.start);
+                            replay.queue.push_back((number, replay.start, Vec::new()));
                         }
-                        let number = writes.begin(replay.last());
-                        replay.queue.push_back((number, replay.start, replay.log.clone()));
-                    }
-                    Step::Reset(ahead) => {
-                        replay.start = replay.last() + ahead;
-                        replay.log.clear();
-                        writes.reset(replay.start);
-                        let number = writes.begin(replay.start);
-                        replay.queue.push_back((number, replay.start, Vec::new()));
-                    }
-                    Step::Complete(count) => {
-                        for _ in 0..count {
-                            replay.sync();
+                        Step::Complete(count) => {
+                            for _ in 0..count {
+                                replay.sync();
+                            }
+                            writes.complete(replay.done);
                         }
-                        writes.complete(replay.done);
+                        Step::Repeat => writes.complete(replay.done.saturating_sub(1)),
                     }
-                    Step::Repeat => writes.complete(replay.done.saturating_sub(1)),
-                }
-                prop_assert!(
-                    writes.stable() <= replay.durable(),
-                    "the durable index is higher than the last entry on the disk"
-                );
-                if replay.queue.is_empty() {
-                    prop_assert_eq!(
-                        writes.stable(),
-                        replay.last(),
-                        "after the last write, the whole log must be durable"
+                    prop_assert!(
+                        writes.stable() <= replay.durable(),
+                        "the durable index is higher than the last entry on the disk"
                     );
-                }
-                prop_assert!(writes.is_durable(replay.done));
-                prop_assert!(!writes.is_durable(replay.done + 1));
-            }
-        }
-
-        #[test]
-        fn hash_of_pending_writes_does_not_depend_on_completed_writes(
-            before in 0..5u64,
-            changes in prop::collection::vec(any::<bool>(), 0..4),
-        ) {
-            let hash = |writes: &Writes| BuildHasherDefault::<DefaultHasher>::default().hash_one(writes);
-            let (mut new, mut old) = (Writes::new(7), Writes::new(0));
-            for index in 0..=before {
-                let number = old.begin(index + 7 - before);
-                old.complete(number);
-            }
-            for (index, changes) in changes.into_iter().enumerate() {
-                for writes in [&mut new, &mut old] {
-                    if changes {
-                        writes.change_hard_state();
+                    if replay.queue.is_empty() {
+                        prop_assert_eq!(
+                            writes.stable(),
+                            replay.last(),
+                            "after the last write, the whole log must be durable"
+                        );
                     }
-                    writes.begin(8 + index as u64);
+                    prop_assert!(writes.is_durable(replay.done));
+                    prop_assert!(!writes.is_durable(replay.done + 1));
                 }
             }
-            prop_assert_eq!(hash(&new), hash(&old));
-            new.change_hard_state();
-            prop_assert_ne!(hash(&new), hash(&old));
+
+            #[test]
+            fn hash_of_pending_writes_does_not_depend_on_completed_writes(
+                before in 0..5u64,
+                changes in prop::collection::vec(any::<bool>(), 0..4),
+            ) {
+                let hash = |writes: &Writes| BuildHasherDefault::<DefaultHasher>::default().hash_one(writes);
+                let mut new = Writes::new(7);
+    let mut old = Writes::new(0);
+                for index in 0..=before {
+                    let number = old.begin(index + 7 - before);
+                    old.complete(number);
+                }
+                for (index, changes) in changes.into_iter().enumerate() {
+                    for writes in [&mut new, &mut old] {
+                        if changes {
+                            writes.change_hard_state();
+                        }
+                        writes.begin(8 + index as u64);
+                    }
+                }
+                prop_assert_eq!(hash(&new), hash(&old));
+                new.change_hard_state();
+                prop_assert_ne!(hash(&new), hash(&old));
+            }
         }
-    }
 }

@@ -560,7 +560,8 @@ mod tests {
 
     #[test]
     fn fjall_checkpoint_without_identity_file_is_refused() {
-        let (dir, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let target = tempfile::tempdir().unwrap();
         let engine = FjallEngine::open(dir.path(), SyncPolicy::Always).unwrap();
         engine.put(b"key", b"value").unwrap();
         engine.checkpoint(target.path()).unwrap();

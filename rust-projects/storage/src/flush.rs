@@ -290,8 +290,10 @@ mod tests {
 
     #[test]
     fn nearly_full_disk_accepts_only_deletions() {
-        let (disk, dir) = (crate::file::fault::FaultFs::new(), Path::new("/"));
-        let (mut put, mut delete) = (Batch::new(), Batch::new());
+        let disk = crate::file::fault::FaultFs::new();
+        let dir = Path::new("/");
+        let mut put = Batch::new();
+        let mut delete = Batch::new();
         put.put("key", "value");
         delete.delete("key");
         disk.set_capacity(Some(1 << 20));

@@ -201,7 +201,8 @@ mod tests {
 
     #[test]
     fn engine_is_chosen_by_option_or_else_by_existing_data() {
-        let (files, dir) = (FaultFs::new(), Path::new("/data"));
+        let files = FaultFs::new();
+        let dir = Path::new("/data");
         let choose = |wanted| Identity::choose(&files, dir, wanted);
         assert_eq!(choose(None).unwrap(), EngineKind::Kvs);
         assert_eq!(choose(Some(EngineKind::Sled)).unwrap(), EngineKind::Sled);
@@ -223,7 +224,8 @@ mod tests {
 
     #[test]
     fn tikv_is_never_the_engine_of_a_directory() {
-        let (files, dir) = (FaultFs::new(), Path::new("/data"));
+        let files = FaultFs::new();
+        let dir = Path::new("/data");
         let chosen = Identity::choose(&files, dir, Some(EngineKind::Tikv));
         assert!(matches!(chosen, Err(Error::NoDirectory { .. })));
         files.create_dir_all(dir).unwrap();

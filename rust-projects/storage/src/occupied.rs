@@ -196,7 +196,8 @@ mod tests {
 
     #[test]
     fn memory_is_limited_and_no_key_is_lost() {
-        let (mut occupied, mut tree) = (Occupied::new(all()), Tree::new());
+        let mut occupied = Occupied::new(all());
+        let mut tree = Tree::new();
         trim(&mut occupied, &tree, Direction::Forward);
         for byte in 0..100 {
             tree.insert(vec![byte; 60_000], true);

@@ -14,7 +14,7 @@ fn kvs(directory: &Path, arguments: &[&str]) -> Output {
 }
 
 /// Runs `kvs-2` and returns its exit code and standard output.
-fn outcome(directory: &TempDir, arguments: &[&str]) -> (Option<i32>, String) {
+fn code_and_stdout(directory: &TempDir, arguments: &[&str]) -> (Option<i32>, String) {
     let output = kvs(directory.path(), arguments);
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     (output.status.code(), stdout)
@@ -24,7 +24,7 @@ fn directory() -> TempDir {
     tempfile::tempdir().expect("a temporary directory")
 }
 
-fn said(code: i32, stdout: &str) -> (Option<i32>, String) {
+fn exited_with(code: i32, stdout: &str) -> (Option<i32>, String) {
     (Some(code), stdout.to_owned())
 }
 
@@ -43,7 +43,11 @@ fn invalid_command_line_exits_with_code_2_and_creates_nothing() {
         &["unknown", "key"],
     ];
     for misuse in misuses {
-        assert_eq!(outcome(&directory, misuse), said(2, ""), "{misuse:?}");
+        assert_eq!(
+            code_and_stdout(&directory, misuse),
+            exited_with(2, ""),
+            "{misuse:?}"
+        );
     }
     let mut left = directory.path().read_dir().expect("readable");
     assert!(left.next().is_none());
@@ -52,7 +56,10 @@ fn invalid_command_line_exits_with_code_2_and_creates_nothing() {
 #[test]
 fn the_version_flag_prints_the_version_of_the_package() {
     let version = concat!("kvs-2 ", env!("CARGO_PKG_VERSION"), "\n");
-    assert_eq!(outcome(&directory(), &["-V"]), said(0, version));
+    assert_eq!(
+        code_and_stdout(&directory(), &["-V"]),
+        exited_with(0, version)
+    );
 }
 
 #[test]

@@ -103,7 +103,8 @@ fn server_refuses_data_of_another_engine_and_names_it() {
 
 #[test]
 fn a_second_server_on_the_same_directory_or_address_is_refused() {
-    let (first, second) = (directory(), directory());
+    let first = directory();
+    let second = directory();
     let server = start(first.path(), &[]);
     let (code, stderr) = failed_server(first.path(), &["--addr", "127.0.0.1:0"]);
     assert_eq!(code, Some(1));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use project_3::{KvStore, Server};
 use resp::{Client, Reply};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a server with a short idle timeout. The server runs as long as the test process.
 fn server() -> SocketAddr {
@@ -25,7 +25,7 @@ fn server() -> SocketAddr {
 }
 
 fn client(addr: SocketAddr) -> Client<TcpStream> {
-    Client::connect(addr, PATIENCE).unwrap()
+    Client::connect(addr, TIMEOUT).unwrap()
 }
 
 fn error(reply: Reply) -> String {
@@ -39,7 +39,7 @@ fn error(reply: Reply) -> String {
 /// closes the connection.
 fn exchange(addr: SocketAddr, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(addr).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(bytes).unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
     let mut answer = String::new();

@@ -33,10 +33,12 @@ fn text(value: &str) -> String {
 fn a_thousand_threads_can_write_at_once<E: KvsEngine>(open: impl Fn(&Path) -> E) {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
+
     let start = Arc::new(Barrier::new(1000));
     let threads: Vec<_> = (0..1000)
         .map(|i| {
-            let (store, start) = (store.clone(), Arc::clone(&start));
+            let store = store.clone();
+            let start = Arc::clone(&start);
             thread::spawn(move || {
                 start.wait();
                 store.set(format!("key{i}"), format!("value{i}")).unwrap();
@@ -46,6 +48,7 @@ fn a_thousand_threads_can_write_at_once<E: KvsEngine>(open: impl Fn(&Path) -> E)
     for thread in threads {
         thread.join().unwrap();
     }
+
     let all_there = |store: &E| {
         for i in 0..1000 {
             let value = store.get(format!("key{i}")).unwrap();
@@ -63,6 +66,7 @@ fn many_threads_can_read_at_once<E: KvsEngine>(open: impl Fn(&Path) -> E) {
     for i in 0..100 {
         store.set(format!("key{i}"), format!("value{i}")).unwrap();
     }
+
     let threads: Vec<_> = (0..100)
         .map(|reader| {
             let store = store.clone();
@@ -88,13 +92,15 @@ fn only_one_of_many_concurrent_removals_succeeds<E: KvsEngine>(open: impl Fn(&Pa
         let start = Arc::new(Barrier::new(8));
         let threads: Vec<_> = (0..8)
             .map(|_| {
-                let (store, start) = (store.clone(), Arc::clone(&start));
+                let store = store.clone();
+                let start = Arc::clone(&start);
                 thread::spawn(move || {
                     start.wait();
                     store.remove(text("a"))
                 })
             })
             .collect();
+
         let removed = threads
             .into_iter()
             .map(|thread| thread.join().unwrap())

@@ -11,7 +11,7 @@ use project_4::thread_pool::{
 };
 
 /// Time limit for these tests, so that a hanging test fails.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 macro_rules! for_each_pool {
     ($($test:ident)*) => {
@@ -52,6 +52,8 @@ fn every_job_runs_once<P: ThreadPool>() {
 fn dropping_the_pool_waits_for_jobs_that_are_queued_or_running<P: ThreadPool>() {
     let pool = P::new(1).unwrap();
     let done = Arc::new(AtomicUsize::new(0));
+
+    // The first job blocks until the test releases it. Ten more jobs follow.
     let (release, released) = mpsc::channel::<()>();
     {
         let done = Arc::clone(&done);
@@ -66,6 +68,7 @@ fn dropping_the_pool_waits_for_jobs_that_are_queued_or_running<P: ThreadPool>() 
             done.fetch_add(1, Ordering::Relaxed);
         });
     }
+
     let (dropped, is_dropped) = mpsc::channel();
     let dropper = thread::spawn(move || {
         drop(pool);
@@ -75,8 +78,9 @@ fn dropping_the_pool_waits_for_jobs_that_are_queued_or_running<P: ThreadPool>() 
         is_dropped.recv_timeout(Duration::from_millis(50)).is_err(),
         "the first job cannot have ended"
     );
+
     release.send(()).unwrap();
-    is_dropped.recv_timeout(PATIENCE).unwrap();
+    is_dropped.recv_timeout(TIMEOUT).unwrap();
     dropper.join().unwrap();
     assert_eq!(done.load(Ordering::Relaxed), 11);
 }
@@ -88,18 +92,20 @@ fn all_threads_still_work_after_a_thousand_panics<P: ThreadPool>() {
         // Panic without printing a message.
         pool.spawn(|| resume_unwind(Box::new("on purpose")));
     }
+
     // Four jobs that wait for each other end only if four threads run them at the same time.
     let all_running = Arc::new(Barrier::new(4));
     let (done, is_done) = mpsc::channel();
     for _ in 0..4 {
-        let (all_running, done) = (Arc::clone(&all_running), done.clone());
+        let all_running = Arc::clone(&all_running);
+        let done = done.clone();
         pool.spawn(move || {
             all_running.wait();
             done.send(()).unwrap();
         });
     }
     for _ in 0..4 {
-        if is_done.recv_timeout(PATIENCE).is_err() {
+        if is_done.recv_timeout(TIMEOUT).is_err() {
             // Do not drop the pool here, because this would wait forever.
             std::mem::forget(pool);
             panic!("the pool has fewer than four threads left");
@@ -117,7 +123,7 @@ fn a_pool_can_be_dropped_after_jobs_panicked<P: ThreadPool>() {
         drop(pool);
         let _ = dropped.send(());
     });
-    is_dropped.recv_timeout(PATIENCE).unwrap();
+    is_dropped.recv_timeout(TIMEOUT).unwrap();
 }
 
 fn any_thread_can_spawn_jobs<P: ThreadPool + Sync>() {
@@ -150,7 +156,8 @@ fn never_more_jobs_at_once_than_threads<P: ThreadPool>() {
     let running = Arc::new(AtomicUsize::new(0));
     let most = Arc::new(AtomicUsize::new(0));
     for _ in 0..200 {
-        let (running, most) = (Arc::clone(&running), Arc::clone(&most));
+        let running = Arc::clone(&running);
+        let most = Arc::clone(&most);
         pool.spawn(move || {
             most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
             thread::yield_now();

@@ -1,5 +1,10 @@
 //! Applying a batch: encodes its frame, updates the index, and counts the records that it
 //! supersedes.
+//!
+//! The log is only appended to, so a change leaves the key's previous record behind as garbage.
+//! Each segment counts its *live* bytes: a new record adds its length to the active segment, and
+//! the record that it supersedes is subtracted from its own segment. So compaction knows how much
+//! garbage a segment has without reading it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,8 +22,11 @@ use super::shared::{EngineInner, RangeDeletion, Writer};
 use crate::overlay::RangeSet;
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
 
-/// Length in bytes up to which a key never makes its writer wait for compaction.
-const SHORT_KEY: usize = 256;
+/// Maximum length in bytes of a key whose writes are never throttled.
+///
+/// A deleted key stays in memory until compaction has removed its values. Clients could fill the
+/// memory by creating and deleting longer keys, so their writes wait while compaction is behind.
+const MAX_SHORT_KEY_LEN: usize = 256;
 
 /// The changes of one write.
 #[derive(Debug, Clone, Copy)]
@@ -44,10 +52,11 @@ impl WriteInput<'_> {
         }
     }
 
-    /// Returns the total length of the keys that are set and have more than [`SHORT_KEY`] bytes.
+    /// Returns the total length of the keys that are set and have more than [`MAX_SHORT_KEY_LEN`]
+    /// bytes.
     pub(super) fn long_key_bytes(self) -> u64 {
         let long = |key: &[u8]| {
-            if key.len() > SHORT_KEY {
+            if key.len() > MAX_SHORT_KEY_LEN {
                 key.len() as u64
             } else {
                 0
@@ -67,16 +76,16 @@ impl WriteInput<'_> {
     /// bytes.
     pub(super) fn frame_bound(self) -> u64 {
         // Each record has a tag, two lengths of at most five bytes each, and a checksum.
-        const RECORD: usize = 1 + 2 * 5 + CHECK_LEN;
+        const MAX_RECORD_OVERHEAD: usize = 1 + 2 * 5 + CHECK_LEN;
         let records: usize = match self {
-            Self::Put { key, value } => RECORD + key.len() + value.len(),
+            Self::Put { key, value } => MAX_RECORD_OVERHEAD + key.len() + value.len(),
             Self::Batch(batch) => batch
                 .ops()
                 .iter()
                 .map(|op| match op {
-                    Op::Put { key, value } => RECORD + key.len() + value.len(),
-                    Op::Delete { key } => RECORD + key.len(),
-                    Op::DeleteRange { range } => RECORD + range.encoded_len() as usize,
+                    Op::Put { key, value } => MAX_RECORD_OVERHEAD + key.len() + value.len(),
+                    Op::Delete { key } => MAX_RECORD_OVERHEAD + key.len(),
+                    Op::DeleteRange { range } => MAX_RECORD_OVERHEAD + range.encoded_len() as usize,
                 })
                 .sum(),
         };
@@ -110,6 +119,8 @@ impl EngineInner {
             return seq - 1;
         }
 
+        // Give the frame its place in the log. It also records how much of the segment is durable,
+        // so that recovery can tell damage from a torn write.
         let segment = Arc::clone(&writer.active);
         let offset = writer.position;
         let durable = segment.synced.load(Ordering::Acquire);
@@ -142,7 +153,7 @@ struct ApplyStep<'a> {
 
 impl ApplyStep<'_> {
     /// Adds a record to the frame. Returns the offset that its value will have in the segment.
-    fn push(&mut self, change: Change<'_>) -> u32 {
+    fn push_record(&mut self, change: Change<'_>) -> u32 {
         let in_frame = self.frame.push(&Record {
             seq: self.seq,
             change,
@@ -150,7 +161,8 @@ impl ApplyStep<'_> {
         (self.writer.position + in_frame as u64) as u32
     }
 
-    fn add_live(&self, len: u64) {
+    /// Counts a new record of `len` bytes as live in the active segment.
+    fn add_live_bytes(&self, len: u64) {
         self.writer
             .active
             .live
@@ -179,15 +191,15 @@ impl ApplyStep<'_> {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) {
-        let offset = self.push(Change::Put { key, value });
+        let offset = self.push_record(Change::Put { key, value });
         let version = Version::put(
             self.seq,
             self.writer.active.id(),
             offset,
             value.len() as u32,
         );
-        self.add_live(put_len(key.len(), value.len()));
-        self.set(key, version);
+        self.add_live_bytes(put_len(key.len(), value.len()));
+        self.update_index(key, version);
     }
 
     fn delete(&mut self, key: &[u8]) {
@@ -197,10 +209,10 @@ impl ApplyStep<'_> {
             .get(key, || Seq::MAX)
             .is_some_and(|version| version.is_put());
         if exists {
-            let offset = self.push(Change::Delete { key });
+            let offset = self.push_record(Change::Delete { key });
             let version = Version::tombstone(self.seq, self.writer.active.id(), offset);
-            self.add_live(tombstone_len(key.len()));
-            self.set(key, version);
+            self.add_live_bytes(tombstone_len(key.len()));
+            self.update_index(key, version);
         }
     }
 
@@ -211,9 +223,12 @@ impl ApplyStep<'_> {
             return;
         }
 
-        let offset = self.push(Change::DeleteRange {
+        let offset = self.push_record(Change::DeleteRange {
             range: range.clone(),
         });
+
+        // All tombstones of the range share this record, and refer to it by `id`. It stays live
+        // until the last of them is superseded, so `keys` is a reference count.
         let record_len = 1 + range.encoded_len();
         let id = self.writer.next_range;
         self.writer.next_range += 1;
@@ -225,12 +240,12 @@ impl ApplyStep<'_> {
             keys: 0,
         };
         self.writer.ranges.insert(id, deletion);
-        self.add_live(record_len);
+        self.add_live_bytes(record_len);
 
         // The log needs only one record, but the index needs a tombstone for each key.
         let mut keys = 0;
         while let Some(ScanItem { key, .. }) = next {
-            self.set(&key, Version::range_tombstone(self.seq, id));
+            self.update_index(&key, Version::range_tombstone(self.seq, id));
             keys += 1;
             next = scan.next_put(&self.shared.index, Seq::MAX);
         }
@@ -242,10 +257,12 @@ impl ApplyStep<'_> {
     }
 
     /// Makes `version` the newest one of `key` in the index, and updates the statistics.
-    fn set(&mut self, key: &[u8], version: Version) {
+    fn update_index(&mut self, key: &[u8], version: Version) {
         let shared = self.shared;
         let superseded = shared.index.set(key, version, || shared.positions());
 
+        // Update the usage of the key's column and the estimate of the index's memory. A superseded
+        // put still counts, as stale: it is loaded from its hint file at the next start.
         let was_put = superseded.is_some_and(|old| old.is_put());
         let old_len = superseded.and_then(|old| old.value_len());
         self.writer
@@ -256,6 +273,7 @@ impl ApplyStep<'_> {
             .change(key, superseded, Some(version));
         self.writer.key_memory.add_stale(key, was_put.into());
 
+        // The previous record is garbage now.
         if let Some(old) = superseded {
             self.shared.release_record(self.writer, &old, key.len());
         }

@@ -329,7 +329,8 @@ mod tests {
 
     /// Returns a disk and a counter of reads from its files.
     fn disk() -> (FaultFs, Arc<AtomicUsize>) {
-        let (fs, reads) = (FaultFs::new(), Arc::new(AtomicUsize::new(0)));
+        let fs = FaultFs::new();
+        let reads = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&reads);
         // This rule makes no operation fail. It only counts the reads.
         fs.fail_from(1, Fault::Io, move |operation| {
@@ -380,7 +381,8 @@ mod tests {
     #[test]
     fn cached_block_serves_all_its_values_after_one_read() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(1 << 20);
         let values: Vec<_> = (0..30).map(|mark| append(&segment, mark, 100)).collect();
         for value in values.iter().chain(&values) {
             check(&cache, &segment, value);
@@ -392,7 +394,8 @@ mod tests {
     #[test]
     fn values_are_cached_up_to_a_maximum_length() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(1 << 20);
         let lens = [
             4000,
             100,
@@ -421,7 +424,8 @@ mod tests {
     #[test]
     fn last_block_of_a_growing_segment_is_read_again() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(1 << 20);
         let mut values = Vec::new();
         for mark in 0..3 {
             values.push(append(&segment, mark, 100));
@@ -436,7 +440,8 @@ mod tests {
     #[test]
     fn cache_stays_within_its_budget_and_keeps_used_blocks() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(3 * BLOCK_COST + BLOCK_COST / 2));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(3 * BLOCK_COST + BLOCK_COST / 2);
         let values = spread(&segment, 20);
         for value in &values {
             check(&cache, &segment, value);
@@ -450,7 +455,8 @@ mod tests {
     #[test]
     fn cache_eviction_skips_a_limited_number_of_used_blocks() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(2 * MAX_SPARED * BLOCK_COST));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(2 * MAX_SPARED * BLOCK_COST);
         let values = spread(&segment, 2 * MAX_SPARED as u8 + 1);
         let (last, used) = values.split_last().unwrap();
         for value in used.iter().chain(used) {
@@ -465,7 +471,8 @@ mod tests {
     #[test]
     fn cache_frees_the_blocks_of_a_removed_segment() {
         let (fs, _) = disk();
-        let (old, new) = (segment(&fs, 1), segment(&fs, 2));
+        let old = segment(&fs, 1);
+        let new = segment(&fs, 2);
         let cache = Cache::new(4 * BLOCK_COST);
         spread(&old, 4)
             .iter()
@@ -482,7 +489,8 @@ mod tests {
     #[test]
     fn cache_without_a_budget_reads_from_the_file() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(BLOCK_COST - 1));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(BLOCK_COST - 1);
         let value = append(&segment, 1, 100);
         check(&cache, &segment, &value);
         check(&cache, &segment, &value);
@@ -493,7 +501,8 @@ mod tests {
     #[test]
     fn failed_read_is_an_error_and_caches_nothing() {
         let (fs, reads) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(1 << 20);
         let values = spread(&segment, 1);
         fs.fail_nth(1, Fault::Io, is_read);
         let failed = cache.read_value(&segment, b"key", &values[0].0);
@@ -507,8 +516,10 @@ mod tests {
     #[test]
     fn cached_value_with_wrong_checksum_is_read_from_its_file() {
         let (fs, _) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
-        let (damaged, other) = (append(&segment, 1, 100), append(&segment, 2, 100));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(1 << 20);
+        let damaged = append(&segment, 1, 100);
+        let other = append(&segment, 2, 100);
         let flip = || fs.flip_bit(&segment.path, u64::from(damaged.0.offset), 3);
         flip();
         for _ in 0..2 {
@@ -524,7 +535,8 @@ mod tests {
     #[test]
     fn reading_at_a_location_verifies_the_key_and_the_checksum() {
         let (fs, _) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(1 << 20);
         let locate = |(version, value): &(Version, Vec<u8>)| ValueLocation {
             segment: 1,
             offset: version.offset,
@@ -537,7 +549,8 @@ mod tests {
             segment.write(b"key", segment.size()).unwrap();
             append(&segment, mark, len)
         };
-        let (damaged, whole) = (pair(1, 100), pair(2, 100));
+        let damaged = pair(1, 100);
+        let whole = pair(2, 100);
         let across = pair(3, BLOCK);
         fs.flip_bit(&segment.path, u64::from(damaged.0.offset) + 50, 3);
         fs.fail_nth(1, Fault::Io, is_read);
@@ -559,11 +572,14 @@ mod tests {
     #[test]
     fn block_is_cached_once_if_several_threads_load_it() {
         let (fs, _) = disk();
-        let (segment, cache) = (segment(&fs, 1), Cache::new(5 * BLOCK_COST));
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(5 * BLOCK_COST);
         let values = spread(&segment, 12);
         thread::scope(|scope| {
             for seed in 0..4 {
-                let (cache, segment, values) = (&cache, &segment, &values);
+                let cache = &cache;
+                let segment = &segment;
+                let values = &values;
                 scope.spawn(move || {
                     let mut random = SplitMix64::new(seed);
                     for _ in 0..3000 {

@@ -338,6 +338,9 @@ fn encode_record(
         Change::Delete { .. } => DELETE,
         Change::DeleteRange { .. } => DELETE_RANGE,
     };
+
+    // Records that compaction has moved come from different batches, so each needs its own sequence
+    // number. A flag in the tag replaces a number that repeats.
     match kind {
         FrameKind::Moved if previous_seq == Some(record.seq) => out.push(tag + SAME_SEQ),
         FrameKind::Moved => {

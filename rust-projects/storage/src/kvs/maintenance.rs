@@ -321,10 +321,8 @@ mod tests {
             std::thread::sleep(TICK / 10);
         }
         assert!(engine.stats().maintenance_error.is_some());
-        let (attempts, periods) = (
-            attempts.load(Ordering::Relaxed),
-            began.elapsed().div_duration_f64(RETRY),
-        );
+        let attempts = attempts.load(Ordering::Relaxed);
+        let periods = began.elapsed().div_duration_f64(RETRY);
         assert!(
             attempts as f64 <= periods + 2.0,
             "{attempts} attempts in {periods} periods"

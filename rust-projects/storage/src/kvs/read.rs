@@ -409,7 +409,8 @@ mod tests {
     #[test]
     fn segment_that_is_removed_during_a_read_is_not_an_error() {
         let engine = open();
-        let (segments, files) = (&engine.shared.segments, &engine.shared.options.files);
+        let segments = &engine.shared.segments;
+        let files = &engine.shared.options.files;
         let read = segments.read(1, |segment| {
             segment.close_file(files);
             segments.remove(1);
@@ -462,7 +463,8 @@ mod tests {
             let some: Vec<_> = std::iter::once(first)
                 .chain(keys.by_ref().take(99))
                 .collect();
-            let (mut puts, mut deletes) = (Batch::new(), Batch::new());
+            let mut puts = Batch::new();
+            let mut deletes = Batch::new();
             for key in some {
                 puts.put(key.to_vec(), b"value".to_vec());
                 deletes.delete(key.to_vec());
@@ -473,7 +475,8 @@ mod tests {
         engine.put(&2500_u32.to_be_bytes(), b"value").unwrap();
         let index = &engine.shared.index;
         for direction in [Direction::Forward, Direction::Reverse] {
-            let (mut leaves, mut keys) = (0, 0);
+            let mut leaves = 0;
+            let mut keys = 0;
             let mut scan = Scan::new(&KeyRange::all(), direction);
             while let Some(leaf) = scan.load_next(index, engine.shared.visible()) {
                 leaves += 1;

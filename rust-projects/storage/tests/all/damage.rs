@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
 use storage::file::{FileSystem, ScratchFs};
-use storage::kvs::format::{Change, Frame, FrameWriter, Header, Record, SegmentKind};
+use storage::kvs::format::{Change, Frame, FrameWriter, HEADER_LEN, Header, Record, SegmentKind};
 use storage::kvs::{
     self, Action, FindingKind, LogEngine, Options, RepairReport, Report, SegmentReport, segment,
 };
@@ -55,7 +55,7 @@ fn repair(fs: &FaultFs) -> storage::Result<RepairReport> {
 
 /// Damages a sound directory, repairs it, and checks that no pair is lost.
 fn repair_without_loss(damage: impl FnOnce(&FaultFs)) -> RepairReport {
-    let fs = sample(true);
+    let fs = closed_sample();
     let expected = pairs(&fs);
     damage(&fs);
     let report = repair(&fs).unwrap();
@@ -85,6 +85,7 @@ fn sample(closed: bool) -> FaultFs {
         .unwrap();
     engine.maintain().unwrap();
     assert!(engine.stats().compacted_segments > 0, "the sample compacts");
+
     for number in 0..10 {
         let mut batch = Batch::new();
         batch.put(format!("new{number:02}"), value(number));
@@ -95,9 +96,19 @@ fn sample(closed: bool) -> FaultFs {
     engine
         .write(Batch::new().delete_range(KeyRange::prefix(b"old11")))
         .unwrap();
+
+    // A copy of the disk from before the close is what a killed process leaves.
     let fork = (!closed).then(|| fs.fork());
     engine.close().unwrap();
     fork.unwrap_or(fs)
+}
+
+fn closed_sample() -> FaultFs {
+    sample(true)
+}
+
+fn unclosed_sample() -> FaultFs {
+    sample(false)
 }
 
 fn files(fs: &FaultFs) -> Vec<PathBuf> {
@@ -108,7 +119,7 @@ fn files(fs: &FaultFs) -> Vec<PathBuf> {
 }
 
 /// Returns the last segment of the log. Compacted segments can have higher numbers.
-fn tail(fs: &FaultFs) -> PathBuf {
+fn last_log_segment(fs: &FaultFs) -> PathBuf {
     let is_log = |path: &PathBuf| header(&fs.read(path).unwrap()).kind == SegmentKind::Log;
     segments(fs).into_iter().rfind(is_log).unwrap()
 }
@@ -118,7 +129,7 @@ fn header(bytes: &[u8]) -> Header {
 }
 
 /// Returns the offsets at which each frame of a segment begins and ends.
-fn frames(bytes: &[u8]) -> Vec<(u64, u64)> {
+fn frame_bounds(bytes: &[u8]) -> Vec<(u64, u64)> {
     let mut frames = Vec::new();
     segment::scan(bytes, &header(bytes), segment::AtDamage::Stop, |frame| {
         frames.push((frame.offset, frame.offset + frame.frame_len() as u64));
@@ -191,7 +202,8 @@ fn repair_after_any_flipped_bit_keeps_all_other_records() {
                 let context = format!("{} at {offset}, closed: {closed}", path.display());
                 let is_torn = check_flip(&fs, &path, offset, &bytes, &expected, &context);
                 // After a clean close, all data is recorded as durable.
-                let may_be = !closed && path == tail(&sample) && may_be_torn(&bytes, offset);
+                let may_be =
+                    !closed && path == last_log_segment(&sample) && may_be_torn(&bytes, offset);
                 assert_eq!(is_torn, may_be, "{context}: is it reported as a torn tail?");
                 torn += usize::from(is_torn);
             }
@@ -221,12 +233,15 @@ fn check_flip(
         }
         Err(error) => panic!("{context}: {error}"),
     };
+
     let findings: Vec<_> = report.findings.iter().filter(|f| f.path == path).collect();
     assert!(!findings.is_empty(), "{context}: not found by verify");
     let covers = findings
         .iter()
         .any(|f| (f.offset..f.offset + f.bytes).contains(&offset));
     assert!(covers, "{context}: {findings:?}");
+
+    // The repair may lose the damaged frame, and in a torn tail also all later frames.
     let torn = findings.iter().any(|f| f.kind == FindingKind::TornTail);
     let exempt = match path.extension().and_then(|e| e.to_str()) {
         Some("segment") => keys_touched(original, |start, end| {
@@ -234,6 +249,7 @@ fn check_flip(
         }),
         _ => BTreeSet::new(),
     };
+
     let repaired = repair(fs).unwrap();
     assert_eq!(repaired.before, report, "{context}");
     assert!(!repaired.actions.is_empty(), "{context}");
@@ -244,7 +260,7 @@ fn check_flip(
 
 #[test]
 fn repair_does_not_change_a_sound_directory() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let report = verify(&fs).unwrap();
     assert_eq!(report.findings, []);
     assert!(report.is_sound());
@@ -253,13 +269,13 @@ fn repair_does_not_change_a_sound_directory() {
     assert!(report.segments.iter().all(|segment| segment.footer));
     let records: u64 = report.segments.iter().map(|segment| segment.records).sum();
     assert!(records >= pairs(&fs).len() as u64);
-    let before = changes(&fs);
+    let before = disk_change_count(&fs);
     assert_eq!(repair(&fs).unwrap().actions, []);
-    assert_eq!(changes(&fs), before);
+    assert_eq!(disk_change_count(&fs), before);
 }
 
 /// Returns the number of operations that changed the disk, except those on the lock file.
-fn changes(fs: &FaultFs) -> usize {
+fn disk_change_count(fs: &FaultFs) -> usize {
     fs.count(|operation| !matches!(operation, Operation::Lock { .. }))
 }
 
@@ -275,8 +291,9 @@ fn flipped_bit_loses_exactly_one_batch() {
         engine.write(&batch).unwrap();
     }
     engine.close().unwrap();
+
     let path = segments(&fs).pop().unwrap();
-    let (start, end) = frames(&fs.read(&path).unwrap())[2];
+    let (start, end) = frame_bounds(&fs.read(&path).unwrap())[2];
     // The last byte of the frame belongs to the checksum of its last value.
     fs.flip_bit(&path, end - 1, 0);
     let engine = open(&fs.fork()).unwrap();
@@ -287,6 +304,7 @@ fn flipped_bit_loses_exactly_one_batch() {
         value(2),
         "the neighbouring batch is still readable"
     );
+
     let report = repair(&fs).unwrap();
     let dropped: Vec<_> = report.dropped().collect();
     assert_eq!(dropped.len(), 1);
@@ -299,7 +317,7 @@ fn flipped_bit_loses_exactly_one_batch() {
 
 #[test]
 fn flipped_bit_in_a_compacted_segment_loses_at_most_one_value() {
-    let sample = sample(true);
+    let sample = closed_sample();
     let expected = pairs(&sample);
     let mut compacted = verify(&sample).unwrap().segments;
     compacted.retain(|segment| segment.kind == Some(SegmentKind::Compacted));
@@ -323,21 +341,21 @@ fn flipped_bit_in_a_compacted_segment_loses_at_most_one_value() {
 
 #[test]
 fn dry_run_predicts_the_repair_and_changes_nothing() {
-    let fs = sample(false);
+    let fs = unclosed_sample();
     let path = segments(&fs).remove(0);
     fs.flip_bit(&path, 70, 3);
-    let before = changes(&fs);
+    let before = disk_change_count(&fs);
     let shared: Arc<dyn FileSystem> = Arc::new(ScratchFs::new(Arc::new(fs.clone())));
     let plan = kvs::repair(Path::new(DIR), &shared, &mut |_| ()).unwrap();
-    assert_eq!(changes(&fs), before);
+    assert_eq!(disk_change_count(&fs), before);
     assert_eq!(repair(&fs).unwrap(), plan);
 }
 
 #[test]
 fn damaged_segment_header_is_restored_from_the_hint_file() {
-    for path in segments(&sample(true)) {
+    for path in segments(&closed_sample()) {
         let report = repair_without_loss(|fs| {
-            fs.tamper(&path, |bytes| bytes[..32].fill(0));
+            fs.tamper(&path, |bytes| bytes[..HEADER_LEN].fill(0));
             assert!(matches!(open(&fs.fork()), Err(Error::Corrupt { .. })));
         });
         assert_eq!(report.before.findings[0].kind, FindingKind::HeaderRestored);
@@ -347,12 +365,12 @@ fn damaged_segment_header_is_restored_from_the_hint_file() {
 
 #[test]
 fn repair_renames_a_segment_without_header_and_hint_file() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let expected = pairs(&fs);
     for path in segments(&fs) {
         let fs = fs.fork();
         let exempt = keys_touched(&fs.read(&path).unwrap(), |_, _| true);
-        fs.tamper(&path, |bytes| bytes[..32].fill(0));
+        fs.tamper(&path, |bytes| bytes[..HEADER_LEN].fill(0));
         fs.remove(&path.with_extension("hint")).unwrap();
         let report = repair(&fs).unwrap();
         let kept = path.with_extension("segment.damaged");
@@ -381,10 +399,10 @@ fn segment_with_a_wrong_number_is_renamed_by_a_repair() {
 
 #[test]
 fn repair_keeps_all_data_of_a_segment_without_a_footer() {
-    let sound = sample(true);
-    let last = tail(&sound);
+    let sound = closed_sample();
+    let last = last_log_segment(&sound);
     for path in segments(&sound).into_iter().filter(|path| *path != last) {
-        let (footer, _) = frames(&sound.read(&path).unwrap()).pop().unwrap();
+        let (footer, _) = frame_bounds(&sound.read(&path).unwrap()).pop().unwrap();
         let report = repair_without_loss(|fs| fs.truncate(&path, footer));
         let mut findings = report.before.findings.iter();
         assert!(findings.any(|f| f.kind == FindingKind::FooterMissing));
@@ -400,7 +418,8 @@ fn missing_identity_file_is_restored() {
 
 #[test]
 fn value_with_a_wrong_checksum_in_a_valid_frame_is_dropped() {
-    let fs = sample(false);
+    let fs = unclosed_sample();
+
     let path = Path::new(DIR).join("0000000099.segment");
     let header = Header {
         kind: SegmentKind::Log,
@@ -417,15 +436,18 @@ fn value_with_a_wrong_checksum_in_a_valid_frame_is_dropped() {
     };
     let mut frame = FrameWriter::new(Vec::new(), kvs::format::FrameKind::Batch);
     frame.push(&record);
-    bytes.extend(frame.finish(5, 32, 1_000, 32));
+    let offset = HEADER_LEN as u64;
+    bytes.extend(frame.finish(header.salt, offset, record.seq, offset));
     corrupt_value_check(&mut bytes);
     let expected = pairs(&fs);
     let file = fs.create(&path).unwrap();
     file.write_all_at(&bytes, 0).unwrap();
+
     let report = verify(&fs).unwrap();
     let mut findings = report.findings.iter();
     let finding = findings.find(|f| f.kind == FindingKind::Value).unwrap();
     assert!(finding.what.contains("\"bad\""), "{finding:?}");
+
     repair(&fs).unwrap();
     let mut left = pairs(&fs);
     left.remove(&b"bad"[..]);
@@ -439,17 +461,18 @@ fn corrupt_value_check(segment: &mut [u8]) {
     let last = segment.len() - 1;
     segment[last] ^= 1;
     // The frame's checksum also covers salt and offset, 16 bytes in all.
-    let covered = 16 + segment.len() - 32 - 4;
+    let covered = 16 + segment.len() - HEADER_LEN - 4;
     let mut difference = vec![0; covered];
     difference[covered - 1] = 1;
     let change = crc32fast::hash(&difference) ^ crc32fast::hash(&vec![0; covered]);
-    let check = u32::from_le_bytes(segment[32..36].try_into().unwrap()) ^ change;
-    segment[32..36].copy_from_slice(&check.to_le_bytes());
+    let check =
+        u32::from_le_bytes(segment[HEADER_LEN..HEADER_LEN + 4].try_into().unwrap()) ^ change;
+    segment[HEADER_LEN..HEADER_LEN + 4].copy_from_slice(&check.to_le_bytes());
 }
 
 #[test]
 fn wrong_hint_file_with_a_valid_checksum_is_removed() {
-    let path = segments(&sample(true)).remove(0).with_extension("hint");
+    let path = segments(&closed_sample()).remove(0).with_extension("hint");
     let report = repair_without_loss(|fs| {
         fs.tamper(&path, |bytes| {
             // The last byte before the hint file's checksum belongs to a key.
@@ -465,14 +488,16 @@ fn wrong_hint_file_with_a_valid_checksum_is_removed() {
 
 #[test]
 fn repair_removes_the_same_torn_tail_as_open() {
-    let fs = sample(false);
-    let path = tail(&fs);
+    let fs = unclosed_sample();
+    let path = last_log_segment(&fs);
     let len = fs.read(&path).unwrap().len() as u64;
     fs.truncate(&path, len - 3);
+
     let report = verify(&fs).unwrap();
     assert!(report.is_sound(), "{:?}", report.findings);
     assert_eq!(report.findings.len(), 1);
     let torn = &report.findings[0];
+
     let opened = fs.fork();
     let cut = open(&opened).unwrap().recovery().cut.clone().unwrap();
     assert_eq!(
@@ -486,7 +511,7 @@ fn repair_removes_the_same_torn_tail_as_open() {
 
 #[test]
 fn verify_refuses_directories_in_use_or_without_data() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let engine = open(&fs).unwrap();
     assert!(matches!(verify(&fs), Err(Error::Locked { .. })));
     assert!(matches!(repair(&fs), Err(Error::Locked { .. })));
@@ -503,7 +528,7 @@ fn verify_refuses_directories_in_use_or_without_data() {
 
 #[test]
 fn repair_of_the_last_segment_does_not_change_checkpoints() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let engine = open(&fs).unwrap();
     // Fill a segment, so that the checkpoint contains a hard link to a segment of the log.
     for number in 0..10 {
@@ -515,11 +540,13 @@ fn repair_of_the_last_segment_does_not_change_checkpoints() {
     let shared = fs.list(backup).unwrap();
     let read_all = || shared.iter().map(|path| fs.read(path).unwrap());
     let before: Vec<_> = read_all().collect();
-    fs.tamper(&tail(&fs), |bytes| bytes[..40].fill(0));
+
+    fs.tamper(&last_log_segment(&fs), |bytes| bytes[..40].fill(0));
     let report = repair(&fs).unwrap();
     let engine = open_roomy(&fs);
     engine.put(b"after", b"repair").unwrap();
     engine.close().unwrap();
+
     assert!(read_all().eq(before), "a file of the checkpoint changed");
     let is_new = |action: &Action| matches!(action, Action::NewSegment { .. });
     assert!(report.actions.iter().any(is_new));
@@ -546,10 +573,10 @@ fn check_end_is_protected(fs: &FaultFs, dir: &Path) {
 
 #[test]
 fn cut_after_a_clean_close_is_not_a_torn_tail() {
-    let sound = sample(true);
+    let sound = closed_sample();
     check_end_is_protected(&sound, Path::new(DIR));
-    let path = tail(&sound);
-    for len in 32..sound.read(&path).unwrap().len() as u64 {
+    let path = last_log_segment(&sound);
+    for len in HEADER_LEN as u64..sound.read(&path).unwrap().len() as u64 {
         let fs = sound.fork();
         fs.truncate(&path, len);
         assert!(matches!(open(&fs), Err(Error::Corrupt { .. })), "{len}");
@@ -565,8 +592,10 @@ fn zeros_before_an_earlier_clean_close_are_not_a_torn_tail() {
     open_roomy(&fs).put(b"old", b"durable").unwrap();
     let engine = open_roomy(&fs);
     engine.put(b"new", b"value").unwrap();
+
+    // The zeros also cover `old`, which was durable when the first engine closed.
     let crashed = fs.fork();
-    crashed.tamper(&tail(&crashed), |bytes| bytes[40..].fill(0));
+    crashed.tamper(&last_log_segment(&crashed), |bytes| bytes[40..].fill(0));
     assert!(!verify(&crashed).unwrap().is_sound());
     assert!(matches!(open(&crashed), Err(Error::Corrupt { .. })));
     repair(&crashed).unwrap();
@@ -575,7 +604,7 @@ fn zeros_before_an_earlier_clean_close_are_not_a_torn_tail() {
 
 #[test]
 fn damage_at_the_end_of_a_checkpoint_is_not_a_torn_tail() {
-    let fs = sample(false);
+    let fs = unclosed_sample();
     let backup = Path::new("/backup");
     open(&fs).unwrap().checkpoint(backup).unwrap();
     check_end_is_protected(&fs, backup);
@@ -585,7 +614,9 @@ fn damage_at_the_end_of_a_checkpoint_is_not_a_torn_tail() {
 fn damage_at_the_end_of_a_sealed_copy_is_not_a_torn_tail() {
     for (is_closed, torn_bytes) in [(true, 0), (false, 0), (false, 50)] {
         let fs = sample(is_closed);
-        fs.tamper(&tail(&fs), |bytes| bytes.extend(vec![7; torn_bytes]));
+        fs.tamper(&last_log_segment(&fs), |bytes| {
+            bytes.extend(vec![7; torn_bytes]);
+        });
         let expected = pairs(&fs);
         let seal = || {
             kvs::seal_copy(&verify(&fs).unwrap(), &fs).unwrap();
@@ -599,7 +630,7 @@ fn damage_at_the_end_of_a_sealed_copy_is_not_a_torn_tail() {
 
 #[test]
 fn checkpoint_contains_an_open_segment_that_was_deleted() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let engine = open(&fs).unwrap();
     fs.remove(&segments(&fs)[0]).unwrap();
     let backup = Path::new("/backup");
@@ -614,7 +645,7 @@ fn engine_reports_the_damage_that_a_read_finds() {
     let engine = open(&fs).unwrap();
     engine.put(b"key", &[b'y'; 200]).unwrap();
     engine.close().unwrap();
-    fs.flip_bit(&tail(&fs), 150, 0);
+    fs.flip_bit(&last_log_segment(&fs), 150, 0);
     for is_scan in [false, true] {
         let engine = open(&fs).unwrap();
         assert!(engine.damage().is_none());
@@ -630,16 +661,19 @@ fn engine_reports_the_damage_that_a_read_finds() {
 
 #[test]
 fn repair_interrupted_at_any_operation_can_be_repeated() {
-    let sample = sample(true);
+    let sample = closed_sample();
     let expected = pairs(&sample);
+
+    // Damage a frame, a segment header and the identity file, so that the repair has several steps.
     let path = segments(&sample).remove(0);
     let bytes = sample.read(&path).unwrap();
-    let (start, end) = frames(&bytes)[0];
+    let (start, end) = frame_bounds(&bytes)[0];
     sample.flip_bit(&path, start + 40, 1);
-    let last = tail(&sample);
+    let last = last_log_segment(&sample);
     sample.tamper(&last, |bytes| bytes[3] ^= 1);
     sample.tamper(&Path::new(DIR).join("KEYPROOF"), |bytes| bytes[0] ^= 1);
     let exempt = keys_touched(&bytes, |at, _| (start..end).contains(&at));
+
     let counted = sample.fork();
     repair(&counted).unwrap();
     for number in 1..=counted.operations() {
@@ -660,7 +694,7 @@ fn repair_interrupted_at_any_operation_can_be_repeated() {
 
 #[test]
 fn repair_changes_nothing_if_it_cannot_copy_a_damaged_file() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let path = segments(&fs).remove(0);
     fs.flip_bit(&path, 70, 3);
     let damaged = fs.read(&path).unwrap();
@@ -682,7 +716,7 @@ fn repair_changes_nothing_if_it_cannot_copy_a_damaged_file() {
 
 #[test]
 fn second_repair_keeps_the_file_copies_of_the_first_repair() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let path = segments(&fs).remove(0);
     for suffix in ["segment.damaged", "segment.damaged-2"] {
         fs.flip_bit(&path, 40, 2);
@@ -735,10 +769,11 @@ fn unreadable_disk_block_loses_only_the_batches_in_the_block() {
         engine.put(&[number], &[b'y'; 1000]).unwrap();
     }
     engine.close().unwrap();
+
     let path = segments(&fs).pop().unwrap();
     let bytes = fs.read(&path).unwrap();
     let bad = 8192..8192 + 4096;
-    let lost = frames(&bytes)
+    let lost = frame_bounds(&bytes)
         .into_iter()
         .filter(|(start, end)| *start < bad.end && *end > bad.start)
         .count();
@@ -748,6 +783,7 @@ fn unreadable_disk_block_loses_only_the_batches_in_the_block() {
         matches!(operation, Operation::Read { path, offset, len }
             if *path == segment && *offset < damaged.end && offset + *len as u64 > damaged.start)
     });
+
     let report = repair(&fs).unwrap();
     let unreadable = &report.before.findings[0];
     assert_eq!(unreadable.kind, FindingKind::Unreadable);
@@ -805,14 +841,14 @@ fn engine_reports_an_unreadable_value_as_damage() {
     engine.put(b"key", &[b'y'; 200]).unwrap();
     engine.close().unwrap();
     let engine = open(&fs).unwrap();
-    make_unreadable(&fs, tail(&fs), 150);
+    make_unreadable(&fs, last_log_segment(&fs), 150);
     assert!(engine.get(b"key").is_err());
     assert!(matches!(engine.damage(), Some(Error::Corrupt { .. })));
 }
 
 #[test]
 fn engine_opens_although_a_hint_file_is_unreadable() {
-    let fs = sample(true);
+    let fs = closed_sample();
     let expected = pairs(&fs);
     make_unreadable(&fs, segments(&fs)[0].with_extension("hint"), 0);
     assert_eq!(content(&open(&fs).unwrap()), expected);

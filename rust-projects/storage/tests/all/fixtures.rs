@@ -107,7 +107,7 @@ fn bless(fs: &FaultFs, to: &Path) {
 }
 
 /// Copies a fixture, because opening a directory changes it.
-fn copy(format: u32, name: &str) -> tempfile::TempDir {
+fn copy_fixture(format: u32, name: &str) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let from = fixtures().join(format!("format-{format}/{name}"));
     for entry in std::fs::read_dir(from).unwrap() {
@@ -128,7 +128,7 @@ fn bless_if_asked() {
     });
 }
 
-fn plain() -> Options {
+fn foreground_options() -> Options {
     Options {
         background: false,
         ..Options::small()
@@ -139,7 +139,7 @@ fn plain() -> Options {
 fn closed_directories_of_all_format_versions_can_be_read() {
     bless_if_asked();
     for format in 1..=FORMAT {
-        let dir = copy(format, "closed");
+        let dir = copy_fixture(format, "closed");
         let report = kvs::verify(dir.path(), &RealFs, &mut |_| ()).unwrap();
         assert_eq!(report.findings, [], "format {format}");
         assert!(
@@ -148,7 +148,7 @@ fn closed_directories_of_all_format_versions_can_be_read() {
                 .iter()
                 .any(|s| s.kind == Some(SegmentKind::Compacted))
         );
-        let engine = LogEngine::open(dir.path(), plain()).unwrap();
+        let engine = LogEngine::open(dir.path(), foreground_options()).unwrap();
         assert_eq!(engine.recovery().scanned, 0, "every segment has its hint");
         assert_eq!(content(&engine), expected_closed());
         engine.close().unwrap();
@@ -159,14 +159,14 @@ fn closed_directories_of_all_format_versions_can_be_read() {
 fn missing_hint_files_do_not_change_the_stored_data() {
     bless_if_asked();
     for format in 1..=FORMAT {
-        let dir = copy(format, "closed");
+        let dir = copy_fixture(format, "closed");
         for entry in std::fs::read_dir(dir.path()).unwrap() {
             let path = entry.unwrap().path();
             if has_extension(&path, "hint") {
                 std::fs::remove_file(path).unwrap();
             }
         }
-        let engine = LogEngine::open(dir.path(), plain()).unwrap();
+        let engine = LogEngine::open(dir.path(), foreground_options()).unwrap();
         assert_eq!(engine.recovery().hinted, 0);
         assert_eq!(content(&engine), expected_closed());
     }
@@ -176,7 +176,7 @@ fn missing_hint_files_do_not_change_the_stored_data() {
 fn directory_with_a_torn_tail_keeps_all_whole_batches() {
     bless_if_asked();
     for format in 1..=FORMAT {
-        let dir = copy(format, "torn");
+        let dir = copy_fixture(format, "torn");
         let report = kvs::verify(dir.path(), &RealFs, &mut |_| ()).unwrap();
         assert!(report.is_sound());
         assert!(
@@ -185,7 +185,7 @@ fn directory_with_a_torn_tail_keeps_all_whole_batches() {
                 .iter()
                 .any(|f| f.kind == FindingKind::TornTail)
         );
-        let engine = LogEngine::open(dir.path(), plain()).unwrap();
+        let engine = LogEngine::open(dir.path(), foreground_options()).unwrap();
         assert!(engine.recovery().cut.is_some());
         let mut expected = expected_closed();
         expected.insert("last".into(), "acknowledged".into());

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation, SplitMix64, Tearing};
+use storage::kvs::format::HEADER_LEN;
 use storage::kvs::{LogEngine, Options};
 use storage::{
     Batch, Checkpoint, Durability, Engine, Error, KeyRange, Reader, Snapshots, SyncPolicy,
@@ -33,7 +34,8 @@ fn random_batch(random: &mut SplitMix64, step: u64) -> Batch {
                 batch.delete(random_key(random));
             }
             _ => {
-                let (a, b) = (random_key(random), random_key(random));
+                let a = random_key(random);
+                let b = random_key(random);
                 batch.delete_range(KeyRange::half_open(a.clone().min(b.clone()), a.max(b)));
             }
         }
@@ -42,7 +44,7 @@ fn random_batch(random: &mut SplitMix64, step: u64) -> Batch {
 }
 
 /// The progress of the workload until the disk failed.
-struct Outcome {
+struct WorkloadProgress {
     /// The state after each batch that was attempted, beginning with the empty state.
     states: Vec<Map>,
     /// Index of the last state that must survive a power cut.
@@ -54,14 +56,14 @@ struct Outcome {
 
 /// Writes to the engine, compacts it while snapshots are open, closes it and opens it again. Stops
 /// at the first error.
-fn workload(disk: &FaultFs, seed: u64, steps: u64, sync: SyncPolicy) -> Outcome {
+fn workload(disk: &FaultFs, seed: u64, steps: u64, sync: SyncPolicy) -> WorkloadProgress {
     let options = || Options {
         sync,
         ..options(disk)
     };
     let mut random = SplitMix64::new(seed);
     let states = vec![Map::new()];
-    let mut outcome = Outcome {
+    let mut outcome = WorkloadProgress {
         states,
         promised: 0,
         finished: false,
@@ -70,8 +72,10 @@ fn workload(disk: &FaultFs, seed: u64, steps: u64, sync: SyncPolicy) -> Outcome 
     let Ok(mut engine) = open_with(options()) else {
         return outcome;
     };
+
     let mut snapshot = None;
     for step in 1..=steps {
+        // Record the state first: a write that fails may still have reached the disk.
         let batch = random_batch(&mut random, step);
         let mut state = outcome.states[outcome.states.len() - 1].clone();
         apply(&mut state, batch.ops());
@@ -84,6 +88,8 @@ fn workload(disk: &FaultFs, seed: u64, steps: u64, sync: SyncPolicy) -> Outcome 
         if sync == SyncPolicy::Always {
             outcome.promised = last;
         }
+
+        // Sometimes compact, take a snapshot, check the snapshot, or restart.
         match random.below(12) {
             0..3 => {
                 if let Err(error) = engine.maintain() {
@@ -127,7 +133,7 @@ fn workload(disk: &FaultFs, seed: u64, steps: u64, sync: SyncPolicy) -> Outcome 
 }
 
 /// Opens the directory after a crash, and compares it with the states of the workload.
-fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
+fn check(disk: &FaultFs, outcome: &WorkloadProgress, what: &str) {
     let opened = open(disk);
     let engine = opened.unwrap_or_else(|error| panic!("{what}: {error}"));
     let found = content(&engine);
@@ -139,6 +145,7 @@ fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
         outcome.promised,
         (0..=tried).find(matches),
     );
+
     // The recovered engine accepts writes and compaction, and keeps its content after another
     // restart.
     let mut expected = found;
@@ -150,6 +157,7 @@ fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
     assert_eq!(content(&engine), expected, "{what}: after compaction");
     let keys = engine.stats().keys;
     assert_eq!(keys as usize, expected.len(), "{what}: the count of keys");
+
     drop(engine);
     let disk = disk.crash(CrashMode::LoseAll);
     let engine = open(&disk).unwrap();
@@ -163,10 +171,12 @@ fn cut_power_everywhere(
     sync: SyncPolicy,
     crashes: impl Fn(u64) -> [(CrashMode, Tearing); 4],
 ) {
+    // A run without a crash counts the file operations.
     let whole = FaultFs::new();
     let outcome = workload(&whole, seed, 60, sync);
     assert!(outcome.finished);
     assert!(outcome.compacted > 5, "{} compacted", outcome.compacted);
+
     for at in fault_points(1..=whole.operations()) {
         let disk = FaultFs::new();
         disk.crash_at(at);
@@ -243,13 +253,16 @@ fn truncated_log_contains_the_first_batches_without_gaps() {
         engine.write(&batch).unwrap();
         states.push(state);
     }
+
     // The process is killed; power stays on.
     let killed = disk.fork();
     drop(engine);
     let segment = last_segment(&killed);
     let len = killed.read(&segment).unwrap().len() as u64;
+
+    // Each longer prefix of the log must give the same state as before, or a later one.
     let mut at = 0;
-    for cut in 32..=len {
+    for cut in HEADER_LEN as u64..=len {
         let disk = killed.fork();
         disk.truncate(&segment, cut);
         let engine = open_with(big(&disk)).unwrap();
@@ -302,6 +315,7 @@ fn submitted_batch_is_hidden_from_readers_until_it_is_durable() {
     );
     assert_eq!(engine.get(b"k").unwrap(), None);
     assert!(engine.acknowledged() < seq);
+
     let syncs = |operation: &Operation| matches!(operation, Operation::SyncData { .. });
     let before = disk.count(syncs);
     engine.commit().unwrap();
@@ -321,6 +335,7 @@ fn failed_sync_poisons_the_engine_but_reads_work() {
     });
     let error = engine.put(b"b", b"2").unwrap_err();
     assert!(matches!(error, Error::Poisoned { .. }), "{error}");
+
     // The disk works again, but the engine must not write: a retried sync could succeed although
     // the data is lost.
     let error = engine.put(b"b", b"2").unwrap_err();
@@ -345,6 +360,7 @@ fn damaged_data_is_cut_off_only_if_it_may_be_unsynced() {
     drop(engine);
     let segment = last_segment(&killed);
     let len = killed.read(&segment).unwrap().len() as u64;
+
     // Damage the first frame. Every later frame records that the first frame was durable, so a
     // crash cannot explain the damage.
     let early = killed.fork();
@@ -354,6 +370,7 @@ fn damaged_data_is_cut_off_only_if_it_may_be_unsynced() {
         matches!(error, Error::Corrupt { offset: 32, .. }),
         "{error}"
     );
+
     // Damage the last frame. No later frame records that it was durable, so a crash can explain the
     // damage.
     let late = killed.fork();
@@ -365,7 +382,7 @@ fn damaged_data_is_cut_off_only_if_it_may_be_unsynced() {
 
 /// Returns options with segments so large that one of them contains some hundred of this file's
 /// records.
-fn roomy(disk: &FaultFs) -> Options {
+fn large_segment_options(disk: &FaultFs) -> Options {
     Options {
         segment_bytes: 4096,
         ..options(disk)
@@ -383,11 +400,13 @@ fn put_all(engine: &LogEngine, prefix: &str, count: usize) {
 #[test]
 fn tombstone_is_kept_while_it_hides_a_value_on_disk() {
     let disk = FaultFs::new();
-    let engine = open_with(roomy(&disk)).unwrap();
+    let engine = open_with(large_segment_options(&disk)).unwrap();
     engine.put(b"doomed", &[b'v'; 60]).unwrap();
     // These records fill the segment, so that it has too little garbage to be compacted.
     put_all(&engine, "kept", 80);
     engine.put(b"kept", &[b'v'; 700]).unwrap();
+
+    // Surround the tombstone with garbage, so that its segment is compacted.
     engine.write(Batch::new().delete("doomed")).unwrap();
     for _ in 0..4 {
         put_all(&engine, "overwritten", 60);
@@ -396,8 +415,9 @@ fn tombstone_is_kept_while_it_hides_a_value_on_disk() {
     assert!(engine.stats().compacted_segments > 0);
     let first = Path::new(DIR).join("0000000001.segment");
     assert!(disk.exists(&first).unwrap(), "the value's segment is there");
+
     engine.close().unwrap();
-    let engine = open_with(roomy(&disk)).unwrap();
+    let engine = open_with(large_segment_options(&disk)).unwrap();
     assert_eq!(
         engine.get(b"doomed").unwrap(),
         None,
@@ -408,13 +428,14 @@ fn tombstone_is_kept_while_it_hides_a_value_on_disk() {
 #[test]
 fn compaction_keeps_versions_of_open_snapshots() {
     let disk = FaultFs::new();
-    let engine = open_with(roomy(&disk)).unwrap();
+    let engine = open_with(large_segment_options(&disk)).unwrap();
     put_all(&engine, "key", 60);
     let expected = content(&engine);
     let snapshot = engine.snapshot().unwrap();
     engine
         .write(Batch::new().delete_range(KeyRange::all()))
         .unwrap();
+
     for _ in 0..4 {
         put_all(&engine, "other", 60);
     }
@@ -422,6 +443,7 @@ fn compaction_keeps_versions_of_open_snapshots() {
     assert!(engine.stats().compacted_segments > 0);
     assert!(engine.stats().pinned_bytes > 0, "superseded records moved");
     assert_eq!(content(&*snapshot), expected);
+
     drop(snapshot);
     let before = engine.stats().disk_bytes;
     engine.maintain().unwrap();
@@ -438,6 +460,7 @@ fn full_disk_rejects_puts_but_allows_deletes_and_compaction() {
     };
     let engine = open_with(roomy).unwrap();
     disk.set_capacity(Some(disk.used_bytes() + 16_000));
+
     let put = |i: u32| engine.put(format!("key{i:04}").as_bytes(), &[b'x'; 200]);
     let refused = (0..1000)
         .find(|&i| put(i).is_err())
@@ -447,11 +470,13 @@ fn full_disk_rejects_puts_but_allows_deletes_and_compaction() {
     assert!(engine.poisoned().is_none());
     assert_eq!(engine.stats().keys, u64::from(refused));
     assert!(engine.get(b"key0000").unwrap().is_some());
+
     for i in 0..refused {
         let deleted = engine.write(Batch::new().delete(format!("key{i:04}")));
         deleted.unwrap_or_else(|error| panic!("delete {i}: {error}"));
     }
     assert!(!engine.stats().reserve_held, "the deletes used the reserve");
+
     engine.maintain().unwrap();
     assert!(engine.stats().reserve_held, "compaction brought it back");
     put(0).expect("there is space again");
@@ -468,8 +493,12 @@ fn interrupted_checkpoint_opens_whole_or_not_at_all() {
     }
     let expected = content(&engine);
     engine.close().unwrap();
+
+    // Crash at each operation of the checkpoint in turn, until it completes. A copy may open as an
+    // empty store only if none of its files has survived.
     let copy = PathBuf::from("/copy");
-    let (mut whole, mut refused) = (0, 0);
+    let mut whole = 0;
+    let mut refused = 0;
     for at in 1.. {
         let disk = original.fork();
         let engine = open(&disk).unwrap();

@@ -21,7 +21,8 @@ fn open(disk: &FaultFs) -> LogEngine {
 /// Stores and deletes 50 keys, whose records have about 1 KiB.
 fn put_and_delete(engine: &LogEngine, round: u8) {
     let keys = || (0..50).map(|number| vec![b'k', round, number]);
-    let (mut puts, mut deletions) = (Batch::new(), Batch::new());
+    let mut puts = Batch::new();
+    let mut deletions = Batch::new();
     for key in keys() {
         puts.put(key.clone(), "12345");
         if round.is_multiple_of(2) {
@@ -41,10 +42,12 @@ fn deleted_keys_leave_memory_although_garbage_is_rare() {
         engine.put(&[b'v', number], &[7; 8000]).unwrap();
     }
     (0..100).for_each(|round| put_and_delete(&engine, round));
+
     let before = engine.stats().deleted_key_bytes;
     engine.close().unwrap();
     let engine = open(&disk);
     assert_eq!(engine.stats().deleted_key_bytes, before);
+
     engine.maintain().unwrap();
     let after = engine.stats().deleted_key_bytes;
     assert!(after < before / 4, "{after} of {before} bytes are left");
@@ -100,11 +103,13 @@ fn hint_files_stay_small_although_garbage_is_rare() {
             engine.put(&[b'k', round], b"stays").unwrap();
             (0..30).for_each(|_| engine.put(&[b'c'; 200], b"counter").unwrap());
         }
+
         if reopens {
             engine.close().unwrap();
             engine = open(&disk);
         }
         engine.maintain().unwrap();
+
         let mut hints = disk.list(support::DIR.as_ref()).unwrap();
         hints.retain(|path| support::has_extension(path, "hint"));
         let len = |path: &std::path::PathBuf| disk.read(path).unwrap().len() as u64;

@@ -16,6 +16,7 @@ use crate::support::{self, Map, apply, content, fault_points, has_extension, ope
 
 const KEYS: u64 = 24;
 
+/// An engine on a simulated disk, and the content that it must have.
 struct Run {
     disk: FaultFs,
     /// `None` only during a restart.
@@ -49,6 +50,7 @@ impl Run {
         let batch = Batch::from_iter([op]);
         let mut after = self.state.clone();
         apply(&mut after, batch.ops());
+
         if self.engine().write(&batch).is_ok() {
             self.state = after;
         } else if self.engine().poisoned().is_some() {
@@ -95,6 +97,9 @@ impl Run {
                 assert_eq!(content(self.engine()), self.state, "after a restart");
             }
         }
+
+        // Delete half of the keys, and write garbage so that the tombstones get compacted. No
+        // deleted key may come back.
         for key in (0..KEYS).step_by(2) {
             self.change(key, None);
         }
@@ -118,6 +123,7 @@ fn fail_each(fault: Fault) {
     assert!(whole.engine().stats().compacted_segments > 3);
     let operations = whole.disk.operations();
     assert!(operations > 300, "{operations} operations");
+
     for at in fault_points(1..=operations) {
         let disk = FaultFs::new();
         disk.fail_nth(at, fault, changes_disk);
@@ -126,6 +132,7 @@ fn fail_each(fault: Fault) {
         let failed = disk.log().into_iter().find(|record| !record.ok);
         let what = format!("operation {at} failed: {failed:?}");
         assert!(failed.is_some(), "{what}");
+
         run.restart();
         assert_eq!(content(run.engine()), run.state, "{what}");
         let left = disk.crash(CrashMode::LoseAll);
@@ -146,13 +153,16 @@ fn fail_removal(fault: Fault) {
         (0..count).for_each(|_| run.change(KEYS, Some(vec![b'x'; 200])));
         run.compact();
     };
+
     // These records fill the first segment, which has too little garbage to be compacted.
     run.change(0, Some(b"oldest".to_vec()));
     run.change(10, Some(vec![b'v'; 1300]));
     (0..9).for_each(|key| run.change(key, Some(b"old".to_vec())));
+
     // Only the second segment is compacted.
     garbage(&mut run, 6);
     assert!(run.disk.log().iter().any(|record| !record.ok));
+
     (0..9).for_each(|key| run.change(key, None));
     (0..4).for_each(|_| garbage(&mut run, 20));
     assert!(run.engine().stats().maintenance_error.is_none());
@@ -175,6 +185,8 @@ fn failed_sync_after_removing_segments_poisons_the_engine() {
     for _ in 0..20 {
         engine.put(b"key", &[b'x'; 200]).unwrap();
     }
+
+    // Fail the first sync of the directory that follows the removal of a segment.
     let is_removed = AtomicBool::new(false);
     disk.fail_nth(1, Fault::Io, move |operation| {
         is_removed.fetch_or(removes_segment(operation), Ordering::Relaxed);
@@ -182,6 +194,7 @@ fn failed_sync_after_removing_segments_poisons_the_engine() {
     });
     let error = engine.maintain().unwrap_err();
     assert!(matches!(error, Error::Poisoned { .. }), "{error}");
+
     let before = disk.operations();
     assert!(engine.maintain().is_err());
     assert_eq!(disk.operations(), before, "the sync is not repeated");
@@ -191,6 +204,8 @@ fn failed_sync_after_removing_segments_poisons_the_engine() {
 #[test]
 fn failed_hint_file_of_a_compaction_does_not_stop_writes() {
     let mut run = Run::new(FaultFs::new());
+
+    // Fail the temporary file that is created right after compaction's output: its hint file.
     let is_compacting = AtomicBool::new(false);
     run.disk
         .fail_nth(1, Fault::Io, move |operation| match operation {
@@ -203,10 +218,12 @@ fn failed_hint_file_of_a_compaction_does_not_stop_writes() {
             }
             _ => false,
         });
+
     run.change(0, Some(b"kept".to_vec()));
     (0..20).for_each(|_| run.change(1, Some(vec![b'x'; 200])));
     assert!(run.engine().maintain().is_err());
     assert!(run.engine().poisoned().is_none());
+
     run.engine().maintain().unwrap();
     assert!(run.engine().stats().compacted_segments > 0);
     run.restart();
@@ -246,6 +263,7 @@ fn number_of_open_segment_files_is_limited() {
         let open = targets.filter(|file| file.starts_with(&path)).count();
         assert!(open < 135, "{open} files are open");
     };
+
     let engine = LogEngine::open(&path, options.clone()).unwrap();
     for key in 0..160 {
         engine.put(&[key], &[key; 100]).unwrap();
@@ -256,7 +274,8 @@ fn number_of_open_segment_files_is_limited() {
 
 #[test]
 fn each_missing_segment_is_noticed() {
-    let (whole, dir) = (FaultFs::new(), Path::new(support::DIR));
+    let whole = FaultFs::new();
+    let dir = Path::new(support::DIR);
     Run::new(whole.clone()).workload();
     let segments = support::segments(&whole);
     assert!(segments.len() > 1);
@@ -275,7 +294,8 @@ fn each_missing_segment_is_noticed() {
 
 #[test]
 fn upgraded_directory_needs_its_list_of_segments() {
-    let (disk, dir) = (FaultFs::new(), Path::new(support::DIR));
+    let disk = FaultFs::new();
+    let dir = Path::new(support::DIR);
     Run::new(disk.clone()).workload();
     let list = dir.join("segments.hint");
     disk.remove(&list).unwrap();
@@ -295,7 +315,8 @@ fn upgraded_directory_needs_its_list_of_segments() {
 
 #[test]
 fn files_of_other_programs_are_not_removed() {
-    let (disk, dir) = (FaultFs::new(), Path::new(support::DIR));
+    let disk = FaultFs::new();
+    let dir = Path::new(support::DIR);
     disk.create_dir_all(dir).unwrap();
     let paths = ["thesis.tmp", "7.hint", "a.segment-new"].map(|name| dir.join(name));
     for path in &paths {

@@ -10,13 +10,13 @@ use storage::{Batch, Checkpoint, Engine, Error, KeyRange, Op, Reader};
 
 use crate::support::{self, open_with};
 
-const SEGMENT: u64 = 1500;
-const RESERVE: u64 = 2048;
+const SEGMENT_BYTES: u64 = 1500;
+const RESERVE_BYTES: u64 = 2048;
 
 fn options(disk: &FaultFs) -> Options {
     Options {
-        segment_bytes: SEGMENT,
-        reserve_bytes: RESERVE,
+        segment_bytes: SEGMENT_BYTES,
+        reserve_bytes: RESERVE_BYTES,
         ..support::options(disk)
     }
 }
@@ -30,7 +30,7 @@ fn key(number: usize) -> Vec<u8> {
 }
 
 /// Limits the free space of the disk to `free` bytes.
-fn leave(disk: &FaultFs, free: u64) {
+fn limit_free_space(disk: &FaultFs, free: u64) {
     disk.set_capacity(Some(disk.used_bytes() + free));
 }
 
@@ -48,10 +48,10 @@ fn fill_with_garbage(engine: &LogEngine) -> usize {
 
 #[test]
 fn compaction_works_with_any_amount_of_free_space() {
-    for free in (0..3 * SEGMENT).step_by(50) {
+    for free in (0..3 * SEGMENT_BYTES).step_by(50) {
         let disk = FaultFs::new();
         let engine = open(&disk);
-        leave(&disk, 4 * SEGMENT + free);
+        limit_free_space(&disk, 4 * SEGMENT_BYTES + free);
         let written = fill_with_garbage(&engine);
         assert!(written > 20, "{written}");
         engine
@@ -79,14 +79,14 @@ fn compaction_needs_no_more_than_the_reserved_disk_space() {
         });
         engine.write(&batch).unwrap();
     };
-    for free in (0..2 * SEGMENT).step_by(25) {
+    for free in (0..2 * SEGMENT_BYTES).step_by(25) {
         let disk = FaultFs::new();
         let engine = open(&disk);
         put_all(&engine, 60);
         engine.put(b"large", &[b'x'; 400]).unwrap();
         // These records are in the next segment. Only the first segment is compacted.
         put_all(&engine, 20);
-        leave(&disk, free);
+        limit_free_space(&disk, free);
         engine
             .maintain()
             .unwrap_or_else(|error| panic!("{free} bytes free: {error}"));
@@ -99,13 +99,17 @@ fn compaction_needs_no_more_than_the_reserved_disk_space() {
 fn store_with_a_full_last_segment_opens_on_a_full_disk() {
     let disk = FaultFs::new();
     let engine = open(&disk);
-    engine.put(b"large", &[b'x'; 2 * SEGMENT as usize]).unwrap();
+    engine
+        .put(b"large", &[b'x'; 2 * SEGMENT_BYTES as usize])
+        .unwrap();
     engine.close().unwrap();
-    leave(&disk, 0);
+
+    limit_free_space(&disk, 0);
     let engine = open(&disk);
     assert!(engine.get(b"large").unwrap().is_some());
     let error = engine.put(b"more", &[b'x'; 500]).unwrap_err();
     assert!(matches!(error, Error::DiskFull { .. }), "{error}");
+
     engine.write(Batch::new().delete("large")).unwrap();
     engine.maintain().unwrap();
     engine.put(b"more", &[b'x'; 500]).unwrap();
@@ -124,7 +128,7 @@ fn full_disk_after_a_failed_sync_keeps_acknowledged_writes() {
     engine.put(b"failed", b"2").unwrap_err();
     drop(engine);
     // There is no space to copy the last segment.
-    leave(&disk, 0);
+    limit_free_space(&disk, 0);
     let engine = open(&disk);
     engine.put(b"after", b"3").unwrap();
     let engine = open(&disk.crash(CrashMode::LoseAll));
@@ -140,10 +144,11 @@ fn full_disk_delays_hint_files_until_space_is_reserved_again() {
         engine.put(&key(number), &[b'x'; 1000]).unwrap();
     }
     drop(engine);
+
     // There is enough space for hint files, but not for the larger reserve.
-    leave(&disk, 10 * SEGMENT);
+    limit_free_space(&disk, 10 * SEGMENT_BYTES);
     let engine = open_with(Options {
-        reserve_bytes: 100 * SEGMENT,
+        reserve_bytes: 100 * SEGMENT_BYTES,
         ..options(&disk)
     })
     .unwrap();
@@ -151,7 +156,8 @@ fn full_disk_delays_hint_files_until_space_is_reserved_again() {
     engine.maintain().unwrap();
     assert!(!engine.stats().reserve_held);
     assert!(!has_hint(&support::segments(&disk)[0]));
-    leave(&disk, 100 * SEGMENT);
+
+    limit_free_space(&disk, 100 * SEGMENT_BYTES);
     engine.maintain().unwrap();
     assert!(engine.stats().reserve_held);
     assert!(support::segments(&disk).iter().all(has_hint));
@@ -240,7 +246,7 @@ fn one_batch_can_delete_all_keys_of_a_full_disk() {
 fn few_scattered_deletions_free_space_on_a_full_disk() {
     let disk = FaultFs::new();
     let (engine, keys) = fill_with_keys(&disk, 60);
-    leave(&disk, 0);
+    limit_free_space(&disk, 0);
     let before = engine.stats().disk_bytes;
 
     let deletion = deletion_of(keys.iter().step_by(150));
@@ -254,13 +260,15 @@ fn few_scattered_deletions_free_space_on_a_full_disk() {
 fn deletions_leave_enough_space_to_delete_all_keys() {
     let disk = FaultFs::new();
     let engine = open(&disk);
-    leave(&disk, 10 * SEGMENT);
+    limit_free_space(&disk, 10 * SEGMENT_BYTES);
     let fill = || {
         (0..)
             .find(|&number| engine.put(&key(number), b"value").is_err())
             .unwrap()
     };
     let stored = fill();
+
+    // Delete single keys until one is refused. A range deletion must still fit.
     let delete = |number| engine.write(Batch::new().delete(key(number)));
     assert!((0..stored).step_by(5).any(|number| delete(number).is_err()));
     engine
@@ -274,8 +282,8 @@ fn deletions_leave_enough_space_to_delete_all_keys() {
 fn refused_writes_do_not_use_up_segment_numbers() {
     let disk = FaultFs::new();
     let engine = open(&disk);
-    let put = || engine.put(b"large", &[b'x'; 2 * SEGMENT as usize]);
-    leave(&disk, SEGMENT);
+    let put = || engine.put(b"large", &[b'x'; 2 * SEGMENT_BYTES as usize]);
+    limit_free_space(&disk, SEGMENT_BYTES);
     put().unwrap_err();
     disk.set_capacity(None);
     put().unwrap();
@@ -292,12 +300,14 @@ fn compaction_keeps_the_reserve_while_a_backup_exists() {
     for number in (0..200).step_by(2) {
         engine.write(Batch::new().delete(key(number))).unwrap();
     }
+
+    // The backup has hard links to the segments, so compacting them frees no space.
     let backup = Path::new("/backup");
     engine.checkpoint(backup).unwrap();
-    leave(&disk, 0);
+    limit_free_space(&disk, 0);
     let _ = engine.maintain();
     let reserved = disk.read(Path::new("/data/RESERVE")).unwrap().len() as u64;
-    assert!(reserved > RESERVE * 3 / 4, "{reserved}");
+    assert!(reserved > RESERVE_BYTES * 3 / 4, "{reserved}");
     let mut flush = Batch::new();
     flush.delete_range(KeyRange::prefix(b"key00"));
     engine.write(&flush).unwrap();
@@ -314,22 +324,26 @@ fn compaction_keeps_the_reserve_while_a_backup_exists() {
 fn segment_too_large_to_copy_does_not_stop_compaction() {
     let disk = FaultFs::new();
     let engine = open(&disk);
-    let large = [b'x'; 10 * SEGMENT as usize];
+    let large = [b'x'; 10 * SEGMENT_BYTES as usize];
     let mut batch = Batch::new();
     for key in ["kept", "first", "second", "third"] {
         batch.put(key, large.to_vec());
     }
     engine.write(&batch).unwrap();
+
     for number in 0..100 {
         engine.put(&key(number), &[b'x'; 100]).unwrap();
     }
+
+    // The first segment gets the most garbage, but there is no space to copy its value `kept`.
     let mut batch = Batch::new();
     batch.delete("first").delete("second").delete("third");
     batch.extend((0..100).step_by(2).map(|number| Op::Delete {
         key: key(number).into(),
     }));
     engine.write(&batch).unwrap();
-    leave(&disk, 0);
+
+    limit_free_space(&disk, 0);
     let _ = engine.maintain();
-    engine.put(b"new", &[b'x'; SEGMENT as usize]).unwrap();
+    engine.put(b"new", &[b'x'; SEGMENT_BYTES as usize]).unwrap();
 }

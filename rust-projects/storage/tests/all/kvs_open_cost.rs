@@ -35,7 +35,7 @@ fn fill(engine: &LogEngine, keys: u64, value: &[u8]) {
 #[test]
 fn opening_a_store_reads_its_keys_but_not_its_values() {
     const KEYS: u64 = 20_000;
-    const VALUE: usize = 1000;
+    const VALUE_BYTES: usize = 1000;
     const SEGMENT: u64 = 1 << 20;
     let fs = FaultFs::new();
     let open = |disk: &FaultFs| {
@@ -47,14 +47,14 @@ fn opening_a_store_reads_its_keys_but_not_its_values() {
         support::open_with(options).unwrap()
     };
     let engine = open(&fs);
-    fill(&engine, KEYS, &[7; VALUE]);
+    fill(&engine, KEYS, &[7; VALUE_BYTES]);
     engine.maintain().unwrap();
     let crashed = fs.fork();
     engine.close().unwrap();
     // Maximum total size of the hint files: for each key 20 bytes in addition to the key, and 40
     // bytes for each file.
     let keys = KEYS * (KEY_BYTES + 20) + 40 * 100;
-    assert!(keys * 10 < KEYS * VALUE as u64);
+    assert!(keys * 10 < KEYS * VALUE_BYTES as u64);
     for (disk, most) in [(fs, keys), (crashed, keys + 2 * SEGMENT)] {
         let read = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&read);

@@ -16,7 +16,7 @@ use crate::support::{self, open_with};
 const WRITERS: u64 = 3;
 const KEYS: u64 = 40;
 /// Number of segments that compaction must have replaced before the test ends.
-const COMPACTED: u64 = 30;
+const MIN_COMPACTED_SEGMENTS: u64 = 30;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 fn options() -> Options {
@@ -59,7 +59,7 @@ fn round_of(value: &[u8]) -> u64 {
 /// Writes to all keys of `writer` in rounds, with one batch per round, until `stop` is set. Every
 /// third round deletes some of the keys. Every seventh round first deletes all of them with a range
 /// deletion. Returns the number of the last round.
-fn write(engine: &LogEngine, writer: u64, done: &AtomicU64, stop: &AtomicBool) -> u64 {
+fn write_rounds(engine: &LogEngine, writer: u64, done: &AtomicU64, stop: &AtomicBool) -> u64 {
     let mut round = 0;
     while !stop.load(Ordering::Relaxed) {
         round += 1;
@@ -91,7 +91,7 @@ fn check_round(rounds: &[Option<u64>], what: &str) -> u64 {
     round
 }
 
-fn rounds(reader: &dyn Reader, writer: u64) -> Vec<Option<u64>> {
+fn stored_rounds(reader: &dyn Reader, writer: u64) -> Vec<Option<u64>> {
     let keys: Vec<Bytes> = (0..KEYS).map(|at| key(writer, at)).collect();
     let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
     let values = reader.multi_get(&keys).unwrap();
@@ -101,7 +101,7 @@ fn rounds(reader: &dyn Reader, writer: u64) -> Vec<Option<u64>> {
         .collect()
 }
 
-fn read(engine: &LogEngine, done: &[AtomicU64], stop: &AtomicBool) -> u64 {
+fn check_reads(engine: &LogEngine, done: &[AtomicU64], stop: &AtomicBool) -> u64 {
     let mut reads = 0;
     while !stop.load(Ordering::Relaxed) {
         for (writer, done) in (0..).zip(done) {
@@ -109,7 +109,7 @@ fn read(engine: &LogEngine, done: &[AtomicU64], stop: &AtomicBool) -> u64 {
             if before == 0 {
                 continue;
             }
-            let seen = check_round(&rounds(engine, writer), "multi_get");
+            let seen = check_round(&stored_rounds(engine, writer), "multi_get");
             assert!(
                 seen >= before,
                 "acknowledged round {before} was not seen, but {seen}"
@@ -133,6 +133,7 @@ fn hold_snapshots(engine: &LogEngine, stop: &AtomicBool) -> u64 {
             entries.map(Result::unwrap).collect()
         };
         let first = all(Direction::Forward);
+
         let compacted = engine.stats().compacted_segments;
         let began = Instant::now();
         while engine.stats().compacted_segments < compacted + 3
@@ -141,6 +142,7 @@ fn hold_snapshots(engine: &LogEngine, stop: &AtomicBool) -> u64 {
         {
             thread::yield_now();
         }
+
         let mut reverse = all(Direction::Reverse);
         reverse.reverse();
         assert!(first == reverse, "a snapshot changed under compaction");
@@ -158,23 +160,31 @@ fn concurrent_compaction_loses_no_key_and_no_deletion() {
     let engine = LogEngine::open(dir.path(), options()).unwrap();
     let done: Vec<AtomicU64> = (0..WRITERS).map(|_| AtomicU64::new(0)).collect();
     let stop = AtomicBool::new(false);
-    let finals = thread::scope(|scope| {
-        let (engine, done, stop) = (&engine, &done, &stop);
+
+    let last_rounds = thread::scope(|scope| {
+        let engine = &engine;
+        let done = &done;
+        let stop = &stop;
         let writers: Vec<_> = (0..WRITERS)
-            .map(|writer| scope.spawn(move || write(engine, writer, &done[writer as usize], stop)))
+            .map(|writer| {
+                scope.spawn(move || write_rounds(engine, writer, &done[writer as usize], stop))
+            })
             .collect();
         let readers = [
-            scope.spawn(|| read(engine, done, stop)),
-            scope.spawn(|| read(engine, done, stop)),
+            scope.spawn(|| check_reads(engine, done, stop)),
+            scope.spawn(|| check_reads(engine, done, stop)),
         ];
         let holder = scope.spawn(|| hold_snapshots(engine, stop));
+
+        // A reader ends early only if one of its assertions has failed.
         let began = Instant::now();
-        while engine.stats().compacted_segments < COMPACTED
+        while engine.stats().compacted_segments < MIN_COMPACTED_SEGMENTS
             && began.elapsed() < DEADLINE
             && !readers.iter().any(thread::ScopedJoinHandle::is_finished)
         {
             thread::sleep(Duration::from_millis(5));
         }
+
         stop.store(true, Ordering::Relaxed);
         for reader in readers {
             assert!(reader.join().unwrap() > 0, "a reader that read nothing");
@@ -185,11 +195,19 @@ fn concurrent_compaction_loses_no_key_and_no_deletion() {
             .map(|writer| writer.join().unwrap())
             .collect::<Vec<_>>()
     });
+
     let stats = engine.stats();
-    assert!(stats.compacted_segments >= COMPACTED, "{stats:?}");
+    assert!(
+        stats.compacted_segments >= MIN_COMPACTED_SEGMENTS,
+        "{stats:?}"
+    );
     let check = |engine: &LogEngine, what: &str| {
-        for (writer, last) in (0..).zip(&finals) {
-            assert_eq!(check_round(&rounds(engine, writer), what), *last, "{what}");
+        for (writer, last) in (0..).zip(&last_rounds) {
+            assert_eq!(
+                check_round(&stored_rounds(engine, writer), what),
+                *last,
+                "{what}"
+            );
         }
     };
     check(&engine, "after the race");
@@ -214,10 +232,12 @@ fn compaction_does_not_replace_a_concurrent_write() {
         }
         engine.write(&batch).unwrap();
     }
+
     // This value begins a new segment, which has room for all further writes. So only compaction
     // needs the syncs that this test holds back.
     engine.put(b"filler", &[0; 8 << 10]).unwrap();
     engine.sync().unwrap();
+
     disk.hold_syncs();
     let is_copy = |operation: &Operation| {
         matches!(operation, Operation::Write { path, offset, .. }
@@ -230,6 +250,8 @@ fn compaction_does_not_replace_a_concurrent_write() {
             thread::yield_now();
         }
         assert!(!compaction.is_finished(), "there was nothing to copy");
+
+        // Compaction has copied old values, and cannot get past its sync. Change all keys now.
         let mut batch = Batch::new();
         for at in 0..100 {
             match at % 2 {
@@ -241,6 +263,7 @@ fn compaction_does_not_replace_a_concurrent_write() {
         disk.release_syncs();
         compaction.join().unwrap();
     });
+
     assert!(engine.stats().compacted_segments > 0);
     let check = |engine: &LogEngine, what: &str| {
         for at in 0..100 {
@@ -265,11 +288,14 @@ fn closing_the_engine_during_writes_keeps_acknowledged_batches() {
             })
         };
         let engine = open().unwrap();
+
+        // Each writer counts up until a write fails. The moment of the close varies by round.
         let written = AtomicU64::new(0);
         let acknowledged: Vec<u64> = thread::scope(|scope| {
             let writers: Vec<_> = (0..WRITERS)
                 .map(|writer| {
-                    let (engine, written) = (engine.clone(), &written);
+                    let engine = engine.clone();
+                    let written = &written;
                     scope.spawn(move || {
                         let rounds = (1..).take_while(|round| {
                             let done = engine.put(&key(writer, 0), &value(*round)).is_ok();
@@ -286,6 +312,7 @@ fn closing_the_engine_during_writes_keeps_acknowledged_batches() {
             engine.close().unwrap();
             writers.into_iter().map(|w| w.join().unwrap()).collect()
         });
+
         let engine = open().unwrap_or_else(|error| panic!("round {round}: {error}"));
         assert!(engine.recovery().cut.is_none(), "round {round}");
         for (writer, last) in (0..).zip(acknowledged) {
@@ -309,6 +336,8 @@ fn concurrent_sync_does_not_report_lost_data_as_durable() {
         disk.fail_nth(1, Fault::IoLosingData, |operation| {
             matches!(operation, Operation::SyncData { .. })
         });
+
+        // Only one of two syncs gets the error from the disk. The other must not report success.
         disk.hold_syncs();
         let begun = AtomicU64::new(0);
         let promised = thread::scope(|scope| {
@@ -326,6 +355,7 @@ fn concurrent_sync_does_not_report_lost_data_as_durable() {
             disk.release_syncs();
             syncs.map(|sync| sync.join().unwrap()).contains(&true)
         });
+
         let left = open_on(&disk.crash(CrashMode::LoseAll));
         assert!(
             !promised || left.get(b"key").unwrap().is_some(),

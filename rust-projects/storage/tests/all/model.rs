@@ -110,8 +110,11 @@ fn check(reader: &dyn Reader, model: &Map, range: &KeyRange, direction: Directio
             .eq(expected.iter().copied()),
         "{range:?} {direction:?}: {found:?} instead of {expected:?}"
     );
+
     let keys = reader.scan_keys(range, direction).map(Result::unwrap);
     assert!(keys.eq(expected.iter().map(|(key, _)| (*key).clone())));
+
+    // The first byte of a key is its column.
     for column in [0, b'a', 0xff] {
         let pairs = model.iter().filter(|(key, _)| key.first() == Some(&column));
         let sizes: Vec<_> = pairs
@@ -184,7 +187,8 @@ impl<S: Subject<Engine: Durability>> Run<S> {
     }
 
     fn read(&mut self, step: Step) {
-        let (engine, model) = (self.engine.as_ref().unwrap(), &self.model);
+        let engine = self.engine.as_ref().unwrap();
+        let model = &self.model;
         match step {
             Step::Get(key) => assert_eq!(engine.get(&key).unwrap().as_ref(), model.get(&key)),
             Step::MultiGet(keys) => {
@@ -245,9 +249,11 @@ fn run<S: Subject<Engine: Durability>>(
         policy,
         dir,
     };
+
     for step in steps {
         run.step(step);
     }
+
     run.engine().commit().unwrap();
     run.check_all();
     run.check_snapshots();
@@ -266,7 +272,7 @@ fn without_snapshots<E>(_engine: &E) -> Option<Snapshot> {
 }
 
 macro_rules! model {
-    ($engine:ident: $subject:ty, $cases:literal, $snapshot:ident) => {
+    ($engine:ident: $subject:ty, cases = $cases:literal, $snapshot:ident) => {
         mod $engine {
             use super::*;
 
@@ -289,10 +295,10 @@ macro_rules! model {
     };
 }
 
-model!(memory: Memory, 128, with_snapshots);
+model!(memory: Memory, cases = 128, with_snapshots);
 #[cfg(feature = "sled")]
-model!(sled: Sled, 16, without_snapshots);
+model!(sled: Sled, cases = 16, without_snapshots);
 #[cfg(feature = "fjall")]
-model!(fjall: Fjall, 16, with_snapshots);
-model!(kvs: Kvs, 12, with_snapshots);
-model!(kvs_small: KvsSmall, 32, with_snapshots);
+model!(fjall: Fjall, cases = 16, with_snapshots);
+model!(kvs: Kvs, cases = 12, with_snapshots);
+model!(kvs_small: KvsSmall, cases = 32, with_snapshots);

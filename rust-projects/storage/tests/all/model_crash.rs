@@ -23,7 +23,10 @@ enum Step {
     /// Runs compaction and other background work.
     Maintain,
     /// Replaces or drops one of the open snapshots.
-    Snapshot(usize, bool),
+    Snapshot {
+        slot: usize,
+        opens: bool,
+    },
     Reopen,
     /// The process is killed; the page cache survives.
     Kill,
@@ -65,7 +68,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => ops().prop_map(Step::Submit),
         2 => Just(Step::Sync),
         3 => Just(Step::Maintain),
-        3 => (0..SNAPSHOTS, any::<bool>()).prop_map(|(at, opens)| Step::Snapshot(at, opens)),
+        3 => (0..SNAPSHOTS, any::<bool>()).prop_map(|(slot, opens)| Step::Snapshot { slot, opens }),
         1 => Just(Step::Reopen),
         1 => Just(Step::Kill),
         2 => (crash_mode(), tearing).prop_map(|(mode, tearing)| Step::PowerCut(mode, tearing)),
@@ -116,6 +119,7 @@ impl Run {
         self.engine.as_ref().unwrap()
     }
 
+    /// Records the state that `ops` would lead to, and returns them as a batch.
     fn try_batch(&mut self, ops: Vec<Op>) -> Batch {
         let mut state = self.states.last().unwrap().clone();
         apply(&mut state, &ops);
@@ -134,6 +138,7 @@ impl Run {
         assert_eq!(applied + 1, self.states.len());
     }
 
+    /// Converts a position of the engine to an index into `states`.
     fn index(&self, position: u64) -> usize {
         let (opened, index) = self.opened_at;
         index + (position - opened) as usize
@@ -176,9 +181,9 @@ impl Run {
                     assert_eq!(content(&**snapshot), self.states[*state]);
                 }
             }
-            Step::Snapshot(at, opens) => {
+            Step::Snapshot { slot, opens } => {
                 let snapshot = || (self.engine().snapshot().unwrap(), self.acknowledged());
-                self.snapshots[at] = opens.then(snapshot);
+                self.snapshots[slot] = opens.then(snapshot);
             }
             Step::Reopen => {
                 self.engine.take().unwrap().close().unwrap();
@@ -213,6 +218,7 @@ impl Run {
             self.forget_without_effect();
             return self.disk.clear_faults();
         };
+
         // If a sync fails during the creation of a segment, no part of the batch was applied.
         if self.engine().poisoned().is_none() {
             assert_eq!(self.engine().applied(), before, "{error} did not poison");
@@ -224,6 +230,7 @@ impl Run {
             let repeated = self.disk.count(is_sync) - syncs;
             assert_eq!(repeated, 0, "a failed sync is never repeated");
         }
+
         match mode {
             Some(mode) => self.cut_power(mode, Tearing::Page),
             None => self.kill(),
@@ -236,6 +243,7 @@ impl Run {
         drop(self.engine.take());
         self.disk = disk;
         let engine = open(&self.disk, self.policy);
+
         let found = content(&engine);
         // If several states are equal, take the last one. The rest of the test is the same for all
         // of them.
@@ -244,6 +252,7 @@ impl Run {
             let any = self.states.iter().rposition(|state| *state == found);
             panic!("promised state {least}, found {any:?}: {found:?}")
         });
+
         self.states.truncate(index + 1);
         self.durable = self.durable.min(index);
         self.opened_at = (engine.applied(), index);

@@ -220,7 +220,8 @@ proptest! {
         ranges in vec(range(), 1..6),
         probes in vec(key(), 1..12),
     ) {
-        let (below, expected) = (MemoryEngine::new(), MemoryEngine::new());
+        let below = MemoryEngine::new();
+        let expected = MemoryEngine::new();
         apply(&below, &stored);
         apply(&expected, &stored);
         let mut overlay = Overlay::new(&below);
@@ -248,7 +249,8 @@ proptest! {
         first in vec(op(), 0..6),
         second in vec(op(), 0..6),
     ) {
-        let (below, expected) = (MemoryEngine::new(), MemoryEngine::new());
+        let below = MemoryEngine::new();
+        let expected = MemoryEngine::new();
         apply(&below, &stored);
         let mut lower = Overlay::new(&below);
         lower.apply(&first);

@@ -24,25 +24,29 @@ fn first_entry_of_every_leader_is_a_noop() {
 fn read_waits_until_an_entry_of_the_new_term_is_committed() {
     let mut cluster = Cluster::new([1, 2, 3]);
     for server in [1, 2, 3] {
-        cluster.with_log(server, 1, &[1]);
+        cluster.set_term_and_log(server, 1, &[1]);
     }
+
     cluster.input(1, Input::Campaign);
     while cluster.role(1) != Role::Leader {
         cluster.persist(1);
         cluster.exchange(1, 2);
     }
+
+    // Deliver only heartbeats: a majority confirms the leader, but its no-op stays uncommitted.
     cluster.input(1, Input::Read { id: 1 });
     cluster.input(1, Input::Heartbeat);
     let is_heartbeat = |message: &Message| matches!(message, Message::Heartbeat { .. });
     for envelope in cluster.take_between(1, 2) {
         if is_heartbeat(&envelope.message) {
-            cluster.arrive(envelope);
+            cluster.deliver_envelope(envelope);
         }
     }
     cluster.deliver(2, 1);
-    assert_eq!(cluster.read(1, 1), None);
+    assert_eq!(cluster.read_answer(1, 1), None);
+
     cluster.settle();
-    assert_eq!(cluster.read(1, 1), Some(Some(2)));
+    assert_eq!(cluster.read_answer(1, 1), Some(Some(2)));
 }
 
 /// A read returns the commit index from the time when it began. So it sees all writes that were
@@ -55,7 +59,7 @@ fn read_sees_everything_committed_before_it_began() {
         cluster.input(server, Input::Read { id: server });
         cluster.settle();
         assert_eq!(
-            cluster.read(server, server),
+            cluster.read_answer(server, server),
             Some(Some(2)),
             "server {server}"
         );
@@ -67,15 +71,15 @@ fn read_sees_everything_committed_before_it_began() {
 #[test]
 fn a_read_fails_when_leadership_is_lost() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.cut.insert(1);
+    cluster.isolated.insert(1);
     cluster.input(1, Input::Read { id: 1 });
     cluster.input(1, Input::Read { id: 2 });
     cluster.elect(2);
     cluster.propose_and_settle(2, "a");
-    cluster.cut.clear();
+    cluster.isolated.clear();
     cluster.run(100);
-    assert_eq!(cluster.read(1, 1), Some(None));
-    assert_eq!(cluster.read(1, 2), Some(None));
+    assert_eq!(cluster.read_answer(1, 1), Some(None));
+    assert_eq!(cluster.read_answer(1, 2), Some(None));
 }
 
 /// A follower has asked the leader for a read index. If it then loses contact with this leader, the
@@ -83,14 +87,14 @@ fn a_read_fails_when_leadership_is_lost() {
 #[test]
 fn follower_read_fails_when_contact_with_the_leader_is_lost() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.cut.insert(1);
+    cluster.isolated.insert(1);
     cluster.input(3, Input::Read { id: 1 });
-    assert_eq!(cluster.read(3, 1), None);
+    assert_eq!(cluster.read_answer(3, 1), None);
     cluster.tick(3, 400);
-    assert_eq!(cluster.read(3, 1), Some(None));
+    assert_eq!(cluster.read_answer(3, 1), Some(None));
     cluster.input(3, Input::Read { id: 2 });
     assert_eq!(
-        cluster.read(3, 2),
+        cluster.read_answer(3, 2),
         Some(None),
         "without a known leader, a read must fail at once"
     );
@@ -100,7 +104,7 @@ fn follower_read_fails_when_contact_with_the_leader_is_lost() {
 #[test]
 fn non_voting_leader_does_not_confirm_its_own_reads() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.change(1, [2, 3], []).unwrap();
+    cluster.change_members(1, [2, 3], []).unwrap();
     while cluster.members(1).is_joint() {
         for server in [1, 2, 3] {
             cluster.persist(server);
@@ -110,12 +114,14 @@ fn non_voting_leader_does_not_confirm_its_own_reads() {
         }
     }
     assert_eq!(cluster.role(1), Role::Leader);
+
+    // Server 1 leads until its removal is committed. A majority now needs both other servers.
     cluster.wire.clear();
     cluster.input(1, Input::Read { id: 1 });
     cluster.deliver(1, 2);
     cluster.deliver(2, 1);
-    assert_eq!(cluster.read(1, 1), None, "one of two");
+    assert_eq!(cluster.read_answer(1, 1), None, "one of two");
     cluster.deliver(1, 3);
     cluster.deliver(3, 1);
-    assert_eq!(cluster.read(1, 1), Some(Some(2)));
+    assert_eq!(cluster.read_answer(1, 1), Some(Some(2)));
 }

@@ -77,13 +77,13 @@ fn keep_alives_do_not_confirm_a_read() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.input(1, Input::Read { id: 7 });
     exchange_keep_alives(&mut cluster, 1, 500);
-    assert_eq!(cluster.read(1, 7), None);
+    assert_eq!(cluster.read_answer(1, 7), None);
 }
 
 #[test]
 fn disconnected_leader_is_replaced_before_the_timeout() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.cut.insert(1);
+    cluster.isolated.insert(1);
     for follower in [2, 3] {
         observe(&mut cluster, follower, 1, Liveness::Disconnected);
     }

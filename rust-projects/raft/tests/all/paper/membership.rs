@@ -6,7 +6,7 @@ use raft::{ChangeError, Configuration, Input, LogId, Message, Refused, Role};
 
 use crate::support::Cluster;
 
-const UNDER_WAY: Result<LogId, Refused> = Err(Refused::Change(ChangeError::InProgress));
+const IN_PROGRESS: Result<LogId, Refused> = Err(Refused::Change(ChangeError::InProgress));
 
 fn joint(new: impl IntoIterator<Item = u64>, old: impl IntoIterator<Item = u64>) -> Configuration {
     Configuration {
@@ -21,7 +21,7 @@ fn joint(new: impl IntoIterator<Item = u64>, old: impl IntoIterator<Item = u64>)
 fn new_configuration_takes_effect_when_appended_to_the_log() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.join(4);
-    cluster.change(1, [1, 2, 4], []).unwrap();
+    cluster.change_members(1, [1, 2, 4], []).unwrap();
     let expected = joint([1, 2, 4], [1, 2, 3]);
     assert_eq!(cluster.core(1).configuration().index, 2);
     assert_eq!(cluster.core(1).configuration().membership, &expected);
@@ -36,11 +36,11 @@ fn new_configuration_takes_effect_when_appended_to_the_log() {
 #[test]
 fn overwritten_configuration_is_no_longer_in_effect() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.cut.insert(1);
-    cluster.change(1, [1], []).unwrap();
+    cluster.isolated.insert(1);
+    cluster.change_members(1, [1], []).unwrap();
     cluster.settle();
     cluster.elect(2);
-    cluster.cut.clear();
+    cluster.isolated.clear();
     cluster.run(200);
     for server in [1, 2, 3] {
         assert_eq!(
@@ -48,7 +48,7 @@ fn overwritten_configuration_is_no_longer_in_effect() {
             Configuration::from_voters([1, 2, 3])
         );
     }
-    assert_eq!(cluster.terms(1), [1, 2]);
+    assert_eq!(cluster.log_terms(1), [1, 2]);
 }
 
 /// After a restart, a server uses the latest configuration in its durable log. A later
@@ -56,7 +56,7 @@ fn overwritten_configuration_is_no_longer_in_effect() {
 #[test]
 fn restart_uses_the_latest_configuration_in_the_log() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.change(1, [1, 2], []).unwrap();
+    cluster.change_members(1, [1, 2], []).unwrap();
     cluster.deliver(1, 2);
     cluster.sync(2, 1);
     cluster.crash(2);
@@ -83,13 +83,15 @@ const REACHABLE: [([u64; 2], bool); 4] = [
 
 /// Returns a cluster in which server 1, the leader of {1 2 3}, has started the change to {1 4 5}.
 /// It reaches only the servers in `reachable`.
-fn changing(reachable: [u64; 2]) -> Cluster {
+fn cluster_in_joint_configuration(reachable: [u64; 2]) -> Cluster {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.join(4);
     cluster.join(5);
-    cluster.cut = BTreeSet::from([2, 3, 4, 5]);
-    cluster.cut.retain(|server| !reachable.contains(server));
-    cluster.change(1, [1, 4, 5], []).unwrap();
+    cluster.isolated = BTreeSet::from([2, 3, 4, 5]);
+    cluster
+        .isolated
+        .retain(|server| !reachable.contains(server));
+    cluster.change_members(1, [1, 4, 5], []).unwrap();
     cluster
 }
 
@@ -98,7 +100,7 @@ fn changing(reachable: [u64; 2]) -> Cluster {
 #[test]
 fn joint_configuration_needs_both_majorities_to_commit_entries() {
     for (reachable, commits) in REACHABLE {
-        let mut cluster = changing(reachable);
+        let mut cluster = cluster_in_joint_configuration(reachable);
         cluster.settle();
         let committed = cluster.core(1).committed() >= 2;
         assert_eq!(committed, commits, "with {reachable:?}");
@@ -110,7 +112,7 @@ fn joint_configuration_needs_both_majorities_to_commit_entries() {
 #[test]
 fn joint_configuration_needs_both_majorities_to_elect_a_leader() {
     for (reachable, elects) in REACHABLE {
-        let mut cluster = changing(reachable);
+        let mut cluster = cluster_in_joint_configuration(reachable);
         cluster.persist(1);
         cluster.wire.clear();
         cluster.crash(1);
@@ -128,7 +130,7 @@ fn joint_configuration_needs_both_majorities_to_elect_a_leader() {
 fn joint_configuration_ends_only_after_it_is_committed() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.join(4);
-    cluster.change(1, [1, 2, 4], []).unwrap();
+    cluster.change_members(1, [1, 2, 4], []).unwrap();
     cluster.persist(1);
     assert!(cluster.members(1).is_joint());
     cluster.settle();
@@ -141,10 +143,10 @@ fn joint_configuration_ends_only_after_it_is_committed() {
 #[test]
 fn new_leader_completes_an_unfinished_membership_change() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.change(1, [2, 3], []).unwrap();
+    cluster.change_members(1, [2, 3], []).unwrap();
     cluster.deliver(1, 2);
     cluster.persist(2);
-    cluster.cut.insert(1);
+    cluster.isolated.insert(1);
     cluster.elect(2);
     assert_eq!(*cluster.members(2), Configuration::from_voters([2, 3]));
     assert_eq!(cluster.core(2).committed(), cluster.core(2).last().index);
@@ -155,16 +157,19 @@ fn new_leader_completes_an_unfinished_membership_change() {
 #[test]
 fn membership_change_is_refused_while_another_is_in_progress() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.change(1, [1, 2], []).unwrap();
-    assert_eq!(cluster.change(1, [1, 3], []), UNDER_WAY);
+    cluster.change_members(1, [1, 2], []).unwrap();
+    assert_eq!(cluster.change_members(1, [1, 3], []), IN_PROGRESS);
+
+    // Commit the joint configuration. The final one is then appended, but not committed.
     cluster.deliver(1, 2);
     cluster.persist(1);
     cluster.persist(2);
     cluster.deliver(2, 1);
     assert!(!cluster.members(1).is_joint());
-    assert_eq!(cluster.change(1, [1, 3], []), UNDER_WAY);
+    assert_eq!(cluster.change_members(1, [1, 3], []), IN_PROGRESS);
+
     cluster.settle();
-    assert!(cluster.change(1, [1, 2, 3], []).is_ok());
+    assert!(cluster.change_members(1, [1, 2, 3], []).is_ok());
 }
 
 /// Section 6: "removed servers (those not in C_new) can disrupt the cluster ... servers disregard
@@ -172,17 +177,18 @@ fn membership_change_is_refused_while_another_is_in_progress() {
 #[test]
 fn server_unaware_of_its_removal_causes_no_elections() {
     let mut cluster = Cluster::with_leader([1, 2, 3, 4]);
-    cluster.cut.insert(4);
-    cluster.change(1, [1, 2, 3], []).unwrap();
+    cluster.isolated.insert(4);
+    cluster.change_members(1, [1, 2, 3], []).unwrap();
     cluster.settle();
     cluster.run(500);
-    cluster.cut.clear();
+    cluster.isolated.clear();
     cluster.run(3000);
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
     // A request for votes without a previous pre-vote is ignored too.
-    let (last, forced) = (LogId::new(9, 9), false);
+    let last = LogId::new(9, 9);
+    let forced = false;
     for server in [1, 2, 3] {
-        cluster.tell(4, server, 7, Message::Vote { last, forced });
+        cluster.inject_message(4, server, 7, Message::Vote { last, forced });
         assert_eq!(cluster.term(server), 1);
     }
 }
@@ -192,19 +198,21 @@ fn server_unaware_of_its_removal_causes_no_elections() {
 #[test]
 fn removed_server_can_campaign_until_removal_is_committed() {
     let mut cluster = Cluster::with_leader([1, 2]);
-    cluster.change(1, [2], []).unwrap();
+    cluster.change_members(1, [2], []).unwrap();
     cluster.settle();
     assert_eq!(cluster.members(2), &Configuration::from_voters([2]));
+
     // In this second cluster, the leader fails while its log is the only one that contains the last
     // entry.
     let mut cluster = Cluster::with_leader([1, 2]);
-    cluster.change(1, [2], []).unwrap();
+    cluster.change_members(1, [2], []).unwrap();
     cluster.deliver(1, 2);
     cluster.persist(1);
     cluster.persist(2);
     cluster.deliver(2, 1);
     cluster.persist(1);
     assert_eq!(cluster.members(1), &Configuration::from_voters([2]));
+
     cluster.wire.clear();
     cluster.crash(1);
     cluster.wait(150);
@@ -215,6 +223,8 @@ fn removed_server_can_campaign_until_removal_is_committed() {
         Role::Leader,
         "a server with an outdated log must not become the leader"
     );
+
+    // Only server 1 can win. It commits its own removal, and then server 2 takes over.
     cluster.run(2000);
     assert_eq!(cluster.role(2), Role::Leader);
     assert_eq!(cluster.members(2), &Configuration::from_voters([2]));
@@ -225,8 +235,9 @@ fn removed_server_can_campaign_until_removal_is_committed() {
 #[test]
 fn server_votes_for_a_candidate_outside_its_configuration() {
     let mut cluster = Cluster::new([1, 2, 3]);
-    let (last, forced) = (LogId::new(1, 1), false);
-    cluster.tell(9, 1, 1, Message::Vote { last, forced });
+    let last = LogId::new(1, 1);
+    let forced = false;
+    cluster.inject_message(9, 1, 1, Message::Vote { last, forced });
     cluster.persist(1);
     assert_eq!(cluster.core(1).hard_state().voted_for, Some(9));
 }
@@ -237,20 +248,22 @@ fn server_votes_for_a_candidate_outside_its_configuration() {
 fn learner_receives_the_log_but_has_no_vote() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.join(4);
-    cluster.change(1, [1, 2, 3], [4]).unwrap();
+    cluster.change_members(1, [1, 2, 3], [4]).unwrap();
     assert!(!cluster.members(1).is_joint(), "no majority changes");
     cluster.settle();
     cluster.run(100);
     cluster.propose_and_settle(1, "a");
     cluster.run(100);
     assert_eq!(cluster.commands(4), ["a"]);
-    cluster.cut = [2, 3].into();
+
+    cluster.isolated = [2, 3].into();
     cluster.propose_and_settle(1, "b");
     assert_eq!(
         cluster.commands(1),
         ["a"],
         "a learner's acknowledgement must not count towards the majority"
     );
+
     cluster.tick(4, 3000);
     assert_eq!(
         cluster.role(4),
@@ -264,7 +277,7 @@ fn learner_receives_the_log_but_has_no_vote() {
 #[test]
 fn a_voter_becomes_a_learner_through_a_joint_configuration() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.change(1, [1, 2], [3]).unwrap();
+    cluster.change_members(1, [1, 2], [3]).unwrap();
     let members = cluster.members(1);
     assert!(members.is_joint() && members.is_voter(3));
     cluster.settle();
@@ -282,17 +295,22 @@ fn a_voter_becomes_a_learner_through_a_joint_configuration() {
 fn leader_ignores_old_replies_of_a_server_that_was_added_again() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.propose_and_settle(1, "a");
-    cluster.change(1, [1, 2], []).unwrap();
+    cluster.change_members(1, [1, 2], []).unwrap();
     cluster.settle();
     cluster.join(3);
-    cluster.change(1, [1, 2, 3], []).unwrap();
+    cluster.change_members(1, [1, 2, 3], []).unwrap();
     cluster.wire.clear();
-    let (session, outcome) = (0, raft::Appended::Matched(2));
-    cluster.tell(3, 1, 1, Message::AppendReply { session, outcome });
-    let (session, round) = (0, 99);
-    cluster.tell(3, 1, 1, Message::HeartbeatReply { session, round });
+
+    // Session 0 belongs to the first membership of server 3.
+    let session = 0;
+    let outcome = raft::Appended::Matched(2);
+    cluster.inject_message(3, 1, 1, Message::AppendReply { session, outcome });
+    let session = 0;
+    let round = 99;
+    cluster.inject_message(3, 1, 1, Message::HeartbeatReply { session, round });
     let matched: Vec<_> = cluster.core(1).matched().collect();
     assert_eq!(matched[2], (3, 0));
+
     cluster.run(100);
     assert_eq!(cluster.commands(3), ["a"]);
 }
@@ -301,16 +319,22 @@ fn leader_ignores_old_replies_of_a_server_that_was_added_again() {
 fn invalid_membership_changes_are_refused() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     let refused = |error| Err(Refused::Change(error));
-    assert_eq!(cluster.change(1, [], [4]), refused(ChangeError::NoVoters));
     assert_eq!(
-        cluster.change(1, [1, 4], [4]),
+        cluster.change_members(1, [], [4]),
+        refused(ChangeError::NoVoters)
+    );
+    assert_eq!(
+        cluster.change_members(1, [1, 4], [4]),
         refused(ChangeError::VoterAndLearner(4))
     );
     assert_eq!(
-        cluster.change(1, [1, 2, 3], []),
+        cluster.change_members(1, [1, 2, 3], []),
         refused(ChangeError::Unchanged)
     );
-    assert_eq!(cluster.change(2, [1], []), Err(Refused::NotLeader(Some(1))));
+    assert_eq!(
+        cluster.change_members(2, [1], []),
+        Err(Refused::NotLeader(Some(1)))
+    );
     assert_eq!(
         cluster.core(1).last().index,
         1,
@@ -323,20 +347,23 @@ fn invalid_membership_changes_are_refused() {
 #[test]
 fn configuration_survives_compaction_and_truncation_of_the_log() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.change(1, [1, 2], []).unwrap();
+    cluster.change_members(1, [1, 2], []).unwrap();
     cluster.settle();
     cluster.run(100);
     assert_eq!(cluster.core(2).committed(), 3);
     cluster.compact(2, 3);
-    cluster.change(1, [1, 2, 3], []).unwrap();
+
+    // Server 2 appends a joint configuration, which server 3 overwrites as leader of term 2.
+    cluster.change_members(1, [1, 2, 3], []).unwrap();
     cluster.deliver(1, 2);
     assert!(cluster.members(2).is_joint());
-    cluster.tell(3, 2, 2, crate::support::append(LogId::new(1, 3), &[2], 3));
+    cluster.inject_message(3, 2, 2, crate::support::append(LogId::new(1, 3), &[2], 3));
     assert_eq!(cluster.core(2).configuration().index, 3);
     assert_eq!(
         cluster.core(2).configuration().membership,
         &Configuration::from_voters([1, 2])
     );
+
     cluster.persist(2);
     cluster.crash(2);
     assert_eq!(cluster.core(2).configuration().index, 3);

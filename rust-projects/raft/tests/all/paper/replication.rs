@@ -9,12 +9,12 @@ use crate::support::Cluster;
 #[test]
 fn disconnected_follower_catches_up() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.cut.insert(3);
+    cluster.isolated.insert(3);
     for command in ["a", "b", "c"] {
         cluster.propose(1, command).unwrap();
         cluster.run(100);
     }
-    cluster.cut.clear();
+    cluster.isolated.clear();
     cluster.run(100);
     assert_eq!(cluster.commands(3), ["a", "b", "c"]);
 }
@@ -33,16 +33,16 @@ fn followers_of_figure_7_get_the_log_of_the_leader() {
         &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
     ];
     let mut cluster = Cluster::new(1..=7);
-    cluster.with_log(1, 7, &leader);
+    cluster.set_term_and_log(1, 7, &leader);
     for (log, server) in followers.iter().zip(2..) {
-        cluster.with_log(server, 7, log);
+        cluster.set_term_and_log(server, 7, log);
     }
     // The servers (a), (b), (e) and (f) of Figure 7 vote for server 1. The servers (c) and (d)
     // refuse, because their logs are more up-to-date.
     cluster.elect(1);
     cluster.run(100);
     for server in 1..=7 {
-        assert_eq!(cluster.terms(server), [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 8]);
+        assert_eq!(cluster.log_terms(server), [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 8]);
     }
 }
 
@@ -51,9 +51,9 @@ fn followers_of_figure_7_get_the_log_of_the_leader() {
 #[test]
 fn leader_sends_one_message_at_a_time_until_logs_match() {
     let mut cluster = Cluster::new([1, 2, 3]);
-    cluster.cut = [3].into();
+    cluster.isolated = [3].into();
     cluster.elect(1);
-    cluster.cut.clear();
+    cluster.isolated.clear();
     cluster.propose(1, "a").unwrap();
     assert_eq!(cluster.take_between(1, 3), []);
 }
@@ -66,6 +66,8 @@ fn slow_follower_gets_a_limited_number_of_messages() {
         config.flow.max_inflight_messages = 4;
     });
     cluster.elect(1);
+
+    // Server 3 receives all messages, but its writes never become durable.
     let mut sent = 0;
     for read in 0..100 {
         cluster.propose(1, "a").unwrap();
@@ -75,12 +77,13 @@ fn slow_follower_gets_a_limited_number_of_messages() {
             cluster.persist(2);
             let wire = std::mem::take(&mut cluster.wire);
             for envelope in wire {
-                let carries = matches!(&envelope.message, Message::Append { entries, .. } if !entries.is_empty());
-                sent += usize::from(carries && envelope.to == 3);
-                cluster.arrive(envelope);
+                let has_entries = matches!(&envelope.message, Message::Append { entries, .. } if !entries.is_empty());
+                sent += usize::from(has_entries && envelope.to == 3);
+                cluster.deliver_envelope(envelope);
             }
         }
     }
+
     assert_eq!(cluster.core(1).committed(), 101);
     assert!(
         sent <= 4,
@@ -93,7 +96,7 @@ fn slow_follower_gets_a_limited_number_of_messages() {
 #[test]
 fn leader_sends_no_empty_append_after_a_commit() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.cut.insert(3);
+    cluster.isolated.insert(3);
     cluster.propose_and_settle(1, "a");
     cluster.propose(1, "b").unwrap();
     cluster.deliver(1, 2);
@@ -101,6 +104,7 @@ fn leader_sends_no_empty_append_after_a_commit() {
     cluster.propose(1, "c").unwrap();
     cluster.persist(1);
     cluster.deliver(2, 1);
+
     let mut empty = 0;
     for _ in 0..4 {
         let wire = std::mem::take(&mut cluster.wire);
@@ -108,7 +112,7 @@ fn leader_sends_no_empty_append_after_a_commit() {
             let nothing =
                 matches!(&envelope.message, Message::Append { entries, .. } if entries.is_empty());
             empty += usize::from(nothing);
-            cluster.arrive(envelope);
+            cluster.deliver_envelope(envelope);
         }
     }
     assert_eq!(empty, 0);
@@ -120,15 +124,18 @@ fn leader_sends_no_empty_append_after_a_commit() {
 fn leader_waits_before_retrying_a_follower_that_lost_entries() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.propose_and_settle(1, "a");
+
     let disk = &mut cluster.server(3).disk;
     disk.entries.clear();
     let disk = disk.clone();
     cluster.servers.remove(&3);
     cluster.start(3, disk);
+
+    // If the leader retried at once, the messages would never end and `settle` would panic.
     cluster.propose_and_settle(1, "b");
     cluster.input(1, Input::Heartbeat);
     cluster.settle();
-    assert_eq!(cluster.terms(3), [0; 0]);
+    assert_eq!(cluster.log_terms(3), [0; 0]);
 }
 
 /// The follower's replies may arrive in any order. An old refusal does not change the leader's
@@ -142,12 +149,12 @@ fn old_refusals_do_not_reduce_the_match_index() {
         hint: LogId::default(),
     };
     let session = 0;
-    cluster.tell(2, 1, 1, Message::AppendReply { session, outcome });
+    cluster.inject_message(2, 1, 1, Message::AppendReply { session, outcome });
     let outcome = Appended::Matched(1);
-    cluster.tell(2, 1, 1, Message::AppendReply { session, outcome });
+    cluster.inject_message(2, 1, 1, Message::AppendReply { session, outcome });
     let matched: Vec<_> = cluster.core(1).matched().collect();
     assert_eq!(matched, [(1, 2), (2, 2), (3, 2)]);
-    assert_eq!(cluster.said(1), []);
+    assert_eq!(cluster.take_sent_messages(1), []);
 }
 
 /// A leader that cannot commit accepts proposals only up to a limit in bytes, and refuses all

@@ -1,34 +1,41 @@
 //! Tests of the two rules for receivers of RequestVote (Figure 2 of the Raft paper).
 
-use raft::{LogId, Message, Term};
+use raft::{LogId, Message, NodeId, Term};
 
 use crate::support::Cluster;
 
-/// Requests the vote of server 1 for candidate `from` in `term`. `last` is the last entry of the
-/// candidate's log. Returns whether server 1 votes for the candidate.
-fn asked(cluster: &mut Cluster, from: u64, term: Term, last: LogId) -> bool {
+const VOTER: NodeId = 1;
+const CANDIDATE: NodeId = 2;
+const RIVAL: NodeId = 3;
+/// The voter's term before the first request.
+const TERM: Term = 3;
+
+/// Requests the vote of [`VOTER`] for candidate `from` in `term`. `last` is the last entry of the
+/// candidate's log. Returns whether [`VOTER`] votes for the candidate.
+fn request_vote(cluster: &mut Cluster, from: u64, term: Term, last: LogId) -> bool {
     let forced = false;
-    cluster.tell(from, 1, term, Message::Vote { last, forced });
-    cluster.persist(1);
-    match cluster.said(1)[..] {
+    cluster.inject_message(from, VOTER, term, Message::Vote { last, forced });
+    cluster.persist(VOTER);
+    match cluster.take_sent_messages(VOTER)[..] {
         [Message::VoteReply { granted }] => granted,
         ref other => panic!("{other:?}"),
     }
 }
 
-fn voter() -> Cluster {
+fn cluster_with_voter() -> Cluster {
     let mut cluster = Cluster::new([1, 2, 3]);
-    cluster.with_log(1, 3, &[1, 1, 2]);
+    cluster.set_term_and_log(VOTER, TERM, &[1, 1, 2]);
     cluster
 }
 
 /// RequestVote, rule 1 in Figure 2: "Reply false if term < currentTerm".
 #[test]
 fn vote_request_of_an_earlier_term_is_refused() {
-    let mut cluster = voter();
-    let (last, forced) = (LogId::new(2, 3), false);
-    cluster.tell(2, 1, 2, Message::Vote { last, forced });
-    let reply = &cluster.take_between(1, 2)[0];
+    let mut cluster = cluster_with_voter();
+    let last = LogId::new(2, 3);
+    let forced = false;
+    cluster.inject_message(CANDIDATE, VOTER, TERM - 1, Message::Vote { last, forced });
+    let reply = &cluster.take_between(VOTER, CANDIDATE)[0];
     assert_eq!(reply.term, 3);
     assert_eq!(reply.message, Message::VoteReply { granted: false });
 }
@@ -36,16 +43,16 @@ fn vote_request_of_an_earlier_term_is_refused() {
 /// RequestVote, rule 2 in Figure 2: "If votedFor is null or candidateId ... grant vote".
 #[test]
 fn server_votes_for_one_candidate_per_term() {
-    let mut cluster = voter();
+    let mut cluster = cluster_with_voter();
     let last = LogId::new(2, 3);
-    assert!(asked(&mut cluster, 2, 4, last));
-    assert!(!asked(&mut cluster, 3, 4, last));
+    assert!(request_vote(&mut cluster, CANDIDATE, TERM + 1, last));
+    assert!(!request_vote(&mut cluster, RIVAL, TERM + 1, last));
     assert!(
-        asked(&mut cluster, 2, 4, last),
+        request_vote(&mut cluster, CANDIDATE, TERM + 1, last),
         "a repeated request of the same candidate must get the vote again"
     );
     assert!(
-        asked(&mut cluster, 3, 5, last),
+        request_vote(&mut cluster, RIVAL, TERM + 2, last),
         "in a new term, the server must have a new vote"
     );
 }
@@ -63,17 +70,22 @@ fn vote_requires_an_up_to_date_log() {
         (LogId::new(3, 1), true, "shorter log, later last term"),
     ];
     for (last, granted, what) in cases {
-        assert_eq!(asked(&mut voter(), 2, 4, last), granted, "{what}");
+        assert_eq!(
+            request_vote(&mut cluster_with_voter(), CANDIDATE, TERM + 1, last),
+            granted,
+            "{what}"
+        );
     }
 }
 
 /// A candidate sends its request twice. Both replies must wait until the vote is durable.
 #[test]
 fn reply_to_a_repeated_vote_request_waits_for_the_disk() {
-    let mut cluster = voter();
-    let (last, forced) = (LogId::new(2, 3), false);
+    let mut cluster = cluster_with_voter();
+    let last = LogId::new(2, 3);
+    let forced = false;
     for _ in 0..2 {
-        cluster.tell(2, 1, 4, Message::Vote { last, forced });
+        cluster.inject_message(CANDIDATE, VOTER, TERM + 1, Message::Vote { last, forced });
     }
     assert_eq!(cluster.wire, []);
 }

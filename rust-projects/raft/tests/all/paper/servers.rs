@@ -39,7 +39,7 @@ fn leader_steps_down_for_a_later_term() {
     ];
     for message in requests_and_responses {
         let mut cluster = Cluster::with_leader([1, 2, 3]);
-        cluster.tell(2, 1, 5, message.clone());
+        cluster.inject_message(2, 1, 5, message.clone());
         assert_eq!(cluster.role(1), Role::Follower, "{message:?}");
         assert_eq!(cluster.term(1), 5, "{message:?}");
     }
@@ -72,7 +72,7 @@ fn heartbeats_prevent_an_election() {
     let mut cluster = Cluster::new([1, 2, 3]);
     for _ in 0..20 {
         cluster.wait(100);
-        cluster.tell(1, 2, 1, append(LogId::default(), &[], 0));
+        cluster.inject_message(1, 2, 1, append(LogId::default(), &[], 0));
         cluster.input(2, Input::Tick);
         assert_eq!(cluster.role(2), Role::Follower);
     }
@@ -83,15 +83,15 @@ fn heartbeats_prevent_an_election() {
 #[test]
 fn only_a_granted_vote_restarts_the_election_timeout() {
     let mut cluster = Cluster::new([1, 2, 3]);
-    cluster.with_log(1, 1, &[1]);
+    cluster.set_term_and_log(1, 1, &[1]);
     let before = cluster.core(1).deadline();
     cluster.wait(140);
     let forced = false;
     let last = LogId::new(0, 0);
-    cluster.tell(2, 1, 2, Message::Vote { last, forced });
+    cluster.inject_message(2, 1, 2, Message::Vote { last, forced });
     assert_eq!(cluster.core(1).deadline(), before);
     let last = LogId::new(1, 1);
-    cluster.tell(3, 1, 2, Message::Vote { last, forced });
+    cluster.inject_message(3, 1, 2, Message::Vote { last, forced });
     assert!(cluster.core(1).deadline() > before);
 }
 
@@ -104,10 +104,10 @@ fn candidate_follows_the_leader_of_its_term() {
     cluster.deliver(1, 2);
     cluster.deliver(2, 1);
     assert_eq!(cluster.role(1), Role::Candidate);
-    cluster.tell(3, 1, 1, append(LogId::default(), &[1], 0));
+    cluster.inject_message(3, 1, 1, append(LogId::default(), &[1], 0));
     assert_eq!(cluster.role(1), Role::Follower);
     assert_eq!(cluster.core(1).leader(), Some(3));
-    assert_eq!(cluster.terms(1), [1]);
+    assert_eq!(cluster.log_terms(1), [1]);
 }
 
 /// Figure 2, rule for candidates: "If election timeout elapses: start new election".
@@ -155,11 +155,15 @@ fn a_follower_refuses_a_command_and_names_the_leader() {
 fn server_remembers_its_term_its_vote_and_its_log_after_a_crash() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.propose_and_settle(1, "a");
-    let before = (cluster.core(2).hard_state(), cluster.terms(2));
+    let before = (cluster.core(2).hard_state(), cluster.log_terms(2));
     cluster.crash(2);
-    assert_eq!((cluster.core(2).hard_state(), cluster.terms(2)), before);
-    let (last, forced) = (LogId::new(9, 9), false);
-    cluster.tell(3, 2, 1, Message::Vote { last, forced });
+    assert_eq!((cluster.core(2).hard_state(), cluster.log_terms(2)), before);
+    let last = LogId::new(9, 9);
+    let forced = false;
+    cluster.inject_message(3, 2, 1, Message::Vote { last, forced });
     cluster.persist(2);
-    assert_eq!(cluster.said(2), [Message::VoteReply { granted: false }]);
+    assert_eq!(
+        cluster.take_sent_messages(2),
+        [Message::VoteReply { granted: false }]
+    );
 }

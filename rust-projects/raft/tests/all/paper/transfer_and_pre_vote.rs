@@ -15,11 +15,11 @@ fn transfer(cluster: &mut Cluster, to: u64) -> Result<LogId, Refused> {
 #[test]
 fn leadership_transfer_blocks_proposals_until_it_times_out() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
-    cluster.cut.insert(3);
+    cluster.isolated.insert(3);
     transfer(&mut cluster, 3).unwrap();
     let refused = Err(Refused::Transferring(3));
     assert_eq!(cluster.propose(1, "a"), refused);
-    assert_eq!(cluster.change(1, [1, 2], []), refused);
+    assert_eq!(cluster.change_members(1, [1, 2], []), refused);
     cluster.run(140);
     assert_eq!(cluster.propose(1, "a"), refused);
     cluster.run(20);
@@ -32,7 +32,7 @@ fn leadership_transfer_blocks_proposals_until_it_times_out() {
 fn leadership_is_transferred_only_to_voters() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.join(4);
-    cluster.change(1, [1, 2, 3], [4]).unwrap();
+    cluster.change_members(1, [1, 2, 3], [4]).unwrap();
     cluster.settle();
     for other in [1, 4, 9] {
         assert_eq!(
@@ -40,7 +40,7 @@ fn leadership_is_transferred_only_to_voters() {
             Err(Refused::NotAVoter(other))
         );
     }
-    cluster.tell(1, 4, 1, Message::TimeoutNow);
+    cluster.inject_message(1, 4, 1, Message::TimeoutNow);
     assert_eq!(cluster.role(4), Role::Follower);
 }
 
@@ -49,7 +49,7 @@ fn leadership_is_transferred_only_to_voters() {
 fn leadership_transfer_from_an_earlier_term_is_ignored() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.elect(2);
-    cluster.tell(1, 3, 1, Message::TimeoutNow);
+    cluster.inject_message(1, 3, 1, Message::TimeoutNow);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Follower, 2));
 }
 
@@ -58,7 +58,7 @@ fn leadership_transfer_from_an_earlier_term_is_ignored() {
 #[test]
 fn pre_vote_is_granted_by_the_same_rules_as_a_vote() {
     let mut cluster = Cluster::new([1, 2, 3]);
-    cluster.with_log(1, 3, &[1, 1, 2]);
+    cluster.set_term_and_log(1, 3, &[1, 1, 2]);
     let state = cluster.core(1).hard_state();
     for (term, last, granted) in [
         (4, LogId::new(2, 3), true),
@@ -66,8 +66,11 @@ fn pre_vote_is_granted_by_the_same_rules_as_a_vote() {
         (3, LogId::new(9, 9), false),
     ] {
         for from in [2, 3] {
-            cluster.tell(from, 1, term, Message::PreVote { last });
-            assert_eq!(cluster.said(1), [Message::PreVoteReply { granted }]);
+            cluster.inject_message(from, 1, term, Message::PreVote { last });
+            assert_eq!(
+                cluster.take_sent_messages(1),
+                [Message::PreVoteReply { granted }]
+            );
         }
     }
     assert_eq!(cluster.core(1).hard_state(), state);
@@ -81,26 +84,31 @@ fn server_in_contact_with_a_leader_refuses_to_vote() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     let last = LogId::new(9, 9);
     let vote = |forced| Message::Vote { last, forced };
+
+    // One millisecond before the minimum election timeout ends.
     cluster.wait(149);
     for server in [1, 2] {
-        cluster.tell(3, server, 5, Message::PreVote { last });
-        cluster.tell(3, server, 5, vote(false));
+        cluster.inject_message(3, server, 5, Message::PreVote { last });
+        cluster.inject_message(3, server, 5, vote(false));
         assert_eq!(cluster.term(server), 1);
         let to_3 = cluster.take_between(server, 3).into_iter();
-        let mut said = to_3.map(|envelope| envelope.message);
-        assert!(said.all(|message| matches!(message, Message::Heartbeat { .. })));
+        let mut sent = to_3.map(|envelope| envelope.message);
+        assert!(sent.all(|message| matches!(message, Message::Heartbeat { .. })));
     }
-    cluster.tell(3, 1, 5, vote(true));
+
+    // A leadership transfer forces the election.
+    cluster.inject_message(3, 1, 5, vote(true));
     assert_eq!(
         cluster.term(1),
         5,
         "a server must accept an election that the leader requested"
     );
+
     cluster.wire.clear();
     cluster.wait(1);
-    cluster.tell(3, 2, 5, Message::PreVote { last });
+    cluster.inject_message(3, 2, 5, Message::PreVote { last });
     assert_eq!(
-        cluster.said(2),
+        cluster.take_sent_messages(2),
         [Message::PreVoteReply { granted: true }],
         "a server must grant a pre-vote if it has not heard from the leader for too long"
     );
@@ -110,11 +118,13 @@ fn server_in_contact_with_a_leader_refuses_to_vote() {
 #[test]
 fn pre_votes_of_an_earlier_term_are_ignored() {
     let mut cluster = Cluster::new([1, 2, 3]);
-    cluster.with_log(1, 5, &[1]);
+    cluster.set_term_and_log(1, 5, &[1]);
     cluster.input(1, Input::Campaign);
-    cluster.tell(2, 1, 5, Message::PreVoteReply { granted: true });
+
+    // A granted pre-vote carries the term of the coming election, which is 6.
+    cluster.inject_message(2, 1, 5, Message::PreVoteReply { granted: true });
     assert_eq!(cluster.role(1), Role::PreCandidate);
-    cluster.tell(2, 1, 6, Message::PreVoteReply { granted: true });
+    cluster.inject_message(2, 1, 6, Message::PreVoteReply { granted: true });
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Candidate, 6));
 }
 
@@ -130,9 +140,9 @@ fn servers_with_different_terms_and_logs_elect_a_leader() {
         for away in [1, 2, 3] {
             let mut cluster = Cluster::new([1, 2, 3]);
             for ((server, term), log) in (1..).zip(terms).zip(logs) {
-                cluster.with_log(server, term, log);
+                cluster.set_term_and_log(server, term, log);
             }
-            cluster.cut.insert(away);
+            cluster.isolated.insert(away);
             cluster.run(3000);
             let leads = |server| server != away && cluster.role(server) == Role::Leader;
             assert!(

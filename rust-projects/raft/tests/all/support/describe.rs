@@ -118,9 +118,9 @@ pub(crate) fn envelope(envelope: &Envelope) -> String {
         from,
         to,
         term,
-        message: said,
+        message: sent,
     } = envelope;
-    format!("{from} -> {to}, term {term}: {}", message(said))
+    format!("{from} -> {to}, term {term}: {}", message(sent))
 }
 
 fn outgoing(outgoing: &Outgoing) -> String {

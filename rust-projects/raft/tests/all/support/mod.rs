@@ -43,7 +43,7 @@ pub(crate) struct Cluster {
     pub(crate) wire: Vec<Envelope>,
     pub(crate) now: Time,
     /// Servers that are cut off from the network: all messages to and from them are lost.
-    pub(crate) cut: BTreeSet<NodeId>,
+    pub(crate) isolated: BTreeSet<NodeId>,
     /// The outputs of all servers, one line each.
     pub(crate) trace: Vec<String>,
     /// Function that changes the configuration of each new server.
@@ -64,7 +64,7 @@ impl Cluster {
             servers: BTreeMap::new(),
             wire: Vec::new(),
             now: Time::ZERO,
-            cut: BTreeSet::new(),
+            isolated: BTreeSet::new(),
             trace: Vec::new(),
             tune,
             starts: 0,
@@ -98,6 +98,7 @@ impl Cluster {
             let state = LogId::new(old.core.term_at(applied).unwrap(), applied);
             let _ = disk.reconcile(state, old.core.configuration_at(applied));
         }
+
         let mut config = Config::new(id);
         (self.tune)(&mut config);
         let server = Server {
@@ -121,7 +122,7 @@ impl Cluster {
     }
 
     /// Gives a server the current term `term`, and a log with one entry for each of `terms`.
-    pub(crate) fn with_log(&mut self, id: NodeId, term: Term, terms: &[Term]) {
+    pub(crate) fn set_term_and_log(&mut self, id: NodeId, term: Term, terms: &[Term]) {
         let entries = terms.iter().zip(1..);
         let mut disk = self.server(id).disk.clone();
         disk.hard_state.term = term;
@@ -157,7 +158,7 @@ impl Cluster {
     }
 
     /// Returns the terms of a server's log entries. Compacted entries are left out.
-    pub(crate) fn terms(&self, id: NodeId) -> Vec<Term> {
+    pub(crate) fn log_terms(&self, id: NodeId) -> Vec<Term> {
         self.core(id).entries().map(|entry| entry.id.term).collect()
     }
 
@@ -180,14 +181,14 @@ impl Cluster {
         server.snapshot_wanted |= out.snapshot_wanted;
         server.unsynced.extend(out.write);
         server.held.extend(out.messages);
-        self.release(id);
+        self.send_held_messages(id);
         out.proposed
     }
 
     /// Sends a server's messages that no longer have to wait, because the write that they depend on
     /// is durable.
-    fn release(&mut self, id: NodeId) {
-        let cut = self.cut.clone();
+    fn send_held_messages(&mut self, id: NodeId) {
+        let isolated = self.isolated.clone();
         let server = self.server(id);
         let synced = server.synced;
         let (free, held): (Vec<_>, _) = std::mem::take(&mut server.held)
@@ -195,8 +196,9 @@ impl Cluster {
             .partition(|outgoing| outgoing.after.is_none_or(|after| after <= synced));
         server.held = held;
         let free = free.into_iter().map(|outgoing| outgoing.envelope);
-        let reachable =
-            free.filter(|envelope| !cut.contains(&envelope.from) && !cut.contains(&envelope.to));
+        let reachable = free.filter(|envelope| {
+            !isolated.contains(&envelope.from) && !isolated.contains(&envelope.to)
+        });
         self.wire.extend(reachable);
     }
 
@@ -211,11 +213,11 @@ impl Cluster {
             server.synced = write.number;
             assert!(server.disk.write(write), "the log on the disk has a gap");
         }
-        self.release(id);
+        self.send_held_messages(id);
     }
 
     /// Tells the server which of its writes are durable.
-    pub(crate) fn complete(&mut self, id: NodeId) {
+    pub(crate) fn report_synced(&mut self, id: NodeId) {
         let synced = self.server(id).synced;
         self.input(id, Input::Persisted(synced));
     }
@@ -227,7 +229,7 @@ impl Cluster {
         while !self.server(id).unsynced.is_empty() {
             let count = self.server(id).unsynced.len();
             self.sync(id, count);
-            self.complete(id);
+            self.report_synced(id);
             any = true;
         }
         any
@@ -246,29 +248,38 @@ impl Cluster {
     }
 
     /// Takes all messages of the sender `from` off the network, and returns their contents.
-    pub(crate) fn said(&mut self, from: NodeId) -> Vec<Message> {
-        let said = self.take(|envelope| envelope.from == from).into_iter();
-        said.map(|envelope| envelope.message).collect()
+    pub(crate) fn take_sent_messages(&mut self, from: NodeId) -> Vec<Message> {
+        let sent = self.take(|envelope| envelope.from == from).into_iter();
+        sent.map(|envelope| envelope.message).collect()
     }
 
     /// Delivers a message to its receiver, even if no server has sent it. A snapshot is delivered
     /// with its data.
-    pub(crate) fn arrive(&mut self, envelope: Envelope) {
+    pub(crate) fn deliver_envelope(&mut self, envelope: Envelope) {
         let Envelope { from, to, .. } = envelope;
-        if self.cut.contains(&from) || self.cut.contains(&to) || !self.servers.contains_key(&to) {
+        if self.isolated.contains(&from)
+            || self.isolated.contains(&to)
+            || !self.servers.contains_key(&to)
+        {
             return;
         }
-        let brought = matches!(envelope.message, Message::InstallSnapshot { .. });
+        let is_snapshot = matches!(envelope.message, Message::InstallSnapshot { .. });
         self.input(to, Input::Message(envelope));
-        if brought && self.servers.contains_key(&from) {
+        if is_snapshot && self.servers.contains_key(&from) {
             let delivered = true;
             self.input(from, Input::SnapshotSent { to, delivered });
         }
     }
 
     /// Delivers a message that the test has made up, as if `from` had sent it.
-    pub(crate) fn tell(&mut self, from: NodeId, to: NodeId, term: Term, message: Message) {
-        self.arrive(Envelope {
+    pub(crate) fn inject_message(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        term: Term,
+        message: Message,
+    ) {
+        self.deliver_envelope(Envelope {
             from,
             to,
             term,
@@ -280,7 +291,7 @@ impl Cluster {
     /// they were sent.
     pub(crate) fn deliver(&mut self, from: NodeId, to: NodeId) {
         for envelope in self.take_between(from, to) {
-            self.arrive(envelope);
+            self.deliver_envelope(envelope);
         }
     }
 
@@ -302,7 +313,7 @@ impl Cluster {
             }
             for envelope in std::mem::take(&mut self.wire) {
                 any = true;
-                self.arrive(envelope);
+                self.deliver_envelope(envelope);
             }
             if !any {
                 return;
@@ -359,7 +370,7 @@ impl Cluster {
         self.settle();
     }
 
-    pub(crate) fn change(
+    pub(crate) fn change_members(
         &mut self,
         id: NodeId,
         voters: impl IntoIterator<Item = NodeId>,
@@ -403,7 +414,7 @@ impl Cluster {
 
     /// Returns the answer to the read with id `read` on server `id`, or `None` if there is no
     /// answer yet. The inner `None` means that the read has failed.
-    pub(crate) fn read(&self, id: NodeId, read: u64) -> Option<Option<Index>> {
+    pub(crate) fn read_answer(&self, id: NodeId, read: u64) -> Option<Option<Index>> {
         let answers = &self.servers[&id].reads;
         let answer = answers.iter().find(|answer| answer.id == read);
         answer.map(|answer| answer.index)

@@ -61,29 +61,29 @@ pub(crate) fn play(scenario: &str) -> String {
 fn run(cluster: &mut Cluster, words: &[&str]) -> Option<()> {
     let (&verb, rest) = words.split_first()?;
     match (verb, rest) {
-        ("cluster", voters) => *cluster = Cluster::tuned(nodes(voters)?, cluster.tune),
+        ("cluster", voters) => *cluster = Cluster::tuned(parse_ids(voters)?, cluster.tune),
         ("flow", ["small"]) => cluster.tune = small_flow,
-        ("elect", [id]) => quietly(cluster, Cluster::elect, node(id)?),
+        ("elect", [id]) => quietly(cluster, Cluster::elect, parse_number(id)?),
         ("settle", []) => quietly(cluster, |cluster, ()| cluster.settle(), ()),
-        ("run", [ms]) => quietly(cluster, Cluster::run, node(ms)?),
+        ("run", [ms]) => quietly(cluster, Cluster::run, parse_number(ms)?),
         ("wire", []) => {
             let wire = cluster.wire.iter().map(describe::envelope);
             cluster.trace = wire.collect();
         }
         ("deliver" | "repeat" | "lose", [link, words @ ..]) => send(cluster, verb, link, words)?,
-        ("cut", ids) => cluster.cut.extend(nodes(ids)?),
+        ("cut", ids) => cluster.isolated.extend(parse_ids(ids)?),
         ("mend", ids) => {
-            let mended = nodes(ids)?;
-            cluster.cut.retain(|id| !mended.contains(id));
+            let reconnected = parse_ids(ids)?;
+            cluster.isolated.retain(|id| !reconnected.contains(id));
         }
         ("show", ids) => {
-            let wanted = nodes(ids)?;
+            let wanted = parse_ids(ids)?;
             let servers = cluster.servers.values().map(|server| &server.core);
             let cores = servers.filter(|core| wanted.is_empty() || wanted.contains(&core.id()));
             cluster.trace = describe::logs(cores);
         }
-        ("wait", [ms]) => cluster.wait(node(ms)?),
-        (_, [id, rest @ ..]) => run_on(cluster, verb, node(id)?, rest)?,
+        ("wait", [ms]) => cluster.wait(parse_number(ms)?),
+        (_, [id, rest @ ..]) => run_on(cluster, verb, parse_number(id)?, rest)?,
         _ => return None,
     }
     Some(())
@@ -94,22 +94,22 @@ fn run_on(cluster: &mut Cluster, verb: &str, id: NodeId, rest: &[&str]) -> Optio
     match (verb, rest) {
         ("join", []) => cluster.join(id),
         ("log", [term, terms @ ..]) => {
-            let terms: Option<Vec<_>> = terms.iter().map(|term| node(term)).collect();
-            cluster.with_log(id, node(term.trim_end_matches(':'))?, &terms?);
+            let terms: Option<Vec<_>> = terms.iter().map(|term| parse_number(term)).collect();
+            cluster.set_term_and_log(id, parse_number(term.trim_end_matches(':'))?, &terms?);
         }
         ("persist" | "sync", count) => {
             let all = cluster.server(id).unsynced.len();
             let count = count.first().map_or(Some(all), |word| word.parse().ok());
             cluster.sync(id, count?);
             if verb == "persist" {
-                cluster.complete(id);
+                cluster.report_synced(id);
             }
         }
-        ("complete", []) => cluster.complete(id),
-        ("tick", [ms]) => cluster.tick(id, node(ms)?),
+        ("complete", []) => cluster.report_synced(id),
+        ("tick", [ms]) => cluster.tick(id, parse_number(ms)?),
         ("crash", []) => cluster.crash(id),
         ("snapshot", []) => drop(cluster.snapshot(id)),
-        ("compact", [index]) => cluster.compact(id, node(index)?),
+        ("compact", [index]) => cluster.compact(id, parse_number(index)?),
         _ => {
             cluster.input(id, input(verb, rest)?);
         }
@@ -127,10 +127,12 @@ fn input(verb: &str, rest: &[&str]) -> Option<Input> {
             let commands = commands.iter().map(|command| (*command).to_owned().into());
             Input::Propose(commands.collect())
         }
-        ("read", [read]) => Input::Read { id: node(read)? },
-        ("transfer", [to]) => Input::Transfer(node(to)?),
+        ("read", [read]) => Input::Read {
+            id: parse_number(read)?,
+        },
+        ("transfer", [to]) => Input::Transfer(parse_number(to)?),
         ("change", members) => {
-            let mut parts = members.split(|&word| word == "+").map(nodes);
+            let mut parts = members.split(|&word| word == "+").map(parse_ids);
             Input::Change {
                 voters: parts.next()??,
                 learners: parts.next().unwrap_or(Some(BTreeSet::new()))?,
@@ -142,11 +144,12 @@ fn input(verb: &str, rest: &[&str]) -> Option<Input> {
 
 fn send(cluster: &mut Cluster, verb: &str, link: &str, words: &[&str]) -> Option<()> {
     let (from, to) = link.split_once("->")?;
-    let (from, to) = (node(from)?, node(to)?);
+    let from = parse_number(from)?;
+    let to = parse_number(to)?;
     let words = words.join(" ");
     let chosen = |envelope: &Envelope| {
-        let said = describe::message(&envelope.message);
-        (envelope.from, envelope.to) == (from, to) && said.contains(&words)
+        let sent = describe::message(&envelope.message);
+        (envelope.from, envelope.to) == (from, to) && sent.contains(&words)
     };
     let picked = match verb {
         "repeat" => cluster.wire.iter().filter(|e| chosen(e)).cloned().collect(),
@@ -157,7 +160,7 @@ fn send(cluster: &mut Cluster, verb: &str, link: &str, words: &[&str]) -> Option
     }
     if verb != "lose" {
         for envelope in picked {
-            cluster.arrive(envelope);
+            cluster.deliver_envelope(envelope);
         }
     }
     Some(())
@@ -174,10 +177,10 @@ fn quietly<T>(cluster: &mut Cluster, what: impl FnOnce(&mut Cluster, T), argumen
     cluster.trace.clear();
 }
 
-fn node(word: &str) -> Option<u64> {
+fn parse_number(word: &str) -> Option<u64> {
     word.parse().ok()
 }
 
-fn nodes(words: &[&str]) -> Option<BTreeSet<NodeId>> {
-    words.iter().map(|word| node(word)).collect()
+fn parse_ids(words: &[&str]) -> Option<BTreeSet<NodeId>> {
+    words.iter().map(|word| parse_number(word)).collect()
 }

@@ -95,7 +95,8 @@ fn crash_never_mixes_data_from_before_and_after_a_truncation() {
     let (fs, _file) = with_file(2 * 4096);
     let file = fs.create(&path("a")).unwrap();
     file.write_all_at(&[2; 4096], 4096).unwrap();
-    let (mut uncut, mut cut) = (0, 0);
+    let mut uncut = 0;
+    let mut cut = 0;
     for seed in 0..100 {
         let bytes = fs.crash(CrashMode::Random(seed)).read(&path("a")).unwrap();
         if bytes.first() == Some(&1) {

@@ -616,7 +616,8 @@ mod tests {
 
     #[test]
     fn leaf_with_many_old_versions_is_rarely_copied() {
-        let (index, copies) = (Index::default(), AtomicU64::new(0));
+        let index = Index::default();
+        let copies = AtomicU64::new(0);
         let positions = || {
             copies.fetch_add(1, Ordering::Relaxed);
             Positions {
@@ -658,7 +659,8 @@ mod tests {
 
     #[test]
     fn scan_skips_middle_nodes_in_which_all_keys_are_deleted() {
-        let (index, all) = (Index::default(), KeyRange::all());
+        let index = Index::default();
+        let all = KeyRange::all();
         let keys = (0..40_000_u32).map(u32::to_be_bytes);
         keys.clone().for_each(|key| put(&index, &key, 1));
         for key in keys {
@@ -677,7 +679,8 @@ mod tests {
     #[test]
     fn relocation_fails_if_the_version_is_not_at_the_old_location() {
         let index = Index::default();
-        let (old, new) = (Version::put(3, 1, 40, 5), Version::put(7, 1, 80, 5));
+        let old = Version::put(3, 1, 40, 5);
+        let new = Version::put(7, 1, 80, 5);
         for version in [old, new] {
             index.set(b"k", version, nobody_before(0));
         }
@@ -836,7 +839,8 @@ mod tests {
                 }
             });
             for reader in 0..2u64 {
-                let (index, published) = (&index, &published);
+                let index = &index;
+                let published = &published;
                 scope.spawn(move || {
                     let mut key = reader;
                     let mut seen = 0;

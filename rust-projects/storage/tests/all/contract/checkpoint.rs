@@ -28,6 +28,7 @@ pub(crate) fn checkpoint_has_everything_written_before_it<S: Subject<Engine: Che
     batch.put("", "").put("deleted", "");
     engine.write(&batch).unwrap();
     engine.write(Batch::new().delete("deleted")).unwrap();
+
     let target = tempfile::tempdir().unwrap();
     for name in ["not/yet/there", "empty"] {
         let copy = target.path().join(name);
@@ -45,14 +46,17 @@ pub(crate) fn checkpoint_is_independent_of_its_engine<S: Subject<Engine: Checkpo
     put(&engine, b"a", b"1");
     let target = tempfile::tempdir().unwrap();
     engine.checkpoint(target.path()).unwrap();
+
     let copy = open::<S>(target.path());
     put(&engine, b"a", b"engine");
     put(&copy, b"a", b"copy");
     copy.write(Batch::new().delete_range(KeyRange::all()))
         .unwrap();
     put(&copy, b"b", b"copy");
+
     drop((engine, copy));
-    let (engine, copy) = (open::<S>(dir.path()), open::<S>(target.path()));
+    let engine = open::<S>(dir.path());
+    let copy = open::<S>(target.path());
     assert_eq!(get(&engine, b"a").unwrap(), b"engine");
     assert_eq!(get(&engine, b"b"), None);
     assert_eq!(all(&copy), [(b"b".to_vec(), b"copy".to_vec())]);
@@ -76,8 +80,11 @@ pub(crate) fn checkpoint_refuses_a_directory_with_files<S: Subject<Engine: Check
 
 pub(crate) fn checkpoint_during_writes_has_only_whole_batches<S: Subject<Engine: Checkpoint>>() {
     let (_dir, engine) = fresh::<S>();
-    let (done, written) = (AtomicBool::new(false), AtomicU32::new(0));
+    let done = AtomicBool::new(false);
+    let written = AtomicU32::new(0);
     std::thread::scope(|scope| {
+        // Each batch sets `left` and `right` to its number, and adds one key. So in a copy with
+        // only a part of a batch, these three would disagree.
         let writer = scope.spawn(|| {
             let mut number = 0_u32;
             while !done.load(Ordering::Relaxed) {
@@ -92,6 +99,7 @@ pub(crate) fn checkpoint_during_writes_has_only_whole_batches<S: Subject<Engine:
             }
             number
         });
+
         while written.load(Ordering::Acquire) == 0 && !writer.is_finished() {
             std::thread::yield_now();
         }
@@ -105,6 +113,7 @@ pub(crate) fn checkpoint_during_writes_has_only_whole_batches<S: Subject<Engine:
             .collect();
         done.store(true, Ordering::Relaxed);
         let last = writer.join().unwrap();
+
         for (target, before) in copies {
             let copy = open::<S>(target.path());
             let value = get(&copy, b"left").unwrap();

@@ -300,7 +300,9 @@ pub(crate) fn readers_never_see_a_part_of_a_batch<S: Subject>() {
             }
         });
         for direction in [Direction::Forward, Direction::Reverse] {
-            let (engine, done, whole) = (&engine, &done, &whole);
+            let engine = &engine;
+            let done = &done;
+            let whole = &whole;
             scope.spawn(move || {
                 while !done.load(Ordering::Relaxed) {
                     let found = pairs(engine, &KeyRange::all(), direction);

@@ -45,7 +45,8 @@ pub(crate) fn batches_of_concurrent_writers_have_different_numbers<
     let seen = Mutex::new(BTreeSet::<Seq>::new());
     std::thread::scope(|scope| {
         for thread in 0..8 {
-            let (engine, seen) = (&engine, &seen);
+            let engine = &engine;
+            let seen = &seen;
             scope.spawn(move || {
                 let mut last = 0;
                 for number in 0..20 {

@@ -18,7 +18,7 @@ macro_rules! tests {
 pub(crate) use tests;
 
 /// Returns the position that [`submit`] last stored, as `reader` sees it; 0 if there is none.
-fn seen(reader: &dyn Reader) -> u64 {
+fn visible_position(reader: &dyn Reader) -> u64 {
     let value = reader.get(b"position").unwrap();
     value.map_or(0, |value| u64::from_be_bytes(value[..].try_into().unwrap()))
 }
@@ -36,10 +36,10 @@ pub(crate) fn reader_sees_only_acknowledged_batches<S: Subject<Engine: Durabilit
     for round in 1..=5 {
         submit(&engine);
         submit(&engine);
-        assert_eq!(seen(engine.latest()), round * 2);
-        assert!(seen(&engine) <= engine.acknowledged());
+        assert_eq!(visible_position(engine.latest()), round * 2);
+        assert!(visible_position(&engine) <= engine.acknowledged());
         engine.commit().unwrap();
-        assert_eq!(seen(&engine), round * 2);
+        assert_eq!(visible_position(&engine), round * 2);
     }
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn concurrent_readers_see_only_acknowledged_batches<S: Subject<Engine
         for _ in 0..2 {
             scope.spawn(|| {
                 while !done.load(Ordering::Relaxed) {
-                    let seen = seen(&engine);
+                    let seen = visible_position(&engine);
                     assert!(seen <= engine.acknowledged());
                 }
             });
