@@ -391,7 +391,8 @@ mod tests {
         fn pattern_matching_agrees_with_a_simple_implementation(
             pattern in "[ab*?\\[\\]^\\\\-]{0,10}", text in "[ab\\]^-]{0,10}",
         ) {
-            let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
+            let pattern = pattern.as_bytes();
+            let text = text.as_bytes();
             let expected = naive(pattern, text);
             prop_assert_eq!(matched(pattern, text), expected);
             // A text in capitals gives the same result if the case is ignored. Patterns with ranges are left out, because a range depends on the case

@@ -163,7 +163,7 @@ mod tests {
     use proptest::prelude::*;
 
     /// Formats a number in a simple way, to compare it with the result of the code under test.
-    fn written(units: i128) -> String {
+    fn format_units(units: i128) -> String {
         let digits = format!("{:018}", units.unsigned_abs());
         let (whole, fraction) = digits.split_at(digits.len() - SCALE_DIGITS);
         let sign = if units < 0 { "-" } else { "" };
@@ -181,7 +181,7 @@ mod tests {
 
         #[test]
         fn decimal_is_printed_as_its_shortest_exact_text(units in any::<i128>()) {
-            let decimal = Decimal::parse(written(units).as_bytes());
+            let decimal = Decimal::parse(format_units(units).as_bytes());
             prop_assert_eq!(decimal, if units == i128::MIN { Err(NotDecimal::Malformed) } else { Ok(Decimal { units }) });
             let printed = Decimal { units }.to_string();
             prop_assert_eq!(Decimal::parse(printed.as_bytes()), decimal);

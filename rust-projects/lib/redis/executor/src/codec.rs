@@ -2,6 +2,10 @@
 //!
 //! Numbers are big-endian. A list or a byte string begins with its length as `u32`, and each
 //! variant with one byte. RESP would not do: it cannot tell a missing array from a missing value.
+//!
+//! A request is its database (`u8`), its user's record (empty for the default user), its
+//! `noloop_id` (`u64`, 0 for none) and its body. A reply begins with its type byte of RESP3, or
+//! with a letter if RESP3 has no such type. The frequent reply `OK` is only the letter `k`.
 
 use std::sync::Arc;
 
@@ -18,31 +22,43 @@ use crate::{Request, Version, Watch};
 /// Maximum nesting of a decoded reply. It is above the limit for the replies of scripts.
 const MAX_DEPTH: usize = 256;
 
+/// The first byte of each variant of `Body`.
+mod tag {
+    pub(super) const COMMAND: u8 = 0;
+    pub(super) const TRANSACTION: u8 = 1;
+    pub(super) const WATCH: u8 = 2;
+    pub(super) const EXPIRE: u8 = 3;
+    pub(super) const EXPIRE_ENTRIES: u8 = 4;
+    pub(super) const EVICT: u8 = 5;
+    pub(super) const RECLAIM: u8 = 6;
+    pub(super) const BLOCKING: u8 = 7;
+}
+
 impl Request {
     /// Appends the request to `out`. A stale read becomes an ordinary read.
     pub fn encode(&self, out: &mut Vec<u8>) {
+        let user_record = self.user.as_ref().map_or(&[][..], |user| user.record());
         out.push(self.database.number());
-        put_bytes(
-            self.user.as_ref().map_or(&[][..], |user| user.record()),
-            out,
-        );
+        put_bytes(user_record, out);
         out.put_u64(self.noloop_id.unwrap_or(0));
-        let put_all =
-            |all: &[Bytes], out: &mut _| put_list(all, |one, out| put_bytes(one, out), out);
+
         match &self.body {
-            Body::Command(call) => put_all(&call.args, tagged(0, out)),
+            Body::Command(call) => put_call(call, tagged(tag::COMMAND, out)),
             Body::Transaction(calls, watches) => {
-                put_list(calls, |call, out| put_all(&call.args, out), tagged(1, out));
+                out.push(tag::TRANSACTION);
+                put_list(calls, put_call, out);
                 put_list(watches, put_watch, out);
             }
-            Body::Watch(keys) => put_all(keys, tagged(2, out)),
+            Body::Watch(keys) => put_strings(keys, tagged(tag::WATCH, out)),
             Body::Blocking(call, stage) => {
-                put_all(&call.args, tagged(*stage as u8, tagged(7, out)));
+                out.push(tag::BLOCKING);
+                out.push(*stage as u8);
+                put_call(call, out);
             }
-            Body::Expire => out.push(3),
-            Body::ExpireEntries(entries) => put_all(entries, tagged(4, out)),
-            Body::Evict => out.push(5),
-            Body::Reclaim => out.push(6),
+            Body::Expire => out.push(tag::EXPIRE),
+            Body::ExpireEntries(entries) => put_strings(entries, tagged(tag::EXPIRE_ENTRIES, out)),
+            Body::Evict => out.push(tag::EVICT),
+            Body::Reclaim => out.push(tag::RECLAIM),
         }
     }
 
@@ -50,28 +66,31 @@ impl Request {
     /// this version does not know a command.
     pub fn decode(input: &mut Bytes) -> Option<Self> {
         let database = Database::new(input.try_get_u8().ok()?)?;
-        let record = Some(get_bytes(input)?).filter(|record| !record.is_empty());
-        let user = record
-            .map(User::from_record)
-            .transpose()
-            .ok()?
-            .map(Arc::new);
+        let user_record = get_bytes(input)?;
+        let user = if user_record.is_empty() {
+            None
+        } else {
+            Some(Arc::new(User::from_record(user_record).ok()?))
+        };
         let noloop_id = Some(input.try_get_u64().ok()?).filter(|&id| id > 0);
-        let get_call = |input: &mut Bytes| Call::parse(get_list(input, get_bytes)?).ok();
+
         let body = match input.try_get_u8().ok()? {
-            0 => Body::Command(get_call(input)?),
-            1 => Body::Transaction(get_list(input, get_call)?, get_list(input, get_watch)?),
-            2 => Body::Watch(get_list(input, get_bytes)?),
-            7 => {
+            tag::COMMAND => Body::Command(get_call(input)?),
+            tag::TRANSACTION => {
+                Body::Transaction(get_list(input, get_call)?, get_list(input, get_watch)?)
+            }
+            tag::WATCH => Body::Watch(get_list(input, get_bytes)?),
+            tag::BLOCKING => {
                 let stage = *Stage::ALL.get(usize::from(input.try_get_u8().ok()?))?;
                 Body::Blocking(get_call(input)?, stage)
             }
-            3 => Body::Expire,
-            4 => Body::ExpireEntries(get_list(input, get_bytes)?),
-            5 => Body::Evict,
-            6 => Body::Reclaim,
+            tag::EXPIRE => Body::Expire,
+            tag::EXPIRE_ENTRIES => Body::ExpireEntries(get_list(input, get_bytes)?),
+            tag::EVICT => Body::Evict,
+            tag::RECLAIM => Body::Reclaim,
             _ => return None,
         };
+
         Some(Self {
             user,
             noloop_id,
@@ -86,6 +105,7 @@ pub fn encode_reply(reply: &Reply, out: &mut Vec<u8>) {
         encode_reply(key, out);
         encode_reply(value, out);
     };
+
     match reply {
         Reply::Simple(text) if text == "OK" => out.push(b'k'),
         Reply::Simple(text) => put_bytes(text.as_bytes(), tagged(b'+', out)),
@@ -116,10 +136,12 @@ pub fn decode_reply(input: &mut Bytes) -> Option<Reply> {
     get_reply(input, MAX_DEPTH)
 }
 
+/// Takes a reply that may contain `depth` further levels of replies.
 fn get_reply(input: &mut Bytes, depth: usize) -> Option<Reply> {
     let item = |input: &mut Bytes| get_reply(input, depth.checked_sub(1)?);
     let pair = |input: &mut Bytes| Some((item(input)?, item(input)?));
     let text = |input: &mut Bytes| String::from_utf8(get_bytes(input)?.to_vec()).ok();
+
     Some(match input.try_get_u8().ok()? {
         b'k' => Reply::OK,
         b'+' => Reply::Simple(text(input)?.into()),
@@ -146,6 +168,18 @@ fn get_reply(input: &mut Bytes, depth: usize) -> Option<Reply> {
     })
 }
 
+fn put_call(call: &Call, out: &mut Vec<u8>) {
+    put_strings(&call.args, out);
+}
+
+fn get_call(input: &mut Bytes) -> Option<Call> {
+    Call::parse(get_list(input, get_bytes)?).ok()
+}
+
+fn put_strings(strings: &[Bytes], out: &mut Vec<u8>) {
+    put_list(strings, |string, out| put_bytes(string, out), out);
+}
+
 fn put_watch(watch: &Watch, out: &mut Vec<u8>) {
     put_bytes(&watch.key, out);
     out.put_u64(watch.since.epoch);
@@ -164,6 +198,7 @@ fn get_watch(input: &mut Bytes) -> Option<Watch> {
     })
 }
 
+/// Appends `tag`, and returns `out` for the content that follows it.
 fn tagged(tag: u8, out: &mut Vec<u8>) -> &mut Vec<u8> {
     out.push(tag);
     out

@@ -232,7 +232,8 @@ mod tests {
 
     #[test]
     fn info_contains_only_the_requested_sections() {
-        let (server, commands) = ("# Server\r\na:two lines\r\n", "# Commandstats\r\nb:2\r\n");
+        let server = "# Server\r\na:two lines\r\n";
+        let commands = "# Commandstats\r\nb:2\r\n";
         assert_eq!(text(&[]), server);
         assert_eq!(text(&["commandstats"]), commands);
         assert_eq!(text(&["all"]), format!("{server}\r\n{commands}"));

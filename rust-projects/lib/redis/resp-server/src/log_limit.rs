@@ -28,7 +28,8 @@ mod tests {
 
     #[test]
     fn at_most_one_event_is_logged_every_ten_seconds() {
-        let (mut limit, start) = (LogLimit::default(), Instant::now());
+        let mut limit = LogLimit::default();
+        let start = Instant::now();
         let logged = (0..25).filter(|&second| limit.allows(start + Duration::from_secs(second)));
         assert_eq!(logged.collect::<Vec<_>>(), [0, 10, 20]);
     }

@@ -96,11 +96,11 @@ impl Input<'_> {
                 if original_len > self.free_bytes as u64 {
                     return Err(Error::TooLarge);
                 }
-                decompress(&self.exactly(len)?, original_len as usize)?
+                decompress(&self.read_bytes(len)?, original_len as usize)?
             }
             first => {
                 let len = self.length_after(first)?;
-                self.exactly(len)?
+                self.read_bytes(len)?
             }
         };
 
@@ -108,7 +108,7 @@ impl Input<'_> {
         Ok(string.into())
     }
 
-    fn exactly(&mut self, len: u64) -> Result<Vec<u8>> {
+    fn read_bytes(&mut self, len: u64) -> Result<Vec<u8>> {
         // The buffer grows as the bytes arrive.
         let mut bytes = Vec::with_capacity(len.min(1 << 10) as usize);
         if (&mut *self.bytes).take(len).read_to_end(&mut bytes)? as u64 != len {

@@ -1083,7 +1083,8 @@ mod tests {
     #[test]
     fn syntax_agrees_with_the_table_of_commands() {
         for spec in COMMANDS {
-            let (name, syntax) = (spec.name, Syntax::find(spec.name).unwrap());
+            let name = spec.name;
+            let syntax = Syntax::find(spec.name).unwrap();
             assert_eq!(
                 spec.has_subcommands,
                 !syntax.subcommands.is_empty(),

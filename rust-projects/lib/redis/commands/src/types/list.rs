@@ -84,7 +84,7 @@ impl<'a> List<'a> {
         let page = pages::read(&self.collection, id)?;
 
         let element = page.elements().nth(offset as usize).flatten();
-        self.share(&page, element, index)
+        self.element_slice(&page, element, index)
     }
 
     /// Returns the elements at `indexes`, which must lie within the list.
@@ -102,7 +102,7 @@ impl<'a> List<'a> {
             };
             let elements = (start..).zip(page.elements());
             let wanted = elements.filter(|(index, _)| indexes.contains(index));
-            let wanted = wanted.map(|(index, element)| self.share(&page, element, index));
+            let wanted = wanted.map(|(index, element)| self.element_slice(&page, element, index));
             end.order(wanted.collect())
         }))
     }
@@ -320,7 +320,7 @@ impl<'a> List<'a> {
     }
 
     /// Returns the `element` of `page` that has `index` in the list, without copying it.
-    fn share(&self, page: &Page, element: Option<&[u8]>, index: u64) -> Result<Bytes> {
+    fn element_slice(&self, page: &Page, element: Option<&[u8]>, index: u64) -> Result<Bytes> {
         let element = element.ok_or_else(|| Error::DamagedElement {
             key: self.collection.key_text(),
             index,

@@ -143,7 +143,7 @@ impl Page {
     }
 
     /// Returns how many elements at `end` fit into `max_bytes`.
-    pub(super) fn fitting(&self, end: End, max_bytes: usize) -> u64 {
+    pub(super) fn count_fitting(&self, end: End, max_bytes: usize) -> u64 {
         let mut count = 0;
         let mut offset = 0;
 
@@ -165,7 +165,7 @@ impl Page {
     pub(super) fn into_chunks(mut self) -> Vec<Self> {
         let mut chunks = Vec::new();
         while self.len > 0 {
-            let count = self.fitting(End::Left, PAGE_BYTES).max(1);
+            let count = self.count_fitting(End::Left, PAGE_BYTES).max(1);
             chunks.push(self.take(End::Left, count));
         }
         chunks

@@ -204,7 +204,7 @@ pub(super) fn discard(collection: &mut Collection<'_>, end: End, mut count: u64)
 
         // Refill the head or the tail, so that the next removals are cheap.
         if let PagePlace::Inner(_) = id.place {
-            let outermost = rest.take(end, rest.fitting(end, END_BYTES));
+            let outermost = rest.take(end, rest.count_fitting(end, END_BYTES));
             write(collection, end.place(), outermost)?;
         }
         rewrite(collection, id, rest)?;
@@ -385,7 +385,7 @@ fn halve(mut page: Page) -> Vec<Page> {
         return vec![page];
     }
 
-    let left = page.take(End::Left, page.fitting(End::Left, PAGE_BYTES / 2));
+    let left = page.take(End::Left, page.count_fitting(End::Left, PAGE_BYTES / 2));
     [left.into_chunks(), page.into_chunks()].concat()
 }
 

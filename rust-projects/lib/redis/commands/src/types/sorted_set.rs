@@ -46,7 +46,7 @@ impl Side {
 /// A point in the order of a sorted set: directly before the entry with this score and member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Cut {
-    /// A result of [`ordered`].
+    /// A result of [`sortable_bits`].
     score: u64,
     member: Bytes,
 }
@@ -63,15 +63,15 @@ impl Cut {
     /// Returns the point before all members with this score, or after them.
     pub(crate) fn at_score(score: f64, side: Side) -> Self {
         match side {
-            Side::Before => Self::at(ordered(score)),
-            Side::After => Self::at(ordered(score) + 1),
+            Side::Before => Self::at(sortable_bits(score)),
+            Side::After => Self::at(sortable_bits(score) + 1),
         }
     }
 
     /// Returns the point before a member with this score, or after it.
     pub(crate) fn at_member(score: f64, member: &Bytes, side: Side) -> Self {
         Self {
-            score: ordered(score),
+            score: sortable_bits(score),
             member: match side {
                 Side::Before => member.clone(),
                 Side::After => storage::successor(member).into(),
@@ -494,7 +494,7 @@ pub(crate) fn decode_score(value: &[u8]) -> f64 {
 }
 
 /// Maps scores to integers with the same order. Both zeros give the same result.
-fn ordered(score: f64) -> u64 {
+fn sortable_bits(score: f64) -> u64 {
     let bits = (score + 0.0).to_bits();
     if bits & SIGN_BIT == 0 {
         bits ^ SIGN_BIT
@@ -503,7 +503,7 @@ fn ordered(score: f64) -> u64 {
     }
 }
 
-/// Undoes [`ordered`].
+/// Undoes [`sortable_bits`].
 fn from_ordered(number: u64) -> f64 {
     let bits = if number & SIGN_BIT != 0 {
         number ^ SIGN_BIT
@@ -559,7 +559,8 @@ mod tests {
         fn ranks_stay_right_while_the_set_grows_and_shrinks(
             steps in prop::collection::vec((0..700_u16, -2..2_i8, 0..10_usize), 3200)
         ) {
-            let (engine, local) = (MemoryEngine::new(), LocalState::default());
+            let engine = MemoryEngine::new();
+            let local = LocalState::default();
             let context = Context::unlimited(&engine, &local);
             let mut model = BTreeMap::new();
             for (round, steps) in steps.chunks(200).enumerate() {

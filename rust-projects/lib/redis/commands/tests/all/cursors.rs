@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use commands::{LocalState, Overlay};
 use resp::Reply;
 
-use crate::support::store::{Metered, Store};
+use crate::support::store::{MeteredReader, Store};
 
 /// Returns a long key, so that the search for a cursor among 300 keys needs several calls.
-fn key(number: usize) -> String {
+fn long_key(number: usize) -> String {
     format!("{number:03}{}", "k".repeat(30_000))
 }
 
-fn filled() -> Store {
+fn store_with_long_keys() -> Store {
     let mut store = Store::new();
     for number in 0..300 {
-        store.run(&["SET", &key(number), "v"]);
+        store.run(&["SET", &long_key(number), "v"]);
     }
     store
 }
@@ -30,6 +30,7 @@ fn scan(store: &mut Store, cursor: u64, count: usize) -> (u64, Vec<usize>) {
     };
     let next = str::from_utf8(next).unwrap().parse().unwrap();
     assert!(next < 1 << 53, "JavaScript rounds {next}");
+
     let number = |key: &Reply| match key {
         Reply::Bulk(key) => str::from_utf8(&key[..3]).unwrap().parse().unwrap(),
         other => panic!("{other:?}"),
@@ -39,7 +40,7 @@ fn scan(store: &mut Store, cursor: u64, count: usize) -> (u64, Vec<usize>) {
 
 #[test]
 fn scan_continues_at_the_same_key_after_a_restart() {
-    let mut store = filled();
+    let mut store = store_with_long_keys();
     let (cursor, _) = scan(&mut store, 0, 200);
     store.restart();
     assert_eq!(
@@ -52,9 +53,9 @@ fn scan_continues_at_the_same_key_after_a_restart() {
 
 #[test]
 fn scan_starts_again_if_the_key_of_its_cursor_is_lost() {
-    let mut store = filled();
+    let mut store = store_with_long_keys();
     let (cursor, _) = scan(&mut store, 0, 5);
-    store.run(&["DEL", &key(5)]);
+    store.run(&["DEL", &long_key(5)]);
     store.restart();
     let keys: Vec<_> = (0..3).flat_map(|_| scan(&mut store, cursor, 7).1).collect();
     assert_eq!(keys, [0, 1, 2, 3, 4, 6, 7]);
@@ -62,7 +63,10 @@ fn scan_starts_again_if_the_key_of_its_cursor_is_lost() {
 
 #[test]
 fn scan_can_alternate_between_two_servers() {
-    let (mut store, mut other, mut cursor) = (filled(), LocalState::default(), 0);
+    let mut store = store_with_long_keys();
+    let mut other = LocalState::default();
+    let mut cursor = 0;
+
     for first in (0..300).step_by(30) {
         let (next, keys) = scan(&mut store, cursor, 30);
         assert_eq!(keys, Vec::from_iter(first..first + 30));
@@ -95,12 +99,14 @@ fn randomkey_skips_each_deleted_key_at_most_once() {
     for key in (1..40).map(|len| "k".repeat(len)).chain(deleted.clone()) {
         store.run(&["SET", &key, "v"]);
     }
-    let (_, deletion) = store.effects(&store.data, &[vec!["DEL".into()], deleted].concat());
+    let (_, deletion) = store.dry_run(&store.data, &[vec!["DEL".into()], deleted].concat());
+
+    // The deletion is only in the overlay, so each skipped key is a counted read.
     for _ in 0..10 {
-        let metered = Metered::new(&store.data);
+        let metered = MeteredReader::new(&store.data);
         let mut overlay = Overlay::new(&metered);
         overlay.apply(deletion.ops());
-        store.effects(&overlay, &["RANDOMKEY"]);
+        store.dry_run(&overlay, &["RANDOMKEY"]);
         assert!(metered.read().keys < 1500);
     }
 }

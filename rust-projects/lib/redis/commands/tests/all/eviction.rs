@@ -9,7 +9,7 @@ use crate::support::store::Store;
 use crate::support::words;
 
 /// Sets a limit that allows three of the values that [`run`] writes.
-fn limit(store: &Store, policy: Policy) {
+fn limit_to_three_values(store: &Store, policy: Policy) {
     store.local.limit_memory(Some(MemoryLimit {
         max_bytes: 350_000,
         policy,
@@ -23,6 +23,7 @@ fn run(store: &mut Store, lines: &str) -> Reply {
     for line in lines.split(", ") {
         let (reply, changes) = store.run(&words(&line.replace('V', &"v".repeat(100_000))));
         store.local.record(changes.ops());
+
         let eviction = store
             .local
             .plan_eviction(&store.data, StoreTime::at(store.now_ms))
@@ -31,7 +32,9 @@ fn run(store: &mut Store, lines: &str) -> Reply {
         eviction.apply(&store.data, &mut removals).unwrap();
         store.data.write(&removals).unwrap();
         store.local.record(removals.ops());
-        (store.is_full, last) = (eviction.is_full, reply);
+
+        store.is_full = eviction.is_full;
+        last = reply;
     }
     last
 }
@@ -47,7 +50,7 @@ fn is_out_of_memory(reply: &Reply) -> bool {
 #[test]
 fn noeviction_refuses_growth_until_a_key_is_deleted() {
     let store = &mut Store::new();
-    limit(store, Policy::NoEviction);
+    limit_to_three_values(store, Policy::NoEviction);
     run(store, "MSET a V b V c V d V");
     for line in [
         "SET e 1",
@@ -68,7 +71,7 @@ fn noeviction_refuses_growth_until_a_key_is_deleted() {
 #[test]
 fn lru_evicts_the_key_that_was_unused_for_the_longest_time() {
     let store = &mut Store::new();
-    limit(store, Policy::AllKeysLru);
+    limit_to_three_values(store, Policy::AllKeysLru);
     assert_eq!(
         run(
             store,
@@ -90,7 +93,7 @@ fn lru_evicts_the_key_that_was_unused_for_the_longest_time() {
 fn lru_first_evicts_keys_that_are_unused_since_the_start() {
     let store = &mut Store::new();
     run(store, "SELECT 2, MSET b V c V d V");
-    limit(store, Policy::AllKeysLru);
+    limit_to_three_values(store, Policy::AllKeysLru);
     assert_eq!(run(store, "GET b, SET a V, SET e V, KEYS *"), keys("a b e"));
     assert_eq!(run(store, "SET f V, KEYS *"), keys("a e f"));
 }
@@ -99,7 +102,7 @@ fn lru_first_evicts_keys_that_are_unused_since_the_start() {
 fn volatile_lru_evicts_the_least_used_key_with_an_expiry() {
     let store = &mut Store::new();
     run(store, "SET queue V, SET a V EX 5, SET b V EX 9");
-    limit(store, Policy::VolatileLru);
+    limit_to_three_values(store, Policy::VolatileLru);
 
     // At first, `b` is unused since the start.
     assert_eq!(run(store, "GET a, SET c V EX 9, KEYS *"), keys("a c queue"));
@@ -116,9 +119,9 @@ fn volatile_lru_evicts_the_least_used_key_with_an_expiry() {
 #[test]
 fn volatile_lru_keeps_a_key_whose_expiry_was_discarded() {
     let store = &mut Store::new();
-    limit(store, Policy::VolatileLru);
+    limit_to_three_values(store, Policy::VolatileLru);
     run(store, "SET queue V");
-    let (_, discarded) = store.effects(&store.data, &["EXPIRE", "queue", "9"]);
+    let (_, discarded) = store.dry_run(&store.data, &["EXPIRE", "queue", "9"]);
     store.local.record(discarded.ops());
 
     let lines = "SET a V EX 9, SET b V EX 9, SET c V EX 9, KEYS *";
@@ -128,7 +131,7 @@ fn volatile_lru_keeps_a_key_whose_expiry_was_discarded() {
 #[test]
 fn volatile_ttl_evicts_only_keys_with_an_expiry() {
     let store = &mut Store::new();
-    limit(store, Policy::VolatileTtl);
+    limit_to_three_values(store, Policy::VolatileTtl);
     run(
         store,
         "SELECT 1, SET soon V EX 5, SELECT 0, SET late V EX 9, SET a V",
@@ -142,7 +145,7 @@ fn volatile_ttl_evicts_only_keys_with_an_expiry() {
 fn key_chosen_for_eviction_stays_if_its_ttl_is_removed() {
     let store = &mut Store::new();
     run(store, "MSET a V b V c V, SET d V EX 9");
-    limit(store, Policy::VolatileTtl);
+    limit_to_three_values(store, Policy::VolatileTtl);
     let eviction = store
         .local
         .plan_eviction(&store.data, StoreTime::at(store.now_ms))
@@ -155,12 +158,13 @@ fn key_chosen_for_eviction_stays_if_its_ttl_is_removed() {
 /// A script can write and read keys, and then fail.
 #[test]
 fn lru_takes_bounded_memory_for_keys_that_were_never_stored() {
-    let (store, mut unwritten) = (Store::new(), Store::new());
-    limit(&store, Policy::AllKeysLru);
+    let store = Store::new();
+    let mut unwritten = Store::new();
+    limit_to_three_values(&store, Policy::AllKeysLru);
     for number in 0..100 {
         let key = format!("{number:10000}");
         unwritten.run(&["SET", &key, ""]);
-        store.effects(&unwritten.data, &["GET", &key]);
+        store.dry_run(&unwritten.data, &["GET", &key]);
     }
     assert!(store.local.take_reads().len() <= 70);
 }
@@ -169,7 +173,7 @@ fn lru_takes_bounded_memory_for_keys_that_were_never_stored() {
 #[test]
 fn writes_are_refused_until_eviction_has_caught_up() {
     let store = &mut Store::new();
-    limit(store, Policy::AllKeysLru);
+    limit_to_three_values(store, Policy::AllKeysLru);
     let pairs: String = (0..150).map(|n| format!(" {n:060000} 1")).collect();
     run(store, &format!("MSET{pairs}"));
     assert!(is_out_of_memory(&run(store, "SET a 1")));
@@ -182,7 +186,7 @@ fn data_far_above_a_new_limit_shrinks_in_equal_steps() {
     let store = &mut Store::new();
     let pairs: String = (0..300).map(|n| format!(" {n:010000} 1")).collect();
     run(store, &format!("MSET{pairs}"));
-    limit(store, Policy::AllKeysLru);
+    limit_to_three_values(store, Policy::AllKeysLru);
     run(store, "PING, PING, PING");
     assert_eq!(store.call("DBSIZE"), Reply::Integer(300 - 3 * 27));
 }

@@ -27,9 +27,13 @@ fn entries_are_found_by_age_and_removed_only_if_due() {
         [0..30, 30..u64::MAX].map(|ages| entries(ages).len()),
         [3, 1]
     );
-    let (earlier, mut batch) = (StoreTime::at(start + 35), Batch::new());
+
+    // Of the three younger entries, `last` is not yet due at this time.
+    let earlier = StoreTime::at(start + 35);
+    let mut batch = Batch::new();
     let swept = keyspace::expire_entries(&store.data, earlier, entries(0..30).iter(), &mut batch);
     assert_eq!(swept.unwrap().keys, 2);
+
     store.data.write(&batch).unwrap();
     store.call("SELECT 0");
     assert_eq!(store.call("EXISTS early last"), Reply::Integer(2));

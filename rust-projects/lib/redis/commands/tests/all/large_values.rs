@@ -4,7 +4,7 @@ use commands::keyspace;
 use resp::Reply;
 use storage::{Batch, Engine};
 
-use crate::support::store::{Metered, Store};
+use crate::support::store::{MeteredReader, Store};
 use crate::support::{stored, words};
 
 const VALUE_BYTES: usize = 2_000_000;
@@ -15,15 +15,21 @@ fn with_large_value() -> Store {
     store
 }
 
-/// Returns the numbers of bytes that a command reads and writes.
-fn cost(store: &Store, line: &str) -> (u64, usize) {
-    let reader = Metered::new(&store.data);
-    let (reply, changes) = store.effects(&reader, &words(line));
+/// The numbers of bytes that a command reads and writes.
+#[derive(Debug, PartialEq)]
+struct Cost {
+    read: u64,
+    written: usize,
+}
+
+fn cost(store: &Store, line: &str) -> Cost {
+    let reader = MeteredReader::new(&store.data);
+    let (reply, changes) = store.dry_run(&reader, &words(line));
     assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
-    (
-        reader.read().bytes,
-        changes.ops().iter().map(keyspace::op_bytes).sum(),
-    )
+    Cost {
+        read: reader.read().bytes,
+        written: changes.ops().iter().map(keyspace::op_bytes).sum(),
+    }
 }
 
 #[test]
@@ -32,10 +38,10 @@ fn key_commands_do_not_read_or_copy_a_large_value() {
     for line in
         "EXPIRE k 5,PERSIST k,STRLEN k,EXISTS k,TTL k,DEL k,RENAME k j,SET k 1,SCAN 0".split(',')
     {
-        let (read, written) = cost(&store, line);
+        let Cost { read, written } = cost(&store, line);
         assert!(read < 100 && written < 1000, "{line}: {read} {written}");
     }
-    assert!(cost(&store, "GETEX k EX 5").1 < 1000);
+    assert!(cost(&store, "GETEX k EX 5").written < 1000);
 }
 
 #[test]
@@ -45,7 +51,7 @@ fn commands_about_a_part_of_a_value_touch_only_one_chunk() {
         "APPEND k y,SETRANGE k 99999 y,SETRANGE k 500000000 y,SETBIT k 0 1,GETRANGE k 99999 100000"
             .split(',')
     {
-        let (read, written) = cost(&store, line);
+        let Cost { read, written } = cost(&store, line);
         assert!(
             read < 140_000 && written < 70_000,
             "{line}: {read} {written}"
@@ -59,7 +65,7 @@ fn value_in_one_record_is_split_into_chunks_when_it_changes() {
         let mut store = Store::new();
         set_as_one_record(&store, &"x".repeat(VALUE_BYTES));
         store.call(change);
-        assert!(cost(&store, change).1 < 10_000, "{change}");
+        assert!(cost(&store, change).written < 10_000, "{change}");
         assert!(store.call("GET k") == Reply::bulk("x".repeat(VALUE_BYTES)));
     }
 }
@@ -83,8 +89,8 @@ fn plain_set_and_dbsize_read_no_records() {
     let mut store = with_large_value();
     store.call("SET plain 1");
     for line in ["SET plain 2", "MSET plain 2 new 3", "DBSIZE"] {
-        let reader = Metered::new(&store.data);
-        store.effects(&reader, &words(line));
+        let reader = MeteredReader::new(&store.data);
+        store.dry_run(&reader, &words(line));
         assert_eq!(reader.read().keys, 0, "{line}");
     }
 }
@@ -99,7 +105,11 @@ fn repeated_expired_key_is_read_once() {
         ("MGET k", "MGET k k k"),
         ("MSETNX k 1", "MSETNX k 1 k 1 k 1"),
     ] {
-        assert_eq!(cost(&store, once).0, cost(&store, repeated).0, "{once}");
+        assert_eq!(
+            cost(&store, once).read,
+            cost(&store, repeated).read,
+            "{once}"
+        );
     }
 }
 

@@ -167,7 +167,8 @@ impl Model {
             ["GETBIT" | "SETBIT", key, offset, ref bit @ ..] => {
                 let mut bytes = self.bytes(key).unwrap_or_default();
                 let offset: usize = offset.parse().unwrap();
-                let (index, shift) = (offset / 8, 7 - offset % 8);
+                let index = offset / 8;
+                let shift = 7 - offset % 8;
                 bytes.resize(bytes.len().max(index + 1), 0);
                 let old = bytes[index] >> shift & 1;
                 if let [bit] = bit {
@@ -415,7 +416,8 @@ fn steps(request: BoxedStrategy<Words>) -> impl Strategy<Value = Vec<Step>> {
 }
 
 fn compare_with_model(steps: Vec<Step>) {
-    let (mut store, mut model) = (Store::new(), Model::default());
+    let mut store = Store::new();
+    let mut model = Model::default();
     for step in steps {
         match step {
             Step::Run(words) => {
@@ -430,6 +432,7 @@ fn compare_with_model(steps: Vec<Step>) {
             Step::Restart => store.restart(),
         }
     }
+
     // The engine contains all records of the existing keys, and no other records.
     store.sweep(usize::MAX);
     let mut expected_bytes = 0;
@@ -448,6 +451,7 @@ fn compare_with_model(steps: Vec<Step>) {
         }
     }
     assert_eq!(keyspace::used_bytes(&store.data).unwrap(), expected_bytes);
+
     // When all expiry times have passed, a single call removes all keys with an expiry.
     store.now_ms += 1000;
     store.sweep(usize::MAX);
@@ -479,20 +483,26 @@ proptest! {
     fn commands_read_unwritten_changes_as_if_they_were_written(
         before in vec(large_request(), 0..10), requests in vec(large_request(), 1..20), later in 0_u64..8,
     ) {
-        let (mut store, at_once) = (Store::new(), Store::new().data);
+        let mut store = Store::new();
+        let at_once = Store::new().data;
         for words in &before {
             at_once.write(&store.run(&expand(words)).1).unwrap();
         }
         store.now_ms += later;
-        let (below, mut all) = (store.data.snapshot().unwrap(), Batch::new());
+
+        // `store` writes after each command. The overlay only collects the same changes.
+        let below = store.data.snapshot().unwrap();
+        let mut all = Batch::new();
         let mut overlay = Overlay::new(&*below);
         for words in &requests {
-            let over = store.effects(&overlay, &expand(words));
+            let over = store.dry_run(&overlay, &expand(words));
             prop_assert!(over == store.run(&expand(words)), "{:?}", words);
             overlay.apply(over.1.ops());
             prop_assert_eq!(overlay.usage(b'e').unwrap(), store.data.usage(b'e').unwrap());
             all.extend(over.1);
         }
+
+        // As one batch, the changes give the same data.
         at_once.write(&all).unwrap();
         prop_assert!(stored(&at_once) == stored(&store.data));
     }

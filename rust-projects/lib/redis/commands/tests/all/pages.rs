@@ -6,8 +6,8 @@ use commands::integrity;
 use proptest::prelude::*;
 use resp::Reply;
 
-use crate::collections::{reclaim, records};
-use crate::support::store::{Metered, Store};
+use crate::collections::{reclaim, record_count};
+use crate::support::store::{MeteredReader, Store};
 use crate::support::words;
 
 /// Sizes below and above the limits of the head, the tail and the inner pages.
@@ -200,7 +200,7 @@ fn small_elements_share_their_records() {
         store.call(&format!("LPUSH l {job}"));
         store.call(&format!("XADD s {job} job {job}"));
     }
-    assert!(records(store) < 150, "{}", records(store));
+    assert!(record_count(store) < 150, "{}", record_count(store));
 }
 
 #[test]
@@ -221,8 +221,8 @@ fn removal_does_not_load_large_values() {
         XDEL s 1 7, XCLAIM s g b 0 7 JUSTID, HDEL h 7, HSET h 7 a, HEXISTS h 7, HSTRLEN h 7, \
         ZREMRANGEBYSCORE z 7 200, DEL l s h z";
     for line in lines.split(", ") {
-        let reader = Metered::new(&store.data);
-        let (reply, _) = store.effects(&reader, &words(line));
+        let reader = MeteredReader::new(&store.data);
+        let (reply, _) = store.dry_run(&reader, &words(line));
         assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
         assert!(reader.read().bytes < 10_000, "{line}: {:?}", reader.read());
     }
@@ -235,14 +235,14 @@ fn trim_that_exceeds_a_batch_copies_what_is_left() {
     let jobs = Vec::from_iter((0..2000).map(|number| format!("{number:01100}")));
     store.call(&format!("RPUSH l {}", jobs.join(" ")));
 
-    let before = records(store);
+    let before = record_count(store);
     store.call("LTRIM l -10 -1");
     assert!(
-        records(store) > before,
+        record_count(store) > before,
         "the old pages are deleted in the background"
     );
 
     reclaim(store);
-    assert!(records(store) < 20);
+    assert!(record_count(store) < 20);
     assert!(store.call("LRANGE l 0 -1") == array(&jobs[1990..]));
 }

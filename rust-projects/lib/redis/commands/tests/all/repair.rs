@@ -12,11 +12,26 @@ use storage::{Batch, Engine, KeyRange, Op};
 use crate::support::store::Store;
 use crate::support::{stored, words};
 
-/// The first byte of the records of collections in database 0.
+// The first bytes of the engine keys of database 0. See `keyspace` for the format.
+const METADATA: u8 = b'r';
+const EXPIRY: u8 = b'e';
+const CHUNKS: u8 = 0xa0;
+const LARGE_KEYS: u8 = 0xb0;
+const NEXT_ID: u8 = 0xc0;
 const RECORDS: u8 = 0xd0;
 
+/// Length of the column and the collection's id, which precede a record's own key.
+const RECORD_PREFIX_BYTES: usize = 9;
+
+// The starts of the records' own keys.
+const ANY_TAG: &[u8] = b"";
+const INNER_PAGE_TAG: &[u8] = b"e1";
+const SCORE_TAG: &[u8] = b"s";
+const RANK_TAG: &[u8] = b"r";
+const PENDING_TAG: &[u8] = b"p";
+
 /// Removes all records whose first byte is in `columns`.
-fn lose(store: &Store, columns: &[u8]) {
+fn lose_columns(store: &Store, columns: &[u8]) {
     for &column in columns {
         let mut batch = Batch::new();
         batch.delete_range(KeyRange::prefix(&[column]));
@@ -38,7 +53,7 @@ fn repair(store: &Store) -> Vec<Fault> {
 
 /// Executes a command, but does not write its changes of the engine keys that `is_lost` selects.
 fn lose_changes(store: &Store, command: &str, is_lost: impl Fn(&[u8]) -> bool) {
-    let (_, batch) = store.effects(&store.data, &words(command));
+    let (_, batch) = store.dry_run(&store.data, &words(command));
     let mut kept = Batch::new();
     for op in batch.ops() {
         match op {
@@ -53,11 +68,11 @@ fn lose_changes(store: &Store, command: &str, is_lost: impl Fn(&[u8]) -> bool) {
 
 /// Returns true for the records of collections whose own key begins with `tag`.
 fn is_record(engine_key: &[u8], tag: &[u8]) -> bool {
-    engine_key[0] == RECORDS && engine_key[9..].starts_with(tag)
+    engine_key[0] == RECORDS && engine_key[RECORD_PREFIX_BYTES..].starts_with(tag)
 }
 
 /// Returns a store in which the key `k` is a large collection of the numbers 0 to 599.
-fn large(command: &str) -> Store {
+fn store_with_collection(command: &str) -> Store {
     let mut store = Store::new();
     let copies = if ["HSET", "ZADD"].contains(&command) {
         2
@@ -89,7 +104,19 @@ fn repair_restores_the_next_id_and_the_lists_of_keys() {
     store.call("EXPIRE both 100");
     let before = stored(&store.data);
     assert_eq!(repair(&store), []);
-    lose(&store, &[b'e', 0x93, 0xb0, 0xb3, 0xc0]);
+
+    let expiry_in_db_3 = 0x93;
+    let large_keys_in_db_3 = LARGE_KEYS + 3;
+    lose_columns(
+        &store,
+        &[
+            EXPIRY,
+            expiry_in_db_3,
+            LARGE_KEYS,
+            large_keys_in_db_3,
+            NEXT_ID,
+        ],
+    );
     assert_eq!(
         repair(&store),
         [vec![Fault::Unlisted; 3], vec![Fault::NextId]].concat()
@@ -101,7 +128,7 @@ fn repair_restores_the_next_id_and_the_lists_of_keys() {
 fn new_value_does_not_get_the_id_of_lost_chunks() {
     let mut store = Store::new();
     store.call("SETRANGE old 70000 a");
-    lose(&store, &[0xa0, 0xb0, 0xc0]);
+    lose_columns(&store, &[CHUNKS, LARGE_KEYS, NEXT_ID]);
     repair(&store);
     store.call("SETRANGE new 70000 b");
     let reply = store.call("GETRANGE old 70000 70000");
@@ -112,7 +139,7 @@ fn new_value_does_not_get_the_id_of_lost_chunks() {
 fn new_value_does_not_get_the_chunks_of_a_lost_key() {
     let mut store = Store::new();
     store.call("SETRANGE old 70000 a");
-    lose(&store, &[b'r', 0xb0, 0xc0]);
+    lose_columns(&store, &[METADATA, LARGE_KEYS, NEXT_ID]);
     repair(&store);
     store.call("SETRANGE new 700000 b");
     assert_eq!(store.call("GETRANGE new 70000 70000"), Reply::bulk("\0"));
@@ -126,11 +153,13 @@ fn repair_removes_keys_that_share_their_chunks() {
     for (key, value) in stored(&store.data) {
         old_records.put(key, value);
     }
+
     store.call("FLUSHALL");
     store.call("SETRANGE new 70000 b");
     // The old records return if the engine loses the batch of FLUSHALL.
     store.data.write(&old_records).unwrap();
     store.call("SETRANGE other 70000 c");
+
     let shared = Fault::SharedValue("kvs-admin-recovered:0".into());
     assert_eq!(repair(&store), vec![shared; 2]);
     assert_eq!(store.call("EXISTS old new"), Reply::Integer(0));
@@ -147,9 +176,12 @@ fn repair_keeps_the_value_of_a_lost_rename() {
             old_records.put(key, value);
         }
     }
+
     store.call("RENAME staging live");
     store.call("APPEND live b");
     let value = store.call("GET live");
+
+    // The old name returns, so two keys refer to the same chunks.
     store.data.write(&old_records).unwrap();
     repair(&store);
     assert_eq!(store.call("RENAME kvs-admin-recovered:0 live"), Reply::OK);
@@ -159,8 +191,8 @@ fn repair_keeps_the_value_of_a_lost_rename() {
 
 #[test]
 fn hash_keeps_the_fields_that_are_left() {
-    let mut store = large("HSET");
-    lose_changes(&store, "HSET k new value", |key| is_record(key, b""));
+    let mut store = store_with_collection("HSET");
+    lose_changes(&store, "HSET k new value", |key| is_record(key, ANY_TAG));
     assert_eq!(repair(&store), [Fault::Size, Fault::Length]);
     assert_eq!(store.call("HLEN k"), Reply::Integer(600));
     lose_changes(&store, "HSET k 7 longer", |key| key == b"rk");
@@ -171,8 +203,8 @@ fn hash_keeps_the_fields_that_are_left() {
 #[test]
 fn key_without_any_records_is_removed() {
     for command in ["HSET", "SADD", "RPUSH", "ZADD"] {
-        let store = large(command);
-        lose(&store, &[RECORDS]);
+        let store = store_with_collection(command);
+        lose_columns(&store, &[RECORDS]);
         repair(&store);
         assert!(stored(&store.data).is_empty(), "{command}");
     }
@@ -180,8 +212,8 @@ fn key_without_any_records_is_removed() {
 
 #[test]
 fn two_versions_of_a_page_are_merged() {
-    let mut store = large("RPUSH");
-    let (_, batch) = store.effects(&store.data, &words("LINSERT k AFTER 580 new"));
+    let mut store = store_with_collection("RPUSH");
+    let (_, batch) = store.dry_run(&store.data, &words("LINSERT k AFTER 580 new"));
     let writes = batch.into_iter().filter(|op| matches!(op, Op::Put { .. }));
     store.data.write(&writes.collect()).unwrap();
 
@@ -200,8 +232,9 @@ fn old_versions_of_pages_change_neither_order_nor_number_of_elements() {
             expected.call(&command);
 
             // Lose the deletions of replaced inner pages.
-            let (_, batch) = store.effects(&store.data, &words(&command));
-            let is_lost = |op: &Op| matches!(op, Op::Delete { key } if is_record(key, b"e1"));
+            let (_, batch) = store.dry_run(&store.data, &words(&command));
+            let is_lost =
+                |op: &Op| matches!(op, Op::Delete { key } if is_record(key, INNER_PAGE_TAG));
             let kept = batch.into_iter().filter(|op| number < 550 || !is_lost(op));
             store.data.write(&kept.collect()).unwrap();
         }
@@ -242,7 +275,7 @@ fn lose_each_record(mut store: Store, read: &str, check: impl Fn(&mut Store)) {
     let records = stored(&store.data);
 
     // Records with the same first bytes are of one kind. Their ends have special cases.
-    let kind = |key: &Bytes| (key[0], key.get(9).copied(), key.len());
+    let kind = |key: &Bytes| (key[0], key.get(RECORD_PREFIX_BYTES).copied(), key.len());
     let kinds = records.chunk_by(|one, other| kind(&one.0) == kind(&other.0));
     let samples = kinds.flat_map(|kind| [0, kind.len() / 2, kind.len() - 1].map(|at| &kind[at].0));
 
@@ -325,7 +358,7 @@ fn large_string_survives_the_loss_of_its_metadata() {
     store.call("SETRANGE k 7 start");
     let value = store.call("GET k");
 
-    lose(&store, b"r");
+    lose_columns(&store, &[METADATA]);
     assert_eq!(repair(&store), [Fault::LostMetadata]);
     assert!(store.call("GET k") == value);
 }
@@ -345,16 +378,16 @@ fn data_of_an_earlier_version_is_refused() {
 
 #[test]
 fn score_index_follows_the_members() {
-    let mut store = large("ZADD");
-    lose_changes(&store, "ZADD k 1000 0", |key| is_record(key, b"s"));
+    let mut store = store_with_collection("ZADD");
+    lose_changes(&store, "ZADD k 1000 0", |key| is_record(key, SCORE_TAG));
     assert_eq!(repair(&store), [Fault::ScoreIndex]);
     assert_eq!(store.call("ZRANK k 0"), Reply::Integer(599));
 }
 
 #[test]
 fn buckets_for_ranks_are_built_again() {
-    let mut store = large("ZADD");
-    lose_changes(&store, "ZADD k -1 first", |key| is_record(key, b"r"));
+    let mut store = store_with_collection("ZADD");
+    lose_changes(&store, "ZADD k -1 first", |key| is_record(key, RANK_TAG));
     assert_eq!(repair(&store), [Fault::Ranks]);
     assert_eq!(store.call("ZRANK k 599"), Reply::Integer(600));
 }
@@ -366,12 +399,16 @@ fn stream_keeps_its_entries_and_their_owners() {
         store.call(&format!("XADD k {id} field {}", "x".repeat(200)));
     }
     store.call("XGROUP CREATE k group 0");
-    let (_, batch) = store.effects(&store.data, &words("XDEL k 2"));
+
+    // Lose the deletions of XDEL, so that the old version of a page remains.
+    let (_, batch) = store.dry_run(&store.data, &words("XDEL k 2"));
     let writes = batch.into_iter().filter(|op| matches!(op, Op::Put { .. }));
     store.data.write(&writes.collect()).unwrap();
     assert_eq!(repair(&store), [Fault::Size, Fault::Pages]);
+
+    // Of a delivery, keep only the pending entries.
     let read = "XREADGROUP GROUP group ann COUNT 3 STREAMS k >";
-    lose_changes(&store, read, |key| !is_record(key, b"p"));
+    lose_changes(&store, read, |key| !is_record(key, PENDING_TAG));
     assert_eq!(repair(&store), [Fault::Size, Fault::Groups]);
     assert_eq!(store.call("XLEN k"), Reply::Integer(9));
     assert_eq!(
@@ -382,8 +419,8 @@ fn stream_keeps_its_entries_and_their_owners() {
 
 #[test]
 fn records_without_a_name_get_a_new_key() {
-    let mut store = large("SADD");
-    lose(&store, &[b'r', 0xb0]);
+    let mut store = store_with_collection("SADD");
+    lose_columns(&store, &[METADATA, LARGE_KEYS]);
     assert_eq!(repair(&store), [Fault::LostMetadata, Fault::Length]);
 
     let Reply::Bulk(key) = store.call("RANDOMKEY") else {
@@ -398,12 +435,14 @@ fn records_without_a_name_get_a_new_key() {
 
 #[test]
 fn records_that_a_deletion_has_passed_are_orphans() {
-    let mut store = large("ZADD");
+    let mut store = store_with_collection("ZADD");
     let mut records = stored(&store.data).into_iter();
-    let (key, value) = records.find(|(key, _)| is_record(key, b"")).unwrap();
+    let (key, value) = records.find(|(key, _)| is_record(key, ANY_TAG)).unwrap();
     store.call("DEL k");
     assert!(reclaim_step(&store));
     assert_eq!(repair(&store), []);
+
+    // The first record returns after the background deletion has passed it.
     store.data.put(&key, &value).unwrap();
     assert!(matches!(repair(&store)[..], [Fault::Orphans(_)]));
     while reclaim_step(&store) {}
@@ -412,7 +451,7 @@ fn records_that_a_deletion_has_passed_are_orphans() {
 
 #[test]
 fn existing_key_is_not_deleted_in_the_background() {
-    let mut store = large("SADD");
+    let mut store = store_with_collection("SADD");
     lose_changes(&store, "DEL k", |key| !keyspace::is_garbage(key));
     assert_eq!(repair(&store), [Fault::MarkedAsGarbage]);
     while reclaim_step(&store) {}
@@ -421,7 +460,7 @@ fn existing_key_is_not_deleted_in_the_background() {
 
 #[test]
 fn repair_never_leaves_two_keys_on_one_collection() {
-    let mut store = large("RPUSH");
+    let mut store = store_with_collection("RPUSH");
     lose_changes(&store, "RENAME k new", |key| key.ends_with(b"k"));
     store.call("RPUSH new last");
     let [Fault::SharedValue(saved_as), Fault::SharedValue(_)] = &repair(&store)[..] else {
@@ -465,11 +504,14 @@ proptest! {
     fn repair_succeeds_after_any_lost_batches(
         steps in prop::collection::vec((prop::sample::select(&CHANGES[..]), 0..300_u32, 0..4_u8), 1..30)
     ) {
-        let (mut store, damaged) = (Store::new(), Store::new());
+        let mut store = Store::new();
+        let damaged = Store::new();
         for (change, number, chance) in steps {
             let many: Vec<_> = (0..2 * number + 2).map(|it| (it + number).to_string()).collect();
             let command = change.replace('#', &number.to_string()).replace('*', &many.join(" "));
             let (_, batch) = store.run(&words(&command));
+
+            // The damaged store loses one batch in four.
             if chance > 0 {
                 damaged.data.write(&batch).unwrap();
             }

@@ -2,12 +2,12 @@
 
 use resp::Reply;
 
-use crate::collections::records;
-use crate::support::store::{Metered, Store};
+use crate::collections::record_count;
+use crate::support::store::{MeteredReader, Store};
 use crate::support::words;
 
 /// Returns a store whose stream `s` has the entries `1-0` to `len-0`, and the group `g`.
-fn stream(len: usize) -> Store {
+fn store_with_stream(len: usize) -> Store {
     let mut store = Store::new();
     for ms in 1..=len {
         store.call(&format!("XADD s {ms} job {ms}"));
@@ -17,7 +17,7 @@ fn stream(len: usize) -> Store {
 }
 
 /// Returns the strings and numbers in the reply to `line`, separated by spaces.
-fn text(store: &mut Store, line: &str) -> String {
+fn reply_text(store: &mut Store, line: &str) -> String {
     fn flatten(reply: Reply) -> Vec<String> {
         match reply {
             Reply::Bulk(bytes) => vec![bytes.escape_ascii().to_string()],
@@ -31,28 +31,43 @@ fn text(store: &mut Store, line: &str) -> String {
     flatten(store.call(line)).join(" ")
 }
 
-/// Returns how many records `line` would read, and how many it would change.
-fn cost(store: &Store, line: &str) -> (u64, usize) {
-    let reader = Metered::new(&store.data);
-    let (reply, batch) = store.effects(&reader, &words(line));
+/// The numbers of records that a command reads and writes.
+#[derive(Debug, PartialEq)]
+struct Cost {
+    read: u64,
+    written: usize,
+}
+
+fn cost(store: &Store, line: &str) -> Cost {
+    let reader = MeteredReader::new(&store.data);
+    let (reply, batch) = store.dry_run(&reader, &words(line));
     assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
-    (reader.read().keys, batch.len())
+    Cost {
+        read: reader.read().keys,
+        written: batch.len(),
+    }
 }
 
 #[test]
 fn command_without_an_effect_writes_nothing() {
-    let store = &mut stream(0);
+    let store = &mut store_with_stream(0);
     let lines = "XREADGROUP GROUP g a STREAMS s >, XAUTOCLAIM s g a 0 0, XCLAIM s g a 0 1, \
         XACK s g 1, XDEL s 1, XTRIM s MAXLEN 0, XGROUP DELCONSUMER s g a";
     for line in lines.split(", ") {
-        assert_eq!(cost(store, line).1, 0, "{line}");
+        assert_eq!(cost(store, line).written, 0, "{line}");
     }
 }
 
 #[test]
 fn approximate_trim_works_in_bounded_steps() {
-    let store = &mut stream(1550);
-    assert_eq!(cost(store, "XTRIM s MAXLEN ~ 1500"), (1, 0));
+    let store = &mut store_with_stream(1550);
+    assert_eq!(
+        cost(store, "XTRIM s MAXLEN ~ 1500"),
+        Cost {
+            read: 1,
+            written: 0
+        }
+    );
     for (options, removed) in [
         ("MINID ~ 100", "0"),
         ("MINID ~ 151", "100"),
@@ -61,19 +76,19 @@ fn approximate_trim_works_in_bounded_steps() {
         ("MAXLEN ~ 250 LIMIT 0", "100"),
         ("MAXLEN ~ 0", "320"),
     ] {
-        assert_eq!(text(store, &format!("XTRIM s {options}")), removed);
+        assert_eq!(reply_text(store, &format!("XTRIM s {options}")), removed);
     }
 }
 
 #[test]
 fn consumer_gets_a_large_backlog_in_parts() {
-    let store = &mut stream(0);
+    let store = &mut store_with_stream(0);
     store.max_reply_bytes = 10 << 20;
     for id in 1..=12 {
         store.run(&["XADD", "s", &id.to_string(), "job", &"x".repeat(1 << 20)]);
     }
 
-    let mut read = |line: &str| text(store, line).matches(" job ").count();
+    let mut read = |line: &str| reply_text(store, line).matches(" job ").count();
     assert_eq!(read("XREAD STREAMS s 0"), 7);
     assert_eq!(read("XREADGROUP GROUP g a STREAMS s >"), 7);
     assert_eq!(read("XREADGROUP GROUP g a STREAMS s >"), 5);
@@ -83,7 +98,7 @@ fn consumer_gets_a_large_backlog_in_parts() {
 
 #[test]
 fn deliveries_fit_into_one_batch() {
-    let store = &mut stream(500);
+    let store = &mut store_with_stream(500);
     store.limits.batch_keys = 400;
     let (_, batch) = store.run(&words("XREADGROUP GROUP g a STREAMS s >"));
     assert!((100..400).contains(&batch.len()), "{}", batch.len());
@@ -91,8 +106,8 @@ fn deliveries_fit_into_one_batch() {
 
 #[test]
 fn finished_jobs_and_groups_leave_no_records() {
-    let store = &mut stream(100);
-    let before = records(store);
+    let store = &mut store_with_stream(100);
+    let before = record_count(store);
     store.call("XGROUP CREATE s other 0");
     for job in 1..=300 {
         store.call(&format!("XADD s {} job x", job + 100));
@@ -104,29 +119,38 @@ fn finished_jobs_and_groups_leave_no_records() {
     }
     store.call("XGROUP DESTROY s other");
     // The consumers `a` and `b` remain, and the entries may be divided into more pages.
-    assert!(records(store) <= before + 5);
+    assert!(record_count(store) <= before + 5);
 }
 
 #[test]
 fn new_ids_increase_even_if_the_clock_is_behind() {
     let store = &mut Store::new();
-    assert_eq!(text(store, "XADD s * a b"), "1000000-0");
-    assert_eq!(text(store, "XADD s * a b"), "1000000-1");
+    assert_eq!(reply_text(store, "XADD s * a b"), "1000000-0");
+    assert_eq!(reply_text(store, "XADD s * a b"), "1000000-1");
     store.call(&format!("XSETID s 2000000-{}", u64::MAX));
-    assert_eq!(text(store, "XADD s * a b"), "2000001-0");
+    assert_eq!(reply_text(store, "XADD s * a b"), "2000001-0");
 }
 
 #[test]
 fn only_idle_entries_are_claimed() {
-    let store = &mut stream(2);
+    let store = &mut store_with_stream(2);
     for wait_ms in [70, 30] {
         store.call("XREADGROUP GROUP g a COUNT 1 STREAMS s >");
         store.now_ms += wait_ms;
     }
-    assert_eq!(text(store, "XPENDING s g IDLE 31 - + 9"), "1-0 a 100 1");
-    assert_eq!(text(store, "XCLAIM s g b 101 1 2"), "");
-    assert_eq!(text(store, "XAUTOCLAIM s g b 100 -"), "0-0 1-0 job 1");
+
+    // Entry 1 has been idle for 100 ms, and entry 2 for 30 ms. XPENDING shows the id, the consumer,
+    // the idle time and the number of deliveries.
+    assert_eq!(
+        reply_text(store, "XPENDING s g IDLE 31 - + 9"),
+        "1-0 a 100 1"
+    );
+    assert_eq!(reply_text(store, "XCLAIM s g b 101 1 2"), "");
+    assert_eq!(reply_text(store, "XAUTOCLAIM s g b 100 -"), "0-0 1-0 job 1");
     store.call("XCLAIM s g b 30 2 IDLE 500 RETRYCOUNT 7");
-    assert_eq!(text(store, "XPENDING s g - + 9"), "1-0 b 0 2 2-0 b 500 7");
-    assert_eq!(text(store, "XINFO CONSUMERS s g"), "a 0 30 b 2 0");
+    assert_eq!(
+        reply_text(store, "XPENDING s g - + 9"),
+        "1-0 b 0 2 2-0 b 500 7"
+    );
+    assert_eq!(reply_text(store, "XINFO CONSUMERS s g"), "a 0 30 b 2 0");
 }

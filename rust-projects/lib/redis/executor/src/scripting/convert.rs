@@ -121,7 +121,7 @@ pub(super) fn to_reply(value: Value, protocol: Protocol, guard: &Guard) -> Resul
 }
 
 /// Converts `text` to a status or an error message.
-pub(super) fn line(text: &[u8]) -> String {
+pub(super) fn truncated_text(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(MAX_LINE_BYTES)]).into_owned()
 }
 
@@ -164,10 +164,10 @@ impl ReplyBuilder<'_> {
     fn table(&mut self, table: &Table, depth: usize) -> Result<Reply> {
         // A table with one of these keys stands for a special reply. The first match counts.
         if let Value::String(text) = table.raw_get("err")? {
-            return Ok(Reply::error(line(&text.as_bytes())));
+            return Ok(Reply::error(truncated_text(&text.as_bytes())));
         }
         if let Value::String(text) = table.raw_get("ok")? {
-            return Ok(Reply::Simple(line(&text.as_bytes()).into()));
+            return Ok(Reply::Simple(truncated_text(&text.as_bytes()).into()));
         }
 
         // The simple types of RESP3.

@@ -125,13 +125,13 @@ impl Scripts for Interpreter {
         };
 
         let result = match &name[..] {
-            b"FCALL" | b"FCALL_RO" => {
-                self.timed(|deadline| self.fcall(&args[1..], writes, context, batch, deadline))
-            }
+            b"FCALL" | b"FCALL_RO" => self
+                .with_deadline(|deadline| self.fcall(&args[1..], writes, context, batch, deadline)),
             b"FUNCTION" => self.function(&args[1], &args[2..], context, batch),
             b"SCRIPT" => self.script(&args[1], &args[2..], context, batch),
-            _ => self
-                .timed(|deadline| self.eval(&name, &args[1..], writes, context, batch, deadline)),
+            _ => self.with_deadline(|deadline| {
+                self.eval(&name, &args[1..], writes, context, batch, deadline)
+            }),
         };
 
         match result {
@@ -221,7 +221,7 @@ impl Interpreter {
         batch: &mut Batch,
     ) -> Result<Reply> {
         match (&subcommand.to_ascii_uppercase()[..], args) {
-            (b"LOAD", [text]) => self.timed(|deadline| {
+            (b"LOAD", [text]) => self.with_deadline(|deadline| {
                 let script = Script::parse(text.clone())?;
                 self.in_sandbox(deadline, |sandbox| sandbox.compile(&script).map(drop))?;
                 cache::add(context.reader, &script, Source::Load, batch)?;
@@ -248,7 +248,7 @@ impl Interpreter {
     /// Calls `work` with the deadline for the scripts of the current request, unless their time is
     /// over. All of `work` counts towards the limit: reading a script and creating a Lua state
     /// can take much longer than running the script.
-    fn timed(&self, work: impl FnOnce(Duration) -> Result<Reply>) -> Result<Reply> {
+    fn with_deadline(&self, work: impl FnOnce(Duration) -> Result<Reply>) -> Result<Reply> {
         let max_time = self.limits.get().time;
         let left = max_time.checked_sub(self.used.get()).ok_or(Limit::Time)?;
 

@@ -149,7 +149,7 @@ impl Sandbox {
                     Kind::Script => "script (new function)",
                     Kind::Library => "function",
                 };
-                let message = convert::line(message.as_bytes());
+                let message = convert::truncated_text(message.as_bytes());
                 return refuse(format!("ERR Error compiling {subject}: {message}"));
             }
             other => other?,
@@ -236,7 +236,7 @@ impl Sandbox {
     fn error_message(&self, error: Value) -> Result<String> {
         let (message, has_code) = catch(&self.lua, error, &self.guard)?;
         let message = match self.lua.coerce_string(message)? {
-            Some(text) => convert::line(&text.as_bytes()),
+            Some(text) => convert::truncated_text(&text.as_bytes()),
             None => "unknown error".to_owned(),
         };
         let code = if has_code { "" } else { "ERR " };

@@ -271,7 +271,7 @@ fn script_cannot_reach_dangerous_functions() {
 }
 
 /// Runs `code` with `args` as ARGV, and checks that it returns true.
-fn holds(code: &str, args: &[&[u8]]) {
+fn assert_returns_true(code: &str, args: &[&[u8]]) {
     let request = [&[b"EVAL", code.as_bytes(), b"0"], args].concat();
     assert_eq!(Store::new(stopped_clock).send(&request), ":1");
 }
@@ -286,7 +286,7 @@ proptest! {
             local values = {pcall(struct.unpack, ARGV[1], ARGV[2])}
             pcall(struct.pack, ARGV[1], unpack(values, 2))
             return not values[1] or values[#values] <= #ARGV[2] + 1";
-        holds(code, &[format.as_bytes(), &bytes]);
+        assert_returns_true(code, &[format.as_bytes(), &bytes]);
     }
 
     #[test]
@@ -295,7 +295,7 @@ proptest! {
             local packed = cmsgpack.pack(value)
             pcall(cmsgpack.unpack, packed:sub(1, at - 1) .. ARGV[2] .. packed:sub(at + 1))
             return not pcall(cmsgpack.unpack, packed:sub(1, at))";
-        holds(code, &[&[at], &[byte]]);
+        assert_returns_true(code, &[&[at], &[byte]]);
     }
 }
 

@@ -17,30 +17,30 @@ const VALUE_BYTES: usize = 1000;
 /// values in memory.
 #[derive(Default)]
 struct CountingReader {
-    living: Arc<Living>,
+    live_values: Arc<LiveValues>,
 }
 
 #[derive(Default)]
-struct Living {
+struct LiveValues {
     now: AtomicUsize,
-    most: AtomicUsize,
+    peak: AtomicUsize,
 }
 
 /// A value in memory, counted until it is dropped.
-struct Counted {
+struct CountedValue {
     bytes: Vec<u8>,
-    living: Arc<Living>,
+    live_values: Arc<LiveValues>,
 }
 
-impl AsRef<[u8]> for Counted {
+impl AsRef<[u8]> for CountedValue {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl Drop for Counted {
+impl Drop for CountedValue {
     fn drop(&mut self) {
-        self.living.now.fetch_sub(1, Ordering::Relaxed);
+        self.live_values.now.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -49,11 +49,11 @@ impl Reader for CountingReader {
         if !key.starts_with(b"rkey:") {
             return Ok(None);
         }
-        let living = Arc::clone(&self.living);
-        let now = living.now.fetch_add(1, Ordering::Relaxed) + 1;
-        living.most.fetch_max(now, Ordering::Relaxed);
+        let live_values = Arc::clone(&self.live_values);
+        let now = live_values.now.fetch_add(1, Ordering::Relaxed) + 1;
+        live_values.peak.fetch_max(now, Ordering::Relaxed);
         let bytes = keyspace::encode(&[b'x'; VALUE_BYTES], None).to_vec();
-        Ok(Some(Bytes::from_owner(Counted { bytes, living })))
+        Ok(Some(Bytes::from_owner(CountedValue { bytes, live_values })))
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
@@ -78,12 +78,16 @@ impl Reader for CountingReader {
 
 /// Returns the last reply to `commands`, and the largest number of values in memory at one time.
 fn measure(reply_bytes: usize, commands: &str) -> (Reply, usize) {
-    let (store, reader) = (Store::new(), CountingReader::default());
-    let living = Arc::clone(&reader.living);
+    let store = Store::new();
+    let reader = CountingReader::default();
+    let live_values = Arc::clone(&reader.live_values);
     store.lock().unwrap().reader = Some(Box::new(reader));
     let mut client = Client::new(&store, 1);
     client.budget().reply_bytes = reply_bytes;
-    (client.send(commands), living.most.load(Ordering::Relaxed))
+    (
+        client.send(commands),
+        live_values.peak.load(Ordering::Relaxed),
+    )
 }
 
 fn over_all_keys(name: &str) -> String {
@@ -100,17 +104,17 @@ fn commands_on_many_keys_load_one_value_at_a_time() {
             "{name}"
         );
     }
-    let (reply, most) = measure(usize::MAX, "SCAN 0 COUNT 100000");
+    let (reply, peak) = measure(usize::MAX, "SCAN 0 COUNT 100000");
     assert!(reply.memory_bytes() > KEYS * size_of::<Reply>());
-    assert_eq!(most, 1);
+    assert_eq!(peak, 1);
 }
 
 #[test]
 fn request_stops_reading_at_the_reply_size_limit() {
     let transaction = format!("MULTI; {}EXEC", "GET key:0001; ".repeat(KEYS));
     for commands in [over_all_keys("MGET"), transaction] {
-        let (reply, most) = measure(20 * VALUE_BYTES, &commands);
+        let (reply, peak) = measure(20 * VALUE_BYTES, &commands);
         assert_error(&reply, "more than 20000 bytes");
-        assert!((10..=21).contains(&most), "{most}");
+        assert!((10..=21).contains(&peak), "{peak}");
     }
 }

@@ -56,6 +56,8 @@ pub(crate) fn play(script: &str) -> String {
         show: show_reply,
         cursor: String::new(),
     };
+
+    // Indented lines are the recorded replies. The actual ones take their place.
     let mut played = String::new();
     for line in script.lines().filter(|line| !line.starts_with("  ")) {
         played += line;
@@ -64,7 +66,7 @@ pub(crate) fn play(script: &str) -> String {
             continue;
         }
         played += &match line.strip_prefix("@ ") {
-            Some(directive) => world.direct(directive),
+            Some(directive) => world.apply_directive(directive),
             None => world.request(line),
         };
     }
@@ -78,7 +80,7 @@ impl World {
         StoreTime::at(self.now_ms + 7777).with_unix_ms(self.now_ms)
     }
 
-    fn direct(&mut self, directive: &str) -> String {
+    fn apply_directive(&mut self, directive: &str) -> String {
         match directive.split_once(' ').unwrap_or((directive, "")) {
             ("sweep", "") => return self.sweep(),
             ("stored", "") => {

@@ -1,6 +1,7 @@
 //! A backend in memory, and a client without a socket.
 
 use std::sync::{Arc, LazyLock, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use commands::LocalState;
@@ -34,11 +35,13 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new() -> Arc<Mutex<Self>> {
         let local = Arc::default();
+        let epoch = 0;
+        let stopped_clock = || Duration::ZERO;
         Arc::new(Mutex::new(Self {
             data: MemoryEngine::new(),
             reader: None,
             now: StoreTime::default(),
-            executor: Executor::new(Arc::clone(&local), 0, Default::default),
+            executor: Executor::new(Arc::clone(&local), epoch, stopped_clock),
             local,
             needs_space: false,
             clients: without_sockets(ClientOptions::default()),
@@ -53,19 +56,21 @@ impl Store {
 
     /// Executes a request. It and its reply are encoded and decoded, as between two nodes.
     fn run(&mut self, request: &Request, budget: &Budget) -> Reply {
-        let (mut sent, mut returned, mut effects) = (Vec::new(), Vec::new(), Effects::default());
+        let mut sent = Vec::new();
         request.encode(&mut sent);
         let request = Request::decode(&mut sent.into()).unwrap();
+
+        let mut effects = Effects::default();
         let reader = self.reader.as_deref().unwrap_or(&self.data);
         let result = self
             .executor
             .execute(&request, reader, self.now, budget, &mut effects);
         self.data.write(&effects.batch).unwrap();
         self.needs_space = effects.needs_space;
-        executor::encode_reply(
-            &result.unwrap_or_else(|error| error.to_reply()),
-            &mut returned,
-        );
+
+        let reply = result.unwrap_or_else(|error| error.to_reply());
+        let mut returned = Vec::new();
+        executor::encode_reply(&reply, &mut returned);
         executor::decode_reply(&mut returned.into()).unwrap()
     }
 }
@@ -82,7 +87,7 @@ impl TestBackend {
             store: Arc::clone(store),
             clients: Arc::clone(&store.lock().unwrap().clients),
             budget: Budget {
-                clock: Default::default,
+                clock: || Duration::ZERO,
                 ..Budget::default()
             },
         }
@@ -152,7 +157,8 @@ impl Client {
 
     /// Sends `commands` as one pipeline.
     pub(crate) fn pipeline(&mut self, commands: Vec<Vec<Bytes>>) -> Vec<(Reply, Protocol)> {
-        let (mut commands, mut replies) = (commands.into_iter(), Vec::new());
+        let mut commands = commands.into_iter();
+        let mut replies = Vec::new();
         while commands.len() > 0 || !self.pipeline.is_empty() {
             while self.pipeline.has_room()
                 && let Some(args) = commands.next()

@@ -9,6 +9,8 @@ const PAGE: &str = include_str!("../../../../../../docs/resp.md");
 fn documented_bytes_parse_as_the_documented_request() {
     let (_, block) = PAGE.split_once("```hex\n").expect("the drawn request");
     let (block, _) = block.split_once("```").expect("the end of the drawing");
+
+    // A line of the drawing begins with `offset | bytes`, both in hexadecimal.
     let mut bytes = BytesMut::new();
     for line in block.lines() {
         let mut columns = line.split('|').map(str::trim);
@@ -18,6 +20,7 @@ fn documented_bytes_parse_as_the_documented_request() {
         let row = hex.map(|byte| u8::from_str_radix(byte, 16).expect("a byte"));
         bytes.extend(row);
     }
+
     let mut parser = RequestParser::default();
     let request = parser.parse(&mut bytes).unwrap().expect("a request");
     assert_eq!(request.args, ["GET", "k"]);
@@ -26,25 +29,31 @@ fn documented_bytes_parse_as_the_documented_request() {
 
 #[test]
 fn documented_protocol_limits_match_the_code() {
-    let (open, before) = (Limits::default(), Limits::UNAUTHENTICATED);
+    let default = Limits::default();
+    let unauthenticated = Limits::UNAUTHENTICATED;
     let requests = [
-        ("max_args", open.max_args, before.max_args),
-        ("max_arg_bytes", open.max_arg_bytes, before.max_arg_bytes),
+        ("max_args", default.max_args, unauthenticated.max_args),
+        (
+            "max_arg_bytes",
+            default.max_arg_bytes,
+            unauthenticated.max_arg_bytes,
+        ),
         (
             "max_request_bytes",
-            open.max_request_bytes,
-            before.max_request_bytes,
+            default.max_request_bytes,
+            unauthenticated.max_request_bytes,
         ),
         (
             "max_inline_bytes",
-            open.max_inline_bytes,
-            before.max_inline_bytes,
+            default.max_inline_bytes,
+            unauthenticated.max_inline_bytes,
         ),
     ];
     for (name, default, unauthenticated) in requests {
         let row = format!("| `{name}` | {default} | {unauthenticated} |\n");
         assert!(PAGE.contains(&row), "{row}");
     }
+
     let limits = ReplyLimits::default();
     let replies = [
         ("max_depth", limits.max_depth),

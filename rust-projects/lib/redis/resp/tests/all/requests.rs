@@ -239,7 +239,10 @@ fn receive_slowly(value_len: usize, read_len: usize) -> (usize, usize) {
         &[b"SET".as_slice(), b"k", &vec![b'v'; value_len]],
         &mut stream,
     );
-    let (mut highest, mut moved, mut arrived) = (0, 0, 0);
+
+    let mut highest = 0;
+    let mut moved = 0;
+    let mut arrived = 0;
     for piece in stream.chunks(read_len) {
         let before = buf.capacity();
         parser.reserve(&mut buf);
@@ -251,6 +254,7 @@ fn receive_slowly(value_len: usize, read_len: usize) -> (usize, usize) {
             buf.capacity()
         );
         assert!(buf.capacity() - buf.len() >= piece.len().min(4096));
+
         buf.extend_from_slice(piece);
         arrived += piece.len();
         if let Some(request) = parser.parse(&mut buf).expect("a valid stream") {

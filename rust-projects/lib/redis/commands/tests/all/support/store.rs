@@ -47,7 +47,7 @@ impl Store {
     }
 
     /// Executes a command on `reader`. Returns the reply and the changes, but does not write them.
-    pub(crate) fn effects(
+    pub(crate) fn dry_run(
         &self,
         reader: &dyn Reader,
         words: &[impl AsRef<[u8]>],
@@ -70,7 +70,7 @@ impl Store {
 
     /// Executes a command and writes its changes. Returns the reply and the changes.
     pub(crate) fn run(&mut self, words: &[impl AsRef<[u8]>]) -> (Reply, Batch) {
-        let (reply, batch) = self.effects(&self.data, words);
+        let (reply, batch) = self.dry_run(&self.data, words);
         self.data.write(&batch).unwrap();
         let selected = Command::parse(&args(words)).unwrap().selected();
         self.database = selected.unwrap_or(self.database);
@@ -100,12 +100,12 @@ impl Store {
 
 /// A reader that counts the records and the bytes of the values that it returns. A missing key
 /// counts as a record.
-pub(crate) struct Metered<'a> {
+pub(crate) struct MeteredReader<'a> {
     data: &'a MemoryEngine,
     read: Mutex<Usage>,
 }
 
-impl<'a> Metered<'a> {
+impl<'a> MeteredReader<'a> {
     pub(crate) fn new(data: &'a MemoryEngine) -> Self {
         Self {
             data,
@@ -122,7 +122,7 @@ impl<'a> Metered<'a> {
     }
 }
 
-impl Reader for Metered<'_> {
+impl Reader for MeteredReader<'_> {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
         self.data
             .get(key)

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use mlua::{Lua, LuaString, MultiValue, Table, Value};
 
 use super::catalog::StoredFunction;
-use crate::scripting::convert::line;
+use crate::scripting::convert::truncated_text;
 use crate::scripting::limits::ITEM_BYTES;
 use crate::scripting::sandbox::{Sandbox, error_reply};
 use crate::scripting::script::{Flags, Script};
@@ -73,7 +73,7 @@ pub(super) fn parse(code: Bytes) -> Result<(String, Script)> {
         return refuse("ERR Invalid library metadata");
     };
 
-    let first_line = line(&code[2..end]);
+    let first_line = truncated_text(&code[2..end]);
     let engine = first_line
         .split(char::is_whitespace)
         .next()
@@ -138,12 +138,12 @@ impl Registration {
         let text = |value| match lua.coerce_string(value)? {
             None => fail(&format!(
                 "{} argument given to redis.register_function must be a string",
-                line(key)
+                truncated_text(key)
             )),
             text => Ok(text),
         };
 
-        match (&line(key).to_ascii_lowercase()[..], value) {
+        match (&truncated_text(key).to_ascii_lowercase()[..], value) {
             ("function_name", value) => self.name = text(value)?,
             ("description", value) => self.description = text(value)?,
             ("callback", Value::Function(_)) => self.has_callback = true,
@@ -193,7 +193,9 @@ impl Registration {
 fn parse_flags(names: &Table) -> mlua::Result<Flags> {
     let mut flags = Flags::default();
     for name in names.sequence_values::<Value>() {
-        let name = name?.as_string().map(|name| line(&name.as_bytes()));
+        let name = name?
+            .as_string()
+            .map(|name| truncated_text(&name.as_bytes()));
         match name.and_then(|name| flags.with(&name.to_ascii_lowercase())) {
             Some(more) => flags = more,
             None => return fail("unknown flag given"),

@@ -21,7 +21,7 @@ use commands::rdb;
 use resp::Reply;
 use storage::Batch;
 
-use super::convert::line;
+use super::convert::truncated_text;
 use super::sandbox::Entry;
 use super::{Interpreter, Result, Writes, refuse, split_keys};
 use catalog::{Catalog, StoredFunction};
@@ -36,7 +36,7 @@ const MAX_PATTERN_BYTES: usize = 4096;
 
 /// The treatment of the libraries that are already stored.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Policy {
+enum ConflictPolicy {
     /// Refuses a new library that has the name of a stored one.
     Append,
     /// Replaces the libraries that have the names of new ones.
@@ -55,10 +55,12 @@ impl Interpreter {
         batch: &mut Batch,
         deadline: Duration,
     ) -> Result<Reply> {
-        let Some(function) = catalog::function(context.reader, &args[0])? else {
+        let name = &args[0];
+        let Some(function) = catalog::function(context.reader, name)? else {
             return refuse("ERR Function not found");
         };
-        let (keys, values) = split_keys(&args[1], &args[2..])?;
+        let key_count = &args[1];
+        let (keys, arguments) = split_keys(key_count, &args[2..])?;
         let calls = crate::scripting::admit(Some(function.flags), writes, context)?;
 
         let (reply, changes) = self.in_sandbox(deadline, |sandbox| {
@@ -70,13 +72,16 @@ impl Interpreter {
                     sandbox.compile_stored(&script)?
                 }
             };
+
+            // The library runs again, and the function that it registers at `position` is called.
             let entry = Entry::Function {
                 library,
                 name: &function.name,
                 position: function.position,
             };
-            sandbox.run(entry, [keys, values], self.next_seed(context), calls)
+            sandbox.run(entry, [keys, arguments], self.next_seed(context), calls)
         })?;
+
         crate::scripting::append_changes(changes, batch);
         Ok(reply)
     }
@@ -94,7 +99,7 @@ impl Interpreter {
 
             (b"LOAD", [options @ .., code]) => {
                 let policy = load_policy(options)?;
-                self.store(std::slice::from_ref(code), policy, context, batch)?;
+                self.store_libraries(std::slice::from_ref(code), policy, context, batch)?;
 
                 let (name, _) = library::parse(code.clone())?;
                 Ok(Reply::bulk(name))
@@ -102,7 +107,7 @@ impl Interpreter {
             (b"RESTORE", [payload, options @ ..]) => {
                 let policy = restore_policy(options)?;
                 let libraries = decode_payload(payload, context)?;
-                self.store(&libraries, policy, context, batch)
+                self.store_libraries(&libraries, policy, context, batch)
             }
 
             (b"DELETE", [name]) => delete(name, context, batch),
@@ -116,34 +121,37 @@ impl Interpreter {
             (b"DUMP", []) => dump(context),
             (b"STATS", []) => stats(context),
 
+            // FUNCTION KILL is the same as SCRIPT KILL.
             (b"KILL", []) => self.script(subcommand, args, context, batch),
             _ => refuse(commands::SYNTAX),
         }
     }
 
-    /// Stores the libraries with the code `texts`: all of them, or none.
-    fn store(
+    /// Stores the libraries whose code is in `sources`: all of them, or none.
+    fn store_libraries(
         &self,
-        texts: &[Bytes],
-        policy: Policy,
+        sources: &[Bytes],
+        policy: ConflictPolicy,
         context: &Context<'_>,
         batch: &mut Batch,
     ) -> Result<Reply> {
+        // Run each library to learn which functions it registers. They share one size limit.
         let mut libraries = Vec::new();
         let mut free_bytes = library::MAX_REGISTERED_BYTES;
-        for text in texts {
-            self.timed(|deadline| {
-                let load = |sandbox: &_| Library::load(text.clone(), sandbox, &mut free_bytes);
+        for source in sources {
+            self.with_deadline(|deadline| {
+                let load = |sandbox: &_| Library::load(source.clone(), sandbox, &mut free_bytes);
                 libraries.push(self.in_sandbox(deadline, load)?);
                 Ok(Reply::OK)
             })?;
         }
 
+        // The catalog collects the changes, so `batch` stays untouched if a library is refused.
         let mut catalog = match policy {
-            Policy::Flush => Catalog::cleared(),
-            Policy::Append | Policy::Replace => Catalog::read(context.reader)?,
+            ConflictPolicy::Flush => Catalog::cleared(),
+            ConflictPolicy::Append | ConflictPolicy::Replace => Catalog::read(context.reader)?,
         };
-        if policy == Policy::Replace {
+        if policy == ConflictPolicy::Replace {
             // Workers load their library at each start. This must also work on a full disk.
             if catalog.has_all(&libraries, context.reader)? {
                 return Ok(Reply::OK);
@@ -161,21 +169,26 @@ impl Interpreter {
     }
 }
 
-fn load_policy(options: &[Bytes]) -> Result<Policy> {
+/// Parses the options of `FUNCTION LOAD [REPLACE] code`.
+fn load_policy(options: &[Bytes]) -> Result<ConflictPolicy> {
     let is_unknown = |option: &&Bytes| !option.eq_ignore_ascii_case(b"REPLACE");
     match options.iter().find(is_unknown) {
-        Some(option) => refuse(format!("ERR Unknown option given: {}", line(option))),
-        None if options.is_empty() => Ok(Policy::Append),
-        None => Ok(Policy::Replace),
+        Some(option) => refuse(format!(
+            "ERR Unknown option given: {}",
+            truncated_text(option)
+        )),
+        None if options.is_empty() => Ok(ConflictPolicy::Append),
+        None => Ok(ConflictPolicy::Replace),
     }
 }
 
-fn restore_policy(options: &[Bytes]) -> Result<Policy> {
+/// Parses the options of `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`.
+fn restore_policy(options: &[Bytes]) -> Result<ConflictPolicy> {
     match options {
-        [] => Ok(Policy::Append),
-        [name] if name.eq_ignore_ascii_case(b"APPEND") => Ok(Policy::Append),
-        [name] if name.eq_ignore_ascii_case(b"REPLACE") => Ok(Policy::Replace),
-        [name] if name.eq_ignore_ascii_case(b"FLUSH") => Ok(Policy::Flush),
+        [] => Ok(ConflictPolicy::Append),
+        [name] if name.eq_ignore_ascii_case(b"APPEND") => Ok(ConflictPolicy::Append),
+        [name] if name.eq_ignore_ascii_case(b"REPLACE") => Ok(ConflictPolicy::Replace),
+        [name] if name.eq_ignore_ascii_case(b"FLUSH") => Ok(ConflictPolicy::Flush),
         [_] => refuse(
             "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
         ),
@@ -185,6 +198,7 @@ fn restore_policy(options: &[Bytes]) -> Result<Policy> {
     }
 }
 
+/// Returns the code of each library in a payload of FUNCTION DUMP.
 fn decode_payload(payload: &[u8], context: &Context<'_>) -> Result<Vec<Bytes>> {
     match rdb::libraries_from_payload(payload, context.limits.batch_bytes) {
         Ok(libraries) => Ok(libraries),
@@ -193,8 +207,9 @@ fn decode_payload(payload: &[u8], context: &Context<'_>) -> Result<Vec<Bytes>> {
     }
 }
 
+/// Executes `FUNCTION DELETE name`.
 fn delete(name: &[u8], context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
-    let name = line(name);
+    let name = truncated_text(name);
     let mut catalog = Catalog::read(context.reader)?;
     if !catalog.libraries().contains_key(&name) {
         return refuse("ERR Library not found");
@@ -214,7 +229,7 @@ fn list(args: &[Bytes], context: &Context<'_>) -> Result<Reply> {
         match &option.to_ascii_uppercase()[..] {
             b"WITHCODE" if !wants_code => wants_code = true,
             b"LIBRARYNAME" if pattern.is_none() => pattern = Some(name_pattern(args.next())?),
-            _ => return refuse(format!("ERR Unknown argument {}", line(option))),
+            _ => return refuse(format!("ERR Unknown argument {}", truncated_text(option))),
         }
     }
 
@@ -226,7 +241,8 @@ fn list(args: &[Bytes], context: &Context<'_>) -> Result<Reply> {
         {
             continue;
         }
-        let functions = functions.iter().map(describe).collect();
+
+        let functions = functions.iter().map(describe_function).collect();
         let mut fields = vec![
             ("library_name", Reply::bulk(name.clone())),
             ("engine", Reply::bulk(ENGINE)),
@@ -239,7 +255,7 @@ fn list(args: &[Bytes], context: &Context<'_>) -> Result<Reply> {
 
         let entry = Reply::map(fields);
         bytes += entry.memory_bytes();
-        check_reply(bytes, context)?;
+        check_reply_size(bytes, context)?;
         entries.push(entry);
     }
     Ok(Reply::Array(entries))
@@ -255,7 +271,7 @@ fn name_pattern(text: Option<&Bytes>) -> Result<Pattern> {
     }
 }
 
-fn describe(function: &StoredFunction) -> Reply {
+fn describe_function(function: &StoredFunction) -> Reply {
     let description = function.description.clone();
     let flags = function
         .flags
@@ -268,18 +284,20 @@ fn describe(function: &StoredFunction) -> Reply {
     ])
 }
 
+/// Executes FUNCTION DUMP.
 fn dump(context: &Context<'_>) -> Result<Reply> {
     let mut libraries = Vec::new();
     let mut bytes = 0;
     for name in Catalog::read(context.reader)?.libraries().keys() {
         let code = catalog::code(context.reader, name)?;
         bytes += code.len();
-        check_reply(bytes, context)?;
+        check_reply_size(bytes, context)?;
         libraries.push(code);
     }
     Ok(Reply::bulk(rdb::libraries_to_payload(&libraries)))
 }
 
+/// Executes FUNCTION STATS.
 fn stats(context: &Context<'_>) -> Result<Reply> {
     let catalog = Catalog::read(context.reader)?;
     let libraries = catalog.libraries();
@@ -296,7 +314,7 @@ fn stats(context: &Context<'_>) -> Result<Reply> {
     ]))
 }
 
-fn check_reply(bytes: usize, context: &Context<'_>) -> Result<()> {
+fn check_reply_size(bytes: usize, context: &Context<'_>) -> Result<()> {
     let max = context.max_reply_bytes;
     if bytes > max {
         return refuse(format!(
