@@ -13,9 +13,11 @@ mod open;
 #[cfg(feature = "tikv")]
 mod remote;
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 use std::time::Duration;
 
 use executor::RunningScripts;
@@ -141,20 +143,30 @@ fn runtime(config: &Config) -> io::Result<Runtime> {
     builder.worker_threads(config.threads).enable_all().build()
 }
 
-/// Serves clients until a signal arrives. Returns the data, unless it was not open by then: like a
-/// crash, the end of the process may interrupt the opening at any point.
+/// Serves clients until a signal arrives, and returns the data for the caller to close.
+///
+/// Returns `None` if the signal arrives while the data is being opened. The process may then exit
+/// at once, because the opening must survive a crash at any point anyway.
 async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> {
     // This comes first, because process 1 of a container gets no signal without a handler.
     let stop = resp_server::stop_signal().map_err(ServerError::Start)?;
     if config.store.is_none() {
-        // The other process probably holds the ports too.
+        // A previous server on this directory may still be stopping. Wait for it before binding,
+        // because it probably holds the same ports.
         storage::file::RealFs.wait_until_unlocked(&config.data_dir, || {
             tracing::info!("waiting for another process to release the data directory");
         });
     }
 
     tracing::info!("kvs-server is starting");
-    let server = Server::bind(&config.clients, config.request_limits(), Arc::default(), 0)?;
+    let stats = Arc::default();
+    let other_connections = 0;
+    let server = Server::bind(
+        &config.clients,
+        config.request_limits(),
+        stats,
+        other_connections,
+    )?;
     let clients = Arc::clone(server.clients());
     let addr = server.addresses();
     if config.store.is_some() {
@@ -166,7 +178,8 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
         serve_pages(addr, Arc::clone(&pages)).map_err(|error| ServerError::Metrics(addr, error))?;
     }
 
-    // Accept connections already while the data is being opened.
+    // Accept connections while the data is being opened. Until `ready` completes, commands that
+    // need the data get the error `LOADING`.
     let opened = tokio::sync::SetOnce::<Arc<D>>::new();
     let ready = async {
         let data = Arc::clone(opened.wait().await);
@@ -177,14 +190,16 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
         () = &mut serving => return Ok(None),
         data = open_on_thread::<D>(config.clone(), Arc::clone(&clients)) => data?,
     };
-    let _ = opened.set(Arc::clone(&data));
 
-    // Install the handlers before the log and the health check report that the server is ready.
-    tokio::select! {
-        biased;
-        () = &mut serving => return Ok(Some(data)),
-        () = async {} => drop(pages.set(data.start(&addr))),
+    // Poll the server once, so that it sees the data and stops answering `LOADING`. Only then may
+    // the log and the health check report that it is ready.
+    let _ = opened.set(Arc::clone(&data));
+    let has_stopped = poll_fn(|context| Poll::Ready(serving.as_mut().poll(context).is_ready()));
+    if has_stopped.await {
+        return Ok(Some(data));
     }
+    let ready_pages = data.start(&addr);
+    let _ = pages.set(ready_pages);
 
     let records_data = Arc::clone(&data);
     tokio::spawn(resp_server::follow_records(clients, move |client| {

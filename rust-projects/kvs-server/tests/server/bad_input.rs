@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use test_support::{Server, check_client_memory_budget, memory_bytes, size, skip, wait_until};
 
-use crate::harness::{guarded, in_memory, on_disk};
+use crate::harness::{in_memory, on_disk, start_with_password};
 
 fn is_alive(server: &Server) {
     let mut raw = server.raw();
@@ -90,7 +90,7 @@ fn too_long_value_is_refused_before_it_is_received() {
 
 #[test]
 fn before_authentication_only_small_requests_are_read() {
-    let (server, _dir) = guarded();
+    let (server, _dir) = start_with_password();
     for frame in [&b"*11\r\n"[..], b"*2\r\n$3\r\nGET\r\n$16385\r\n"] {
         let mut raw = server.raw();
         raw.send(frame);

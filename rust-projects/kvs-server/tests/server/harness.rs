@@ -46,7 +46,7 @@ pub(crate) fn in_memory(flags: &[&str]) -> (Server, TempDir) {
 }
 
 /// Starts a server that requires the password `s3cret`, from the file `password` in the directory.
-pub(crate) fn guarded() -> (Server, TempDir) {
+pub(crate) fn start_with_password() -> (Server, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     private_file(&dir.path().join("password"), "s3cret\n");
     let command = command(

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use test_support::client_commands::{self, exchange};
 use test_support::{RawConnection, Server, ask, call, connect, http_get, monitoring, number};
 
-use crate::harness::{guarded, in_memory, on_disk};
+use crate::harness::{in_memory, on_disk, start_with_password};
 
 const ALERTS: &str = include_str!("../../../../packaging/prometheus-alerts.yml");
 const DASHBOARD: &str = include_str!("../../../../packaging/grafana-dashboard.json");
@@ -117,7 +117,7 @@ fn redis_exporter_reads_the_statistics() {
 
 #[test]
 fn wrong_passwords_are_counted_and_logged() {
-    let (server, _dir) = guarded();
+    let (server, _dir) = start_with_password();
     client_commands::check_wrong_passwords(server.addr.port(), || server.log());
 }
 

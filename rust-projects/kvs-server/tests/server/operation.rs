@@ -87,9 +87,11 @@ fn commands_have_the_categories_of_redis() {
     if !is_installed("redis-server") {
         return skip("redis-server is not installed");
     }
-    let ((server, dir), port) = (in_memory(&[]), free_ports(1).start);
+    let (server, dir) = in_memory(&[]);
+    let port = free_ports(1).start;
     let options = format!("--bind 127.0.0.1 --port {port} --logfile log");
     let _redis = Process::start(command("redis-server", dir.path(), &options)).unwrap();
+
     let names = |port, request: &[&str]| match ask(port, request) {
         Reply::Array(names) => names.into_iter().map(|name| match name {
             Reply::Bulk(name) => name.escape_ascii().to_string(),
@@ -106,6 +108,7 @@ fn commands_have_the_categories_of_redis() {
         }
         all
     });
+
     // Redis 7.2 has moved WAIT.
     for (name, categories) in ours.iter().filter(|(name, _)| *name != "wait") {
         assert_eq!(categories, theirs.get(name).unwrap_or(categories), "{name}");
@@ -119,6 +122,7 @@ fn command_line_overrides_the_environment_and_the_file() {
         fs::write(dir.path().join("conf"), text).unwrap();
         command(SERVER, dir.path(), "--config conf --max-memory 33")
     };
+
     let mut start = configured("# comment\nmaxmemory 11\nmaxclients 11\ndata-dir \"my data\"\n");
     start.envs([
         ("KVS_SERVER_MAX_MEMORY", "22"),
@@ -131,6 +135,7 @@ fn command_line_overrides_the_environment_and_the_file() {
         [33, 22]
     );
     assert!(dir.path().join("my data").is_dir());
+
     let error = stderr(&configured("\nrequirepass s3cret\n").output().unwrap());
     assert!(
         error.contains("conf, line 2") && !error.contains("s3cret"),
@@ -141,16 +146,21 @@ fn command_line_overrides_the_environment_and_the_file() {
 #[test]
 fn unix_socket_replaces_only_the_socket_of_a_dead_server() {
     let dir = tempfile::tempdir().unwrap();
-    let (dir, port) = (dir.path(), free_ports(1).start);
+    let dir = dir.path();
+    let port = free_ports(1).start;
     let start = |addr: &str| {
         let options = format!("--engine memory --log-level off --addr {addr}");
         command(SERVER, dir, &options)
     };
+
+    // A killed server leaves its socket behind, and the next one replaces it.
     let mut server = Process::start(start(&format!("a.sock,127.0.0.1:{port}"))).unwrap();
     ask(port, &["PING"]);
     server.kill();
     server.restart().unwrap();
     ask(port, &["PING"]);
+
+    // The socket of a running server and an ordinary file are not replaced.
     fs::write(dir.join("file"), "").unwrap();
     for taken in ["a.sock", "./file"] {
         assert!(stderr(&start(taken).output().unwrap()).contains("cannot listen"));
@@ -160,6 +170,7 @@ fn unix_socket_replaces_only_the_socket_of_a_dead_server() {
         dir.join("a.sock").metadata().unwrap().permissions().mode() & 0o777,
         0o600
     );
+
     assert!(server.terminate().unwrap().success());
     assert!(!dir.join("a.sock").exists() && dir.join("file").exists());
 }
@@ -178,6 +189,7 @@ fn replaced_certificate_and_password_are_used_without_a_restart() {
             fs::rename(dir.join("link"), dir.join(kind)).unwrap();
         }
     };
+
     install("old", &["crt", "key", "password"]);
     let options = "--tls-cert crt --tls-key key --password-file password";
     let server = Server::start(command(SERVER, dir, options));
@@ -185,9 +197,12 @@ fn replaced_certificate_and_password_are_used_without_a_restart() {
         let access = format!("--user default --tls-ca {ca}.ca --password-file {password}.password");
         can_write(dir, &format!("--addr {} {access}", server.addr))
     };
+
+    // The new certificate does not match the old key, so the server keeps the old pair.
     install("new", &["crt"]);
     server.wait_for_log("cannot reload");
     assert!(works("old", "old"));
+
     install("new", &["key", "password"]);
     until("the new files are used", || {
         works("new", "new").then_some(())
@@ -197,7 +212,8 @@ fn replaced_certificate_and_password_are_used_without_a_restart() {
 
 #[test]
 fn server_answers_and_stops_while_it_opens_its_data() {
-    let (dir, port) = (tempfile::tempdir().unwrap(), free_ports(2).start);
+    let dir = tempfile::tempdir().unwrap();
+    let port = free_ports(2).start;
     // Opening a named pipe blocks.
     assert!(run("mkfifo", dir.path(), "KEYPROOF").status.success());
     let options = format!(
@@ -205,6 +221,7 @@ fn server_answers_and_stops_while_it_opens_its_data() {
         port + 1
     );
     let mut server = Process::start(command(SERVER, dir.path(), &options)).unwrap();
+
     let status = |path| until("the page", || http_get(("127.0.0.1", port + 1), path).ok()).0;
     assert_eq!([status("/livez"), status("/healthz")], [200, 503]);
     let replies = exchange(port, "SELECT 1\nPING\nINFO\nQUIT\n");

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 
 use test_support::{LibraryTests, check_session, session, size, skip, stderr, stdout};
 
-use crate::harness::{SERVER, guarded, on_disk};
+use crate::harness::{SERVER, on_disk, start_with_password};
 
 /// Runs a program. If it is not installed, prints that the test is skipped and returns `None`.
 fn run(program: &str, args: &[&str]) -> Option<Output> {
@@ -67,7 +67,7 @@ fn redis_benchmark_completes() {
 fn python_and_javascript_libraries_work() {
     let languages = [LibraryTests::python(), LibraryTests::javascript()];
     for tests in languages.into_iter().flatten() {
-        let (server, _dir) = guarded();
+        let (server, _dir) = start_with_password();
         tests.run(server.addr.port(), "s3cret");
     }
 }

@@ -7,7 +7,7 @@ use resp::Reply;
 use test_support::client_commands::exchange;
 use test_support::{assert_failure, call, number, size, stdout, wait_until};
 
-use crate::harness::{CLIENT, engines, guarded, in_memory, on_disk, run, start};
+use crate::harness::{CLIENT, engines, in_memory, on_disk, run, start, start_with_password};
 
 #[test]
 fn every_engine_works_with_every_sync_policy() {
@@ -133,7 +133,7 @@ fn expired_keys_are_hidden_at_once_and_removed_later() {
 
 #[test]
 fn commands_are_refused_before_authentication() {
-    let (server, dir) = guarded();
+    let (server, dir) = start_with_password();
     server.play(
         "
         a1 GET a => -NOAUTH Authentication required.
@@ -177,7 +177,8 @@ fn server_answers_the_info_and_config_commands_of_clients() {
 #[test]
 fn only_connections_over_the_limit_get_an_error() {
     let (server, _dir) = in_memory(&["--max-connections", "2"]);
-    let (mut one, mut two) = (server.raw(), server.raw());
+    let mut one = server.raw();
+    let mut two = server.raw();
     for raw in [&mut one, &mut two] {
         raw.ask(b"PING\r\n", b"+PONG\r\n");
     }

@@ -345,14 +345,16 @@ mod tests {
 
     #[tokio::test]
     async fn both_sides_need_a_common_token() {
-        for (of_client, of_server, expected) in [
+        // Each side has a current and a previous token.
+        for (client_tokens, server_tokens, expected) in [
             ([1, 1], [1, 1], true),
             ([2, 1], [1, 1], true),
             ([1, 1], [2, 1], true),
             ([1, 2], [3, 4], false),
         ] {
             let (mut client, mut server) = session().await;
-            let (tokens, node) = (of_client.map(Token::of), node(of_server));
+            let tokens = client_tokens.map(Token::of);
+            let node = node(server_tokens);
             let (proved, verified) =
                 tokio::join!(prove(&mut client, &tokens), node.verify(&mut server));
             assert_eq!((proved.is_ok(), verified.unwrap()), (expected, expected));
@@ -362,7 +364,8 @@ mod tests {
     #[tokio::test]
     async fn connection_to_a_silent_node_is_closed() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (node, address) = (node([1, 1]), listener.local_addr().unwrap().to_string());
+        let node = node([1, 1]);
+        let address = listener.local_addr().unwrap().to_string();
         let mut client = proto::peer::peer_client::PeerClient::new(node.channel(&address).unwrap());
         let call = timeout(
             test_support::DEADLINE,
@@ -385,7 +388,8 @@ mod tests {
         tokio::spawn(async move {
             tokio::io::copy_bidirectional(&mut from_client, &mut to_server).await
         });
-        let (tokens, node) = ([1, 1].map(Token::of), node([1, 1]));
+        let tokens = [1, 1].map(Token::of);
+        let node = node([1, 1]);
         let (proved, verified) =
             tokio::join!(prove(&mut client, &tokens), node.verify(&mut server));
         assert!(proved.is_err() && !verified.unwrap());

@@ -27,7 +27,7 @@ use crate::data_dir::identity::Identity;
 use crate::transport::peer_protocol::{number, read_number};
 
 /// Pause between two attempts to reach another initial member of the new cluster.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of failed attempts between two lines in the log.
 const ATTEMPTS_PER_LOG_LINE: u32 = 100;
@@ -131,7 +131,7 @@ impl Bootstrap {
                 }
             }
 
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
         unreachable!("the loop ends only with a return")
     }
@@ -235,7 +235,8 @@ mod tests {
 
     #[test]
     fn bootstrap_requests_are_answered_after_the_cluster_is_created() {
-        let (mut one, two) = (founding(1), founding(2));
+        let mut one = founding(1);
+        let two = founding(2);
         let answered = ask(&one, &two).unwrap();
         assert_eq!(
             read_number(&answered.incarnation).unwrap(),
@@ -248,7 +249,8 @@ mod tests {
 
     #[test]
     fn initial_member_cannot_rejoin_with_a_new_data_directory() {
-        let (mut one, two) = (founding(1), founding(2));
+        let mut one = founding(1);
+        let two = founding(2);
         one.identity.cluster = Some(9);
         one.identity.founders = [(2, two.identity.incarnation)].into();
         assert_eq!(ask(&one, &founding(2)), Err(Code::FailedPrecondition));

@@ -28,7 +28,7 @@ use crate::transport::peer_protocol::{number, read_number};
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time by which the option `--join` delays the restart of a member.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Name of the file with the default token, in the user's home directory.
 const USER_TOKEN_FILE: &str = ".keyproof-token";
 /// Name of the file in the data directory that records [`BootstrapError::Conflict`].
@@ -247,7 +247,7 @@ async fn join(
                 if began.elapsed() < JOIN_TIMEOUT => {}
             Err(error) => return Err(BootstrapError::Join(error)),
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     };
 
     let cluster =

@@ -50,7 +50,7 @@ const STREAM_QUEUE: usize = 64;
 /// Maximum size of a message. An entry of the log must fit into it, and so must a transaction.
 const MAX_MESSAGE_BYTES: usize = redis_replica::MAX_EFFECT_BYTES + (128 << 20);
 /// Pause between two attempts to reach a peer.
-const PAUSE: Duration = Duration::from_millis(100);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// gRPC metadata key in the refusal of a message. It means that the sender of the message was
 /// removed from the cluster.
 const REMOVED: &str = "removed";
@@ -331,7 +331,7 @@ async fn keep_sending(
             () = forward => {}
         }
 
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RECONNECT_PAUSE).await;
         // Messages that waited during the pause are outdated.
         while queue.try_recv().is_ok() {}
     }

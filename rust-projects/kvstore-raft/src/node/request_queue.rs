@@ -702,7 +702,8 @@ mod tests {
     async fn only_redis_and_stop_requests_stay_queued_during_a_repair() {
         let (inbox, incoming) = NodeHandle::new();
         let mut read = pin!(inbox.write(request(1), None));
-        let (mut lead, mut export) = (pin!(inbox.lead()), pin!(inbox.export()));
+        let mut lead = pin!(inbox.lead());
+        let mut export = pin!(inbox.export());
         assert_eq!(state(&mut read).await, None);
         assert_eq!(state(&mut lead).await, None);
         assert!(state(&mut export).await.is_none());

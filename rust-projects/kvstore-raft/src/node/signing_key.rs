@@ -73,7 +73,8 @@ mod tests {
     #[test]
     fn registered_key_is_never_replaced() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, moved) = (dir.path().join(FILE), dir.path().join("moved"));
+        let path = dir.path().join(FILE);
+        let moved = dir.path().join("moved");
         let address = load(&path, None).unwrap().address();
         assert!(load(&path, Some([1; 32])).is_err());
         std::fs::rename(&path, &moved).unwrap();

@@ -141,7 +141,8 @@ mod tests {
 
     #[test]
     fn disk_is_slow_only_after_repeated_slow_operations() {
-        let (speeds, start) = (DiskSpeeds::default(), Instant::now());
+        let speeds = DiskSpeeds::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let write = |bytes, began| {
             speeds.record(bytes, at(began), at(began + 2));
@@ -161,7 +162,8 @@ mod tests {
 
     #[test]
     fn successors_need_a_majority_with_fast_disks() {
-        let (speeds, now) = (DiskSpeeds::default(), Instant::now());
+        let speeds = DiskSpeeds::default();
+        let now = Instant::now();
         let members = Configuration::from_voters([1, 2, 3]);
         speeds.record_report(2, true, now);
         speeds.record_report(3, true, now);

@@ -95,7 +95,8 @@ mod tests {
         };
         let server =
             Server::bind(&options, limits(), Arc::clone(&inbox.metrics().clients), 0).unwrap();
-        let (addr, clients) = (server.tcp_addr().unwrap(), Arc::clone(server.clients()));
+        let addr = server.tcp_addr().unwrap();
+        let clients = Arc::clone(server.clients());
         let backend = NodeBackend::factory(clients, Shared::new(ClusterState::default()), inbox);
         tokio::spawn(server.serve(async { backend }, std::future::pending()));
         addr

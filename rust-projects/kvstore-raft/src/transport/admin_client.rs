@@ -20,7 +20,7 @@ pub(crate) const LEADER: &str = "leader";
 /// changes or is being elected.
 const MAX_ATTEMPTS: usize = 20;
 /// Pause before a request that failed temporarily is sent again.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Timeout of a request. It is longer than the time after which a node gives up an operator's
 /// command.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -198,7 +198,7 @@ impl Operator {
                 error @ AdminError::NotNow(_) => last = error,
                 error => return Err(error),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
         Err(last)
     }

@@ -322,8 +322,10 @@ mod tests {
                 .build()
                 .unwrap()
         };
-        let (node, clients) = (runtime(), runtime());
-        let (handle, (report, result)) = (node.handle().clone(), mpsc::channel());
+        let node = runtime();
+        let clients = runtime();
+        let handle = node.handle().clone();
+        let (report, result) = mpsc::channel();
         // The request blocks its thread until a task of the node has run.
         let page = move || async move {
             let (sender, receiver) = mpsc::channel();

@@ -18,11 +18,11 @@ use test_support::{Cluster, call, connect, until, wait_until};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::support::{MISUSE, guarded, reserve, running};
+use crate::support::{EXIT_MISUSE, prepare_cluster, start_cluster, start_with_password};
 
 #[test]
 fn every_node_requires_the_password() {
-    let cluster = guarded(3);
+    let cluster = start_with_password(3);
     for id in 1..=3 {
         cluster.play(
             id,
@@ -57,7 +57,7 @@ fn every_node_requires_the_password() {
 
 #[test]
 fn unsafe_options_are_refused_before_any_data_is_written() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     cluster.write_file("short", &"x".repeat(31));
     for (name, mode) in [("group", 0o640), ("world", 0o604)] {
         let file = cluster.write_file(name, "s3cret\n");
@@ -77,7 +77,7 @@ fn unsafe_options_are_refused_before_any_data_is_written() {
         (&tls, "--token-file token"),
         (&format!("{tls} --peer=2=127.0.0.1:1"), "--token-file token"),
     ] {
-        cluster.assert_refuses(options, MISUSE, message);
+        cluster.assert_refuses(options, EXIT_MISUSE, message);
         assert!(!cluster.log(1).contains("s3cret"), "{options}");
         assert!(!cluster.data_dir(1).exists(), "{options}");
     }
@@ -87,7 +87,7 @@ fn unsafe_options_are_refused_before_any_data_is_written() {
 fn public_address_without_password_or_tls_is_refused() {
     const LOCAL: &str = "127.0.0.1:0";
     const PUBLIC: &str = "0.0.0.0:0";
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     cluster.write_file("password", "s3cret\n");
     let tls = Authority::new("ca").issue(cluster.path(), "node").options();
     let client_tls = "--client-tls-cert=node.crt --client-tls-key=node.key";
@@ -100,7 +100,7 @@ fn public_address_without_password_or_tls_is_refused() {
         (LOCAL, PUBLIC, &tls, "--advertise-peer-addr"),
     ] {
         let command = cluster.command_on(1, [addr, peer_addr], options);
-        cluster.assert_fails(command, MISUSE, message);
+        cluster.assert_fails(command, EXIT_MISUSE, message);
         assert!(!cluster.data_dir(1).exists(), "{message}");
     }
 }
@@ -117,7 +117,7 @@ fn unauthenticated(cluster: &Cluster) -> Channel {
 
 #[tokio::test]
 async fn peer_messages_need_a_proof_of_the_token() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     let mut peer = PeerClient::new(unauthenticated(&cluster));
     let refused = peer.messages(tokio_stream::empty()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
@@ -156,7 +156,7 @@ async fn token_is_not_sent_to_a_program_that_is_not_a_node() {
 
 #[test]
 fn token_can_be_changed_node_by_node() {
-    let mut cluster = running(2, "");
+    let mut cluster = start_cluster(2, "");
     cluster.ask(1, &["SET", "a", "1"]);
 
     cluster.write_file("new", &"new".repeat(11));
@@ -166,7 +166,7 @@ fn token_can_be_changed_node_by_node() {
 
 #[test]
 fn program_with_another_token_does_not_stop_an_initial_member() {
-    let mut cluster = reserve(2, 2);
+    let mut cluster = prepare_cluster(2, 2);
     cluster.write_file("other", &"x".repeat(32));
     cluster.start(2, "--token-file=other");
     cluster.start(1, "");
@@ -178,7 +178,7 @@ fn program_with_another_token_does_not_stop_an_initial_member() {
 
 #[test]
 fn initial_members_use_the_token_in_the_home_directory() {
-    let mut cluster = reserve(2, 2);
+    let mut cluster = prepare_cluster(2, 2);
     for (id, other) in [(1, 2), (2, 1)] {
         let peer = format!("--peer={other}={}", cluster.peer_addr(other));
         cluster.run(id, cluster.command(id, &peer));
@@ -197,7 +197,7 @@ fn initial_members_use_the_token_in_the_home_directory() {
 
 #[test]
 fn nodes_log_settings_that_differ() {
-    let mut cluster = reserve(2, 2);
+    let mut cluster = prepare_cluster(2, 2);
     cluster.start(1, "--election-timeout-ms=100");
     cluster.start(2, "--election-timeout-ms=200");
     cluster.wait_for_log(
@@ -208,7 +208,7 @@ fn nodes_log_settings_that_differ() {
 
 #[tokio::test]
 async fn tikv_clients_do_not_get_around_the_password() {
-    let mut cluster = guarded(1);
+    let mut cluster = start_with_password(1);
     let ask = async |cluster: &Cluster| {
         let mut client = PdClient::new(unauthenticated(cluster));
         client.get_members(GetMembersRequest::default()).await
@@ -222,7 +222,7 @@ async fn tikv_clients_do_not_get_around_the_password() {
 
 #[test]
 fn unauthenticated_peer_has_low_http2_stream_and_header_limits() {
-    let cluster = guarded(1);
+    let cluster = start_with_password(1);
     let mut stream = until("the node listens", || {
         TcpStream::connect(cluster.peer_addr(1)).ok()
     });
@@ -234,7 +234,8 @@ fn unauthenticated_peer_has_low_http2_stream_and_header_limits() {
     stream.read_exact(&mut header).unwrap();
     let mut settings = vec![0; header[2].into()];
     stream.read_exact(&mut settings).unwrap();
-    let (max_streams, max_header_bytes) = ([0, 3, 0, 0, 0, 4], [0, 6, 0, 0, 32, 0]);
+    let max_streams = [0, 3, 0, 0, 0, 4];
+    let max_header_bytes = [0, 6, 0, 0, 32, 0];
     for expected in [max_streams, max_header_bytes] {
         assert!(
             settings.chunks(6).any(|setting| setting == expected),
@@ -245,7 +246,7 @@ fn unauthenticated_peer_has_low_http2_stream_and_header_limits() {
 
 #[tokio::test]
 async fn http2_refusal_has_an_empty_body() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     cluster.ask(1, &["PING"]);
     let request = hyper::Request::get("/livez").header("origin", "null");
     let request = request.body(tonic::body::Body::empty()).unwrap();
@@ -258,7 +259,7 @@ async fn http2_refusal_has_an_empty_body() {
 
 #[test]
 fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     cluster.ask(1, &["PING"]);
     let check = |addr, request, header, status: &str| {
         let mut stream = TcpStream::connect(addr).unwrap();
@@ -295,7 +296,7 @@ fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
 
 #[test]
 fn users_and_the_memory_limit_apply_to_all_nodes_and_survive_a_crash() {
-    let mut cluster = reserve(3, 3);
+    let mut cluster = prepare_cluster(3, 3);
     cluster.write_file("config", "cache-mib 1");
     cluster.start_all("--config=config");
     let ports = [cluster.port(1), cluster.port(2)];

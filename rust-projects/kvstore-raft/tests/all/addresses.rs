@@ -8,12 +8,12 @@ use test_support::certificates::Authority;
 use test_support::until;
 use tokio::runtime::Runtime;
 
-use crate::support::{operator, reserve};
+use crate::support::{operator, prepare_cluster};
 use crate::tls::credentials;
 
 #[test]
 fn members_with_one_peer_list_know_each_other_by_name() {
-    let mut cluster = reserve(3, 2);
+    let mut cluster = prepare_cluster(3, 2);
     let files =
         Authority::new("this cluster").issue_with(cluster.path(), "all", &["localhost"], 4096);
     let names = [1, 2, 3].map(|id| cluster.peer_addr(id).replace("127.0.0.1", "localhost"));
@@ -45,7 +45,7 @@ fn members_with_one_peer_list_know_each_other_by_name() {
 
 #[test]
 fn node_waits_until_dns_knows_its_name() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     // The resolver of glibc asks no name server if it has no attempts.
     let metrics = format!("--metrics-addr={}", cluster.metrics_addr(1));
     let mut command = cluster.command_on(1, ["127.0.0.1:0", "node.invalid:2379"], &metrics);
@@ -59,7 +59,7 @@ fn node_waits_until_dns_knows_its_name() {
 
 #[tokio::test]
 async fn tikv_clients_get_a_port_of_their_own() {
-    let mut cluster = reserve(2, 1);
+    let mut cluster = prepare_cluster(2, 1);
     let tikv_addr = format!("--tikv-addr={}", cluster.peer_addr(2));
     cluster.start(1, &(tikv_addr + " --advertise-tikv-addr=kv.example:1"));
     cluster.ask(1, &["SET", "key", "value"]);

@@ -14,7 +14,7 @@ use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, Strea
 use test_support::certificates::{Authority, CertificateFiles};
 use test_support::{Cluster, DEADLINE, skip, stdout, until, wait_until};
 
-use crate::support::{MISUSE, reserve};
+use crate::support::{EXIT_MISUSE, prepare_cluster};
 
 const TLS: &str = "--client-tls-cert=node.crt --client-tls-key=node.key";
 /// The option with which clients must show a certificate.
@@ -24,7 +24,7 @@ type Tls = Client<StreamOwned<ClientConnection, TcpStream>>;
 
 /// Starts a node that requires TLS from clients. Also returns a client's certificate of its CA.
 fn start(options: &str) -> (Cluster, CertificateFiles) {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     let authority = Authority::new("for clients");
     authority.issue(cluster.path(), "node");
     let files = authority.issue(cluster.path(), "client");
@@ -120,7 +120,8 @@ fn invalid_handshakes_do_not_fill_the_log() {
     let (cluster, files) = start("");
     let config = client_config(&files.ca, None);
     for _ in 0..200 {
-        let (mut stream, mut hello) = (open(cluster.port(1), &config), Vec::new());
+        let mut stream = open(cluster.port(1), &config);
+        let mut hello = Vec::new();
         stream.conn.write_tls(&mut hello).unwrap();
         let name = hello.windows(9).position(|bytes| bytes == b"localhost");
         hello[name.unwrap()] = 0x7f;
@@ -196,13 +197,13 @@ fn redis_cli_works_with_tls_and_password() {
 
 #[test]
 fn unusable_client_tls_files_are_refused() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     for name in ["node", "other"] {
         Authority::new("for clients").issue(cluster.path(), name);
     }
 
     for options in ["--client-tls-cert=node.crt", CLIENT_CA] {
-        cluster.assert_refuses(options, MISUSE, "must be used together");
+        cluster.assert_refuses(options, EXIT_MISUSE, "must be used together");
     }
     for (cert, key, message) in [
         (
@@ -214,6 +215,6 @@ fn unusable_client_tls_files_are_refused() {
         ("node.crt", "node.crt", "--client-tls-key"),
     ] {
         let options = format!("--client-tls-cert={cert} --client-tls-key={key}");
-        cluster.assert_refuses(&options, MISUSE, message);
+        cluster.assert_refuses(&options, EXIT_MISUSE, message);
     }
 }

@@ -9,11 +9,11 @@ use test_support::{
     Cluster, FakeClock, LibraryTests, call, connect, info_number, skip, skips_slow_test, until,
 };
 
-use crate::support::{guarded, reserve, running};
+use crate::support::{prepare_cluster, start_cluster, start_with_password};
 
 #[test]
 fn cluster_keeps_all_writes_when_the_leader_dies() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     assert_eq!(cluster.ask(1, &["SET", "greeting", "hello"]), Reply::OK);
     for id in 1..=3 {
         assert_eq!(cluster.ask(id, &["GET", "greeting"]), Reply::bulk("hello"));
@@ -32,7 +32,7 @@ fn cluster_keeps_all_writes_when_the_leader_dies() {
 
 #[test]
 fn new_leader_knows_the_scripts_and_aborts_older_watches() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     let loaded = cluster.ask(1, &["SCRIPT", "LOAD", "return redis.call('incr', 'n')"]);
     let Reply::Bulk(sha) = loaded else {
         panic!("{loaded:?}")
@@ -75,14 +75,14 @@ fn new_leader_knows_the_scripts_and_aborts_older_watches() {
 
 #[test]
 fn scripts_see_their_node() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "is", "ready"]);
     test_support::administration::check_scripts_see_server(cluster.port(1));
 }
 
 #[test]
 fn unwatch_in_a_transaction_is_queued_and_has_no_effect() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     assert_eq!(cluster.ask(1, &["SET", "n", "0"]), Reply::OK);
     for (requests, last_reply) in [
         ("MULTI\nUNWATCH", "*1 +OK"),
@@ -100,7 +100,7 @@ fn unwatch_in_a_transaction_is_queued_and_has_no_effect() {
 
 #[test]
 fn node_with_a_wrong_clock_reports_it() {
-    let mut cluster = reserve(3, 3);
+    let mut cluster = prepare_cluster(3, 3);
     let Some(clock) = FakeClock::new(&cluster.path().join("clock")) else {
         return skip("libfaketime is not installed");
     };
@@ -125,7 +125,7 @@ pub(crate) enum Hints {
 /// Starts a cluster, stores the key `photo`, stops node 2 and changes one byte of the value on its
 /// disk.
 fn cluster_with_damaged_value(hints: Hints) -> Cluster {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     assert_eq!(cluster.ask(2, &["SET", "photo", "precious"]), Reply::OK);
     cluster.stop(2);
     damage_value(&cluster, 2, hints);
@@ -167,7 +167,7 @@ fn read_of_a_damaged_value_waits_for_the_repair() {
 
 #[test]
 fn stale_reads_do_not_return_older_data_after_a_repair() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     assert_eq!(cluster.ask(1, &["SET", "photo", "old"]), Reply::OK);
     cluster.stop(1);
     assert_eq!(cluster.ask(2, &["SET", "photo", "precious"]), Reply::OK);
@@ -216,7 +216,8 @@ fn repair_asks_all_nodes_repeatedly_although_the_first_ones_hang() {
     cluster.ask(3, &["GET", "photo"]);
     cluster.stop(3);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (hanging, working) = (listener.local_addr().unwrap(), cluster.peer_addr(3));
+    let hanging = listener.local_addr().unwrap();
+    let working = cluster.peer_addr(3);
     let peers = format!("--peer=1={hanging},3={hanging},4={working}");
     cluster.run(2, cluster.command(2, &peers));
     cluster.wait_for_log(2, "did not get a copy of the state peer=4");
@@ -226,7 +227,7 @@ fn repair_asks_all_nodes_repeatedly_although_the_first_ones_hang() {
 
 #[test]
 fn pipelined_commands_use_the_selected_database() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     assert_eq!(cluster.ask(1, &["SET", "k", "0"]), Reply::OK);
     let mut client = connect(cluster.port(1));
     let pipeline = "SELECT 1,SET k 1,MULTI,APPEND k a,SELECT 2,SET k 2,EXEC,APPEND k b,GET k,FLUSHDB,SELECT 1,GET k,RESET,GET k";
@@ -259,7 +260,7 @@ fn wait_for_nodes(client: &mut Client<TcpStream>, is_expected: impl Fn(&str) -> 
 
 fn run_with_failover(tests: Option<LibraryTests>) {
     let Some(tests) = tests else { return };
-    let mut cluster = guarded(3);
+    let mut cluster = start_with_password(3);
     let mut client = connect(cluster.port(1));
     call(&mut client, &["AUTH", "s3cret"]);
     wait_for_nodes(&mut client, |text| text.matches(" connected").count() == 3);
@@ -281,7 +282,7 @@ fn javascript_libraries_work_and_fail_over() {
 
 #[test]
 fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
-    let mut cluster = reserve(3, 3);
+    let mut cluster = prepare_cluster(3, 3);
     for id in 1..=3 {
         cluster.start(id, &format!("--advertise-addr=kv{id}:7000"));
     }
@@ -310,7 +311,7 @@ fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
 #[test]
 fn single_node_serves_clients_while_many_keys_expire() {
     const KEYS: i64 = 10_000;
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     assert_eq!(cluster.ask(1, &["SET", "0", "v"]), Reply::OK);
     let mut client = connect(cluster.port(1));
     until("a client sees that some keys are removed", || {

@@ -11,12 +11,12 @@ use test_support::{
     skips_slow_test, until,
 };
 
-use crate::support::{reserve, running};
+use crate::support::{prepare_cluster, start_cluster};
 
 #[test]
 fn idle_connections_do_not_stop_a_node() {
     const OPEN_FILES: usize = 640;
-    let cluster = reserve(1, 1);
+    let cluster = prepare_cluster(1, 1);
     let client_addr = cluster.addr(1);
     let node = cluster.command(1, "");
     let mut command = Command::new("sh");
@@ -51,7 +51,7 @@ fn idle_connections_do_not_stop_a_node() {
 
 #[tokio::test]
 async fn follower_forwards_requests_on_one_connection() {
-    let cluster = running(2, "");
+    let cluster = start_cluster(2, "");
     cluster.ask(1, &["SET", "key", "value"]);
     let follower = 3 - cluster.leader();
     let files = format!("/proc/{}/fd", cluster.pid(follower));
@@ -61,7 +61,8 @@ async fn follower_forwards_requests_on_one_connection() {
     let client = PdClient::connect(url).await.unwrap();
     let mut requests = tokio::task::JoinSet::new();
     for _ in 0..200 {
-        let (mut client, request) = (client.clone(), UpdateServiceGcSafePointRequest::default());
+        let mut client = client.clone();
+        let request = UpdateServiceGcSafePointRequest::default();
         requests.spawn(async move { client.update_service_gc_safe_point(request).await.is_ok() });
     }
     let mut answered = 0;
@@ -76,7 +77,7 @@ async fn follower_forwards_requests_on_one_connection() {
 fn replies_to_a_pipeline_take_bounded_memory() {
     const VALUE_BYTES: usize = 4 << 20;
     const REQUESTS: usize = 150;
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "key", &"x".repeat(VALUE_BYTES)]);
     let mut client = RawConnection::open(cluster.port(1)).stream;
     client.write_all(&b"GET key\r\n".repeat(REQUESTS)).unwrap();
@@ -93,13 +94,13 @@ fn replies_to_a_pipeline_take_bounded_memory() {
 
 #[test]
 fn all_clients_share_one_memory_budget() {
-    let cluster = running(1, "--max-client-memory-mib=16");
+    let cluster = start_cluster(1, "--max-client-memory-mib=16");
     check_client_memory_budget(cluster.port(1), cluster.pid(1));
 }
 
 #[test]
 fn memory_budget_limits_the_reply_to_a_read() {
-    let cluster = running(1, "--max-client-memory-mib=32");
+    let cluster = start_cluster(1, "--max-client-memory-mib=32");
     cluster.ask(1, &["SET", "k", &"x".repeat(1 << 20)]);
     let mut client = connect(cluster.port(1));
     let reply = test_support::call(&mut client, &[&["MGET"][..], &["k"; 20]].concat());
@@ -108,7 +109,7 @@ fn memory_budget_limits_the_reply_to_a_read() {
 
 #[test]
 fn requests_before_an_invalid_request_are_executed() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "large", &"x".repeat(2 << 20)]);
     let mut raw = RawConnection::open(cluster.port(1));
     raw.send(b"GET large\r\nSET a 1\r\n*1\r\n$invalid\r\n");
@@ -123,7 +124,7 @@ fn idle_connections_keep_no_memory_of_earlier_pipelines() {
         return;
     }
 
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     let mut command = cluster.command(1, "");
     // Otherwise, the allocator keeps freed memory for each thread.
     command.env("MALLOC_ARENA_MAX", "1");
@@ -146,7 +147,7 @@ fn idle_connections_keep_no_memory_of_earlier_pipelines() {
 
 #[test]
 fn value_that_is_too_long_for_a_reply_is_not_built() {
-    let cluster = running(1, "--max-client-memory-mib=32");
+    let cluster = start_cluster(1, "--max-client-memory-mib=32");
     cluster.ask(1, &["SETRANGE", "long", "100000000", "x"]);
     cluster.ask(1, &["SETRANGE", "longest", "500000000", "x"]);
     let mut client = connect(cluster.port(1));
@@ -172,7 +173,7 @@ fn value_that_is_too_long_for_a_reply_is_not_built() {
 
 #[test]
 fn pipeline_of_reads_may_exceed_the_memory_budget() {
-    let cluster = running(1, "--max-client-memory-mib=16");
+    let cluster = start_cluster(1, "--max-client-memory-mib=16");
     cluster.ask(1, &["SETRANGE", "key", "999999", "x"]);
     let mut client = RawConnection::open(cluster.port(1)).stream;
     client.write_all(&b"GET key\r\n".repeat(30)).unwrap();

@@ -5,11 +5,11 @@ use test_support::client_commands::exchange;
 use test_support::waiting::Players;
 use test_support::{call, connect, until};
 
-use crate::support::running;
+use crate::support::start_cluster;
 
 #[test]
 fn cut_off_leader_sends_its_clients_away() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     cluster.ask(1, &["SET", "key", "value"]);
     let id = cluster.leader();
     let port = cluster.port(id);
@@ -56,7 +56,7 @@ fn cut_off_leader_sends_its_clients_away() {
 
 #[test]
 fn node_without_majority_answers_only_stale_reads() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);
     let survivor = cluster.leader() % 3 + 1;
     assert_eq!(cluster.ask(survivor, &["GET", "key"]), Reply::bulk("value"));

@@ -9,11 +9,14 @@ use std::process::Command;
 use rustix::process::{Pid, kill_process};
 use test_support::{Signal, ask, assert_failure, free_ports, stderr, until};
 
-use crate::support::{FATAL, MISUSE, NO_MEMBER, NODE, kvs_node, reserve, running, start_dev};
+use crate::support::{
+    EXIT_FATAL, EXIT_MISUSE, EXIT_NO_MEMBER, NODE, kvs_node, prepare_cluster, start_cluster,
+    start_dev,
+};
 
 #[test]
 fn cluster_name_is_read_from_the_data_directory() {
-    let mut cluster = running(1, "--cluster=dev");
+    let mut cluster = start_cluster(1, "--cluster=dev");
     cluster.ask(1, &["SET", "key", "value"]);
     cluster.kill(1);
     cluster.assert_refuses("--cluster=other", 1, "pass `--cluster dev`");
@@ -23,18 +26,18 @@ fn cluster_name_is_read_from_the_data_directory() {
 
 #[test]
 fn node_without_its_log_does_not_start() {
-    let mut cluster = running(1, "");
+    let mut cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "key", "value"]);
     cluster.kill(1);
     std::fs::remove_dir_all(cluster.data_dir(1).join("log")).unwrap();
-    cluster.assert_refuses("", FATAL, "log is missing");
+    cluster.assert_refuses("", EXIT_FATAL, "log is missing");
 }
 
 #[test]
 fn only_node_1_creates_a_cluster_of_one_node() {
-    let mut cluster = reserve(2, 0);
+    let mut cluster = prepare_cluster(2, 0);
     cluster.start(2, "");
-    cluster.assert_exits(2, MISUSE);
+    cluster.assert_exits(2, EXIT_MISUSE);
     cluster.wait_for_log(2, "check --data-dir");
     assert!(!cluster.data_dir(2).exists());
 }
@@ -42,7 +45,7 @@ fn only_node_1_creates_a_cluster_of_one_node() {
 #[test]
 fn node_1_without_its_data_stops_when_its_cluster_calls() {
     for options in ["--token-file=initial-token", ""] {
-        let mut cluster = running(2, "");
+        let mut cluster = start_cluster(2, "");
         cluster.ask(1, &["SET", "key", "value"]);
         cluster.kill(1);
         fs::remove_dir_all(cluster.data_dir(1)).unwrap();
@@ -51,10 +54,10 @@ fn node_1_without_its_data_stops_when_its_cluster_calls() {
             fs::copy(cluster.token_file(2), in_home).unwrap();
         }
         cluster.run(1, cluster.command(1, options));
-        cluster.assert_exits(1, NO_MEMBER);
+        cluster.assert_exits(1, EXIT_NO_MEMBER);
 
         cluster.kill(2);
-        cluster.assert_refuses("", NO_MEMBER, "check --data-dir");
+        cluster.assert_refuses("", EXIT_NO_MEMBER, "check --data-dir");
         fs::remove_file(cluster.data_dir(1).join("CONFLICT")).unwrap();
         cluster.run(1, cluster.command(1, ""));
         cluster.ask(1, &["GET", "key"]);
@@ -63,7 +66,7 @@ fn node_1_without_its_data_stops_when_its_cluster_calls() {
 
 #[test]
 fn cluster_with_another_token_cannot_stop_a_new_node() {
-    let mut cluster = running(2, "");
+    let mut cluster = start_cluster(2, "");
     cluster.ask(1, &["SET", "key", "value"]);
     cluster.kill(1);
     fs::remove_dir_all(cluster.data_dir(1)).unwrap();
@@ -74,13 +77,13 @@ fn cluster_with_another_token_cannot_stop_a_new_node() {
 
 #[test]
 fn wrong_token_file_does_not_replace_the_stored_token() {
-    let mut cluster = running(1, "");
+    let mut cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "key", "value"]);
     cluster.kill(1);
     let stored = fs::read(cluster.token_file(1)).unwrap();
     cluster.assert_refuses(
         "--token-file=initial-token",
-        MISUSE,
+        EXIT_MISUSE,
         "--previous-token-file",
     );
     assert_eq!(fs::read(cluster.token_file(1)).unwrap(), stored);
@@ -101,14 +104,14 @@ fn kvs_node_dev_keeps_the_token_if_node_1_is_missing() {
 
 #[test]
 fn node_refuses_the_target_of_an_interrupted_restore() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     fs::create_dir_all(cluster.data_dir(1).join("copy.partial")).unwrap();
     cluster.assert_refuses("", 1, "restore the backup again");
 }
 
 #[test]
 fn kvs_node_refuses_a_data_directory_of_kvs_server() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     std::fs::create_dir(cluster.data_dir(1)).unwrap();
     std::fs::write(cluster.data_dir(1).join("KEYPROOF"), "keyproof kvs 1\n").unwrap();
     cluster.assert_refuses("", 1, "kvs-admin copy");
@@ -116,7 +119,7 @@ fn kvs_node_refuses_a_data_directory_of_kvs_server() {
 
 #[test]
 fn old_data_directory_is_refused_and_left_unchanged() {
-    let mut cluster = running(1, "");
+    let mut cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "key", "value"]);
     cluster.kill(1);
     let file = cluster.data_dir(1).join("NODE");
@@ -124,7 +127,7 @@ fn old_data_directory_is_refused_and_left_unchanged() {
     for old in ["keyproof-node 1", "keyproof-node 5"] {
         fs::write(&file, current.replace("keyproof-node 6", old)).unwrap();
         let before = contents(&cluster.data_dir(1));
-        cluster.assert_refuses("", FATAL, "kvs-admin copy");
+        cluster.assert_refuses("", EXIT_FATAL, "kvs-admin copy");
         assert!(contents(&cluster.data_dir(1)) == before);
     }
 }
@@ -141,17 +144,17 @@ fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 #[test]
 fn join_refuses_the_directory_of_another_cluster() {
-    let mut cluster = running(1, "");
-    let mut other = running(1, "");
+    let mut cluster = start_cluster(1, "");
+    let mut other = start_cluster(1, "");
     cluster.ask(1, &["SET", "key", "value"]);
     other.ask(1, &["SET", "key", "value"]);
     cluster.kill(1);
     std::os::unix::fs::symlink(other.data_dir(1), cluster.path().join("other")).unwrap();
 
     let join = format!("--join={} --token-file=other/TOKEN", other.peer_addr(1));
-    cluster.assert_refuses(&join, NO_MEMBER, "use an empty --data-dir");
+    cluster.assert_refuses(&join, EXIT_NO_MEMBER, "use an empty --data-dir");
     other.kill(1);
-    cluster.assert_refuses(&join, NO_MEMBER, "use an empty --data-dir");
+    cluster.assert_refuses(&join, EXIT_NO_MEMBER, "use an empty --data-dir");
 
     cluster.start(1, &join.replace("other/TOKEN", "1/TOKEN"));
     cluster.ask(1, &["GET", "key"]);
@@ -180,7 +183,7 @@ fn unusable_ports_are_refused() {
     for (arguments, code, message) in [
         (
             "run --id=1 --data-dir=node --peer=2=127.0.0.1",
-            MISUSE,
+            EXIT_MISUSE,
             "expected ID=HOST:PORT",
         ),
         ("dev --port=65535 --peer-port=0", 1, "port 65536"),
@@ -250,7 +253,7 @@ fn kvs_node_dev_stops_a_paused_node() {
 
 #[test]
 fn node_does_not_start_if_it_cannot_check_the_conflict_file() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     fs::create_dir(cluster.data_dir(1)).unwrap();
     std::os::unix::fs::symlink("CONFLICT", cluster.data_dir(1).join("CONFLICT")).unwrap();
     cluster.assert_refuses("", 1, "CONFLICT");

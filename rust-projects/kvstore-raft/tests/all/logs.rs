@@ -3,7 +3,7 @@
 use resp::Reply;
 use serde_json::Value;
 
-use crate::support::{MISUSE, NODE, reserve, running};
+use crate::support::{EXIT_MISUSE, NODE, prepare_cluster, start_cluster};
 
 /// Parses each line as a JSON object, and checks the fields that every line has.
 fn lines(text: &str) -> Vec<Value> {
@@ -25,7 +25,7 @@ fn lines(text: &str) -> Vec<Value> {
 
 #[test]
 fn json_log_has_one_object_per_line() {
-    let mut cluster = running(1, "--log-format=json");
+    let mut cluster = start_cluster(1, "--log-format=json");
     assert_eq!(cluster.ask(1, &["SET", "a", "1"]), Reply::OK);
     cluster.stop(1);
     let lines = lines(&cluster.log(1));
@@ -40,20 +40,28 @@ fn json_log_has_one_object_per_line() {
 
 #[test]
 fn json_log_contains_the_reason_of_a_failed_start() {
-    let mut cluster = reserve(1, 1);
-    cluster.assert_refuses("--log-format=json --password-file=missing", MISUSE, "ERROR");
+    let mut cluster = prepare_cluster(1, 1);
+    cluster.assert_refuses(
+        "--log-format=json --password-file=missing",
+        EXIT_MISUSE,
+        "ERROR",
+    );
     let last = lines(&cluster.log(1)).pop().unwrap();
     assert_eq!(last["level"], "ERROR");
     let error = last["fields"]["error"].as_str().unwrap();
     assert!(error.contains("--password-file"), "{error}");
 
-    cluster.assert_refuses("--log-format=json --peer=2=192.0.2.1:1", MISUSE, "ERROR");
+    cluster.assert_refuses(
+        "--log-format=json --peer=2=192.0.2.1:1",
+        EXIT_MISUSE,
+        "ERROR",
+    );
     assert_eq!(lines(&cluster.log(1)).len(), 1);
 }
 
 #[test]
 fn text_log_in_a_file_has_no_colours() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     cluster.wait_for_log(1, "listening id=1");
 }
 

@@ -11,7 +11,10 @@ use resp::Reply;
 use test_support::{Cluster, size, until, wait_until};
 
 use crate::cluster::{Hints, assert_repaired, damage_value};
-use crate::support::{FATAL, MISUSE, NO_MEMBER, block_on, operator, reserve, running, token};
+use crate::support::{
+    EXIT_FATAL, EXIT_MISUSE, EXIT_NO_MEMBER, block_on, operator, prepare_cluster, start_cluster,
+    token,
+};
 
 /// Returns the number of keys that [`fill`] writes.
 fn key_count() -> usize {
@@ -64,7 +67,7 @@ fn assert_all_there(cluster: &Cluster, id: usize) {
 
 #[test]
 fn dead_node_is_replaced_without_losing_writes() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     fill(&cluster, 1);
 
     add_voter(&mut cluster, 4);
@@ -76,7 +79,7 @@ fn dead_node_is_replaced_without_losing_writes() {
     // The removed node learns that it is not a member, although the others no longer send it
     // messages.
     cluster.start(dead, "");
-    cluster.assert_exits(dead, NO_MEMBER);
+    cluster.assert_exits(dead, EXIT_NO_MEMBER);
 
     let voters = until("all members vote", || {
         let status = status(&cluster, 4)?;
@@ -97,26 +100,26 @@ fn dead_node_is_replaced_without_losing_writes() {
     // A leader that is removed stops, and another node becomes the leader.
     let other = (1..=3).find(|&id| id != dead).unwrap();
     execute(&cluster, other, &AdminCommand::Remove(4)).unwrap();
-    cluster.assert_exits(4, NO_MEMBER);
+    cluster.assert_exits(4, EXIT_NO_MEMBER);
     assert_eq!(cluster.ask(other, &["GET", "after"]), Reply::bulk("it"));
     assert_all_there(&cluster, other);
 }
 
 #[test]
 fn learner_that_was_removed_while_it_was_stopped_exits() {
-    let mut cluster = running(1, "");
+    let mut cluster = start_cluster(1, "");
     token(&cluster);
     cluster.join(2, "1/TOKEN", "");
     assert_eq!(cluster.ask(2, &["SET", "key", "value"]), Reply::OK);
     cluster.stop(2);
     execute(&cluster, 1, &AdminCommand::Remove(2)).unwrap();
     cluster.restart(2);
-    cluster.assert_exits(2, NO_MEMBER);
+    cluster.assert_exits(2, EXIT_NO_MEMBER);
 }
 
 #[test]
 fn node_warns_if_another_node_has_the_address_of_a_peer() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     let add = kvstore_raft::messages::Add {
         node: 2,
         peer_addr: cluster.peer_addr(1),
@@ -129,7 +132,7 @@ fn node_warns_if_another_node_has_the_address_of_a_peer() {
 
 #[test]
 fn only_member_of_a_cluster_warns_about_the_peer_option() {
-    let mut cluster = running(1, "");
+    let mut cluster = start_cluster(1, "");
     assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);
     cluster.stop(1);
     cluster.start(1, &format!("--peer=2={}", cluster.peer_addr(2)));
@@ -138,7 +141,7 @@ fn only_member_of_a_cluster_warns_about_the_peer_option() {
 
 #[test]
 fn node_follows_a_leader_that_joined_while_it_was_stopped() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     fill(&cluster, 3);
     cluster.kill(3);
     add_voter(&mut cluster, 4);
@@ -153,7 +156,7 @@ fn node_follows_a_leader_that_joined_while_it_was_stopped() {
 
 #[test]
 fn stopped_leader_transfers_leadership_and_can_restart() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     fill(&cluster, 1);
     let first = cluster.leader();
     let term = status(&cluster, first).unwrap().term;
@@ -170,7 +173,7 @@ fn stopped_leader_transfers_leadership_and_can_restart() {
 
 #[test]
 fn peers_reconnect_to_a_node_with_a_new_address() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     fill(&cluster, 1);
     until("all nodes are in the registry", || {
         let status = status(&cluster, 1)?;
@@ -198,28 +201,28 @@ fn peers_reconnect_to_a_node_with_a_new_address() {
 
 #[test]
 fn initial_member_that_lost_its_data_directory_is_refused() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     fill(&cluster, 1);
     cluster.kill(2);
     fs::remove_dir_all(cluster.data_dir(2)).unwrap();
     cluster.start(2, "");
-    cluster.assert_exits(2, NO_MEMBER);
+    cluster.assert_exits(2, EXIT_NO_MEMBER);
     // A node with a log but without the file `NODE` is refused too.
     fs::create_dir_all(cluster.data_dir(2).join("log")).unwrap();
     fs::remove_file(cluster.data_dir(2).join("NODE")).unwrap();
     cluster.start(2, "");
-    cluster.assert_exits(2, FATAL);
+    cluster.assert_exits(2, EXIT_FATAL);
     fs::remove_dir_all(cluster.data_dir(2)).unwrap();
     // A node that lost its directory cannot join either, because its number belongs to the lost
     // data.
     cluster.join(2, "1/TOKEN", "");
-    cluster.assert_exits(2, NO_MEMBER);
+    cluster.assert_exits(2, EXIT_NO_MEMBER);
     assert_all_there(&cluster, 3);
 }
 
 #[test]
 fn node_with_a_damaged_log_exits_with_code_3() {
-    let mut cluster = running(1, "");
+    let mut cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "long", &"x".repeat(2000)]);
     fill(&cluster, 1);
     cluster.stop(1);
@@ -233,20 +236,20 @@ fn node_with_a_damaged_log_exits_with_code_3() {
     bytes[1000] ^= 1;
     fs::write(&segment, bytes).unwrap();
     cluster.start(1, "");
-    cluster.assert_exits(1, FATAL);
+    cluster.assert_exits(1, EXIT_FATAL);
 }
 
 #[test]
 fn joining_nodes_and_admin_commands_need_the_cluster_token() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     token(&cluster);
     let wrong = cluster.write_file("wrong", "not-the-token\n");
     let wrong_token = Token::read(&wrong).unwrap();
     cluster.join(4, "wrong", "");
-    cluster.assert_exits(4, NO_MEMBER);
+    cluster.assert_exits(4, EXIT_NO_MEMBER);
     fs::set_permissions(&wrong, fs::Permissions::from_mode(0o644)).unwrap();
     cluster.join(4, "wrong", "");
-    cluster.assert_exits(4, MISUSE);
+    cluster.assert_exits(4, EXIT_MISUSE);
     assert!(!cluster.data_dir(4).exists(), "a failed join left files");
     cluster.wait_for_log(1, "the token is wrong or missing");
 
@@ -261,7 +264,7 @@ fn joining_nodes_and_admin_commands_need_the_cluster_token() {
 
 #[test]
 fn only_one_of_two_simultaneous_nodes_gets_a_number() {
-    let cluster = running(3, "");
+    let cluster = start_cluster(3, "");
     cluster.ask(1, &["SET", "key", "value"]);
     let mut accepted = 0;
     for node in 4..10 {
@@ -284,7 +287,7 @@ fn only_one_of_two_simultaneous_nodes_gets_a_number() {
 
 #[test]
 fn first_node_of_a_grown_cluster_repairs_its_state() {
-    let mut cluster = reserve(3, 1);
+    let mut cluster = prepare_cluster(3, 1);
     cluster.start(1, "");
     assert_eq!(cluster.ask(1, &["SET", "photo", "precious"]), Reply::OK);
     add_voter(&mut cluster, 2);

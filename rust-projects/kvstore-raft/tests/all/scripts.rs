@@ -4,11 +4,11 @@ use resp::Reply;
 use test_support::ask;
 use test_support::scripts::{check_kill, check_kill_by_user, check_limits};
 
-use crate::support::running;
+use crate::support::start_cluster;
 
 #[test]
 fn followers_can_kill_a_script_and_change_its_limits() {
-    let cluster = running(3, "");
+    let cluster = start_cluster(3, "");
     for id in 1..=3 {
         cluster.ask(id, &["SET", "has", "started"]);
     }

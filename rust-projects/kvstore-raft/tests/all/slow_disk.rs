@@ -10,10 +10,10 @@ use proto::tikv::tikvpb::tikv_client::TikvClient;
 use resp::{ClientError, Reply};
 use test_support::{DEADLINE, Process, call, connect, is_installed, leader, until};
 
-use crate::support::running;
+use crate::support::start_cluster;
 
 /// A delay that counts as slow.
-const SLOW: Duration = Duration::from_millis(1100);
+const SLOW_DELAY: Duration = Duration::from_millis(1100);
 
 fn can_trace() -> bool {
     let scope = std::fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope");
@@ -42,7 +42,7 @@ fn check_transfer(system_call: &str, by: Duration, command: &[&str]) {
     if !can_trace() {
         return;
     }
-    let cluster = running(3, "");
+    let cluster = start_cluster(3, "");
     // Each value is read only once, so that the cache does not hide the disk.
     let keys = Vec::from_iter((0..30).map(|number| format!("key{number}")));
     for key in &keys {
@@ -51,7 +51,8 @@ fn check_transfer(system_call: &str, by: Duration, command: &[&str]) {
     let slow = cluster.leader();
     let _strace = delay(cluster.pid(slow), system_call, by);
 
-    let (other, mut keys) = (slow % 3 + 1, keys.iter().cycle());
+    let other = slow % 3 + 1;
+    let mut keys = keys.iter().cycle();
     until("another node leads", || {
         let request = [command, &[keys.next().unwrap(), "v"]].concat();
         let request = Vec::from_iter(request.iter().map(|word| word.as_bytes()));
@@ -63,12 +64,12 @@ fn check_transfer(system_call: &str, by: Duration, command: &[&str]) {
 
 #[test]
 fn leader_with_slow_statfs_transfers_its_leadership() {
-    check_transfer("statfs", SLOW, &["APPEND"]);
+    check_transfer("statfs", SLOW_DELAY, &["APPEND"]);
 }
 
 #[test]
 fn leader_with_slow_reads_transfers_its_leadership() {
-    check_transfer("pread64", SLOW, &["APPEND"]);
+    check_transfer("pread64", SLOW_DELAY, &["APPEND"]);
 }
 
 #[test]
@@ -82,7 +83,7 @@ async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
     if !can_trace() {
         return;
     }
-    let cluster = running(3, "");
+    let cluster = start_cluster(3, "");
     assert_eq!(cluster.ask(1, &["SET", "key", "before"]), Reply::OK);
     let stuck = cluster.leader();
     let url = format!("http://{}", cluster.peer_addr(stuck));
@@ -125,7 +126,7 @@ async fn read_that_hangs_does_not_delay_other_tikv_requests() {
     if !can_trace() {
         return;
     }
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);
     let url = format!("http://{}", cluster.peer_addr(1));
     let mut driver = PdClient::connect(url.clone()).await.unwrap();

@@ -13,7 +13,7 @@ use test_support::{
     wait_until,
 };
 
-use crate::support::{reserve, running};
+use crate::support::{prepare_cluster, start_cluster};
 
 /// Number of bytes that [`fill`] writes: several times the maximum size of the log.
 const FILL_BYTES: usize = 3_600_000;
@@ -40,9 +40,9 @@ fn fill(cluster: &Cluster, id: usize, round: usize) {
 }
 
 /// Stops the writing thread when dropped, also if the test fails.
-struct Ends<'a>(&'a AtomicBool);
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Ends<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -62,13 +62,15 @@ fn is_receiving(dir: &Path, before: &Option<Vec<u8>>) -> bool {
 
 #[test]
 fn lagging_node_catches_up_by_snapshot_after_crash() {
-    let mut cluster = running(3, SMALL_LOG);
+    let mut cluster = start_cluster(3, SMALL_LOG);
     let away = cluster.leader() % 3 + 1;
     let there = away % 3 + 1;
     let dir = cluster.data_dir(away);
     let in_use = || fs::read(dir.join("STATE")).ok();
-    let (stop, written) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let stop = AtomicBool::new(false);
+    let written = AtomicUsize::new(0);
     let port = cluster.port(there);
+
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !stop.load(Ordering::Relaxed) {
@@ -77,7 +79,10 @@ fn lagging_node_catches_up_by_snapshot_after_crash() {
                 written.fetch_add(1, Ordering::Relaxed);
             }
         });
-        let _ends = Ends(&stop);
+        let _stop_on_drop = StopOnDrop(&stop);
+
+        // Kill the node while it receives a snapshot. If `STATE` has changed, the snapshot was
+        // already installed, so try again.
         let caught = (0..ATTEMPTS).find(|&round| {
             cluster.kill(away);
             fill(&cluster, there, round);
@@ -100,6 +105,7 @@ fn lagging_node_catches_up_by_snapshot_after_crash() {
         );
         until("the snapshot is installed", in_use);
     });
+
     assert!(written.load(Ordering::Relaxed) > 0);
     for key in 0..value_count() {
         let key = format!("key-{key}");
@@ -122,7 +128,7 @@ fn snapshot_wakes_waiting_clients_and_invalidates_caches() {
         return;
     }
 
-    let mut cluster = running(3, SMALL_LOG);
+    let mut cluster = start_cluster(3, SMALL_LOG);
     let away = cluster.leader() % 3 + 1;
     let there = away % 3 + 1;
     let pointer = cluster.data_dir(away).join("STATE");
@@ -137,12 +143,14 @@ fn snapshot_wakes_waiting_clients_and_invalidates_caches() {
         a2 LLEN q => :0
         ",
     );
+
     let before = in_use();
     cluster.node(away).signal(Signal::STOP);
     // The sockets may still hold the first entries for the stopped node, but not the one with `q`.
     (0..3).for_each(|round| fill(&cluster, there, round));
     assert_eq!(cluster.ask(there, &["RPUSH", "q", "x"]), Reply::Integer(1));
     (3..5).for_each(|round| fill(&cluster, there, round));
+
     cluster.node(away).signal(Signal::CONT);
     players.play("a1 => *2 q x\n a2 => *2 invalidate $-1");
     assert_ne!(in_use(), before, "the node has installed a snapshot");
@@ -154,7 +162,7 @@ fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
         return;
     }
 
-    let mut cluster = running(3, SMALL_LOG);
+    let mut cluster = start_cluster(3, SMALL_LOG);
     let leads = cluster.leader();
     let away = leads % 3 + 1;
     cluster.kill(away);
@@ -163,6 +171,7 @@ fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
         let key = format!("key-{key}");
         assert_eq!(cluster.ask(leads, &["SET", &key, &value]), Reply::OK);
     }
+
     let peak_bytes = |pid| memory_bytes(pid, "VmHWM") as usize;
     let before = peak_bytes(cluster.pid(leads));
     cluster.restart(away);
@@ -170,6 +179,7 @@ fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
     until("the snapshot is installed", || {
         pointer.exists().then_some(())
     });
+
     let all = LARGE_VALUES * LARGE_VALUE_BYTES;
     // Linux updates the peak only from time to time, so a later reading can be lower.
     let sent = peak_bytes(cluster.pid(leads)).saturating_sub(before);
@@ -183,7 +193,7 @@ fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
 
 #[test]
 fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
-    let mut cluster = reserve(3, 3);
+    let mut cluster = prepare_cluster(3, 3);
     if !(1..=3).all(|id| cluster.mount(&cluster.data_dir(id), 32)) {
         return;
     }
@@ -217,7 +227,7 @@ fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
 #[test]
 fn write_that_does_not_fit_into_the_log_blocks_no_others() {
     for count in [1, 3] {
-        let mut cluster = running(count, SMALL_LOG);
+        let mut cluster = start_cluster(count, SMALL_LOG);
         // The nodes measure only the disk of their state. Move each log to another disk, so that
         // the leader accepts a write that its log refuses.
         for id in 1..=count {
@@ -237,6 +247,7 @@ fn write_that_does_not_fit_into_the_log_blocks_no_others() {
         for id in 1..=count {
             assert_eq!(cluster.ask(id, &["SET", &id.to_string(), "x"]), Reply::OK);
         }
+
         for disk in cluster.disks() {
             disk.forbid_new_files().unwrap();
         }
@@ -251,7 +262,7 @@ fn write_that_does_not_fit_into_the_log_blocks_no_others() {
 
 #[test]
 fn keys_expire_and_can_be_deleted_on_a_disk_without_inodes() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     if !cluster.mount(&cluster.data_dir(1), 64) {
         return;
     }
@@ -271,7 +282,7 @@ fn keys_expire_and_can_be_deleted_on_a_disk_without_inodes() {
 
 #[test]
 fn old_state_is_deleted_only_if_a_majority_has_the_data() {
-    let mut cluster = reserve(3, 3);
+    let mut cluster = prepare_cluster(3, 3);
     if !cluster.mount(&cluster.data_dir(3), 32) {
         return;
     }
@@ -286,11 +297,14 @@ fn old_state_is_deleted_only_if_a_majority_has_the_data() {
     write_all(cluster.port(3), &old);
     cluster.stop(3);
     write_all(cluster.port(1), &new);
+
+    // Node 3 has no room for both states. While node 2 is down, it must keep the old one.
     cluster.stop(2);
     cluster.restart(3);
     cluster.wait_for_log(3, "keeping the old state");
     let log = cluster.log(3);
     assert!(!log.contains("deleting the old state"), "{log}");
+
     cluster.restart(2);
     cluster.wait_for_log(3, "deleting the old state");
     assert!(cluster.ask(3, &["GET", "0"]) == Reply::bulk(new));

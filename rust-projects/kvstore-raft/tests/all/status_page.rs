@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 use test_support::{http_get, is_installed, skip, skips_slow_test, stderr, until};
 
-use crate::support::{kvs_node, running, start_dev};
+use crate::support::{kvs_node, start_cluster, start_dev};
 
 /// Waits until the page at `addr` shows these states in any order. Returns the nodes in this order.
 fn nodes_in_states(addr: &str, sorted_states: &[&str]) -> Vec<Value> {
@@ -21,7 +21,7 @@ fn nodes_in_states(addr: &str, sorted_states: &[&str]) -> Vec<Value> {
 
 #[test]
 fn page_of_a_node_shows_all_members() {
-    let cluster = running(2, "");
+    let cluster = start_cluster(2, "");
     let addr = cluster.metrics_addr(1);
     for id in [1, 2] {
         cluster.ask(id, &["SET", "key", "value"]);

@@ -10,7 +10,7 @@ use resp::Reply;
 use test_support::certificates::{Authority, CertificateFiles};
 use test_support::{Cluster, Signal, skip, until};
 
-use crate::support::{MISUSE, block_on, reserve, token};
+use crate::support::{EXIT_MISUSE, block_on, prepare_cluster, token};
 
 pub(crate) fn credentials(files: &CertificateFiles) -> Credentials {
     let files = TlsFiles {
@@ -23,7 +23,7 @@ pub(crate) fn credentials(files: &CertificateFiles) -> Credentials {
 
 /// Starts three nodes with certificates of the same CA, and reserves addresses for three more.
 fn start(authority: &Authority) -> Cluster {
-    let mut cluster = reserve(6, 3);
+    let mut cluster = prepare_cluster(6, 3);
     for id in 1..=3 {
         let files = authority.issue(cluster.path(), &format!("node-{id}"));
         cluster.start(id, &files.options());
@@ -92,7 +92,7 @@ fn peer_without_a_valid_certificate_is_refused_and_logged() {
 
 #[test]
 fn certificate_for_another_host_is_refused() {
-    let mut cluster = reserve(2, 2);
+    let mut cluster = prepare_cluster(2, 2);
     let authority = Authority::new("this cluster");
     let right = authority.issue(cluster.path(), "right");
     let wrong = authority.issue_with(cluster.path(), "wrong", &["elsewhere.example"], 4096);
@@ -104,7 +104,7 @@ fn certificate_for_another_host_is_refused() {
 
 #[test]
 fn replaced_certificates_need_no_restart() {
-    let mut cluster = reserve(2, 2);
+    let mut cluster = prepare_cluster(2, 2);
     let [old, new] = ["old", "new"].map(|name| Authority::new(name).issue(cluster.path(), name));
     cluster.start(1, &old.options());
     cluster.start(2, &new.options());
@@ -119,14 +119,14 @@ fn replaced_certificates_need_no_restart() {
 /// Checks that a node refuses `options` with `message`, writes no data and prints no key.
 #[track_caller]
 fn assert_unusable(cluster: &mut Cluster, options: &str, message: &str) {
-    cluster.assert_refuses(options, MISUSE, message);
+    cluster.assert_refuses(options, EXIT_MISUSE, message);
     assert!(!cluster.data_dir(1).exists());
     assert!(!cluster.log(1).contains("PRIVATE KEY"));
 }
 
 #[test]
 fn error_at_start_says_which_tls_file_is_unusable() {
-    let mut cluster = reserve(1, 1);
+    let mut cluster = prepare_cluster(1, 1);
     let authority = Authority::new("this cluster");
     let good = authority.issue(cluster.path(), "good");
     authority.issue_with(cluster.path(), "expired", &["127.0.0.1"], 2020);
@@ -175,7 +175,7 @@ fn documented_openssl_commands_create_valid_certificates() {
     let commands = (1..=3).fold(commands.to_owned(), |text, node| {
         text.replace(&format!("IP:10.0.0.{node}"), "IP:127.0.0.1")
     });
-    let mut cluster = reserve(3, 3);
+    let mut cluster = prepare_cluster(3, 3);
     let made = Command::new("sh")
         .args(["-ec", &commands])
         .current_dir(cluster.path())
@@ -195,7 +195,7 @@ fn documented_openssl_commands_create_valid_certificates() {
 
 #[test]
 fn log_and_metrics_show_when_certificates_expire() {
-    let mut cluster = reserve(2, 1);
+    let mut cluster = prepare_cluster(2, 1);
     let authority = Authority::new("this cluster");
     let node = authority.issue_with(cluster.path(), "node", &["127.0.0.1"], 2100);
     authority.issue_with(cluster.path(), "old", &["127.0.0.1"], 2020);

@@ -5,11 +5,11 @@ use test_support::tracking::check_tracking;
 use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
 use test_support::{ask, info_number, wait_until};
 
-use crate::support::running;
+use crate::support::start_cluster;
 
 #[test]
 fn clients_wait_and_receive_on_all_nodes() {
-    let cluster = running(3, "");
+    let cluster = start_cluster(3, "");
     for id in 1..=3 {
         cluster.ask(id, &["SET", "has", "started"]);
     }
@@ -21,7 +21,7 @@ fn clients_wait_and_receive_on_all_nodes() {
 
 #[test]
 fn nodes_count_the_clients_of_the_other_nodes() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     let leader = cluster.leader();
     let [first, second] = [leader % 3 + 1, (leader + 1) % 3 + 1];
     let port = cluster.port(second);
@@ -54,7 +54,7 @@ fn nodes_count_the_clients_of_the_other_nodes() {
 
 #[test]
 fn waiting_clients_survive_the_death_of_the_leader() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     let dead = cluster.leader();
     let ports = [dead, dead + 1].map(|id| cluster.port(id % 3 + 1));
     let mut players = Players::new(ports);
@@ -85,7 +85,7 @@ fn waiting_clients_survive_the_death_of_the_leader() {
 #[test]
 fn waiting_for_an_empty_list_adds_no_log_entries() {
     const CALLS: u64 = 200;
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     let port = cluster.port(cluster.leader());
     let before = info_number(port, "raft_applied");
     Players::new([port; 2]).play(&"a1 BLPOP q 0.001 => *-1\n".repeat(CALLS as usize));

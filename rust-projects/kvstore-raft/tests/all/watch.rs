@@ -5,7 +5,7 @@ use test_support::{
     Metrics, Signal, ask, call, client_commands, connect, leader, monitoring, until, wait_until,
 };
 
-use crate::support::{guarded, reserve, running};
+use crate::support::{prepare_cluster, start_cluster, start_with_password};
 
 const WRITES: &str = r#"kvs_requests_total{kind="write",outcome="answered"}"#;
 
@@ -15,7 +15,7 @@ fn sum(scrapes: &[Metrics], series: &str) -> f64 {
 
 #[test]
 fn client_requests_are_counted_by_the_node_that_receives_them() {
-    let cluster = running(3, "");
+    let cluster = start_cluster(3, "");
     let port = cluster.port(1);
     assert_eq!(ask(port, &["SET", "key", "value"]), Reply::OK);
     let leads = leader(port);
@@ -72,7 +72,7 @@ fn client_requests_are_counted_by_the_node_that_receives_them() {
 
 #[test]
 fn monitoring_shows_elections_and_the_loss_of_the_majority() {
-    let mut cluster = running(3, "");
+    let mut cluster = start_cluster(3, "");
     let port = cluster.port(1);
     assert_eq!(ask(port, &["SET", "key", "value"]), Reply::OK);
     for id in 1..=3 {
@@ -117,7 +117,7 @@ fn monitoring_shows_elections_and_the_loss_of_the_majority() {
 
 #[test]
 fn initial_member_is_unhealthy_until_the_cluster_exists() {
-    let mut cluster = reserve(3, 3);
+    let mut cluster = prepare_cluster(3, 3);
     cluster.start(1, "");
     let (status, why) = cluster.page(1, "/healthz");
     assert_eq!(status, 503);
@@ -129,20 +129,20 @@ fn initial_member_is_unhealthy_until_the_cluster_exists() {
 
 #[test]
 fn client_reply_suppresses_only_the_chosen_replies() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     client_commands::check_reply_modes(cluster.port(1));
 }
 
 #[test]
 fn slow_scripts_of_a_closed_connection_are_dropped() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     client_commands::check_scripts_of_closed_connection(cluster.port(1));
 }
 
 /// Both programs share the code of these commands. The tests of `kvs-server` check the details.
 #[test]
 fn operators_can_watch_and_kill_connections() {
-    let cluster = running(1, "--slowlog-ms=0");
+    let cluster = start_cluster(1, "--slowlog-ms=0");
     cluster.ask(1, &["SET", "slow-key", "1"]);
     let slowlog = format!("{:?}", cluster.ask(1, &["SLOWLOG", "GET"]));
     assert!(slowlog.contains("slow-key"), "{slowlog}");
@@ -161,19 +161,19 @@ fn operators_can_watch_and_kill_connections() {
 
 #[test]
 fn redis_exporter_reads_the_statistics() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     monitoring::check_redis_exporter(cluster.port(1));
 }
 
 #[test]
 fn wrong_passwords_are_counted_and_logged() {
-    let cluster = guarded(1);
+    let cluster = start_with_password(1);
     client_commands::check_wrong_passwords(cluster.port(1), || cluster.log(1));
 }
 
 #[test]
 fn sighup_is_ignored_and_sigterm_is_logged() {
-    let mut cluster = running(1, "");
+    let mut cluster = start_cluster(1, "");
     cluster.ask(1, &["PING"]);
     assert!(cluster.node(1).signal(Signal::HUP));
     cluster.ask(1, &["SET", "key", "value"]);
@@ -183,7 +183,7 @@ fn sighup_is_ignored_and_sigterm_is_logged() {
 
 #[test]
 fn metrics_of_the_dashboard_and_the_alerts_exist() {
-    let cluster = running(1, "");
+    let cluster = start_cluster(1, "");
     let page = until("the node works", || {
         let (_, page) = cluster.page(1, "/metrics");
         page.contains("\nkvs_up 1\n").then_some(page)

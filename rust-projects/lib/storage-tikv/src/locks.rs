@@ -16,7 +16,7 @@ use crate::session::{MAX_KEYS, Session, refused};
 /// Age of a transaction below which its locks will probably go away without help.
 const YOUNG_LOCK_AGE: Duration = Duration::from_millis(500);
 /// Number of times that a read is simply repeated if it meets only young locks.
-const REREADS: u32 = 6;
+const MAX_REREADS: u32 = 6;
 /// Maximum size of the keys in a request that resolves locks. TiKV writes each key up to three
 /// times, and refuses Raft entries above 8 MiB.
 const RESOLVE_BYTES: usize = 1 << 20;
@@ -82,7 +82,7 @@ impl Session {
 
         waits.attempts += 1;
         waits.locked_at = Some(Instant::now());
-        if waits.attempts > REREADS || !are_young(&locks, waits.at) {
+        if waits.attempts > MAX_REREADS || !are_young(&locks, waits.at) {
             let resolved = Box::pin(self.resolve(locks)).await;
             let Some((key, age)) = resolved.map_err(|error| self.blame_lock(error, waits))? else {
                 return Ok(());

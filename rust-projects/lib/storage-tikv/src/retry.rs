@@ -125,11 +125,11 @@ pub(crate) struct Backoff {
 impl Backoff {
     /// Returns the pause after a conflict; `None` if it would not end before `until`.
     pub(crate) fn next(&mut self, until: Instant) -> Option<Duration> {
-        let pause = self.short();
+        let pause = self.short_pause();
         (Instant::now() + pause < until).then_some(pause)
     }
 
-    fn short(&mut self) -> Duration {
+    fn short_pause(&mut self) -> Duration {
         self.limit = (self.limit * 2).clamp(FIRST_PAUSE, LAST_PAUSE);
         self.limit.mul_f64(rand::random())
     }
@@ -138,7 +138,7 @@ impl Backoff {
     fn after(&mut self, failure: &Failure) -> Option<Duration> {
         let pause = match failure {
             Failure::TooLong | Failure::Permanent(_) => return None,
-            Failure::Temporary(_) | Failure::Moved(_) => self.short().max(self.total / 16),
+            Failure::Temporary(_) | Failure::Moved(_) => self.short_pause().max(self.total / 16),
             Failure::Busy(_, asked) => {
                 let pause = self.total.max(*asked).clamp(MIN_BUSY_PAUSE, MAX_BUSY_PAUSE);
                 pause.mul_f64(rand::random_range(1.0..1.5))

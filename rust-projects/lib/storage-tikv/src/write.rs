@@ -74,7 +74,7 @@ impl Commit {
         let mut backoff = Backoff::default();
         let unlocked = loop {
             let route = routes.route(self.primary(), *until).await?;
-            if self.fitting(&self.mutations, &route).len() < self.mutations.len() {
+            if self.fitting_mutations(&self.mutations, &route).len() < self.mutations.len() {
                 break &self.mutations[..];
             }
 
@@ -145,7 +145,7 @@ impl Commit {
     }
 
     /// Returns a session that has at least `time` left.
-    fn extended(&self, time: Duration) -> Session {
+    fn extended_session(&self, time: Duration) -> Session {
         Session {
             until: self.session.until.max(Instant::now() + time),
             ..self.session.clone()
@@ -157,7 +157,11 @@ impl Commit {
     }
 
     /// Returns the first of `mutations` that one request along `route` can carry.
-    fn fitting<'a>(&self, mutations: &'a [kv::Mutation], route: &Route) -> &'a [kv::Mutation] {
+    fn fitting_mutations<'a>(
+        &self,
+        mutations: &'a [kv::Mutation],
+        route: &Route,
+    ) -> &'a [kv::Mutation] {
         let mut bytes = 0;
         let fits = |mutation: &&kv::Mutation| {
             let has_room = bytes < REQUEST_BYTES;
@@ -224,13 +228,13 @@ impl Commit {
         while locked < mutations.len() && refusal.get().is_none() {
             let rest = &mutations[locked..];
             let send = |route: Route| {
-                let mutations = self.fitting(rest, &route);
+                let mutations = self.fitting_mutations(rest, &route);
                 self.prewrite(route, mutations, Phases::Two)
             };
 
             match routes.call(&rest[0].key, *until, send).await {
                 Ok((reply, route)) if reply.errors.is_empty() => {
-                    locked += self.fitting(rest, &route).len();
+                    locked += self.fitting_mutations(rest, &route).len();
                 }
                 Ok((reply, _)) => drop(refusal.set(Ok(reply.errors))),
                 Err(error) => {
@@ -249,7 +253,7 @@ impl Commit {
             let request = kv::CommitRequest {
                 context: route.context(self.session.version),
                 start_version: self.start.0,
-                keys: keys_of(self.fitting(&self.mutations, &route)),
+                keys: keys_of(self.fitting_mutations(&self.mutations, &route)),
                 commit_version: commit_ts.0,
             };
             route.store().kv_commit(request).await
@@ -258,7 +262,7 @@ impl Commit {
         let Session { routes, until, .. } = &self.session;
         let cause = match routes.call(self.primary(), *until, send).await {
             Ok((kv::CommitResponse { error: None, .. }, route)) => {
-                let count = self.fitting(&self.mutations, &route).len();
+                let count = self.fitting_mutations(&self.mutations, &route).len();
                 self.finish(&self.mutations[count..], commit_ts).await;
                 return Ok(CommitOutcome::Committed);
             }
@@ -280,7 +284,7 @@ impl Commit {
     async fn finish(&self, mutations: &[kv::Mutation], commit_ts: Timestamp) {
         // If this fails, the next client that meets the locks resolves them.
         let _ = self
-            .extended(CLEANUP_TIME)
+            .extended_session(CLEANUP_TIME)
             .finish(&keys_of(mutations), self.start.0, commit_ts.0)
             .await;
     }
@@ -311,7 +315,7 @@ impl Commit {
     /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is
     /// unknown so far.
     async fn find_outcome(&self, cause: String) -> Result<CommitOutcome> {
-        let session = self.extended(self.timeout);
+        let session = self.extended_session(self.timeout);
         let status = session.status(kv::CheckTxnStatusRequest {
             primary_key: self.primary().clone(),
             lock_ts: self.start.0,
@@ -342,7 +346,7 @@ impl Commit {
     /// Returns true if garbage collection cannot have removed a commit record of this transaction.
     /// Without its record, a committed transaction looks like one that never wrote.
     async fn is_above_safe_point(&self) -> bool {
-        let safe_point = self.extended(self.timeout).safe_point().await;
+        let safe_point = self.extended_session(self.timeout).safe_point().await;
         safe_point.is_ok_and(|safe_point| safe_point <= self.start)
     }
 }

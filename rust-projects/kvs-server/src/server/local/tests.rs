@@ -27,7 +27,7 @@ mod wakeups;
 const EXPIRE_SLICE: usize = 128;
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Time after which a test assumes that no reply will arrive.
-const QUIET: Duration = Duration::from_millis(100);
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
 struct TestServer {
     addr: SocketAddr,
@@ -67,17 +67,22 @@ impl TestServer {
         };
         let (stop, stopped) = oneshot::channel::<()>();
         let (blocking, mut blocks) = mpsc::unbounded_channel::<Box<dyn FnOnce() + Send>>();
+
         let args = Args::parse_from(
             ["kvs-server", "--addr=127.0.0.1:0", "--threads=1"]
                 .iter()
                 .chain(options),
         );
         let config = Config::new(&args).unwrap();
+        let limits = resp::Limits::default();
+        let stats = Arc::default();
+        let other_connections = 0;
         let server =
-            resp_server::Server::bind(&config.clients, Default::default(), Arc::default(), 0)
-                .unwrap();
+            resp_server::Server::bind(&config.clients, limits, stats, other_connections).unwrap();
         let store = Store::new(opened, &config, server.clients()).unwrap();
-        let (addr, served) = (server.tcp_addr().unwrap(), Arc::clone(&store));
+        let addr = server.tcp_addr().unwrap();
+        let served = Arc::clone(&store);
+
         let thread = thread::spawn(move || {
             runtime(&config).unwrap().block_on(async {
                 tokio::spawn(Arc::clone(&served.host.committer).relay());
@@ -92,6 +97,7 @@ impl TestServer {
                     .await;
             });
         });
+
         Self {
             addr,
             store,
@@ -149,7 +155,7 @@ fn error_of(reply: Reply) -> String {
 }
 
 fn assert_silent(stream: &mut TcpStream) {
-    stream.set_read_timeout(Some(QUIET)).unwrap();
+    stream.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
     let error = stream.read(&mut [0]).unwrap_err();
     assert!(
         matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut),
@@ -157,7 +163,7 @@ fn assert_silent(stream: &mut TcpStream) {
     );
 }
 
-fn receive(stream: &mut TcpStream, expected: &str) {
+fn assert_receives(stream: &mut TcpStream, expected: &str) {
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
     let mut found = vec![0; expected.len()];
     stream.read_exact(&mut found).unwrap();
@@ -182,8 +188,8 @@ fn replies_wait_until_the_written_value_is_synced() {
     assert_silent(&mut writer);
     assert_silent(&mut reader);
     server.disk.release_syncs();
-    receive(&mut writer, "+OK\r\n");
-    receive(&mut reader, "$5\r\nvalue\r\n");
+    assert_receives(&mut writer, "+OK\r\n");
+    assert_receives(&mut reader, "$5\r\nvalue\r\n");
 }
 
 #[test]
@@ -199,6 +205,8 @@ fn read_from_the_disk_does_not_delay_other_clients() {
         let server = TestServer::start(SyncPolicy::Always);
         let mut other = server.client();
         call(&mut other, "SET cold 1");
+
+        // While the request waits for the disk, the key changes. The reply must use the new value.
         server.disk.hold_reads(true);
         let mut reader = server.send(&format!("{request}\r\n"));
         test_support::until("the read waits", || {
@@ -206,7 +214,7 @@ fn read_from_the_disk_does_not_delay_other_clients() {
         });
         assert_eq!(call(&mut other, "SET cold 5"), Reply::OK);
         server.disk.hold_reads(false);
-        receive(&mut reader, reply);
+        assert_receives(&mut reader, reply);
     }
 }
 
@@ -217,11 +225,13 @@ fn stop_does_not_reset_a_connection_with_unread_requests() {
     let mut stream = server.send("SET a 1\r\n");
     server.wait_until_applied(1);
     stream.write_all(b"SET b 2\r\n").unwrap();
+
     drop(server.stop.take());
     test_support::until("the server stops listening", || {
         TcpStream::connect_timeout(&server.addr, DEADLINE).err()
     });
     server.disk.release_syncs();
+
     // A reset would discard the replies that are still on their way.
     let mut replies = String::new();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -242,10 +252,12 @@ fn commands_executed_during_a_sync_share_the_next_sync() {
             stream
         })
         .collect();
+
     server.disk.release_syncs();
     for (n, stream) in (1..=CLIENTS).zip(&mut streams) {
-        receive(stream, &format!(":{n}\r\n"));
+        assert_receives(stream, &format!(":{n}\r\n"));
     }
+
     // The first write has its own sync. The other writes were executed during that sync and share
     // the next one.
     let syncs = server.engine.stats().syncs - before;
@@ -260,7 +272,8 @@ fn after_a_failed_sync_writes_are_refused_and_reads_work() {
         (SyncPolicy::Interval(DEADLINE), is_write),
     ] {
         let server = TestServer::start(policy);
-        let (mut client, mut transaction) = (server.client(), server.client());
+        let mut client = server.client();
+        let mut transaction = server.client();
         assert_eq!(call(&mut client, "SET key safe"), Reply::OK);
         assert_eq!(call(&mut transaction, "MULTI"), Reply::OK);
         call(&mut transaction, "DEL absent");
@@ -270,6 +283,7 @@ fn after_a_failed_sync_writes_are_refused_and_reads_work() {
         assert!(message.starts_with("UNKNOWN outcome: "), "{message}");
         // A write that was never acknowledged is not visible.
         assert_eq!(call(&mut client, "GET key"), Reply::bulk("safe"));
+
         for write in [
             "SET key again",
             "INCR n",
@@ -287,6 +301,7 @@ fn after_a_failed_sync_writes_are_refused_and_reads_work() {
         let message = error_of(call(&mut transaction, "EXEC"));
         assert!(message.contains("the engine stopped writing"), "{message}");
         assert_eq!(call(&mut client, "GET key"), Reply::bulk("safe"));
+
         let Reply::Bulk(info) = call(&mut client, "INFO persistence") else {
             panic!("INFO gives text");
         };
@@ -319,6 +334,7 @@ fn long_keys_expire_on_a_full_disk() {
     };
     let engine = LogEngine::open(Path::new("/data"), options).unwrap();
     let server = TestServer::start_on(disk.clone(), engine.clone(), &[]);
+
     let mut batch = storage::Batch::new();
     for number in 0..EXPIRE_SLICE {
         let key = format!("{number:060000}");
@@ -326,6 +342,7 @@ fn long_keys_expire_on_a_full_disk() {
     }
     engine.submit(&batch).unwrap();
     engine.commit().unwrap();
+
     disk.set_capacity(Some(disk.used_bytes()));
     assert_eq!(Turn::new(&server.store).expire(Reads::MayWait), Some(true));
     assert!(server.store.host.expired_keys.get() > 0);
@@ -343,6 +360,7 @@ fn on_a_full_disk_writes_fail_and_deletes_still_work() {
             "{message}"
         );
         assert!(stored > 10);
+
         // The connection and the server still work after the disk was full.
         let last = stored - 1;
         assert_eq!(
@@ -350,6 +368,7 @@ fn on_a_full_disk_writes_fail_and_deletes_still_work() {
             Reply::bulk(value.clone())
         );
         assert_eq!(call(&mut client, &format!("GET key:{stored}")), Reply::Null);
+
         for n in 0..stored {
             assert_eq!(
                 call(&mut client, &format!("DEL key:{n}")),
@@ -372,6 +391,7 @@ fn queue_can_be_drained_on_a_full_disk() {
         let pushes = (0..).map(|job| call(client, &format!("{push} {job:0100}")));
         let stored = pushes.take_while(|reply| !is_error(reply)).count();
         assert!(stored > 1000, "{stored}");
+
         for left in (1..=stored).rev() {
             let reply = call(client, pop);
             assert!(
@@ -381,6 +401,7 @@ fn queue_can_be_drained_on_a_full_disk() {
             server.engine.maintain().unwrap();
         }
         assert_eq!(call(client, "DBSIZE"), Reply::Integer(0));
+
         while Turn::new(&server.store).expire(Reads::MayWait) == Some(true) {}
         assert_eq!(call(client, &format!("{push} again")), Reply::Integer(1));
     }

@@ -223,10 +223,11 @@ impl Transaction<'_, '_> {
                     return Err(error);
                 }
                 Err(Storage(Error::TooManyKeys { .. } | Error::BatchTooLarge { .. }))
-                    if request.is_single_command() && !emptied(&effects.batch).is_empty() =>
+                    if request.is_single_command()
+                        && !emptied_databases(&effects.batch).is_empty() =>
                 {
                     if replies.is_empty() {
-                        return Ok(JobOutcome::Flush(emptied(&effects.batch)));
+                        return Ok(JobOutcome::Flush(emptied_databases(&effects.batch)));
                     }
                     break;
                 }
@@ -371,7 +372,7 @@ impl Watcher for Transaction<'_, '_> {
 }
 
 /// Returns the databases whose keys `batch` deletes with a range.
-fn emptied(batch: &Batch) -> Vec<Database> {
+fn emptied_databases(batch: &Batch) -> Vec<Database> {
     let is_emptied = |database: &Database| {
         let first = database.value_key(b"");
         batch

@@ -34,7 +34,7 @@ pub(super) fn prewrite(key: Bytes, intent: Intent, start_ts: Timestamp, mode: Mo
 /// A fake node that leads term 1 as long as `leads` is true, and applies changes at once.
 pub(super) struct FakeLeader {
     pub(super) leads: AtomicBool,
-    pub(super) questions: AtomicU64,
+    pub(super) leadership_checks: AtomicU64,
     /// The node answers no request while a test holds this lock.
     pub(super) pause: tokio::sync::Mutex<()>,
     /// Larger changes are refused as on a full disk.
@@ -58,7 +58,7 @@ impl FakeLeader {
             match input {
                 NodeRequest::Stop => return,
                 NodeRequest::Lead(responder) => {
-                    self.questions.fetch_add(1, Ordering::Relaxed);
+                    self.leadership_checks.fetch_add(1, Ordering::Relaxed);
                     responder.send(if leads {
                         Answer::Leads(Lead {
                             term: 1,
@@ -116,7 +116,7 @@ impl World {
 
         let node = Arc::new(FakeLeader {
             leads: AtomicBool::new(true),
-            questions: AtomicU64::new(0),
+            leadership_checks: AtomicU64::new(0),
             pause: tokio::sync::Mutex::default(),
             headroom_bytes: AtomicUsize::new(usize::MAX),
             changes_left: AtomicU64::new(u64::MAX),

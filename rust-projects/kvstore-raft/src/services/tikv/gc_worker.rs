@@ -18,14 +18,14 @@ use super::values;
 use crate::system::run_blocking;
 
 /// Pause between two rounds of garbage collection.
-const PAUSE: Duration = Duration::from_secs(5);
+const ROUND_PAUSE: Duration = Duration::from_secs(5);
 /// Pause between two searches for expired raw values. Clients never see these values, so their
 /// removal is not urgent.
 const EXPIRY_PAUSE: Duration = Duration::from_secs(60);
 /// Maximum number of bytes of unexpired raw values that this search reads per second.
 const EXPIRY_BYTES_PER_SECOND: f64 = (4 << 20) as f64;
 /// Pause between two checks of the timestamp window. Half of the window lasts for 1.5 s.
-const RENEWAL: Duration = Duration::from_millis(500);
+const WINDOW_CHECK_PAUSE: Duration = Duration::from_millis(500);
 /// Pause between two pages of keys, so that garbage collection hardly slows down the clients.
 const GC_PAUSE: Duration = Duration::from_millis(5);
 /// Maximum number of keys in one request, and the usual number of keys that are examined at once.
@@ -37,7 +37,7 @@ const MAX_REQUESTS: usize = 16;
 /// for the log. Never returns.
 pub(super) async fn renew_windows(store: Arc<Store>) {
     loop {
-        sleep(RENEWAL).await;
+        sleep(WINDOW_CHECK_PAUSE).await;
         if store.leadership().leader == Some(store.node()) {
             // If this fails, the next request for a timestamp extends the window, or gets the
             // error.
@@ -60,7 +60,7 @@ struct Pass {
 pub(super) async fn run_gc(store: Arc<Store>) {
     let mut pass = Pass::default();
     loop {
-        sleep(PAUSE).await;
+        sleep(ROUND_PAUSE).await;
         log_failure(round(&store, &mut pass).await);
     }
 }
@@ -238,11 +238,13 @@ mod tests {
         for key in keys.iter().chain(&keys).chain(&keys[..1]) {
             last = put(&world, key).await;
         }
+
         let versions = Column::Write.range(&all);
         let values = Column::Default.range(&all);
         let before = 4 * PAGE + 1;
         let counts = |world: &World| (count(world, &versions), count(world, &values));
         assert_eq!(counts(&world), (before, before));
+
         let mut pass = Pass::default();
         round(&world.store, &mut pass).await.unwrap();
         assert_eq!(
@@ -278,6 +280,7 @@ mod tests {
             held: KeyRange::all(),
         };
         world.store.change(commit, world.epoch()).await.unwrap();
+
         // Only the commit record of the first key says whether the second key is committed. Delete
         // the first key, so that garbage collection can remove this record.
         let deleted_at = world.timestamp().await;
@@ -290,6 +293,7 @@ mod tests {
             },
         );
         world.store.change(delete, world.epoch()).await.unwrap();
+
         // The deletion may be committed at the next timestamp, and must be below the safe point.
         world.timestamp().await;
         let safe_point = world.timestamp().await;
@@ -299,6 +303,7 @@ mod tests {
         advance.await.unwrap();
         let mut pass = Pass::default();
         round(&world.store, &mut pass).await.unwrap();
+
         let columns = MvccReader::new(&*world.node.engine);
         assert_eq!(columns.value(&first, Timestamp::MAX).unwrap(), None);
         assert_eq!(
@@ -323,12 +328,14 @@ mod tests {
         let engine = &world.node.engine;
         let record = write_key(b"rolled back", start_ts);
         engine.put(&record, &rollback).unwrap();
+
         let advance = world
             .store
             .change_safe_points(move |points| points.advance(start_ts, 0));
         advance.await.unwrap();
         let mut pass = Pass::default();
         round(&world.store, &mut pass).await.unwrap();
+
         let columns = MvccReader::new(&**engine);
         assert!(columns.lock(b"locked").unwrap().is_some());
         assert!(engine.contains(&record).unwrap());
@@ -350,7 +357,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn gc_removes_more_versions_than_fit_into_a_log_entry() {
-        let (key, mut batch) = ([b'k'; 8192], Batch::new());
+        let key = [b'k'; 8192];
+        let mut batch = Batch::new();
         for ts in (1..6000).map(Timestamp) {
             let put = Write::new(WriteKind::Put, ts, Some("v".into()));
             batch.put(write_key(&key, ts.next()), put.encode());
@@ -364,7 +372,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn long_keys_are_removed_on_a_full_disk() {
-        let (world, all) = (World::new(), KeyRange::all());
+        let world = World::new();
+        let all = KeyRange::all();
         let keys = (0..100).map(|i| Bytes::from(format!("{i:08000}")));
         for key in keys.clone().chain(keys.clone()) {
             put(&world, &key).await;
@@ -373,6 +382,7 @@ mod tests {
             changes: keys.map(|key| (key, Some("v".into()), Some(1))).collect(),
         };
         world.store.change(write, world.epoch()).await.unwrap();
+
         let headroom = &world.node.headroom_bytes;
         headroom.store(512 << 10, Relaxed);
         let collected = collect(
@@ -382,6 +392,7 @@ mod tests {
         )
         .await;
         let expired = expire(&world.store, &mut KeyRange::all()).await;
+
         assert!(
             collected.is_ok() && expired.is_ok(),
             "{collected:?} {expired:?}"
@@ -400,11 +411,13 @@ mod tests {
                 0,
             )
         };
-        let (kind, min_commit_ts) = (LockKind::Pessimistic, Timestamp(99));
+        let kind = LockKind::Pessimistic;
+        let min_commit_ts = Timestamp(99);
         let secondaries = Some(vec!["repeats".into(); 10_000]);
         let mut batch = Batch::new();
         let commit = Write::new(WriteKind::Lock, Timestamp(1), None);
         batch.put(write_key(b"committed", Timestamp(2)), commit.encode());
+
         for (key, lock) in [
             (
                 "late",
@@ -448,6 +461,7 @@ mod tests {
         ] {
             batch.put(lock_key(key.as_bytes()), lock.encode());
         }
+
         let world = collect_all(&batch).await;
         assert_eq!(count(&world, &Column::Lock.range(&KeyRange::all())), 0);
     }
@@ -473,6 +487,7 @@ mod tests {
         ] {
             world.store.change(write, world.epoch()).await.unwrap();
         }
+
         let raw = values::column(&KeyRange::all());
         assert_eq!(count(&world, &raw), 3 * (PAGE + 1));
         expire(&world.store, &mut KeyRange::all()).await.unwrap();
@@ -487,6 +502,8 @@ mod tests {
         let others = (0..1000).map(|i| Mutation::new(format!("k{i}"), Intent::Lock));
         request.mutations.extend(others);
         world.store.change(request, world.epoch()).await.unwrap();
+
+        // Ten log entries must be enough for all 1001 locks.
         world.node.changes_left.store(10, Relaxed);
         finish_below(&world.store, start_ts).await.unwrap();
         assert_eq!(count(&world, &Column::Lock.range(&KeyRange::all())), 0);
@@ -523,6 +540,9 @@ mod tests {
             engine.put(&write_key(key.as_bytes(), ts), &record).unwrap();
         };
         add_garbage("last", Timestamp(1));
+
+        // Each round finds new garbage before `last`, and may write only one change. A pass that
+        // started from the first key each time would never reach `last`.
         for _ in 0..3 {
             world.node.changes_left.store(u64::MAX, Relaxed);
             let ts = world.timestamp().await;
@@ -532,6 +552,7 @@ mod tests {
             world.node.changes_left.store(1, Relaxed);
             let _ = round(&world.store, &mut pass).await;
         }
+
         let last = write_key(b"last", Timestamp(1));
         assert!(!world.node.engine.contains(&last).unwrap());
     }
@@ -548,10 +569,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn gc_removes_many_pages_of_deleted_keys() {
-        let (delete, mut batch) = (
-            Write::new(WriteKind::Delete, Timestamp(1), None),
-            Batch::new(),
-        );
+        let delete = Write::new(WriteKind::Delete, Timestamp(1), None);
+        let mut batch = Batch::new();
         for key in (0..40 * PAGE).map(usize::to_be_bytes) {
             batch.put(write_key(&key, Timestamp(2)), delete.encode());
         }

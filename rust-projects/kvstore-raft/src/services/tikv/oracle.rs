@@ -26,6 +26,16 @@ struct TermOracle {
     oracle: Oracle,
 }
 
+/// The result of an attempt to issue timestamps for several requests.
+pub(super) enum Allocation {
+    /// All requests have their timestamps.
+    Complete,
+    /// A window that ends at `upto_ms` must be stored in the log before the next attempt.
+    NeedsWindow { upto_ms: u64 },
+    /// The clock must advance before the next attempt.
+    Exhausted,
+}
+
 /// Issues timestamps while this node leads.
 #[derive(Debug, Default)]
 pub(super) struct LeaderOracle {
@@ -60,27 +70,32 @@ impl LeaderOracle {
         }
     }
 
-    /// Returns whether this node issued `ts` in `term` or earlier.
+    /// Returns whether the oracle of `term` has passed `ts`: it, or the oracle of an earlier
+    /// leader, issued or skipped it. Returns false if this node holds no oracle for `term`.
     pub(super) fn has_issued(&self, term: Term, ts: Timestamp) -> bool {
         let current = self.current();
         let current = current.as_ref().filter(|current| current.term == term);
         current.is_some_and(|current| current.oracle.has_issued(ts))
     }
 
-    /// Issues timestamps for the requests that have none yet. The inner error is the reason why the
-    /// oracle has not served all of them.
+    /// Issues `counts[i]` timestamps for request `i`, and appends them to `issued`. Skips the
+    /// requests that `issued` already covers, so the next call continues an incomplete attempt.
+    ///
+    /// # Errors
+    /// [`Failure`] if the term is over, the window cannot be read, or the oracle refuses a request.
     pub(super) fn allocate(
         &self,
         lead: &Lead,
         now_ms: u64,
         counts: &[u64],
-        taken: &mut Vec<Timestamps>,
-    ) -> Result<Result<(), OracleError>, Failure> {
+        issued: &mut Vec<Timestamps>,
+    ) -> Result<Allocation, Failure> {
         let mut current = self.current();
         let oracle = match &mut *current {
             Some(current) if current.term == lead.term => &mut current.oracle,
             // The term of the request is over.
             Some(current) if current.term > lead.term => return Err(Failure::NotLeader),
+            // The first request of a term starts an oracle above the stored window.
             _ => {
                 let oracle = Oracle::recover(read_window(lead.engine.latest())?);
                 let term = lead.term;
@@ -88,13 +103,17 @@ impl LeaderOracle {
             }
         };
 
-        for &count in &counts[taken.len()..] {
+        for &count in &counts[issued.len()..] {
             match oracle.allocate(now_ms, count) {
-                Ok(timestamps) => taken.push(timestamps),
-                Err(error) => return Ok(Err(error)),
+                Ok(timestamps) => issued.push(timestamps),
+                Err(OracleError::NeedsWindow { upto_ms }) => {
+                    return Ok(Allocation::NeedsWindow { upto_ms });
+                }
+                Err(OracleError::Exhausted) => return Ok(Allocation::Exhausted),
+                Err(error) => return Err(Failure::Broken(error.to_string())),
             }
         }
-        Ok(Ok(()))
+        Ok(Allocation::Complete)
     }
 }
 

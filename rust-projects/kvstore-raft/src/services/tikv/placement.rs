@@ -40,11 +40,11 @@ const VERSION: &str = "8.5.0";
 const STREAM_QUEUE: usize = 16;
 /// Minimum time between two confirmations of the leadership while several timestamp requests arrive
 /// at once: each confirmation costs all nodes a message.
-const PACE: Duration = Duration::from_millis(1);
+const MIN_CONFIRMATION_INTERVAL: Duration = Duration::from_millis(1);
 /// Maximum number of timestamp requests of one stream that are answered together.
-const MAX_TOGETHER: usize = 256;
+const MAX_BATCHED_REQUESTS: usize = 256;
 /// Sender id that marks a request which another node forwarded to the leader.
-const FORWARDED: u64 = u64::MAX;
+const FORWARDED_SENDER_ID: u64 = u64::MAX;
 
 /// The implementation of the placement driver.
 #[derive(Clone)]
@@ -174,7 +174,7 @@ impl PlacementService {
     ) -> Result<Option<PdClient<Channel>>, Status> {
         self.check(*header)?;
         let sender = &mut header.get_or_insert_default().sender_id;
-        let was_forwarded = std::mem::replace(sender, FORWARDED) == FORWARDED;
+        let was_forwarded = std::mem::replace(sender, FORWARDED_SENDER_ID) == FORWARDED_SENDER_ID;
 
         match self
             .store
@@ -553,7 +553,7 @@ async fn issue_timestamps(
         };
 
         // A single request is not delayed.
-        pause_until = (counts.len() > 1).then(|| Instant::now() + PACE);
+        pause_until = (counts.len() > 1).then(|| Instant::now() + MIN_CONFIRMATION_INTERVAL);
         let responses = match service.store.timestamps(&counts).await {
             Ok(issued) => {
                 service
@@ -587,7 +587,7 @@ async fn next_counts(
     requests: &mut Streaming<pb::TsoRequest>,
 ) -> Result<Vec<u64>, Failure> {
     let mut together = Vec::new();
-    while together.len() < MAX_TOGETHER {
+    while together.len() < MAX_BATCHED_REQUESTS {
         let next = tokio::select! {
             biased;
             next = requests.message() => next,

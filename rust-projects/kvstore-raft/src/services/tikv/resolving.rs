@@ -701,7 +701,9 @@ mod tests {
     #[tokio::test]
     async fn resolver_reports_the_commit_timestamp_of_the_primary() {
         let world = World::new();
-        let (store, epoch, start_ts) = (&world.store, world.epoch(), world.timestamp().await);
+        let store = &world.store;
+        let epoch = world.epoch();
+        let start_ts = world.timestamp().await;
         let mode = Mode::Async {
             secondaries: Vec::new(),
             max_read_ts: Timestamp::ZERO,

@@ -31,8 +31,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Column, ConcurrencyManager, Effects, Latches, MvccReader, OracleError, Refusal, Request,
-    SafePoints, Ticket, Timestamp, decode_key,
+    Column, ConcurrencyManager, Effects, Latches, MvccReader, Refusal, Request, SafePoints, Ticket,
+    Timestamp, decode_key,
 };
 use proto::tikv::errorpb;
 use raft::{Refused, Term};
@@ -45,7 +45,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::failure::Failure;
 use super::forward::{LeaderChannel, LeaderLocation};
 use super::limits::{MAX_CHANGE_BYTES, MAX_TIKV_ENTRY_BYTES};
-use super::oracle::{LeaderOracle, WINDOW_KEY};
+use super::oracle::{Allocation, LeaderOracle, WINDOW_KEY};
 use super::waiters::Waiters;
 use super::work::{Class, Readers, detached};
 use crate::metrics::Metrics;
@@ -56,7 +56,7 @@ use crate::node::request_queue::NodeHandle;
 /// leader. The request is not refused at once, because clients do not retry after such an error.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pause before a change that the log did not accept is proposed again.
-const PAUSE: Duration = Duration::from_millis(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// Approximate memory of a change in addition to its bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 64;
 
@@ -190,27 +190,26 @@ impl Store {
         counts: &[u64],
     ) -> Result<Vec<percolator::Timestamps>, Failure> {
         let lead = self.lead().await?;
-        let mut taken = Vec::with_capacity(counts.len());
+        let mut issued = Vec::with_capacity(counts.len());
         let mut now_ms = self.now_ms();
         let mut renewing = None;
 
         loop {
-            match self.oracle.allocate(&lead, now_ms, counts, &mut taken)? {
-                Ok(()) => return Ok(taken),
+            match self.oracle.allocate(&lead, now_ms, counts, &mut issued)? {
+                Allocation::Complete => return Ok(issued),
                 // Another request may extend the window while this one waits for the lock, so try
                 // again first.
-                Err(OracleError::NeedsWindow { .. }) if renewing.is_none() => {
+                Allocation::NeedsWindow { .. } if renewing.is_none() => {
                     renewing = Some(self.oracle.renewing.lock().await);
                 }
-                Err(OracleError::NeedsWindow { upto_ms }) => {
+                Allocation::NeedsWindow { upto_ms } => {
                     self.persist_window(lead.term, upto_ms).await?;
                 }
-                Err(OracleError::Exhausted) => {
+                Allocation::Exhausted => {
                     renewing = None;
                     sleep(Duration::from_millis(1)).await;
                     now_ms = self.now_ms();
                 }
-                Err(error) => return Err(Failure::Broken(error.to_string())),
             }
         }
     }
@@ -500,7 +499,7 @@ impl Store {
         let store = Arc::clone(&held.store);
         let changes = effects.changes;
         detached(async move {
-            let unlocked = unlocked(&changes);
+            let unlocked = unlocked_keys(&changes);
             store.apply(term, epoch, changes, held.frees_space).await?;
             drop(held);
 
@@ -631,7 +630,7 @@ impl Store {
         batch: Batch,
         frees_space: bool,
     ) -> Result<(), Failure> {
-        let bytes = size(&batch);
+        let bytes = batch_bytes(&batch);
         if self.imitates_tikv && bytes > MAX_TIKV_ENTRY_BYTES {
             return Err(Failure::Region(Box::new(errorpb::Error {
                 raft_entry_too_large: Some(errorpb::RaftEntryTooLarge::default()),
@@ -660,7 +659,9 @@ impl Store {
             match self.inbox.commit_changes(changes).await {
                 Answer::Done(_) => return Ok(()),
                 Answer::Stale => return Err(Failure::Stale),
-                Answer::Refused(Refused::Busy) if Instant::now() < deadline => sleep(PAUSE).await,
+                Answer::Refused(Refused::Busy) if Instant::now() < deadline => {
+                    sleep(RETRY_PAUSE).await;
+                }
                 Answer::Refused(Refused::Busy) => return Err(Failure::Busy),
                 Answer::Refused(Refused::DiskFull) => return Err(Failure::DiskFull),
                 Answer::Refused(_) | Answer::NoLeader => return Err(Failure::NotLeader),
@@ -687,7 +688,7 @@ pub(super) fn safe_points(view: &dyn Reader) -> Result<SafePoints, Failure> {
 }
 
 /// Returns the approximate memory of changes in bytes.
-fn size(batch: &Batch) -> usize {
+fn batch_bytes(batch: &Batch) -> usize {
     let bytes = |op: &Op| match op {
         Op::Put { key, value } => key.len() + value.len(),
         Op::Delete { key } => key.len(),
@@ -702,7 +703,7 @@ fn changes_lock(op: &Op) -> bool {
 }
 
 /// Returns the user keys whose locks are removed.
-fn unlocked(changes: &Batch) -> Vec<Bytes> {
+fn unlocked_keys(changes: &Batch) -> Vec<Bytes> {
     let deleted = changes.ops().iter().filter_map(|op| match op {
         Op::Delete { key } if key.first() == Some(&Column::Lock.byte()) => {
             decode_key(Column::Lock, key).ok()

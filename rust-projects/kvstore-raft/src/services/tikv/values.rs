@@ -91,8 +91,9 @@ impl percolator::Request for Write {
     }
 
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
-        // These latches cannot collide with those of transactions, whose keys begin with another
-        // byte.
+        // Transactions use the same latches. In API version 1, keys have no prefix, so a raw key
+        // may equal a transactional key. The two requests then only wait for each other:
+        // their data is in different columns.
         self.changes.iter().map(|(key, ..)| key.clone()).collect()
     }
 }

@@ -33,13 +33,13 @@ struct Budget {
 }
 
 /// The budget on an async thread: 256 records.
-const INLINE: Budget = Budget {
+const INLINE_BUDGET: Budget = Budget {
     bytes: 4 << 20,
     record_bytes: 16 << 10,
     time: Duration::from_millis(5),
 };
 /// The budget of a client's request. It may also wait for a thread for this time.
-const CLIENT: Budget = Budget {
+const CLIENT_BUDGET: Budget = Budget {
     bytes: 256 << 20,
     record_bytes: 32,
     time: Duration::from_secs(10),
@@ -71,9 +71,9 @@ impl Readers {
         }
     }
 
-    /// Runs `work` on this thread. If it exceeds [`INLINE`], starts it again as blocking work, so
-    /// that it does not hold up other tasks. The number of records is not known in advance: a scan
-    /// for ten pairs may pass thousands of deleted ones.
+    /// Runs `work` on this thread. If it exceeds [`INLINE_BUDGET`], starts it again as blocking
+    /// work, so that it does not hold up other tasks. The number of records is not known in
+    /// advance: a scan for ten pairs may pass thousands of deleted ones.
     ///
     /// # Errors
     /// Those of `work`; [`Failure::ReplyTooLong`] above the budget; [`Failure::Busy`] if the queue
@@ -84,7 +84,7 @@ impl Readers {
         view: &(dyn Reader + Send + Sync),
         work: impl Fn(&dyn Reader) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        if let Some(done) = within(INLINE, view, &work) {
+        if let Some(done) = run_within(INLINE_BUDGET, view, &work) {
             return done;
         }
 
@@ -97,9 +97,9 @@ impl Readers {
             let _permit = self.threads.acquire().await;
             return run_blocking(|| work(view));
         }
-        let permit = timeout(CLIENT.time, self.threads.acquire()).await;
+        let permit = timeout(CLIENT_BUDGET.time, self.threads.acquire()).await;
         let _permit = permit.map_err(|_| Failure::Busy)?;
-        run_blocking(|| within(CLIENT, view, work)).unwrap_or(Err(Failure::ReplyTooLong))
+        run_blocking(|| run_within(CLIENT_BUDGET, view, work)).unwrap_or(Err(Failure::ReplyTooLong))
     }
 }
 
@@ -114,7 +114,7 @@ pub(super) async fn detached<T: Send + 'static>(
 }
 
 /// Runs `work`. Stops it and returns `None` if it exceeds `budget`.
-fn within<T>(budget: Budget, view: &dyn Reader, work: impl Fn(&dyn Reader) -> T) -> Option<T> {
+fn run_within<T>(budget: Budget, view: &dyn Reader, work: impl Fn(&dyn Reader) -> T) -> Option<T> {
     let meter = &Meter {
         budget,
         began: Instant::now(),
@@ -215,11 +215,11 @@ mod tests {
     fn only_short_reads_run_inline() {
         let budget = Budget {
             time: DEADLINE,
-            ..INLINE
+            ..INLINE_BUDGET
         };
         let fits = |count| {
             let read = |view: &dyn Reader| view.multi_get(&vec![&b"k"[..]; count]);
-            within(budget, &MemoryEngine::new(), read).is_some()
+            run_within(budget, &MemoryEngine::new(), read).is_some()
         };
         assert_eq!([256, 257].map(fits), [true, false]);
     }
@@ -235,6 +235,6 @@ mod tests {
             };
             while is_empty() && began.elapsed() < DEADLINE {}
         };
-        assert_eq!(within(INLINE, &MemoryEngine::new(), scans), None);
+        assert_eq!(run_within(INLINE_BUDGET, &MemoryEngine::new(), scans), None);
     }
 }

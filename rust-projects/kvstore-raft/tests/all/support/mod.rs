@@ -11,27 +11,27 @@ use test_support::{Cluster, Process, until};
 pub(crate) const NODE: &str = env!("CARGO_BIN_EXE_kvs-node");
 
 /// The exit code for an invalid command line.
-pub(crate) const MISUSE: i32 = 2;
+pub(crate) const EXIT_MISUSE: i32 = 2;
 /// The exit code of a node whose disk or data failed.
-pub(crate) const FATAL: i32 = 3;
+pub(crate) const EXIT_FATAL: i32 = 3;
 /// The exit code of a node that is not a member of the cluster.
-pub(crate) const NO_MEMBER: i32 = 4;
+pub(crate) const EXIT_NO_MEMBER: i32 = 4;
 
 /// Prepares a cluster, without starting its nodes.
-pub(crate) fn reserve(nodes: usize, initial_members: usize) -> Cluster {
+pub(crate) fn prepare_cluster(nodes: usize, initial_members: usize) -> Cluster {
     Cluster::new(NODE, nodes, initial_members)
 }
 
 /// Starts a cluster, and reserves addresses for one more node.
-pub(crate) fn running(nodes: usize, options: &str) -> Cluster {
-    let mut cluster = reserve(nodes + 1, nodes);
+pub(crate) fn start_cluster(nodes: usize, options: &str) -> Cluster {
+    let mut cluster = prepare_cluster(nodes + 1, nodes);
     cluster.start_all(options);
     cluster
 }
 
 /// Starts a cluster that requires the password `s3cret`.
-pub(crate) fn guarded(nodes: usize) -> Cluster {
-    let mut cluster = reserve(nodes, nodes);
+pub(crate) fn start_with_password(nodes: usize) -> Cluster {
+    let mut cluster = prepare_cluster(nodes, nodes);
     cluster.write_file("password", "s3cret\n");
     cluster.start_all("--password-file=password");
     cluster

@@ -4,12 +4,12 @@
 use super::*;
 
 /// Sends `requests`, one per line, in a single write and expects `replies`, one per line.
-fn expect(stream: &mut TcpStream, requests: &[&str], replies: &[&str]) {
+fn assert_replies(stream: &mut TcpStream, requests: &[&str], replies: &[&str]) {
     let lines = |lines: &[&str]| lines.iter().map(|line| format!("{line}\r\n")).collect();
     let request: String = lines(requests);
     stream.write_all(request.as_bytes()).unwrap();
     let expected: String = lines(replies);
-    receive(stream, &expected);
+    assert_receives(stream, &expected);
 }
 
 #[test]
@@ -17,7 +17,7 @@ fn pipelined_commands_see_all_earlier_changes() {
     for policy in [SyncPolicy::Always, SyncPolicy::Never] {
         let server = TestServer::start(policy);
         let mut stream = server.send("");
-        expect(
+        assert_replies(
             &mut stream,
             &[
                 "SET a 1",
@@ -67,18 +67,18 @@ fn consecutive_pipelined_writes_form_one_batch() {
     let mut stream = server.send("");
     let sets: Vec<String> = (0..16).map(|n| format!("SET key:{n} {n}")).collect();
     let mut requests: Vec<&str> = sets.iter().map(String::as_str).collect();
-    expect(&mut stream, &requests, &["+OK"; 16]);
+    assert_replies(&mut stream, &requests, &["+OK"; 16]);
     assert_eq!(server.engine.applied(), 1);
 
     // The read splits the writes into two batches: one before it, and one after it.
     requests.insert(8, "GET key:7");
     let mut replies = vec!["+OK"; 17];
     replies[8] = "$1\r\n7";
-    expect(&mut stream, &requests, &replies);
+    assert_replies(&mut stream, &requests, &replies);
     assert_eq!(server.engine.applied(), 3);
 
     // Transactions and commands without changes do not split the batch.
-    expect(
+    assert_replies(
         &mut stream,
         &[
             "SET a 1", "PING", "MULTI", "SET b 2", "EXEC", "HELLO", "SET c",
@@ -93,7 +93,7 @@ fn many_pipelined_writes_are_split_into_batches() {
     let server = TestServer::start(SyncPolicy::Never);
     let mut stream = server.send("");
     let requests = vec!["SET k v"; 300];
-    expect(&mut stream, &requests, &["+OK"; 300]);
+    assert_replies(&mut stream, &requests, &["+OK"; 300]);
     // 128 changes per batch, plus at most one batch for each time that the network split the
     // pipeline.
     let batches = server.engine.applied();
@@ -104,7 +104,7 @@ fn many_pipelined_writes_are_split_into_batches() {
 fn info_includes_earlier_writes_of_the_pipeline() {
     let server = TestServer::start(SyncPolicy::Never);
     let mut stream = server.send("SET a 1\r\nSET b 2\r\nINFO keyspace\r\n");
-    receive(
+    assert_receives(
         &mut stream,
         "+OK\r\n+OK\r\n$44\r\n# Keyspace\r\ndb0:keys=2,expires=0,avg_ttl=0\r\n\r\n",
     );
@@ -114,24 +114,24 @@ fn info_includes_earlier_writes_of_the_pipeline() {
 fn watch_detects_only_changes_made_after_the_watch_command() {
     let server = TestServer::start(SyncPolicy::Never);
     let mut stream = server.send("");
-    expect(
+    assert_replies(
         &mut stream,
         &["SET k 1", "WATCH k", "MULTI", "INCR k", "EXEC", "GET k"],
         &["+OK", "+OK", "+OK", "+QUEUED", "*1\r\n:2", "$1\r\n2"],
     );
-    expect(
+    assert_replies(
         &mut stream,
         &["WATCH k", "SET k 5", "MULTI", "SET k 6", "EXEC", "GET k"],
         &["+OK", "+OK", "+OK", "+QUEUED", "*-1", "$1\r\n5"],
     );
     let mut watcher = server.send("");
-    expect(
+    assert_replies(
         &mut watcher,
         &["WATCH k", "MULTI", "SET k 7"],
         &["+OK", "+OK", "+QUEUED"],
     );
-    expect(&mut stream, &["SET j 1", "SET k 8"], &["+OK", "+OK"]);
-    expect(&mut watcher, &["EXEC", "GET k"], &["*-1", "$1\r\n8"]);
+    assert_replies(&mut stream, &["SET j 1", "SET k 8"], &["+OK", "+OK"]);
+    assert_replies(&mut watcher, &["EXEC", "GET k"], &["*-1", "$1\r\n8"]);
 }
 
 #[test]
@@ -178,11 +178,12 @@ fn writes_fail_and_reads_succeed_after_a_failed_sync() {
 #[test]
 fn pipeline_of_large_reads_does_not_block_other_clients() {
     let server = TestServer::start(SyncPolicy::Never);
-    let (mut reader, mut writer) = (server.send(""), server.send(""));
+    let mut reader = server.send("");
+    let mut writer = server.send("");
     let keys = (0..50).map(|number| format!(" k{number}"));
     for key in keys.clone() {
         let set = format!("SET{key} {}", "x".repeat(60_000));
-        expect(&mut reader, &[&set], &["+OK"]);
+        assert_replies(&mut reader, &[&set], &["+OK"]);
     }
     // Block the server's only thread until both requests have arrived.
     let (sent, has_sent) = std::sync::mpsc::channel::<()>();
@@ -194,7 +195,7 @@ fn pipeline_of_large_reads_does_not_block_other_clients() {
     writer.write_all(b"SET marker x\r\n").unwrap();
     drop(sent);
     let replies = ":50\r\n".repeat(32) + ":1\r\n";
-    receive(&mut reader, &replies);
+    assert_receives(&mut reader, &replies);
 }
 
 /// The test server does not remove expired keys in the background.

@@ -42,7 +42,8 @@ fn start_on(disk: FaultFs) -> TestServer {
 fn read_all(server: &TestServer) -> Vec<Reply> {
     let lists = ["waiting", "active", "failed"].map(|key| format!("LRANGE {key} 0 -1"));
     let others = ["HGETALL jobs", "ZRANGE delayed 0 -1 WITHSCORES"].map(String::from);
-    let (requests, mut client) = (lists.iter().chain(&others), server.client());
+    let requests = lists.iter().chain(&others);
+    let mut client = server.client();
     requests.map(|request| call(&mut client, request)).collect()
 }
 
@@ -56,8 +57,10 @@ fn after_power_cut(server: &TestServer, mode: CrashMode) -> Vec<Reply> {
 #[test]
 fn power_cut_keeps_collections_whole_and_loses_no_job() {
     let server = start_on(FaultFs::new());
-    let (mut client, mut before) = (server.client(), read_all(&server));
+    let mut client = server.client();
+    let mut before = read_all(&server);
     for (seed, request) in (0..).zip(requests()) {
+        // Cut the power between the write and its sync: the command survives whole or not at all.
         let writes = server.disk.count(is_write);
         server.disk.hold_syncs();
         let args: Vec<_> = request.split(' ').map(str::as_bytes).collect();
@@ -66,9 +69,12 @@ fn power_cut_keeps_collections_whole_and_loses_no_job() {
             (server.disk.count(is_write) > writes).then_some(())
         });
         let unacknowledged = after_power_cut(&server, CrashMode::Random(seed));
+
+        // Cut it after the reply: the command must survive.
         server.disk.release_syncs();
         client.receive().unwrap();
         let acknowledged = after_power_cut(&server, CrashMode::LoseAll);
+
         assert!(
             acknowledged == read_all(&server) && acknowledged != before,
             "{request}"

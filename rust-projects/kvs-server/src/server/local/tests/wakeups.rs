@@ -107,19 +107,23 @@ fn commit_waits_for_the_expected_requests_but_not_forever() {
 fn pipelines_that_arrive_together_need_only_one_disk_write() {
     const ROUNDS: usize = 20;
     let server = TestServer::start(SyncPolicy::Never);
-    let (mut one, mut two) = (server.send(""), server.send(""));
+    let mut one = server.send("");
+    let mut two = server.send("");
     let pipeline = b"SET a 1\r\nSET b 2\r\n";
     let before = server.disk.count(is_write);
+
     for _ in 0..ROUNDS {
+        // Block the server's only thread until both pipelines are sent.
         let (sent, has_sent) = std::sync::mpsc::channel::<()>();
         let wait = move || assert!(has_sent.recv().is_err(), "only the end is sent");
         server.blocking.send(Box::new(wait)).unwrap();
         one.write_all(pipeline).unwrap();
         two.write_all(pipeline).unwrap();
         drop(sent);
-        receive(&mut one, "+OK\r\n+OK\r\n");
-        receive(&mut two, "+OK\r\n+OK\r\n");
+        assert_receives(&mut one, "+OK\r\n+OK\r\n");
+        assert_receives(&mut two, "+OK\r\n+OK\r\n");
     }
+
     // One commit covers both pipelines, so there is one write. Sometimes the system delivers the
     // second pipeline late.
     let writes = server.disk.count(is_write) - before;

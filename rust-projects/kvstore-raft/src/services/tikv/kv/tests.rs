@@ -21,6 +21,9 @@ use crate::services::tikv::raw;
 /// The first key of the region, a key inside, the end of the region, and a key above the end.
 const KEYS: [&str; 4] = ["c", "d", "e", "f"];
 
+const HOUR_MS: u64 = 3_600_000;
+
+/// Returns a key of API version 2. `mode` is `r` for raw and `x` for transactional keys.
 fn key(mode: char, key: &str) -> Bytes {
     format!("{mode}\0\0\0{key}").into()
 }
@@ -39,6 +42,7 @@ fn region(mode: char, version: u64) -> ([Bytes; 2], Epoch) {
     ([encoded(mode, KEYS[0]), encoded(mode, KEYS[2])], epoch)
 }
 
+/// Returns the context of a client that knows the [`region`] in this `version`.
 fn context(version: u64) -> Option<Context> {
     Some(Context {
         region_id: 2,
@@ -57,7 +61,7 @@ fn context(version: u64) -> Option<Context> {
 }
 
 /// Returns the context for the first region, before a test has set another region.
-fn unsplit() -> Option<Context> {
+fn unsplit_context() -> Option<Context> {
     context(1).map(|context| Context {
         region_id: 1,
         ..context
@@ -84,8 +88,13 @@ fn mutation(key: &Bytes) -> Vec<pb::Mutation> {
 }
 
 /// Sends each kind of request for single transactional keys, with the key `key`.
-async fn about_key(service: &KvService, context: Option<Context>, key: &Bytes) -> Answers {
-    let (key, keys) = (key.clone(), vec![key.clone()]);
+async fn send_txn_key_requests(
+    service: &KvService,
+    context: Option<Context>,
+    key: &Bytes,
+) -> Answers {
+    let key = key.clone();
+    let keys = vec![key.clone()];
     let start_version = service.store.timestamps(&[1]).await.unwrap()[0].last().0;
     answers! { service;
         kv_get(pb::GetRequest { context: context.clone(), key: key.clone(), version: start_version });
@@ -103,8 +112,13 @@ async fn about_key(service: &KvService, context: Option<Context>, key: &Bytes) -
 }
 
 /// Sends each kind of request for single raw keys, with the key `key`.
-async fn about_raw_key(service: &KvService, context: Option<Context>, key: &Bytes) -> Answers {
-    let (key, keys) = (key.clone(), vec![key.clone()]);
+async fn send_raw_key_requests(
+    service: &KvService,
+    context: Option<Context>,
+    key: &Bytes,
+) -> Answers {
+    let key = key.clone();
+    let keys = vec![key.clone()];
     let pairs = vec![pb::KvPair {
         key: key.clone(),
         ..pb::KvPair::default()
@@ -123,7 +137,7 @@ async fn about_raw_key(service: &KvService, context: Option<Context>, key: &Byte
 
 /// Sends each kind of request that reads the range `[start, end)`. `mode` is `r` for raw and `x`
 /// for transactional keys.
-async fn scans(
+async fn send_scans(
     service: &KvService,
     mode: char,
     context: Option<Context>,
@@ -145,20 +159,20 @@ async fn scans(
             raw_batch_scan(pb::RawBatchScanRequest { context, ranges, each_limit: 10, reverse, ..pb::RawBatchScanRequest::default() });
         };
     }
-    let mut told = answers! { service;
+    let mut answers = answers! { service;
         kv_scan(pb::ScanRequest { context: context.clone(), start_key: start_key.clone(), end_key: end_key.clone(), limit: 10, reverse, version: 1, ..pb::ScanRequest::default() });
     };
     if !reverse {
-        told.extend(answers! { service;
+        answers.extend(answers! { service;
             kv_scan_lock(pb::ScanLockRequest { context, start_key, end_key, max_version: 1, ..pb::ScanLockRequest::default() });
         });
     }
-    told
+    answers
 }
 
 /// Sends the request that deletes the range `[start, end)`. `mode` is `r` for raw and `x` for
 /// transactional keys.
-async fn deletions(
+async fn send_range_deletion(
     service: &KvService,
     mode: char,
     context: Option<Context>,
@@ -175,10 +189,15 @@ async fn deletions(
     }
 }
 
-async fn about(service: &KvService, mode: char, context: Option<Context>, name: &str) -> Answers {
+async fn send_key_requests(
+    service: &KvService,
+    mode: char,
+    context: Option<Context>,
+    name: &str,
+) -> Answers {
     match mode {
-        'x' => about_key(service, context, &key(mode, name)).await,
-        _ => about_raw_key(service, context, &key(mode, name)).await,
+        'x' => send_txn_key_requests(service, context, &key(mode, name)).await,
+        _ => send_raw_key_requests(service, context, &key(mode, name)).await,
     }
 }
 
@@ -186,14 +205,14 @@ fn service(world: &World) -> KvService {
     KvService::new(Arc::clone(&world.store))
 }
 
-fn assert_taken(told: Answers) {
-    for (method, error) in told {
+fn assert_accepted(answers: Answers) {
+    for (method, error) in answers {
         assert_eq!(error, None, "{method}");
     }
 }
 
-fn assert_outside(told: Answers) {
-    for (method, error) in told {
+fn assert_outside(answers: Answers) {
+    for (method, error) in answers {
         let error = error.unwrap_or_else(|| panic!("{method} was accepted"));
         assert!(error.key_not_in_region.is_some(), "{method}: {error:?}");
     }
@@ -205,16 +224,17 @@ async fn every_request_with_an_old_epoch_gets_the_current_region() {
     let service = service(&world);
     for mode in ['x', 'r'] {
         world.set_region(region(mode, 7));
-        let mut told = about(&service, mode, context(6), KEYS[1]).await;
-        told.extend(scans(&service, mode, context(6), [KEYS[0], KEYS[1]], false).await);
-        told.extend(scans(&service, mode, context(6), [KEYS[0], KEYS[1]], true).await);
-        told.extend(deletions(&service, mode, context(6), [KEYS[0], KEYS[1]]).await);
-        for (method, error) in told {
+        let mut answers = send_key_requests(&service, mode, context(6), KEYS[1]).await;
+        answers.extend(send_scans(&service, mode, context(6), [KEYS[0], KEYS[1]], false).await);
+        answers.extend(send_scans(&service, mode, context(6), [KEYS[0], KEYS[1]], true).await);
+        answers.extend(send_range_deletion(&service, mode, context(6), [KEYS[0], KEYS[1]]).await);
+
+        for (method, error) in answers {
             let error = error.unwrap_or_else(|| panic!("{method} was accepted"));
-            let today = &error.epoch_not_match.unwrap().current_regions[0];
-            assert_eq!(today.start_key, encoded(mode, KEYS[0]), "{method}");
-            assert_eq!(today.end_key, encoded(mode, KEYS[2]), "{method}");
-            assert_eq!(today.region_epoch.unwrap().version, 7, "{method}");
+            let current = &error.epoch_not_match.unwrap().current_regions[0];
+            assert_eq!(current.start_key, encoded(mode, KEYS[0]), "{method}");
+            assert_eq!(current.end_key, encoded(mode, KEYS[2]), "{method}");
+            assert_eq!(current.region_epoch.unwrap().version, 7, "{method}");
         }
     }
 }
@@ -226,11 +246,14 @@ async fn keys_outside_the_region_are_refused() {
     for mode in ['x', 'r'] {
         world.set_region(region(mode, 2));
         for name in ["b", KEYS[2], KEYS[3]] {
-            assert_outside(about(&service, mode, context(2), name).await);
+            assert_outside(send_key_requests(&service, mode, context(2), name).await);
         }
         for name in [KEYS[0], KEYS[1]] {
-            assert_taken(about(&service, mode, context(2), name).await);
+            assert_accepted(send_key_requests(&service, mode, context(2), name).await);
         }
+
+        // A scan must start in the region: at its lower bound, or at its upper bound in reverse.
+        // Each row says whether the forward and the backward scan are accepted.
         let [first, within, behind, beyond] = KEYS;
         for (range, forward, backward) in [
             ([first, behind], true, true),
@@ -238,18 +261,20 @@ async fn keys_outside_the_region_are_refused() {
             (["b", within], false, true),
             ([behind, beyond], false, false),
         ] {
-            for (reverse, taken) in [(false, forward), (true, backward)] {
-                let told = scans(&service, mode, context(2), range, reverse).await;
-                if taken {
-                    assert_taken(told);
+            for (reverse, is_accepted) in [(false, forward), (true, backward)] {
+                let answers = send_scans(&service, mode, context(2), range, reverse).await;
+                if is_accepted {
+                    assert_accepted(answers);
                 } else {
-                    assert_outside(told);
+                    assert_outside(answers);
                 }
             }
         }
-        assert_taken(deletions(&service, mode, context(2), [first, behind]).await);
-        assert_outside(deletions(&service, mode, context(2), [within, beyond]).await);
-        assert_outside(deletions(&service, mode, context(2), ["b", within]).await);
+
+        // A deletion must lie in the region completely.
+        assert_accepted(send_range_deletion(&service, mode, context(2), [first, behind]).await);
+        assert_outside(send_range_deletion(&service, mode, context(2), [within, beyond]).await);
+        assert_outside(send_range_deletion(&service, mode, context(2), ["b", within]).await);
     }
 }
 
@@ -262,11 +287,12 @@ async fn scan_beyond_the_region_returns_only_keys_of_the_region() {
         ..pb::KvPair::default()
     });
     let put = service.raw_batch_put(Request::new(pb::RawBatchPutRequest {
-        context: unsplit(),
+        context: unsplit_context(),
         pairs: pairs.into(),
         ..pb::RawBatchPutRequest::default()
     }));
     assert_eq!(put.await.unwrap().into_inner().region_error, None);
+
     world.set_region(region('r', 2));
     for (reverse, range, expected) in [
         (false, ["c", "z"], ["c", "d"]),
@@ -295,7 +321,7 @@ async fn busy_errors_and_unknown_outcomes_are_counted() {
     let service = service(&world);
     let put = async || {
         let put = service.raw_put(Request::new(pb::RawPutRequest {
-            context: unsplit(),
+            context: unsplit_context(),
             key: key('r', "k"),
             ..pb::RawPutRequest::default()
         }));
@@ -310,12 +336,16 @@ async fn busy_errors_and_unknown_outcomes_are_counted() {
         ]
         .map(|one| puts.of(one).get())
     };
+
     assert_eq!(put().await, None);
     assert_eq!(counts(), [1, 0, 0]);
+
+    // Two permits use up the quota of the request queue.
     let all = (world.inbox.permit(0).await, world.inbox.permit(0).await);
     assert!(put().await.unwrap().server_is_busy.is_some());
     assert_eq!(counts(), [1, 1, 0]);
     drop(all);
+
     // The node loses leadership while the change is in the log.
     world.node.leads.store(false, Relaxed);
     assert!(put().await.unwrap().not_leader.is_some());
@@ -324,7 +354,6 @@ async fn busy_errors_and_unknown_outcomes_are_counted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn raw_ttls_and_timestamps_use_the_steady_clock() {
-    const HOUR_MS: u64 = 3_600_000;
     let world = World::new();
     let store = &world.store;
     world.set_region(region('r', 1));
@@ -337,6 +366,7 @@ async fn raw_ttls_and_timestamps_use_the_steady_clock() {
         });
         store.shared().set_leadership(leadership);
     };
+
     set_clock(0);
     let put = pb::RawPutRequest {
         context: context(1),
@@ -346,6 +376,7 @@ async fn raw_ttls_and_timestamps_use_the_steady_clock() {
         ..Default::default()
     };
     raw::put(store, put).await.unwrap();
+
     for (hours, is_expired) in [(1, false), (3, true)] {
         set_clock(hours * HOUR_MS);
         let get = pb::RawGetRequest {

@@ -13,6 +13,8 @@ use super::*;
 use crate::services::tikv::fake::{self, World};
 use crate::services::tikv::work::LONG_READ_THREADS;
 
+const HOUR_MS: u64 = 3_600_000;
+
 fn key() -> Bytes {
     Bytes::from_static(b"k")
 }
@@ -45,8 +47,8 @@ impl World {
         self.store.read_at(get, ts, self.epoch()).await
     }
 
-    fn questions(&self) -> u64 {
-        self.node.questions.load(Ordering::Relaxed)
+    fn leadership_checks(&self) -> u64 {
+        self.node.leadership_checks.load(Ordering::Relaxed)
     }
 }
 
@@ -58,16 +60,19 @@ async fn read_at_an_issued_timestamp_needs_no_leadership_check() {
     let commit = world.timestamp().await;
     world.commit(start, commit).await.unwrap();
     let own = world.timestamp().await;
-    let before = world.questions();
+
+    let before = world.leadership_checks();
     assert_eq!(world.get(own).await.unwrap().unwrap(), "v");
     assert_eq!(world.get(start).await.unwrap(), None);
-    assert_eq!(world.questions(), before);
+    assert_eq!(world.leadership_checks(), before);
+
     assert_eq!(world.get(Timestamp::MAX).await.unwrap().unwrap(), "v");
     assert_eq!(
-        world.questions(),
+        world.leadership_checks(),
         before + 1,
         "a read of the newest version must confirm the leadership"
     );
+
     // A leader that does not know yet that it was replaced has all commits below its own
     // timestamps, but may lack newer commits.
     world.node.leads.store(false, Ordering::Relaxed);
@@ -80,10 +85,12 @@ async fn read_at_an_issued_timestamp_needs_no_leadership_check() {
 async fn read_at_a_timestamp_that_was_never_issued_is_refused() {
     let world = World::new();
     let now = world.timestamp().await;
-    let ahead = Timestamp(now.0 + (3_600_000 << 18));
+    let ahead = Timestamp::new(now.physical_ms() + HOUR_MS, now.logical());
     let read = world.get(ahead).await;
     assert!(matches!(read, Err(Failure::TimestampNotIssued(ts)) if ts == ahead));
     assert!(world.get(now).await.unwrap().is_none());
+
+    // The refused read must not raise `max_read_ts`, or later commits would lie in the future.
     let mut prewrite = prewrite(
         now,
         Mode::OnePhase {
@@ -112,6 +119,7 @@ async fn write_fails_as_busy_if_the_request_queue_stays_full() {
     let world = World::new();
     let start = world.timestamp().await;
     world.prewrite(start).await.unwrap();
+
     let permits = (world.inbox.permit(1).await, world.inbox.permit(1).await);
     let began = Instant::now();
     let (crowded, waited) = tokio::join!(
@@ -121,6 +129,7 @@ async fn write_fails_as_busy_if_the_request_queue_stays_full() {
     );
     assert!(matches!(crowded, Err(Failure::Busy)), "{crowded:?}");
     assert!(began.elapsed() >= REQUEST_TIMEOUT && waited.is_err());
+
     drop(permits);
     world.commit(start, Timestamp(start.0 + 1)).await.unwrap();
 }
@@ -131,13 +140,18 @@ async fn read_waits_for_a_commit_in_progress() {
     let start = world.timestamp().await;
     let max_read_ts = Timestamp::ZERO;
     let mut request = prewrite(start, Mode::OnePhase { max_read_ts });
+
+    // Stop a one-phase commit after it is announced, before it writes.
     let held = world.store.latch(request.keys_to_latch()).await.unwrap();
     let announced = request.announce(held.ticket, &mut world.store.state().in_flight);
     announced.unwrap();
+
     let later = world.timestamp().await;
     let mut read = std::pin::pin!(world.get(later));
     let is_pending = poll_fn(|context| Poll::Ready(read.as_mut().poll(context).is_pending()));
     assert!(is_pending.await);
+
+    // Finish the commit by hand. The waiting read must see its value.
     let effects = request
         .execute(MvccReader::new(&*world.node.engine))
         .unwrap();
@@ -155,6 +169,7 @@ async fn transaction_below_the_safe_point_cannot_lock_keys() {
         .store
         .change_safe_points(move |points| points.advance(now, 0));
     assert_eq!(advance.await.unwrap(), now);
+
     let late = world.prewrite(start).await;
     assert!(
         matches!(&late, Err(Failure::Refused(Refusal::BelowSafePoint { .. }))),
@@ -187,17 +202,22 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
         start_ts,
         for_update_ts: start_ts,
     };
+
+    // The oldest transaction takes the lock. The others join the queue out of order.
     let deadline = Instant::now() + Duration::from_secs(60);
+    let takes_newest = false;
     let first = world
         .store
-        .acquire(acquire(starts[0]), false, epoch, deadline);
+        .acquire(acquire(starts[0]), takes_newest, epoch, deadline);
     first.await.unwrap();
     let (sender, mut granted) = mpsc::unbounded_channel();
     for (waiting, at) in [4, 1, 5, 3, 2].into_iter().enumerate() {
-        let (store, sender, start_ts) = (Arc::clone(&world.store), sender.clone(), starts[at]);
+        let store = Arc::clone(&world.store);
+        let sender = sender.clone();
+        let start_ts = starts[at];
         let acquire = acquire(start_ts);
         tokio::spawn(async move {
-            let locked = store.acquire(acquire, false, epoch, deadline).await;
+            let locked = store.acquire(acquire, takes_newest, epoch, deadline).await;
             locked.unwrap();
             sender.send(start_ts).unwrap();
         });
@@ -205,18 +225,21 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
             tokio::task::yield_now().await;
         }
     }
+
     // If a waiting request is cancelled, the next one takes its place.
-    let mut gone = Box::pin(
-        world
-            .store
-            .acquire(acquire(starts[0].next()), false, epoch, deadline),
-    );
+    let mut gone = Box::pin(world.store.acquire(
+        acquire(starts[0].next()),
+        takes_newest,
+        epoch,
+        deadline,
+    ));
     while world.store.state().waiters.len() <= 5 {
         let once = poll_fn(|context| Poll::Ready(gone.as_mut().poll(context).is_pending()));
         assert!(once.await);
         tokio::task::yield_now().await;
     }
     drop(gone);
+
     for (holder, next) in starts.iter().zip(&starts[1..]) {
         let release = world.store.change(release(*holder), epoch);
         release.await.unwrap();
@@ -227,13 +250,17 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
 #[tokio::test]
 async fn memory_for_the_values_that_requests_read_is_limited() {
     let world = World::new();
-    let (store, epoch) = (&world.store, world.epoch());
-    let (value, max_read_ts) = (Intent::Put(vec![0; 512 << 10].into()), Timestamp::ZERO);
+    let store = &world.store;
+    let epoch = world.epoch();
+    let value = Intent::Put(vec![0; 512 << 10].into());
+    let max_read_ts = Timestamp::ZERO;
     let mode = Mode::OnePhase { max_read_ts };
     let put = fake::prewrite(key(), value, world.timestamp().await, mode);
     store.change(put, epoch).await.unwrap();
+
     let read = async |times| {
-        let (keys, ts) = (vec![key(); times], world.timestamp().await);
+        let keys = vec![key(); times];
+        let ts = world.timestamp().await;
         let at = ReadAt::new(ts);
         let pairs = store.read_at(BatchGet { keys, at }, ts, epoch);
         pairs.await.map(|pairs| pairs.len())
@@ -259,14 +286,18 @@ async fn cancelled_write_leaves_the_queue_for_its_latches() {
 #[tokio::test]
 async fn deletion_of_a_range_waits_for_changes_in_progress() {
     let world = World::new();
-    let (store, epoch) = (&world.store, world.epoch());
+    let store = &world.store;
+    let epoch = world.epoch();
     let request = prewrite(world.timestamp().await, Mode::TwoPhases);
     let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
+
+    // `try_read` fails as soon as the deletion waits for the write lock.
     let mut delete = Box::pin(store.delete_ranges(None, percolator::destroy(&KeyRange::all())));
     while store.deleting.try_read().is_ok() {
         assert!(poll_fn(|context| Poll::Ready(delete.as_mut().poll(context).is_pending())).await);
         tokio::task::yield_now().await;
     }
+
     store.finish(held, term, epoch, effects).await.unwrap();
     delete.await.unwrap();
     assert_eq!(
@@ -285,6 +316,7 @@ async fn changes_pass_a_deletion_that_waits_for_a_slow_change() {
     while world.store.deleting.try_read().is_ok() {
         tokio::task::yield_now().await;
     }
+
     let write = world.prewrite(world.timestamp().await);
     timeout(test_support::DEADLINE, write)
         .await
@@ -299,7 +331,9 @@ async fn repeated_prewrite_keeps_the_two_phase_commit_mode() {
     let mut first = prewrite(start, Mode::TwoPhases);
     first.min_commit_ts = start.next();
     world.store.change(first, world.epoch()).await.unwrap();
-    let (secondaries, max_read_ts) = (vec![], Timestamp::ZERO);
+
+    let secondaries = vec![];
+    let max_read_ts = Timestamp::ZERO;
     for mode in [
         Mode::OnePhase { max_read_ts },
         Mode::Async {
@@ -316,13 +350,18 @@ async fn repeated_prewrite_keeps_the_two_phase_commit_mode() {
 #[tokio::test]
 async fn secondary_of_a_committed_primary_is_not_rolled_back() {
     let world = World::new();
-    let (store, epoch, start_ts) = (&world.store, world.epoch(), world.timestamp().await);
+    let store = &world.store;
+    let epoch = world.epoch();
+    let start_ts = world.timestamp().await;
     let mut both = prewrite(start_ts, Mode::TwoPhases);
     both.mutations
         .push(percolator::Mutation::new("second", Intent::Delete));
     store.change(both, epoch).await.unwrap();
     world.commit(start_ts, start_ts.next()).await.unwrap();
-    let (keys, commit_ts) = (vec![Bytes::from("second")], None);
+
+    // Only the primary is committed. Neither kind of rollback may remove the other lock.
+    let keys = vec![Bytes::from("second")];
+    let commit_ts = None;
     let resolve = percolator::Resolve {
         keys: keys.clone(),
         start_ts,
@@ -347,9 +386,12 @@ async fn read_does_not_miss_a_commit_whose_outcome_is_unknown() {
     let start = world.timestamp().await;
     let max_read_ts = Timestamp::ZERO;
     let request = prewrite(start, Mode::OnePhase { max_read_ts });
-    let (store, epoch) = (&world.store, world.epoch());
+    let store = &world.store;
+    let epoch = world.epoch();
     let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
     let later = world.timestamp().await;
+
+    // The next leader may still apply the commit, so the read must not report an absent key.
     world.node.leads.store(false, Ordering::Relaxed);
     let commit = store.finish(held, term, epoch, effects);
     let (read, committed) = tokio::join!(biased; world.get(later), commit);
@@ -360,15 +402,19 @@ async fn read_does_not_miss_a_commit_whose_outcome_is_unknown() {
 #[tokio::test]
 async fn long_read_waits_while_too_many_others_run() {
     let world = World::new();
-    let (store, ts) = (&world.store, world.timestamp().await);
+    let store = &world.store;
+    let ts = world.timestamp().await;
     let all = store
         .readers
         .threads
         .acquire_many(LONG_READ_THREADS as u32)
         .await;
-    let (keys, at) = (vec![key(); 1000], ReadAt::new(ts));
+
+    let keys = vec![key(); 1000];
+    let at = ReadAt::new(ts);
     let mut long = std::pin::pin!(store.read_at(BatchGet { keys, at }, ts, world.epoch()));
     assert!(poll_fn(|context| Poll::Ready(long.as_mut().poll(context).is_pending())).await);
+
     drop(all);
     assert!(long.await.unwrap().is_empty());
 }
@@ -376,9 +422,12 @@ async fn long_read_waits_while_too_many_others_run() {
 #[tokio::test]
 async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
     let world = World::new();
-    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
+    let store = &world.store;
+    let epoch = world.epoch();
+    let start = world.timestamp().await;
     let request = prewrite(start, Mode::TwoPhases);
     let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
+
     let gc = crate::services::tikv::resolving::finish_below(store, start);
     let (finished, applied) = tokio::join!(biased; gc, async {
         // Without the wait, garbage collection would take its snapshot during these round trips.
@@ -386,6 +435,7 @@ async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
         world.timestamp().await;
         store.finish(held, term, epoch, effects).await
     });
+
     assert!(finished.is_ok() && applied.is_ok());
     let lock = MvccReader::new(&*world.node.engine).lock(&key());
     assert_eq!(lock.unwrap(), None);
@@ -394,7 +444,9 @@ async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
 #[tokio::test]
 async fn only_the_end_of_a_transaction_passes_the_disk_alarm() {
     let world = World::new();
-    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
+    let store = &world.store;
+    let epoch = world.epoch();
+    let start = world.timestamp().await;
     let rollback_passes = async || {
         let rollback = percolator::Rollback {
             keys: vec![key()],
@@ -408,6 +460,7 @@ async fn only_the_end_of_a_transaction_passes_the_disk_alarm() {
             .frees_space
     };
     assert!(!rollback_passes().await, "there is no lock to remove");
+
     let request = prewrite(start, Mode::TwoPhases);
     let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
     assert!(!held.frees_space);

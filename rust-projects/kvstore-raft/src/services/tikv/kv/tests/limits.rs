@@ -1,5 +1,6 @@
 //! Tests that a small request cannot take much memory, disk space or time, or damage a key.
 
+use percolator::LOGICAL_BITS;
 use tonic::Code;
 
 use super::*;
@@ -28,11 +29,13 @@ async fn prewrite(world: &World, secondaries: Vec<Bytes>) -> pb::PrewriteRequest
 #[tokio::test]
 async fn prewrite_with_repeated_or_oversized_keys_is_refused() {
     let world = world();
-    let (short, long) = (key('x', "d2"), Bytes::from(vec![b'x'; 8193]));
+    let short = key('x', "d2");
+    let long = Bytes::from(vec![b'x'; 8193]);
     let mut repeated = prewrite(&world, vec![]).await;
     repeated.mutations.extend(repeated.mutations.clone());
     let mut long_primary = prewrite(&world, vec![]).await;
     long_primary.primary_lock = long.clone();
+
     for (request, text) in [
         (repeated, "more than once"),
         (long_primary, "8193 bytes long"),
@@ -73,7 +76,8 @@ async fn lock_may_name_keys_of_other_regions_but_not_raw_keys() {
 #[tokio::test]
 async fn locks_that_name_each_other_as_primary_are_rolled_back() {
     let world = world();
-    let (first, second) = (key('x', "d"), key('x', "d2"));
+    let first = key('x', "d");
+    let second = key('x', "d2");
     let usual = prewrite(&world, vec![]).await;
     for (key, primary) in [(&first, &second), (&second, &first)] {
         let request = pb::PrewriteRequest {
@@ -85,6 +89,8 @@ async fn locks_that_name_each_other_as_primary_are_rolled_back() {
         let locked = transactional::prewrite(&world.store, request).await;
         assert_eq!(locked.unwrap().errors, []);
     }
+
+    // Neither lock is a real primary. The check is refused until the lock has expired.
     let check = |current_ts| pb::CheckTxnStatusRequest {
         context: context(1),
         primary_key: second.clone(),
@@ -103,7 +109,10 @@ async fn lock_is_resolved_although_its_primary_was_committed_too_early() {
     let world = world();
     let mut request = prewrite(&world, vec![]).await;
     request.use_async_commit = false;
-    let (start_version, commit_version) = (request.start_version, world.timestamp().await.0);
+    let start_version = request.start_version;
+
+    // The commit timestamp is issued first, so it is below the secondary's `min_commit_ts`.
+    let commit_version = world.timestamp().await.0;
     let secondary = pb::PrewriteRequest {
         mutations: mutation(&key('x', "d2")),
         min_commit_ts: world.timestamp().await.0,
@@ -114,6 +123,7 @@ async fn lock_is_resolved_although_its_primary_was_committed_too_early() {
             .await
             .unwrap();
     }
+
     for name in ["d", "d2"] {
         let request = pb::ResolveLockRequest {
             context: context(1),
@@ -134,6 +144,7 @@ async fn secondary_keys_are_listed_in_status_replies_but_not_in_reads() {
     transactional::prewrite(&world.store, request)
         .await
         .unwrap();
+
     let get = pb::BatchGetRequest {
         context: context(1),
         keys: vec![key('x', "d")],
@@ -143,6 +154,7 @@ async fn secondary_keys_are_listed_in_status_replies_but_not_in_reads() {
     let mut found = transactional::batch_get(&world.store, get).await.unwrap();
     let lock = found.pairs.remove(0).error.unwrap().locked.unwrap();
     assert!(lock.use_async_commit && lock.secondaries.is_empty());
+
     let check = pb::CheckTxnStatusRequest {
         context: context(1),
         primary_key: key('x', "d"),
@@ -180,6 +192,8 @@ async fn list_of_locks_must_fit_into_a_reply() {
     transactional::prewrite(&world.store, request)
         .await
         .unwrap();
+
+    // Each of the 600 locks repeats the primary key of 8 KiB.
     let scan = Request::new(pb::ScanLockRequest {
         context: context(1),
         start_key: key('x', "d"),
@@ -201,6 +215,7 @@ async fn raw_requests_have_a_limit_on_the_values_that_they_read() {
         ..Default::default()
     };
     raw::put(&world.store, put).await.unwrap();
+
     let range = pb::KeyRange {
         start_key: key('r', "c"),
         end_key: key('r', "e"),
@@ -228,7 +243,8 @@ fn long_bounds_of_a_range_are_shortened() {
 #[tokio::test]
 async fn changes_with_a_timestamp_in_the_future_are_refused() {
     let world = world();
-    let (store, future) = (&world.store, world.timestamp().await.0 + (3_600_000 << 18));
+    let store = &world.store;
+    let future = world.timestamp().await.0 + (HOUR_MS << LOGICAL_BITS);
     let mut late = prewrite(&world, vec![]).await;
     late.min_commit_ts = future;
     let commit = pb::CommitRequest {
@@ -247,6 +263,7 @@ async fn changes_with_a_timestamp_in_the_future_are_refused() {
         caller_start_ts: future,
         ..Default::default()
     };
+
     for refused in [
         transactional::prewrite(store, late).await.map(drop),
         transactional::commit(store, commit).await.map(drop),
@@ -275,6 +292,7 @@ async fn async_primary_with_a_two_phase_secondary_is_rolled_back() {
             .await
             .unwrap();
     }
+
     let check = pb::CheckTxnStatusRequest {
         context: context(1),
         primary_key: key('x', "d"),
@@ -303,7 +321,7 @@ async fn repeated_key_is_checked_only_once() {
 }
 
 /// Returns the request for the status of the transaction whose primary key is `d`.
-fn status(lock_ts: u64) -> pb::CheckTxnStatusRequest {
+fn status_request(lock_ts: u64) -> pb::CheckTxnStatusRequest {
     pb::CheckTxnStatusRequest {
         context: context(1),
         primary_key: key('x', "d"),
@@ -315,13 +333,15 @@ fn status(lock_ts: u64) -> pb::CheckTxnStatusRequest {
 #[tokio::test]
 async fn no_request_gives_a_lock_an_endless_lifetime() {
     let world = world();
-    let (store, mut request) = (&world.store, prewrite(&world, vec![]).await);
+    let store = &world.store;
+    let mut request = prewrite(&world, vec![]).await;
     let start_version = request.start_version;
     let assert_limited = async || {
-        let found = resolving::check_status(store, status(start_version)).await;
+        let found = resolving::check_status(store, status_request(start_version)).await;
         let ttl_ms = found.unwrap().lock_ttl;
         assert!((120_000..3_600_000).contains(&ttl_ms), "{ttl_ms}");
     };
+
     let lock = pb::PessimisticLockRequest {
         context: context(1),
         mutations: mutation(&key('x', "d")),
@@ -333,9 +353,11 @@ async fn no_request_gives_a_lock_an_endless_lifetime() {
     };
     transactional::lock(store, lock).await.unwrap();
     assert_limited().await;
+
     request.lock_ttl = u64::MAX;
     transactional::prewrite(store, request).await.unwrap();
     assert_limited().await;
+
     let heartbeat = pb::TxnHeartBeatRequest {
         context: context(1),
         primary_lock: key('x', "d"),
@@ -351,9 +373,10 @@ async fn old_transaction_can_extend_its_lock() {
     const DAY_MS: u64 = 86_400_000;
     let world = world();
     let mut request = prewrite(&world, vec![]).await;
-    request.start_version -= DAY_MS << 18;
+    request.start_version -= DAY_MS << LOGICAL_BITS;
     request.lock_ttl = DAY_MS + 20_000;
-    let (store, check) = (&world.store, status(request.start_version));
+    let store = &world.store;
+    let check = status_request(request.start_version);
     transactional::prewrite(store, request).await.unwrap();
     let found = resolving::check_status(store, check).await.unwrap();
     assert_eq!(found.lock_ttl, DAY_MS + 20_000);
@@ -363,18 +386,20 @@ async fn old_transaction_can_extend_its_lock() {
 async fn commit_in_the_future_rolls_back_only_a_two_phase_commit() {
     for use_async_commit in [false, true] {
         let world = world();
-        let (store, mut request) = (&world.store, prewrite(&world, vec![]).await);
+        let store = &world.store;
+        let mut request = prewrite(&world, vec![]).await;
         request.use_async_commit = use_async_commit;
         let start_version = request.start_version;
         transactional::prewrite(store, request).await.unwrap();
+
         let commit = pb::CommitRequest {
             context: context(1),
             keys: vec![key('x', "d")],
             start_version,
-            commit_version: start_version + (3_600_000 << 18),
+            commit_version: start_version + (HOUR_MS << LOGICAL_BITS),
         };
         transactional::commit(store, commit).await.unwrap_err();
-        let found = resolving::check_status(store, status(start_version)).await;
+        let found = resolving::check_status(store, status_request(start_version)).await;
         assert_eq!(found.unwrap().lock_info.is_some(), use_async_commit);
     }
 }
@@ -382,12 +407,13 @@ async fn commit_in_the_future_rolls_back_only_a_two_phase_commit() {
 #[tokio::test]
 async fn client_cannot_force_the_rollback_of_a_complete_async_commit() {
     let world = world();
-    let (store, mut request) = (&world.store, prewrite(&world, vec![key('x', "d2")]).await);
+    let store = &world.store;
+    let mut request = prewrite(&world, vec![key('x', "d2")]).await;
     request.mutations.extend(mutation(&key('x', "d2")));
     let check = pb::CheckTxnStatusRequest {
         current_ts: u64::MAX,
         force_sync_commit: true,
-        ..status(request.start_version)
+        ..status_request(request.start_version)
     };
     let prewritten = transactional::prewrite(store, request).await.unwrap();
     let found = resolving::check_status(store, check).await.unwrap();
@@ -409,9 +435,11 @@ async fn pairs_with_different_ttls_are_written_in_one_entry() {
         ttls: vec![0, 3600],
         ..Default::default()
     };
+
     // The first change of a term also writes the timestamp window.
     world.node.changes_left.store(2, Relaxed);
     raw::batch_put(&world.store, put).await.unwrap();
+
     for (key, has_ttl) in keys.into_iter().zip([false, true]) {
         let request = pb::RawGetKeyTtlRequest {
             context: context(1),
@@ -425,22 +453,22 @@ async fn pairs_with_different_ttls_are_written_in_one_entry() {
 
 #[tokio::test]
 async fn requests_with_very_long_lists_are_refused() {
-    const MANY: usize = 100_001;
+    const TOO_MANY_ITEMS: usize = 100_001;
     let world = world();
     let store = &world.store;
     let unlock = pb::PessimisticRollbackRequest {
         context: context(1),
-        keys: vec![key('x', "d"); MANY],
+        keys: vec![key('x', "d"); TOO_MANY_ITEMS],
         ..Default::default()
     };
     let resolve = pb::ResolveLockRequest {
         context: context(1),
-        txn_infos: vec![Default::default(); MANY],
+        txn_infos: vec![Default::default(); TOO_MANY_ITEMS],
         ..Default::default()
     };
     let scan = pb::RawBatchScanRequest {
         context: context(1),
-        ranges: vec![Default::default(); MANY],
+        ranges: vec![Default::default(); TOO_MANY_ITEMS],
         ..Default::default()
     };
     let mut get = pb::GetRequest {
@@ -448,7 +476,8 @@ async fn requests_with_very_long_lists_are_refused() {
         key: key('x', "d"),
         version: 1,
     };
-    get.context.as_mut().unwrap().resolved_locks = vec![1; MANY];
+    get.context.as_mut().unwrap().resolved_locks = vec![1; TOO_MANY_ITEMS];
+
     for refused in [
         transactional::unlock(store, unlock).await.map(drop),
         transactional::get(store, get).await.map(drop),
@@ -477,6 +506,7 @@ async fn scan_stops_when_its_keys_no_longer_fit_into_a_reply() {
     // A scan that reaches this record fails with another error.
     let last = write_key(&key('x', "dz"), Timestamp(2));
     engine.put(&last, b"?").unwrap();
+
     let scan = pb::ScanRequest {
         context: context(1),
         start_key: key('x', "d"),
@@ -494,7 +524,7 @@ async fn decoded_keys_share_no_memory_with_their_message() {
 
     let world = world();
     let request = prewrite(&world, vec![]).await;
-    let status = status(request.start_version);
+    let status = status_request(request.start_version);
     // Clients and servers decode with the same function.
     let mut client = TikvClient::new(service(&world).routes());
     client.kv_prewrite(request).await.unwrap();
