@@ -194,7 +194,8 @@ mod tests {
         request: Prewrite,
         effects: Option<Effects<Prewritten>>,
         reader_passed: bool,
-        saw: Option<Option<Bytes>>,
+        /// `None` if the read was refused, and `Some(None)` if it found no value.
+        read_result: Option<Option<Bytes>>,
     }
 
     impl Interleaving {
@@ -233,12 +234,12 @@ mod tests {
                 _ if !self.reader_passed => {}
                 _ if by_range => {
                     let pairs = scan.execute(columns).unwrap().reply;
-                    self.update_max_ts = match pairs.into_iter().next() {
+                    self.read_result = match pairs.into_iter().next() {
                         None => Some(None),
                         Some(pair) => pair.value.ok().map(Some),
                     };
                 }
-                _ => self.update_max_ts = get.execute(columns).ok().map(|effects| effects.reply),
+                _ => self.read_result = get.execute(columns).ok().map(|effects| effects.reply),
             }
         }
     }
@@ -259,7 +260,7 @@ mod tests {
                     request: request(mode),
                     effects: None,
                     reader_passed: false,
-                    saw: None,
+                    read_result: None,
                 };
                 all.in_flight.update_max_ts(Timestamp(30));
 
@@ -276,7 +277,7 @@ mod tests {
                 }
 
                 let commit_ts = all.effects.unwrap().reply.min_commit_ts;
-                match all.update_max_ts {
+                match all.read_result {
                     None => refused += 1,
                     Some(None) => {
                         unseen += 1;

@@ -27,7 +27,7 @@
 
 const GROUP_BYTES: usize = 8;
 /// The marker after a group without padding.
-const FULL: u8 = 0xff;
+const FULL_GROUP_MARKER: u8 = 0xff;
 
 /// Returns the length of the encoded form of `len` bytes.
 pub(crate) const fn encoded_len(len: usize) -> usize {
@@ -54,7 +54,7 @@ pub(crate) fn encode(bytes: &[u8], out: &mut Vec<u8>) {
     let mut groups = bytes.chunks_exact(GROUP_BYTES);
     for group in &mut groups {
         out.extend_from_slice(group);
-        out.push(FULL);
+        out.push(FULL_GROUP_MARKER);
     }
 
     // The last group is never full: a string whose length is a multiple of eight gets a group of
@@ -63,7 +63,7 @@ pub(crate) fn encode(bytes: &[u8], out: &mut Vec<u8>) {
     let padding = GROUP_BYTES - rest.len();
     out.extend_from_slice(rest);
     out.extend_from_slice(&[0; GROUP_BYTES][..padding]);
-    out.push(FULL - padding as u8);
+    out.push(FULL_GROUP_MARKER - padding as u8);
 }
 
 /// Decodes the string at the start of `bytes`. Returns it with the remaining bytes, or `None` if
@@ -75,13 +75,13 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
         let (group, tail) = rest.split_first_chunk::<GROUP_BYTES>()?;
         let (&marker, tail) = tail.split_first()?;
         rest = tail;
-        if marker == FULL {
+        if marker == FULL_GROUP_MARKER {
             decoded.extend_from_slice(group);
             continue;
         }
 
         // The marker of the last group gives the length of its padding.
-        let used_bytes = GROUP_BYTES.checked_sub(usize::from(FULL - marker))?;
+        let used_bytes = GROUP_BYTES.checked_sub(usize::from(FULL_GROUP_MARKER - marker))?;
         let (used, zeros) = group.split_at(used_bytes);
         if zeros.iter().any(|&byte| byte != 0) {
             return None;

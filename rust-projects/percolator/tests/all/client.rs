@@ -18,7 +18,7 @@ fn timestamps_rise_across_a_network_failure() {
     let second = client.begin().unwrap().start_ts();
     assert!(first < second);
 
-    world.network(|_| Fate::DropRequest);
+    world.set_network_rule(|_| Fate::DropRequest);
     let before_ms = world.now_ms();
     let error = client.begin().err().unwrap();
     assert!(matches!(error, ClientError::Unreachable), "{error}");
@@ -34,7 +34,7 @@ fn timestamps_rise_across_a_network_failure() {
 }
 
 /// Commits a transaction that writes three keys. The first key is the primary.
-fn three_keys(world: &World) -> CommitOutcome {
+fn commit_three_keys(world: &World) -> CommitOutcome {
     let client = world.client();
     let mut transaction = client.begin().unwrap();
     transaction.set("3", "30");
@@ -43,7 +43,7 @@ fn three_keys(world: &World) -> CommitOutcome {
     transaction.commit()
 }
 
-fn assert_all_there(world: &World) {
+fn assert_three_keys_visible(world: &World) {
     let client = world.client();
     let mut reader = client.begin().unwrap();
     assert_eq!(scan_all(&mut reader), "3=30 4=40 5=50");
@@ -55,11 +55,11 @@ fn next_reader_commits_secondary_keys_that_stayed_locked() {
     world.lose(Fate::DropRequest, |message| {
         message.name == "commit" && !message.commits("3")
     });
-    assert!(three_keys(&world).is_committed());
+    assert!(commit_three_keys(&world).is_committed());
     assert_eq!(world.locks(), 2);
 
-    world.reliable();
-    assert_all_there(&world);
+    world.heal_network();
+    assert_three_keys_visible(&world);
     assert_eq!(world.locks(), 0);
 }
 
@@ -67,14 +67,14 @@ fn next_reader_commits_secondary_keys_that_stayed_locked() {
 fn commit_is_undetermined_if_the_primary_never_replies() {
     let world = World::new();
     world.lose(Fate::DropReply, |message| message.commits("3"));
-    let outcome = three_keys(&world);
+    let outcome = commit_three_keys(&world);
     assert!(
         matches!(outcome, CommitOutcome::Undetermined),
         "{outcome:?}"
     );
 
-    world.reliable();
-    assert_all_there(&world);
+    world.heal_network();
+    assert_three_keys_visible(&world);
 }
 
 #[test]
@@ -84,9 +84,9 @@ fn commit_is_confirmed_after_the_first_reply_was_lost() {
     world.lose(Fate::DropReply, move |message| {
         message.commits("3") && message.now_ms == start_ms
     });
-    assert!(three_keys(&world).is_committed());
+    assert!(commit_three_keys(&world).is_committed());
     assert!(world.now_ms() > start_ms, "the client did not retry");
-    assert_all_there(&world);
+    assert_three_keys_visible(&world);
 }
 
 #[test]
@@ -94,13 +94,13 @@ fn transaction_is_invisible_if_the_primary_commit_is_lost() {
     let world = World::new();
     world.lose(Fate::DropRequest, |message| message.name == "commit");
     // The store never got the requests, but the client cannot know this.
-    let outcome = three_keys(&world);
+    let outcome = commit_three_keys(&world);
     assert!(
         matches!(outcome, CommitOutcome::Undetermined),
         "{outcome:?}"
     );
 
-    world.reliable();
+    world.heal_network();
     let client = world.client();
     assert!(scan_all(&mut client.begin().unwrap()).is_empty());
     assert_eq!(world.locks(), 0);
@@ -111,16 +111,17 @@ fn commit_is_refused_after_its_locks_were_rolled_back() {
     let world = Rc::new(World::new());
     // Before the commit arrives, the locks expire and a reader rolls them back.
     let inner = Rc::clone(&world);
-    world.network(move |message| {
+    world.set_network_rule(move |message| {
         if message.commits("3") {
             inner.wait(150);
             assert_eq!(read(&mut inner.client().begin().unwrap(), "3"), "-");
         }
         Fate::Deliver
     });
-    let outcome = three_keys(&world);
+
+    let outcome = commit_three_keys(&world);
     assert!(matches!(refusal(&outcome), Refusal::LockNotFound { .. }));
-    world.reliable();
+    world.heal_network();
     assert_eq!(world.locks(), 0);
     assert!(scan_all(&mut world.client().begin().unwrap()).is_empty());
 }
@@ -144,7 +145,7 @@ fn a_lock_blocks_writers_only_until_it_expires() {
     );
 
     // The rollback requests are lost, but a later writer resolves the locks.
-    world.reliable();
+    world.heal_network();
     let mut writer = client.begin().unwrap();
     writer.set("3", "new");
     let before_ms = world.now_ms();
@@ -197,6 +198,7 @@ fn writer_waits_until_the_lock_of_another_transaction_expires() {
     let alive = prewritten(&world, &["3"], 250);
     let mut writer = client.begin().unwrap();
     writer.set("3", "new");
+
     let before_ms = world.now_ms();
     assert!(writer.commit().is_committed());
     assert_eq!(
@@ -204,6 +206,7 @@ fn writer_waits_until_the_lock_of_another_transaction_expires() {
         100 + 200,
         "waits until 250 ms are over"
     );
+
     let late = commit(&world, "3", alive, world.timestamp().unwrap());
     assert!(matches!(late, Err(Refusal::LockNotFound { .. })));
     assert_eq!(world.committed("3").unwrap(), "new");
@@ -237,6 +240,7 @@ fn reader_does_not_wait_for_the_lock_of_a_running_transaction() {
     assert_eq!(scan_all(&mut reader), "1=10 2=20");
     assert_eq!(world.now_ms(), before_ms);
 
+    // The reader has raised the lock's minimum commit timestamp above its own start.
     let refused = commit(&world, "1", alive, below_reader);
     assert!(
         matches!(refused, Err(Refusal::CommitTsExpired { .. })),
@@ -244,6 +248,7 @@ fn reader_does_not_wait_for_the_lock_of_a_running_transaction() {
     );
     let commit_ts = world.timestamp().unwrap();
     assert_eq!(commit(&world, "1", alive, commit_ts), Ok(commit_ts));
+
     assert_eq!(read(&mut reader, "1"), "10");
     let mut later = client.begin().unwrap();
     assert_eq!(read(&mut later, "2"), "alive");
@@ -255,12 +260,13 @@ fn commit_is_retried_if_a_reader_has_bypassed_its_lock() {
     let client = world.client();
     let mut writer = client.begin().unwrap();
     writer.set("1", "11");
+
     // A reader with a later timestamp ignores the lock, after the writer has taken its commit
     // timestamp and before the commit arrives.
     let seen = Rc::new(Cell::new(false));
     let inner = Rc::clone(&world);
     let was_seen = Rc::clone(&seen);
-    world.network(move |message| {
+    world.set_network_rule(move |message| {
         if message.commits("1") && !was_seen.replace(true) {
             let client = inner.client();
             let mut reader = client.begin().unwrap();
@@ -268,9 +274,10 @@ fn commit_is_retried_if_a_reader_has_bypassed_its_lock() {
         }
         Fate::Deliver
     });
+
     assert!(writer.commit().is_committed());
     assert!(seen.get());
-    world.reliable();
+    world.heal_network();
     assert_eq!(world.committed("1").unwrap(), "11");
 }
 
@@ -282,9 +289,11 @@ fn transaction_reads_its_own_writes() {
     one.set("0", "5");
     one.delete("1");
     one.set("3", "30");
+
     assert_eq!(read(&mut one, "1"), "-");
     assert_eq!(read(&mut one, "3"), "30");
     assert_eq!(scan_all(&mut one), "0=5 2=20 3=30");
+
     let mut scan = |range: &KeyRange, direction, limit| {
         let pairs = one.scan(range, direction, limit).unwrap();
         let names: Vec<_> = pairs.iter().map(|(key, _)| key[0] as char).collect();
@@ -297,6 +306,7 @@ fn transaction_reads_its_own_writes() {
         "2"
     );
     assert_eq!(scan(&KeyRange::all(), Direction::Forward, 0), "");
+
     assert!(one.commit().is_committed());
     assert_eq!(scan_all(&mut client.begin().unwrap()), "0=5 2=20 3=30");
 }
@@ -307,10 +317,10 @@ fn a_read_only_transaction_commits_without_any_request() {
     let client = world.client();
     let mut one = client.begin().unwrap();
     read(&mut one, "1");
-    let asked = world.asked();
+    let request_count = world.request_count();
     let start_ts = one.start_ts();
     assert!(matches!(one.commit(), CommitOutcome::Committed(at) if at == start_ts));
-    assert_eq!(world.asked(), asked);
+    assert_eq!(world.request_count(), request_count);
 }
 
 #[test]
@@ -328,6 +338,7 @@ fn pessimistic_locks_block_writers_but_not_readers() {
     writer.set("1", "11");
     assert!(writer.commit().is_committed());
     assert_eq!(world.now_ms() - before_ms, 100 + 200);
+
     // The writer also rolled back the lock on key 2, the primary of `holder`. So the writes of
     // `holder` to both keys are refused.
     holder.set("1", "12");
@@ -371,6 +382,6 @@ fn a_rollback_releases_all_pessimistic_locks() {
 
     let mut unlucky = client.begin().unwrap();
     unlucky.lock("2").unwrap();
-    world.network(|_| Fate::DropRequest);
+    world.set_network_rule(|_| Fate::DropRequest);
     assert!(matches!(unlucky.rollback(), Err(ClientError::Unreachable)));
 }

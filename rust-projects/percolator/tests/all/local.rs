@@ -85,6 +85,7 @@ fn a_snapshot_shows_the_commits_up_to_its_timestamp() {
         };
         commits.push((commit_ts, value));
     }
+
     for (commit_ts, value) in commits {
         let mut snapshot = client.snapshot(commit_ts);
         assert_eq!(snapshot.get(b"k").unwrap().unwrap(), value);
@@ -95,22 +96,25 @@ fn a_snapshot_shows_the_commits_up_to_its_timestamp() {
 
 /// A store in which a slow client commits its primary key just before another client checks the
 /// secondaries.
-struct CommitsLate<S>(S, Commit);
+struct CommitsLate<S> {
+    store: S,
+    commit: Commit,
+}
 
 impl<S: Store> Store for CommitsLate<S> {
     fn ask<R: Request>(&self, request: &R) -> Result<R::Reply, AskError> {
         if R::NAME == CheckSecondaries::NAME {
-            self.0.ask(&self.1)?;
+            self.store.ask(&self.commit)?;
         }
-        self.0.ask(request)
+        self.store.ask(request)
     }
 
     fn timestamp(&self) -> Result<Timestamp, AskError> {
-        self.0.timestamp()
+        self.store.timestamp()
     }
 
     fn pause(&self, ms: u64) {
-        self.0.pause(ms);
+        self.store.pause(ms);
     }
 }
 
@@ -134,6 +138,8 @@ fn resolver_uses_the_commit_timestamp_of_the_primary() {
         },
     };
     store.ask(&prewrite).unwrap();
+
+    // The locks expire, and their owner prepares a second phase at a later timestamp.
     store.pause(10);
     let commit_ts = store.timestamp().unwrap();
     let commit = Commit {
@@ -142,7 +148,13 @@ fn resolver_uses_the_commit_timestamp_of_the_primary() {
         commit_ts,
         held: KeyRange::all(),
     };
-    let reader = Client::new(CommitsLate(&store, commit), Config::default());
+    let racing = CommitsLate {
+        store: &store,
+        commit,
+    };
+
+    // The reader must commit `b` at the timestamp of `a`, not at the minimum in its lock.
+    let reader = Client::new(racing, Config::default());
     assert_eq!(reader.begin().unwrap().get(b"b").unwrap().unwrap(), "v");
     let fate = MvccReader::new(store.engine()).fate(b"b", start_ts);
     assert_eq!(fate.unwrap(), Some(Fate::Committed(commit_ts)));

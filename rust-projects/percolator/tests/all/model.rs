@@ -72,7 +72,7 @@ fn requests() -> impl Strategy<Value = Request> {
 
 /// The outcome of a transaction on one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
+enum KeyOutcome {
     Committed(u64, Option<u8>),
     RolledBack,
 }
@@ -81,13 +81,13 @@ enum End {
 struct Key {
     /// Start timestamp of the lock's owner, and the value it will write.
     lock: Option<(u64, Option<u8>)>,
-    ends: BTreeMap<u64, End>,
+    outcomes: BTreeMap<u64, KeyOutcome>,
 }
 
 impl Key {
     fn value(&self, ts: u64) -> Option<u8> {
-        let commits = self.ends.values().filter_map(|end| match end {
-            End::Committed(at, value) if *at <= ts => Some((*at, *value)),
+        let commits = self.outcomes.values().filter_map(|end| match end {
+            KeyOutcome::Committed(at, value) if *at <= ts => Some((*at, *value)),
             _ => None,
         });
         commits
@@ -95,17 +95,18 @@ impl Key {
             .and_then(|(_, value)| value)
     }
 
-    fn latest(&self) -> u64 {
-        let places = self.ends.iter().map(|(start, end)| match end {
-            End::Committed(at, _) => *at,
-            End::RolledBack => *start,
+    /// Returns the timestamp of the newest record. A rollback is stored at its start timestamp.
+    fn newest_record_ts(&self) -> u64 {
+        let timestamps = self.outcomes.iter().map(|(start, end)| match end {
+            KeyOutcome::Committed(at, _) => *at,
+            KeyOutcome::RolledBack => *start,
         });
-        places.max().unwrap_or(0)
+        timestamps.max().unwrap_or(0)
     }
 
-    fn finish(&mut self, txn: u64, end: End) {
+    fn finish(&mut self, txn: u64, end: KeyOutcome) {
         self.lock = None;
-        self.ends.insert(txn, end);
+        self.outcomes.insert(txn, end);
     }
 }
 
@@ -116,21 +117,24 @@ impl Model {
     /// Applies a prewrite. Returns false and changes nothing if the prewrite must be refused.
     fn prewrite(&mut self, txn: u64, keys: &[(usize, Option<u8>)]) -> bool {
         let mut wanted = Vec::new();
-        let ends = keys.iter().map(|(key, _)| self.0[*key].ends.get(&txn));
+        let outcomes = keys.iter().map(|(key, _)| self.0[*key].outcomes.get(&txn));
         // A transaction that is already committed accepts repeated prewrites despite later
         // conflicts.
-        let is_committed = ends.flatten().any(|end| matches!(end, End::Committed(..)));
+        let is_committed = outcomes
+            .flatten()
+            .any(|end| matches!(end, KeyOutcome::Committed(..)));
         for &(key, value) in keys {
             let state = &self.0[key];
-            match (state.lock, state.ends.get(&txn)) {
+            match (state.lock, state.outcomes.get(&txn)) {
                 (Some((owner, _)), _) if owner == txn => {}
                 (Some(_), _) => return is_committed,
-                (None, Some(End::Committed(..))) => {}
-                (None, Some(End::RolledBack)) => return is_committed,
-                (None, None) if state.latest() > txn => return is_committed,
+                (None, Some(KeyOutcome::Committed(..))) => {}
+                (None, Some(KeyOutcome::RolledBack)) => return is_committed,
+                (None, None) if state.newest_record_ts() > txn => return is_committed,
                 (None, None) => wanted.push((key, value)),
             }
         }
+
         for (key, value) in wanted {
             self.0[key].lock = Some((txn, value));
         }
@@ -140,7 +144,10 @@ impl Model {
     fn commit(&mut self, txn: u64, at: u64, keys: &BTreeSet<usize>) -> bool {
         let holds = |key: &usize| match self.0[*key].lock {
             Some((owner, _)) if owner == txn => true,
-            _ => matches!(self.0[*key].ends.get(&txn), Some(End::Committed(..))),
+            _ => matches!(
+                self.0[*key].outcomes.get(&txn),
+                Some(KeyOutcome::Committed(..))
+            ),
         };
         let granted = at > txn && keys.iter().all(holds);
         if granted {
@@ -148,7 +155,7 @@ impl Model {
                 if let Some((owner, value)) = self.0[*key].lock
                     && owner == txn
                 {
-                    self.0[*key].finish(txn, End::Committed(at, value));
+                    self.0[*key].finish(txn, KeyOutcome::Committed(at, value));
                 }
             }
         }
@@ -156,8 +163,12 @@ impl Model {
     }
 
     fn rollback(&mut self, txn: u64, keys: &BTreeSet<usize>) -> bool {
-        let is_committed =
-            |key: usize| matches!(self.0[key].ends.get(&txn), Some(End::Committed(..)));
+        let is_committed = |key: usize| {
+            matches!(
+                self.0[key].outcomes.get(&txn),
+                Some(KeyOutcome::Committed(..))
+            )
+        };
         let is_locked = |key: usize| self.0[key].lock.is_some_and(|(owner, _)| owner == txn);
         let granted = !keys
             .iter()
@@ -165,8 +176,10 @@ impl Model {
         if granted {
             for key in keys {
                 let key = &mut self.0[*key];
+
+                // The lock of another transaction survives the rollback.
                 let other = key.lock.filter(|(owner, _)| *owner != txn);
-                key.finish(txn, End::RolledBack);
+                key.finish(txn, KeyOutcome::RolledBack);
                 key.lock = other;
             }
         }
@@ -175,16 +188,16 @@ impl Model {
 
     fn status(&mut self, txn: u64, expired: bool, force: bool) -> Response {
         let state = &mut self.0[primary(txn)];
-        match (state.lock, state.ends.get(&txn)) {
+        match (state.lock, state.outcomes.get(&txn)) {
             (Some((owner, _)), _) if owner == txn && !expired => Response::Alive,
             (Some((owner, _)), _) if owner == txn => {
-                state.finish(txn, End::RolledBack);
+                state.finish(txn, KeyOutcome::RolledBack);
                 Response::RolledBack
             }
-            (_, Some(End::Committed(at, _))) => Response::Committed(*at),
-            (_, Some(End::RolledBack)) => Response::RolledBack,
+            (_, Some(KeyOutcome::Committed(at, _))) => Response::Committed(*at),
+            (_, Some(KeyOutcome::RolledBack)) => Response::RolledBack,
             (_, None) if force => {
-                state.ends.insert(txn, End::RolledBack);
+                state.outcomes.insert(txn, KeyOutcome::RolledBack);
                 Response::RolledBack
             }
             (_, None) => Response::Refused,
@@ -251,7 +264,8 @@ fn ask_status(
         about_pessimistic_lock: false,
         force_two_phases: false,
     };
-    let (told, changes) = match request.execute(columns) {
+
+    let (response, changes) = match request.execute(columns) {
         Ok(effects) => (
             match effects.reply {
                 TxnStatus::Alive { .. } => Response::Alive,
@@ -263,7 +277,7 @@ fn ask_status(
         ),
         Err(_) => (Response::Refused, Batch::new()),
     };
-    assert_eq!(told, model.status(txn, expired, force), "{request:?}");
+    assert_eq!(response, model.status(txn, expired, force), "{request:?}");
     changes
 }
 
@@ -273,7 +287,8 @@ fn changes(engine: &MemoryEngine, request: &impl percolator::Request) -> Option<
     effects.ok().map(|effects| effects.changes)
 }
 
-fn ask(engine: &MemoryEngine, model: &mut Model, request: &Request) {
+/// Executes a request on the store and the model. Both must grant it, or both refuse it.
+fn execute_on_both(engine: &MemoryEngine, model: &mut Model, request: &Request) {
     let (granted, changes) = match request {
         Request::Prewrite { txn, keys } => {
             let prewrite = prewrite_request(*txn, keys);
@@ -321,6 +336,7 @@ fn ask(engine: &MemoryEngine, model: &mut Model, request: &Request) {
             (true, Some(changes))
         }
     };
+
     assert_eq!(changes.is_some(), granted, "{request:?}");
     if let Some(changes) = changes {
         engine.write(&changes).unwrap();
@@ -328,9 +344,10 @@ fn ask(engine: &MemoryEngine, model: &mut Model, request: &Request) {
 }
 
 /// Compares reads at `ts` with the model, for each kind of read request.
-fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
+fn compare_reads(engine: &MemoryEngine, model: &Model, ts: u64) {
     let columns = MvccReader::new(engine);
     let at = || ReadAt::new(Timestamp(ts));
+
     let mut expected = Vec::new();
     for (index, state) in model.0.iter().enumerate() {
         let blocked = state.lock.filter(|(owner, _)| *owner <= ts);
@@ -354,6 +371,8 @@ fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
             expected.extend(value.map(|value| (key(index), Ok(value))));
         }
     }
+
+    // Batch gets and scans must agree with the single reads above.
     let short = |pairs: Vec<Pair>| -> Vec<_> {
         let pairs = pairs.into_iter();
         pairs
@@ -365,6 +384,7 @@ fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
         at: at(),
     };
     assert_eq!(short(everything.execute(columns).unwrap().reply), expected);
+
     for limit in 0..=KEYS.len() {
         let seen = |direction| {
             let scan = Scan {
@@ -388,11 +408,11 @@ fn resolve_all(engine: &MemoryEngine, model: &mut Model) {
     for index in 0..KEYS.len() {
         if let Some((txn, _)) = model.0[index].lock {
             let keys = BTreeSet::from([index]);
-            let commit = match model.0[primary(txn)].ends.get(&txn) {
-                Some(End::Committed(at, _)) => Some(*at),
+            let commit = match model.0[primary(txn)].outcomes.get(&txn) {
+                Some(KeyOutcome::Committed(at, _)) => Some(*at),
                 _ => None,
             };
-            ask(engine, model, &Request::Resolve { txn, commit, keys });
+            execute_on_both(engine, model, &Request::Resolve { txn, commit, keys });
         }
     }
 }
@@ -424,18 +444,21 @@ proptest! {
         let engine = MemoryEngine::new();
         let mut model = Model::default();
         for request in &requests {
-            ask(&engine, &mut model, request);
+            execute_on_both(&engine, &mut model, request);
         }
+
         resolve_all(&engine, &mut model);
         collect_all(&engine, Timestamp(safe_point));
         for ts in safe_point..2 * TRANSACTIONS + 8 {
-            compare(&engine, &model, ts);
+            compare_reads(&engine, &model, ts);
         }
+
         let columns = MvccReader::new(&engine);
         for (index, state) in model.0.iter().enumerate() {
             let below: Vec<_> = columns.records(&key(index), Timestamp(safe_point)).collect::<Result<_, _>>().unwrap();
             prop_assert_eq!(below.len(), usize::from(state.value(safe_point).is_some()), "{:?}", below);
         }
+
         let values = Column::Default.range(&KeyRange::all());
         for entry in engine.scan(&values, Direction::Forward) {
             let (key, start_ts) = decode_key(Column::Default, &entry.unwrap().0).unwrap();
@@ -449,10 +472,10 @@ proptest! {
         let engine = MemoryEngine::new();
         let mut model = Model::default();
         for request in &requests {
-            ask(&engine, &mut model, request);
+            execute_on_both(&engine, &mut model, request);
         }
         for ts in 0..2 * TRANSACTIONS + 8 {
-            compare(&engine, &model, ts);
+            compare_reads(&engine, &model, ts);
         }
     }
 }

@@ -101,7 +101,7 @@ impl TransactionClients {
         };
 
         let at_least = self.monotonic_reads.begin(COUNTER);
-        match self.presumed(node, cluster) {
+        match self.presumed_lead(node, cluster) {
             Some(lead) if self.random.chance(500) => {
                 cluster.counters.add(Sometimes::ChangesUnasked);
                 self.propose(node, &lead, at_least, cluster)
@@ -121,7 +121,7 @@ impl TransactionClients {
     /// Returns the state of a server that believes that it is the leader, without asking a majority
     /// again. Returns `None` unless a majority has confirmed the server as the leader earlier
     /// in this term.
-    fn presumed(&self, node: NodeId, cluster: &Cluster) -> Option<Lead> {
+    fn presumed_lead(&self, node: NodeId, cluster: &Cluster) -> Option<Lead> {
         let (term, engine) = self.confirmed.get(&node)?;
         let core = cluster.replica(node)?.core();
         let leads = core.role() == Role::Leader && core.hard_state().term == *term;

@@ -24,10 +24,10 @@ use crate::node::DiskSpeed;
 use crate::proposers::TransactionClients;
 
 /// Maximum time after the last fault until the cluster works again.
-const RECOVERY: Duration = Duration::from_secs(20);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Virtual time after which the faults stop, even if there were only few events.
-const LONGEST: Duration = Duration::from_secs(3600);
+const MAX_FAULT_TIME: Duration = Duration::from_secs(3600);
 
 /// The options of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,7 +170,7 @@ impl Run {
     fn play_to_the_end(&mut self) -> Stepped {
         self.cluster.start_all()?;
         // The time limit is needed if the faults leave the cluster without events.
-        while self.cluster.steps() < self.events && self.cluster.now() < LONGEST {
+        while self.cluster.steps() < self.events && self.cluster.now() < MAX_FAULT_TIME {
             self.advance()?;
         }
 
@@ -253,7 +253,7 @@ impl Run {
 
     /// Waits until all requests are answered and no membership change is in progress.
     fn settle(&mut self) -> Stepped {
-        let limit = self.cluster.now() + RECOVERY;
+        let limit = self.cluster.now() + RECOVERY_TIMEOUT;
         loop {
             let is_idle = self.clients.is_idle() && self.proposers.is_idle();
             if is_idle && self.is_settled() {
@@ -263,7 +263,7 @@ impl Run {
                 return broken(
                     "liveness",
                     format!(
-                        "the cluster does not work again {RECOVERY:?} after the last fault: leader {:?}, clients wait for answers: {}",
+                        "the cluster does not work again {RECOVERY_TIMEOUT:?} after the last fault: leader {:?}, clients wait for answers: {}",
                         self.cluster.leader(),
                         !is_idle
                     ),
@@ -318,7 +318,7 @@ impl Run {
             let first = states.next().flatten();
             first.is_some() && states.all(|state| state == first)
         };
-        if !self.cluster.run_until(RECOVERY, is_equal)? {
+        if !self.cluster.run_until(RECOVERY_TIMEOUT, is_equal)? {
             return broken(
                 "liveness",
                 format!("the states of members {members:?} do not become equal"),
@@ -353,10 +353,10 @@ impl Run {
         request: &[Request],
         reply: &resp::Reply,
     ) -> Stepped {
-        let limit = self.cluster.now() + RECOVERY;
+        let limit = self.cluster.now() + RECOVERY_TIMEOUT;
         loop {
             let client = ask(&mut self.cluster, id, request.to_vec())?;
-            let answer = self.cluster.wait(client, RECOVERY)?;
+            let answer = self.cluster.wait(client, RECOVERY_TIMEOUT)?;
             match &answer {
                 Some(Answer::Replies(replies)) if replies.first() == Some(reply) => return Ok(()),
                 Some(Answer::Unknown | Answer::Refused(_) | Answer::NoLeader)
@@ -385,7 +385,7 @@ impl Run {
 
         let gets = names.iter().flat_map(|name| read_request(name));
         let client = self.cluster.read(member, gets.collect())?;
-        let Some(Answer::Replies(replies)) = self.cluster.wait(client, RECOVERY)? else {
+        let Some(Answer::Replies(replies)) = self.cluster.wait(client, RECOVERY_TIMEOUT)? else {
             return broken("liveness", "counters could not be read");
         };
         names.iter().enumerate().try_for_each(|(position, name)| {

@@ -7,10 +7,11 @@ use raft_sim::model::{Event, check_nearest};
 /// Maximum number of transitions for each scenario. They need far less than 1 GB of memory.
 const TRANSITIONS: usize = 60_000;
 
-fn holds(name: &str, meets: &[Event]) {
+fn assert_rules_hold(name: &str, meets: &[Event]) {
     let scenario = find(name).expect("there is a scenario with this name");
     let report = check_nearest((scenario.model)(), TRANSITIONS);
-    let (states, depth) = (report.states, report.depth);
+    let states = report.states;
+    let depth = report.depth;
     println!("{name}: {states} states, up to {depth} steps from the beginning");
     if let Some(violation) = report.violation {
         for (state, action) in &violation.path {
@@ -30,7 +31,7 @@ macro_rules! scenarios {
     ($(fn $test:ident() = $name:literal meets $meets:expr;)*) => {
         $(#[test]
         fn $test() {
-            holds($name, &$meets);
+            assert_rules_hold($name, &$meets);
         })*
 
         #[test]

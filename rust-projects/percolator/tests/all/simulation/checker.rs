@@ -61,7 +61,11 @@ impl Committed {
 
     /// Returns the timestamp at which the transaction that started at `start_ts` committed `key`,
     /// and the value that it wrote.
-    fn by(&self, key: &Bytes, start_ts: Timestamp) -> Option<(Timestamp, &Option<Bytes>)> {
+    fn version_written_by(
+        &self,
+        key: &Bytes,
+        start_ts: Timestamp,
+    ) -> Option<(Timestamp, &Option<Bytes>)> {
         let mut versions = self.0.get(key)?.iter();
         versions
             .find(|(_, (writer, _))| *writer == start_ts)
@@ -130,24 +134,25 @@ pub(crate) fn check(history: &[Seen], committed: &Committed) -> Result<(), Strin
         ends.extend(end.map(|commit_ts| (seen, commit_ts)));
     }
     first_committer_wins(&ends)?;
-    nothing_lost_of_lists(committed)?;
+    no_lost_appends(committed)?;
     real_time(history)?;
-    no_circle(history, committed)
+    no_dependency_cycle(history, committed)
 }
 
 /// Checks that the observed reads and writes contain no cycle that snapshot isolation forbids.
-fn no_circle(history: &[Seen], committed: &Committed) -> Result<(), String> {
+fn no_dependency_cycle(history: &[Seen], committed: &Committed) -> Result<(), String> {
     let numbers = history.iter().enumerate();
     let numbers = numbers.map(|(number, seen)| (seen.start_ts, number));
     let numbers: HashMap<_, _> = numbers.collect();
     // The transaction that created the accounts is not in `history`, so its versions count as the
     // initial state.
     let number = |writer: Option<Timestamp>| writer.and_then(|ts| numbers.get(&ts).copied());
+
     let all = history.iter().map(|seen| {
         let end = seen
             .writes
             .keys()
-            .find_map(|key| committed.by(key, seen.start_ts));
+            .find_map(|key| committed.version_written_by(key, seen.start_ts));
         let end = end.map(|(commit_ts, _)| commit_ts);
         let mut reads: Vec<_> = seen
             .reads
@@ -160,8 +165,10 @@ fn no_circle(history: &[Seen], committed: &Committed) -> Result<(), String> {
             let locked = seen.locked.keys();
             reads.extend(locked.map(|key| (key, committed.writer_at(key, before))));
         }
+
+        // The workload reads each key before it writes it, so that read names the replaced version.
         let named = reads.into_iter();
-        let named = named.map(|(key, writer)| (key, (name(key), number(writer))));
+        let named = named.map(|(key, writer)| (key, (key_id(key), number(writer))));
         let (writes, reads): (Vec<_>, Vec<_>) =
             named.partition(|(key, _)| seen.writes.contains_key(*key));
         Transaction {
@@ -175,6 +182,7 @@ fn no_circle(history: &[Seen], committed: &Committed) -> Result<(), String> {
             writes: writes.into_iter().map(|(_, seen)| seen).collect(),
         }
     });
+
     let all: Vec<_> = all.collect();
     snapshot::check(&all)
         .map(drop)
@@ -182,7 +190,7 @@ fn no_circle(history: &[Seen], committed: &Committed) -> Result<(), String> {
 }
 
 /// Returns a number for a key, because the cycle checker identifies keys by numbers.
-fn name(key: &Bytes) -> u64 {
+fn key_id(key: &Bytes) -> u64 {
     key.iter()
         .fold(0, |name, byte| name << 8 | u64::from(*byte))
 }
@@ -191,10 +199,10 @@ fn name(key: &Bytes) -> u64 {
 /// transaction's start timestamp. This must also hold for aborted transactions.
 fn snapshot_reads(seen: &Seen, committed: &Committed) -> Result<(), String> {
     for (key, value) in &seen.reads {
-        let right = committed.at(key, seen.start_ts);
-        if *value != right {
+        let expected = committed.at(key, seen.start_ts);
+        if *value != expected {
             return Err(format!(
-                "{key:?} at {} should be {right:?}: {seen:?}",
+                "{key:?} at {} should be {expected:?}: {seen:?}",
                 seen.start_ts
             ));
         }
@@ -209,12 +217,12 @@ fn locked_until_commit(
     committed: &Committed,
 ) -> Result<(), String> {
     for (key, value) in &seen.locked {
-        let right = commit_ts
+        let expected = commit_ts
             .previous()
             .and_then(|before| committed.at(key, before));
-        if *value != right {
+        if *value != expected {
             return Err(format!(
-                "{key:?} changed to {right:?} under the lock of {seen:?}"
+                "{key:?} changed to {expected:?} under the lock of {seen:?}"
             ));
         }
     }
@@ -227,12 +235,13 @@ fn locked_until_commit(
 fn all_or_nothing(seen: &Seen, committed: &Committed) -> Result<Option<Timestamp>, String> {
     let mut ends = Vec::new();
     for (key, value) in &seen.writes {
-        let end = committed.by(key, seen.start_ts);
+        let end = committed.version_written_by(key, seen.start_ts);
         if end.is_some_and(|(_, found)| found != value) {
             return Err(format!("{key:?} has another value: {end:?}, {seen:?}"));
         }
         ends.push(end.map(|(commit_ts, _)| commit_ts));
     }
+
     ends.dedup();
     match (ends[..].first().copied().flatten(), seen.told) {
         _ if ends.len() > 1 => Err(format!("committed in part, at {ends:?}: {seen:?}")),
@@ -272,14 +281,14 @@ fn first_committer_wins(ends: &[(&Seen, Timestamp)]) -> Result<(), String> {
 
 /// Checks that no append was lost: each version of a list must be the previous version plus the id
 /// of the transaction that wrote it.
-fn nothing_lost_of_lists(committed: &Committed) -> Result<(), String> {
+fn no_lost_appends(committed: &Committed) -> Result<(), String> {
     for key in (0..LISTS).map(list) {
         let mut before: Option<&Bytes> = None;
         for (commit_ts, (writer, value)) in committed.0.get(&key).into_iter().flatten() {
-            let right = appended(before, *writer);
-            if value.as_ref() != Some(&right) {
+            let expected = appended(before, *writer);
+            if value.as_ref() != Some(&expected) {
                 return Err(format!(
-                    "{key:?} at {commit_ts} should be {right:?}: {value:?}"
+                    "{key:?} at {commit_ts} should be {expected:?}: {value:?}"
                 ));
             }
             before = value.as_ref();
@@ -370,8 +379,10 @@ mod tests {
     fn the_checker_of_the_simulation_finds_every_violation() {
         let recorded = || committed(&[("a", 1, 2, "0"), ("a", 3, 6, "1"), ("b", 3, 6, "1")]);
         let found = |history: &[Seen], recorded: &Committed| check(history, recorded).unwrap_err();
+
         let stale = seen(7, &[("a", "0")], &[], at(7));
         assert!(found(&[stale], &recorded()).contains("should be"));
+
         let both = [("a", "1"), ("b", "1")];
         let in_part = committed(&[("a", 3, 6, "1")]);
         assert!(found(&[seen(3, &[], &both, Response::Unknown)], &in_part).contains("in part"));
@@ -381,20 +392,24 @@ mod tests {
         );
         assert!(found(&[seen(3, &[], &both, at(7))], &recorded()).contains("committed at 6"));
         assert!(found(&[seen(9, &[], &both, at(12))], &recorded()).contains("not committed"));
+
         let mut late = [
             seen(3, &[], &both, at(6)),
             seen(4, &[], &[], Response::Aborted),
         ];
         late[1].from = 7;
         assert!(found(&late, &recorded()).contains("began after"));
+
         let lost = committed(&[("a", 3, 6, "1"), ("a", 4, 7, "2")]);
         let update = [
             seen(3, &[], &[("a", "1")], Response::Unknown),
             seen(4, &[], &[("a", "2")], Response::Unknown),
         ];
         assert!(found(&update, &lost).contains("both committed"));
+
         let list = committed(&[("list0", 1, 2, "1 "), ("list0", 3, 6, "3 ")]);
         assert!(found(&[], &list).contains("should be"));
+
         let mut under_lock = seen(4, &[], &[("a", "2")], at(7));
         under_lock.locked.insert("a".into(), Some("0".into()));
         assert!(found(&[under_lock], &lost).contains("under the lock"));

@@ -40,7 +40,8 @@ const FAULTS: Faults = Faults {
 /// Runs the simulation with one seed. Returns the number of events of each kind, or the violation.
 fn run(seed: u64, faults: Faults) -> Result<Counters, String> {
     let mut world = World::new(seed, CLIENTS, Faults::default());
-    alone(&world, workload::set_up);
+    run_alone(&world, workload::set_up);
+
     world.begin_anew(faults);
     let mut history = std::thread::scope(|scope| {
         let clients: Vec<_> = (0..CLIENTS)
@@ -48,7 +49,7 @@ fn run(seed: u64, faults: Faults) -> Result<Counters, String> {
                 let world = &world;
                 scope.spawn(move || {
                     let mut seen = Vec::new();
-                    world.play(client, || {
+                    world.run_client(client, || {
                         seen = workload::client(world, client, TRANSACTIONS);
                     });
                     seen
@@ -62,12 +63,15 @@ fn run(seed: u64, faults: Faults) -> Result<Counters, String> {
     if let Some(damage) = world.state().damage.take() {
         return Err(damage);
     }
+
+    // Resolve the remaining locks without faults, so that every transaction has an outcome.
     world.begin_anew(Faults::default());
     let left = locks(&world);
-    alone(&world, workload::sweep);
+    run_alone(&world, workload::sweep);
     if locks(&world) > 0 {
         return Err("locks remain after all clients have ended".to_owned());
     }
+
     let mut state = world.state();
     if left > 0 {
         state.counters.count("runs that left locks");
@@ -78,11 +82,11 @@ fn run(seed: u64, faults: Faults) -> Result<Counters, String> {
 }
 
 /// Runs `program` as a client, while all other clients do nothing.
-fn alone(world: &World, program: fn(&World)) {
+fn run_alone(world: &World, program: fn(&World)) {
     std::thread::scope(|scope| {
-        let one = scope.spawn(|| world.play(0, || program(world)));
+        let one = scope.spawn(|| world.run_client(0, || program(world)));
         let others: Vec<_> = (1..CLIENTS)
-            .map(|client| scope.spawn(move || world.play(client, || {})))
+            .map(|client| scope.spawn(move || world.run_client(client, || {})))
             .collect();
         world.run();
         one.join().unwrap();
@@ -96,7 +100,7 @@ fn locks(world: &World) -> usize {
     columns.locks(&KeyRange::all(), Direction::Forward).count()
 }
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable)
         .ok()
         .map(|text| text.parse().unwrap())
@@ -105,10 +109,11 @@ fn number(variable: &str) -> Option<u64> {
 /// Runs the simulation with `count` seeds, unless the environment chooses others. Checks that each
 /// of `events` has happened.
 fn run_seeds(faults: Faults, count: u32, events: &[&str]) {
-    let seeds = match number("KEYPROOF_TXN_SEED") {
+    let seeds = match env_number("KEYPROOF_TXN_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("KEYPROOF_TXN_SEEDS").unwrap_or(count.into()),
+        None => 0..env_number("KEYPROOF_TXN_SEEDS").unwrap_or(count.into()),
     };
+
     let mut counters = Counters::default();
     let all = seeds.end - seeds.start > 1;
     for seed in seeds {
@@ -117,6 +122,7 @@ fn run_seeds(faults: Faults, count: u32, events: &[&str]) {
             Err(violation) => panic!("KEYPROOF_TXN_SEED={seed}: {violation}"),
         }
     }
+
     println!("{:#?}", counters.0);
     for what in events {
         assert!(

@@ -196,6 +196,7 @@ fn append(
     Some(commit(link, transaction, seen))
 }
 
+/// Moves money between two accounts. One call in four only reads all accounts instead.
 fn transfer(
     link: &Link<'_>,
     mut transaction: Transaction<'_, &Link<'_>>,
@@ -297,7 +298,7 @@ pub(crate) fn set_up(world: &World) {
 /// Runs the last transaction of a simulation, long after all others. It locks all keys, and so
 /// resolves all remaining locks.
 pub(crate) fn sweep(world: &World) {
-    world.state().long_after();
+    world.state().advance_past_lock_expiry();
     let link = Link::new(world, 0);
     let connection = Client::new(&link, CONFIG);
     let mut transaction = connection.begin().unwrap();

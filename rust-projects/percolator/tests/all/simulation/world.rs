@@ -153,8 +153,6 @@ impl World {
             clock_error_ms: 0,
             clients: vec![Waits::Turn; clients],
             turn: Turn::Scheduler,
-            // Multiply the seed by this factor, so that the seeds of earlier recorded runs still
-            // produce the same runs.
             random: Random::new(seed),
             faults,
             counters: Counters::default(),
@@ -185,7 +183,8 @@ impl World {
         let mut state = self.state();
         loop {
             state.moment += 1;
-            state.disturb();
+            state.inject_faults();
+
             let clients = state.runnable();
             let messages = state.movable();
             let choices = clients.len() + messages.len();
@@ -196,6 +195,7 @@ impl World {
                 }
                 continue;
             }
+
             let choice = state.random.below(choices as u64) as usize;
             if let Some(&client) = clients.get(choice) {
                 state.turn = Turn::Client(client);
@@ -205,9 +205,10 @@ impl World {
                 }
             } else {
                 let message = messages[choice - clients.len()];
-                state.move_on(message);
+                state.advance_message(message);
             }
         }
+
         assert!(
             state.messages.is_empty(),
             "messages wait for latches that are free"
@@ -227,24 +228,32 @@ impl World {
     }
 
     /// Runs the program of one client, from its first turn to its last.
-    pub(crate) fn play(&self, client: usize, program: impl FnOnce()) {
+    pub(crate) fn run_client(&self, client: usize, program: impl FnOnce()) {
         // Returns the turn to the scheduler when dropped. This also happens if the program panics,
         // so that the run ends and reports the panic.
-        struct Leave<'a>(&'a World, usize);
+        struct Leave<'a> {
+            world: &'a World,
+            client: usize,
+        }
         impl Drop for Leave<'_> {
             fn drop(&mut self) {
-                let mut state = self.0.state();
-                state.clients[self.1] = Waits::Done;
+                let mut state = self.world.state();
+                state.clients[self.client] = Waits::Done;
                 state.turn = Turn::Scheduler;
-                self.0.turned.notify_all();
+                self.world.turned.notify_all();
             }
         }
+
         let mut state = self.state();
         while state.turn != Turn::Client(client) {
             state = self.turned.wait(state).unwrap();
         }
         drop(state);
-        let _leave = Leave(self, client);
+
+        let _leave = Leave {
+            world: self,
+            client,
+        };
         program();
     }
 }
@@ -289,7 +298,7 @@ impl State {
     }
 
     /// Advances the time, and changes the leader or the oracle at random.
-    fn disturb(&mut self) {
+    fn inject_faults(&mut self) {
         self.now_ms += self.random.below(3);
         let faults = self.faults;
         if self.random.chance(faults.leader_change) {
@@ -313,7 +322,7 @@ impl State {
     }
 
     /// Moves a message to its next stage.
-    fn move_on(&mut self, id: u64) {
+    fn advance_message(&mut self, id: u64) {
         let Some(message) = self.messages.get_mut(&id) else {
             return;
         };
@@ -396,7 +405,7 @@ impl State {
     }
 
     /// Advances the time so far that all locks have expired, even if the oracle's clock is slow.
-    pub(crate) fn long_after(&mut self) {
+    pub(crate) fn advance_past_lock_expiry(&mut self) {
         self.now_ms = self.now_ms.max(self.window_ms) + 10_000;
     }
 
@@ -428,8 +437,8 @@ pub(crate) struct Link<'a> {
 enum Sending {
     Lost,
     /// The request arrives, and the reply is lost.
-    Unheard,
-    Heard(u64),
+    ReplyLost,
+    Answered(u64),
 }
 
 impl<'a> Link<'a> {
@@ -455,7 +464,8 @@ impl<'a> Link<'a> {
     pub(crate) fn send_late<R: Request>(&self, request: &R) {
         if !self.crashed.get() {
             let mut state = self.world.state();
-            let id = state.send(request.keys_to_latch(), execute(request, Arc::default()));
+            let unread_reply = Arc::default();
+            let id = state.send(request.keys_to_latch(), execute(request, unread_reply));
             state.delay(id);
         }
     }
@@ -488,17 +498,19 @@ impl<'a> Link<'a> {
             state.counters.count("requests lost");
             return Sending::Lost;
         }
+
         let id = state.send(keys_to_latch.clone(), Arc::clone(&execute));
         if state.random.chance(faults.duplicate) {
             state.counters.count("requests duplicated");
             state.send(keys_to_latch, execute);
         }
+
         let is_cut_off = self.cut_off_until_ms.get() > state.now_ms;
         if is_cut_off || state.random.chance(faults.reply_lost) {
             state.counters.count("replies lost");
-            return Sending::Unheard;
+            return Sending::ReplyLost;
         }
-        Sending::Heard(id)
+        Sending::Answered(id)
     }
 }
 
@@ -530,10 +542,11 @@ impl Store for Link<'_> {
                 .count("invented timestamps refused");
             return Err(AskError::Lost);
         }
+
         let slot = Arc::default();
         match self.send(request.keys_to_latch(), execute(request, Arc::clone(&slot))) {
-            Sending::Lost | Sending::Unheard => Err(AskError::Lost),
-            Sending::Heard(id) => {
+            Sending::Lost | Sending::ReplyLost => Err(AskError::Lost),
+            Sending::Answered(id) => {
                 self.step(Waits::Message(id))?;
                 if self.world.state().thrown_away.contains(&id) {
                     return Err(AskError::Lost);

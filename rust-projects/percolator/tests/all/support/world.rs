@@ -58,7 +58,7 @@ type Rule = Rc<dyn Fn(&Message<'_>) -> Fate>;
 pub(crate) struct World {
     local: Local<MemoryEngine, VirtualClock>,
     rule: RefCell<Rule>,
-    asked: Cell<u64>,
+    request_count: Cell<u64>,
 }
 
 /// Configuration of the clients in the tests of the course's Percolator lab.
@@ -76,7 +76,7 @@ impl World {
         Self {
             local: Local::open(MemoryEngine::new(), clock).unwrap(),
             rule: RefCell::new(Rc::new(|_| Fate::Deliver)),
-            asked: Cell::new(0),
+            request_count: Cell::new(0),
         }
     }
 
@@ -97,17 +97,17 @@ impl World {
     }
 
     /// Sets the rule that decides the fate of each message.
-    pub(crate) fn network(&self, rule: impl Fn(&Message<'_>) -> Fate + 'static) {
+    pub(crate) fn set_network_rule(&self, rule: impl Fn(&Message<'_>) -> Fate + 'static) {
         *self.rule.borrow_mut() = Rc::new(rule);
     }
 
     /// Loses the request or the reply of each message that meets `condition`.
     pub(crate) fn lose(&self, fate: Fate, condition: impl Fn(&Message<'_>) -> bool + 'static) {
-        self.network(move |sent| if condition(sent) { fate } else { Fate::Deliver });
+        self.set_network_rule(move |sent| if condition(sent) { fate } else { Fate::Deliver });
     }
 
-    pub(crate) fn reliable(&self) {
-        self.network(|_| Fate::Deliver);
+    pub(crate) fn heal_network(&self) {
+        self.set_network_rule(|_| Fate::Deliver);
     }
 
     pub(crate) fn wait(&self, ms: u64) {
@@ -119,8 +119,8 @@ impl World {
     }
 
     /// Returns the number of requests that clients have sent.
-    pub(crate) fn asked(&self) -> u64 {
-        self.asked.get()
+    pub(crate) fn request_count(&self) -> u64 {
+        self.request_count.get()
     }
 
     /// Returns the number of locks in the store.
@@ -137,13 +137,13 @@ impl World {
         columns.value(key.as_bytes(), Timestamp::MAX).unwrap()
     }
 
-    fn carry<T>(
+    fn transmit<T>(
         &self,
         name: &'static str,
         keys: &BTreeSet<Bytes>,
         ask: impl FnOnce() -> Result<T, AskError>,
     ) -> Result<T, AskError> {
-        self.asked.set(self.asked.get() + 1);
+        self.request_count.set(self.request_count.get() + 1);
         let message = Message {
             name,
             keys,
@@ -162,13 +162,13 @@ impl World {
 
 impl Store for World {
     fn ask<R: Request>(&self, request: &R) -> Result<R::Reply, AskError> {
-        self.carry(R::NAME, &request.keys_to_latch(), || {
+        self.transmit(R::NAME, &request.keys_to_latch(), || {
             self.local.ask(request)
         })
     }
 
     fn timestamp(&self) -> Result<Timestamp, AskError> {
-        self.carry("timestamp", &BTreeSet::new(), || self.local.timestamp())
+        self.transmit("timestamp", &BTreeSet::new(), || self.local.timestamp())
     }
 
     fn pause(&self, ms: u64) {

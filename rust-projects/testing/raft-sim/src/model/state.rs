@@ -123,7 +123,7 @@ impl State {
         self.wire.retain(|held| held.hash != sent.hash);
     }
 
-    pub(super) fn breaks(&mut self, rule: Rule) {
+    pub(super) fn record_violation(&mut self, rule: Rule) {
         self.broken.get_or_insert(rule);
     }
 }

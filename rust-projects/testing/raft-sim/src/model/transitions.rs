@@ -83,7 +83,7 @@ impl RaftModel {
         }
 
         if !only_appended(before, &server) {
-            state.breaks(Rule::LeaderAppendOnly);
+            state.record_violation(Rule::LeaderAppendOnly);
         }
         if truncated(before, &server) {
             self.seen.note(Event::Truncated);
@@ -95,7 +95,7 @@ impl RaftModel {
             let known = usize::try_from(applied).ok();
             let known = known.and_then(|index| state.committed.get(index));
             if entry.id.index != applied + 1 || known.is_none_or(|known| known.entry != entry) {
-                state.breaks(Rule::StateMachineSafety);
+                state.record_violation(Rule::StateMachineSafety);
             }
             applied += 1;
         }
@@ -103,12 +103,12 @@ impl RaftModel {
 
         for read in out.reads {
             let Some(at) = state.reads.iter().position(|&(id, _)| id == read.id) else {
-                state.breaks(Rule::ReadSafety);
+                state.record_violation(Rule::ReadSafety);
                 continue;
             };
             let (_, seen) = state.reads.remove(at);
             match read.index {
-                Some(index) if index < seen => state.breaks(Rule::ReadSafety),
+                Some(index) if index < seen => state.record_violation(Rule::ReadSafety),
                 Some(_) => self.seen.note(Event::ReadAnswered),
                 None => self.seen.note(Event::ReadFailed),
             }
@@ -130,7 +130,7 @@ impl RaftModel {
             let position = usize::try_from(entry.id.index - 1).unwrap_or(usize::MAX);
             match state.committed.get(position) {
                 Some(committed) if committed.entry != *entry => {
-                    state.breaks(Rule::CommittedNeverUndone);
+                    state.record_violation(Rule::CommittedNeverUndone);
                 }
                 Some(_) => {}
                 None => {
@@ -146,7 +146,7 @@ impl RaftModel {
         if core.committed() < before.core.committed()
             || core.committed() > state.committed.len() as u64
         {
-            state.breaks(Rule::CommittedNeverUndone);
+            state.record_violation(Rule::CommittedNeverUndone);
         }
 
         if core.committed() > known
@@ -167,7 +167,7 @@ impl RaftModel {
                 }
             };
             if !majority(configuration, holds_last) {
-                state.breaks(Rule::CommittedIsDurable);
+                state.record_violation(Rule::CommittedIsDurable);
             }
         }
     }
@@ -204,11 +204,11 @@ impl RaftModel {
             // The configuration that elected the leader is still the current one, because a
             // leader's first entry contains no configuration.
             if !majority(configuration, votes) {
-                state.breaks(Rule::VotesAreDurable);
+                state.record_violation(Rule::VotesAreDurable);
             }
 
             match state.leaders.iter().find(|&&(led, _)| led == term) {
-                Some(&(_, leader)) if leader != id => state.breaks(Rule::ElectionSafety),
+                Some(&(_, leader)) if leader != id => state.record_violation(Rule::ElectionSafety),
                 Some(_) => {}
                 None => {
                     state.leaders.push((term, id));
@@ -218,14 +218,14 @@ impl RaftModel {
         }
 
         if !leaders_are_complete(state) {
-            state.breaks(Rule::LeaderCompleteness);
+            state.record_violation(Rule::LeaderCompleteness);
         }
         let own = state.server(id);
         if state
             .ids()
             .any(|other| other != id && !logs_match(own, state.server(other)))
         {
-            state.breaks(Rule::LogMatching);
+            state.record_violation(Rule::LogMatching);
         }
     }
 
@@ -287,14 +287,14 @@ impl RaftModel {
             state.send(outgoing.envelope);
         }
         if !whole {
-            state.breaks(Rule::NoGap);
+            state.record_violation(Rule::NoGap);
         }
         if !self.late_completions {
-            self.tell(state, id);
+            self.report_persisted(state, id);
         }
     }
 
-    fn tell(&self, state: &mut State, id: NodeId) {
+    fn report_persisted(&self, state: &mut State, id: NodeId) {
         let mut server = state.server(id).clone();
         if let Some(number) = server.unreported.take() {
             let before = server.clone();
@@ -313,7 +313,7 @@ impl RaftModel {
         });
 
         if !server.crash(survive, self.max_message_bytes) {
-            state.breaks(Rule::NoGap);
+            state.record_violation(Rule::NoGap);
         }
         if server.core.last() > state.server(id).core.last() {
             self.seen.note(Event::Restored);
@@ -453,7 +453,7 @@ impl Model for RaftModel {
                 self.snapshot_sent(&mut state, &sent.value, false);
             }
             Action::Sync(id, count) => self.sync(&mut state, id, count),
-            Action::Tell(id) => self.tell(&mut state, id),
+            Action::Tell(id) => self.report_persisted(&mut state, id),
             Action::Crash(id, survive) => {
                 state.left.crashes -= 1;
                 self.crash(&mut state, id, survive);

@@ -26,6 +26,8 @@ fn every_invariant_holds_for_all_seeds() {
         Err(_) => 8,
     };
     assert!(seeds > 0, "KEYPROOF_SIM_SEEDS is 0: no seed would run");
+
+    // Run one seed per core at a time, and report the lowest seed that fails.
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
     for first in (0..seeds).step_by(usize::try_from(cores).unwrap()) {
         let failed = thread::scope(|scope| {

@@ -98,8 +98,11 @@ impl Search {
         }
     }
 
+    /// Searches depth first: extends the order by one operation, and backtracks if none fits.
     fn run(mut self, max_states: usize) -> Verdict {
-        let mut next = self.harmless().unwrap_or_else(|| self.choice(END));
+        let mut next = self
+            .matching_read()
+            .unwrap_or_else(|| self.next_unvisited(END));
         loop {
             match next {
                 Next::Take(taken) => {
@@ -110,7 +113,9 @@ impl Search {
                     if self.seen.len() > max_states {
                         return Verdict::Inconclusive;
                     }
-                    next = self.harmless().unwrap_or_else(|| self.choice(END));
+                    next = self
+                        .matching_read()
+                        .unwrap_or_else(|| self.next_unvisited(END));
                 }
                 Next::GoBack => {
                     let Some(taken) = self.put_back() else {
@@ -123,7 +128,7 @@ impl Search {
                     next = if taken.only_choice {
                         Next::GoBack
                     } else {
-                        self.choice(self.events.call_of(taken.number))
+                        self.next_unvisited(self.events.call_of(taken.number))
                     };
                 }
             }
@@ -132,12 +137,13 @@ impl Search {
 
     /// Returns a read that can come next and that returned the current value. Choosing it is always
     /// safe, because it changes nothing.
-    fn harmless(&self) -> Option<Next> {
+    fn matching_read(&self) -> Option<Next> {
         self.candidates(END)
             .find(|&number| {
                 let call = &self.calls[number];
                 call.operation == Operation::Get
-                    && call.returned.map(|(_, told)| told) == Some(Response::Value(self.state))
+                    && call.returned.map(|(_, response)| response)
+                        == Some(Response::Value(self.state))
             })
             .map(|number| {
                 Next::Take(Taken {
@@ -150,7 +156,7 @@ impl Search {
 
     /// Returns the first candidate after node `behind` that leads to an unvisited state, or
     /// [`Next::GoBack`].
-    fn choice(&mut self, behind: usize) -> Next {
+    fn next_unvisited(&mut self, behind: usize) -> Next {
         let candidates: Vec<_> = self.candidates(behind).collect();
         for number in candidates {
             if let Some(state) = self.state_after(number) {
@@ -188,8 +194,8 @@ impl Search {
     /// lead to a solution.
     fn state_after(&self, number: usize) -> Option<State> {
         let call = &self.calls[number];
-        let (state, told) = call.operation.apply(self.state);
-        if call.returned.is_some_and(|(_, answer)| answer != told) {
+        let (state, response) = call.operation.apply(self.state);
+        if call.returned.is_some_and(|(_, answer)| answer != response) {
             return None;
         }
         if state != self.state && self.is_still_read() {

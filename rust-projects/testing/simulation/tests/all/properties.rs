@@ -4,13 +4,16 @@
 use proptest::prelude::*;
 use simulation::history::{Call, Operation, Response, Verdict, search};
 
-const STATES: usize = 1_000_000;
+const MAX_STATES: usize = 1_000_000;
 
 /// An operation on a correct store, with the times of its call, its effect and its answer.
 #[derive(Clone, Debug)]
 struct Plan {
+    /// 0 and 1: get; 2 and 3: set; 4: delete; above: increment.
     kind: u8,
+    /// Time from the call to the effect.
     before: u64,
+    /// Time from the effect to the answer.
     after: u64,
     /// For an operation without an answer, whether it takes effect. `None` if it is answered.
     lost: Option<bool>,
@@ -92,12 +95,15 @@ fn is_explained(calls: &[Call], done: u32, state: Option<i64>) -> bool {
     if numbers().all(|number| calls[number].returned.is_none()) {
         return true;
     }
+
+    // A call can come next unless a remaining call returned before it began.
     numbers().any(|number| {
         let call = calls[number];
         let mut others = numbers().filter_map(|other| calls[other].returned);
         if others.any(|(at, _)| at < call.called) {
             return false;
         }
+
         let mut after = state;
         let told = apply(call.operation, &mut after);
         call.returned.is_none_or(|(_, answer)| answer == told)
@@ -135,13 +141,13 @@ proptest! {
 
     #[test]
     fn histories_of_a_linearizable_register_pass(plans in plans(0..5, 200)) {
-        prop_assert_eq!(search(&history(&plans), STATES), Verdict::Linearizable);
+        prop_assert_eq!(search(&history(&plans), MAX_STATES), Verdict::Linearizable);
     }
 
     #[test]
     fn histories_of_a_linearizable_counter_pass(plans in plans(0..7, 60)) {
         let plans: Vec<_> = plans.into_iter().filter(|plan| ![2, 3, 4].contains(&plan.kind)).collect();
-        prop_assert_eq!(search(&history(&plans), STATES), Verdict::Linearizable);
+        prop_assert_eq!(search(&history(&plans), MAX_STATES), Verdict::Linearizable);
     }
 
     #[test]
@@ -154,7 +160,7 @@ proptest! {
         if let Some(Call { operation: Operation::Set(value), .. }) = old {
             read_at_end(&mut calls, Some(value));
         }
-        prop_assert_eq!(search(&calls, STATES), Verdict::Impossible);
+        prop_assert_eq!(search(&calls, MAX_STATES), Verdict::Impossible);
     }
 
     #[test]
@@ -163,7 +169,7 @@ proptest! {
         let is_write = |call: &Call| call.returned.is_some() && matches!(call.operation, Operation::Set(_));
         prop_assume!(calls.iter().any(is_write));
         read_at_end(&mut calls, None);
-        prop_assert_eq!(search(&calls, STATES), Verdict::Impossible);
+        prop_assert_eq!(search(&calls, MAX_STATES), Verdict::Impossible);
     }
 
     #[test]
@@ -174,13 +180,13 @@ proptest! {
         let again = told[at.index(told.len())];
         let moment = end(&calls);
         calls.push(Call { called: moment, returned: again.returned.map(|(_, told)| (moment + 1, told)), ..again });
-        prop_assert_eq!(search(&calls, STATES), Verdict::Impossible);
+        prop_assert_eq!(search(&calls, MAX_STATES), Verdict::Impossible);
     }
 
     #[test]
     fn linearizability_check_agrees_with_brute_force(calls in prop::collection::vec(any_call(), 1..7)) {
         let expected = if is_explained(&calls, 0, None) { Verdict::Linearizable } else { Verdict::Impossible };
-        prop_assert_eq!(search(&calls, STATES), expected);
+        prop_assert_eq!(search(&calls, MAX_STATES), expected);
     }
 
     #[test]
@@ -194,6 +200,6 @@ proptest! {
             }
         }
         let expected = if is_explained(&calls, 0, None) { Verdict::Linearizable } else { Verdict::Impossible };
-        prop_assert_eq!(search(&calls, STATES), expected);
+        prop_assert_eq!(search(&calls, MAX_STATES), expected);
     }
 }

@@ -5,25 +5,28 @@
 use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, FaultFs, Operation, SplitMix64, Tearing};
 
-use crate::support::{Model, Outcome, Pick, content, last_segment, open, workload};
+use crate::support::{
+    HEADER_BYTES, Model, Pick, WorkloadProgress, content, last_segment, open, workload,
+};
 
 /// Opens the log after a crash, and compares it with the states of the workload.
-fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
+fn check_recovery(disk: &FaultFs, progress: &WorkloadProgress, what: &str) {
     let (mut log, recovered) = open(disk).unwrap_or_else(|error| panic!("{what}: {error}"));
     let found = content(&recovered);
-    let matches = |at: &usize| outcome.states[*at] == found;
-    let tried = outcome.states.len() - 1;
+    let matches = |at: &usize| progress.states[*at] == found;
+    let tried = progress.states.len() - 1;
     assert!(
-        (outcome.synced..=tried).any(|at| matches(&at)),
+        (progress.synced..=tried).any(|at| matches(&at)),
         "{what}: {} of {tried} batches were synced, but the log has the content after batch {:?}",
-        outcome.synced,
+        progress.synced,
         (0..=tried).find(matches),
     );
+
     // The recovered log accepts more batches, and keeps its content after another restart.
     let mut expected = found;
     let pick = Pick {
         kind: 19,
-        a: 2,
+        variation: 2,
         len: 700,
     };
     for step in 0..3 {
@@ -34,6 +37,7 @@ fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
     log.sync().unwrap();
     log.reclaim().unwrap();
     drop(log);
+
     let disk = disk.crash(CrashMode::LoseAll);
     let (_, recovered) = open(&disk).unwrap();
     assert_eq!(content(&recovered), expected, "{what}: after more");
@@ -49,26 +53,31 @@ fn reclaimed(disk: &FaultFs) -> usize {
 
 #[test]
 fn power_loss_at_any_operation_keeps_synced_batches() {
-    cut_everywhere(7, 120, 8);
-    cut_everywhere(8, 120, 3);
+    let steps = 120;
+    for (seed, least_reclaimed) in [(7, 8), (8, 3)] {
+        crash_at_every_operation(seed, steps, least_reclaimed);
+    }
 }
 
-fn cut_everywhere(seed: u64, steps: u64, least_reclaimed: usize) {
+fn crash_at_every_operation(seed: u64, steps: u64, least_reclaimed: usize) {
+    // A run without a crash counts the file operations.
     let whole = FaultFs::new();
-    let outcome = workload(&whole, seed, steps);
-    assert!(outcome.finished);
+    let progress = workload(&whole, seed, steps);
+    assert!(progress.finished);
     let removed = reclaimed(&whole);
     assert!(removed >= least_reclaimed, "{removed} segments removed");
     let operations = whole.operations();
     assert!(operations > 300, "{operations} operations");
+
     for at in 1..=operations {
         let disk = FaultFs::new();
         disk.crash_at(at);
-        let outcome = workload(&disk, seed, steps);
+        let progress = workload(&disk, seed, steps);
         assert!(
             disk.is_crashed(),
             "the workload ended before operation {at}"
         );
+
         let modes = [
             CrashMode::LoseAll,
             CrashMode::KeepAll,
@@ -77,10 +86,10 @@ fn cut_everywhere(seed: u64, steps: u64, least_reclaimed: usize) {
         ];
         for mode in modes {
             let what = format!("crash at operation {at}, {mode:?}");
-            check(&disk.crash(mode), &outcome, &what);
+            check_recovery(&disk.crash(mode), &progress, &what);
         }
         let what = format!("process killed at operation {at}, without a power failure");
-        check(&disk.fork(), &outcome, &what);
+        check_recovery(&disk.fork(), &progress, &what);
     }
 }
 
@@ -95,13 +104,13 @@ fn synced_batches_survive_torn_writes() {
             let at = 1 + random.below(operations);
             let disk = FaultFs::new();
             disk.crash_at_torn(at, random.below(300) as usize);
-            let outcome = workload(&disk, seed, 60);
+            let progress = workload(&disk, seed, 60);
             assert!(disk.is_crashed());
             for tearing in [Tearing::Sector, Tearing::Byte] {
                 let found = disk.crash_torn(CrashMode::Random(seed * at), tearing);
-                check(
+                check_recovery(
                     &found,
-                    &outcome,
+                    &progress,
                     &format!("seed {seed}, operation {at}, {tearing:?}"),
                 );
             }
@@ -114,13 +123,16 @@ fn power_loss_during_recovery_loses_nothing() {
     let crash = |at| {
         let disk = FaultFs::new();
         disk.crash_at_torn(at, 20);
-        let outcome = workload(&disk, 7, 120);
-        (outcome, disk.crash_torn(CrashMode::KeepAll, Tearing::Byte))
+        let progress = workload(&disk, 7, 120);
+        (progress, disk.crash_torn(CrashMode::KeepAll, Tearing::Byte))
     };
+
     // Finds a crash late in the workload that leaves a torn tail.
     let leaves_a_tail = |at: &u64| open(&crash(*at).1).unwrap().1.tail.is_some();
     let at = (200..).find(leaves_a_tail).unwrap();
-    let (outcome, left) = crash(at);
+    let (progress, left) = crash(at);
+
+    // Crash again at each operation of the recovery.
     let whole = left.fork();
     drop(open(&whole).unwrap());
     for at in 1..=whole.operations() {
@@ -132,9 +144,9 @@ fn power_loss_during_recovery_loses_nothing() {
             CrashMode::KeepAll,
             CrashMode::Random(at),
         ] {
-            check(
+            check_recovery(
                 &again.crash(mode),
-                &outcome,
+                &progress,
                 &format!("power failure at operation {at} while the log is opened, {mode:?}"),
             );
         }
@@ -157,15 +169,18 @@ fn truncated_log_contains_the_first_batches_without_gaps() {
         op.run(&mut log).unwrap();
         states.push(model);
     }
+
     // The process is killed; power stays on.
     let killed = disk.fork();
     drop(log);
     let segment = last_segment(&killed);
     let len = killed.read(&segment).unwrap().len() as u64;
     assert!(len > 500, "{len} bytes");
+
+    // The longer the remaining part, the later the state: `at` never goes back.
     let mut at = 0;
     let mut cuts = 0;
-    for cut in 32..=len {
+    for cut in HEADER_BYTES as u64..=len {
         let disk = killed.fork();
         disk.truncate(&segment, cut);
         let (_, recovered) = open(&disk).unwrap();

@@ -10,8 +10,8 @@ use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, Fault, FaultFs};
 
 use crate::support::{
-    Model, Op, content, dir, entries, id, last, last_segment, members, name, open, segments, vote,
-    workload,
+    HEADER_BYTES, Model, Op, content, dir, entries, id, last, last_segment, members, name, open,
+    segments, vote, workload,
 };
 
 /// Returns the content of the log, or the damage for which it is refused.
@@ -132,6 +132,8 @@ fn damaged_last_frame_is_cut_off_only_after_a_crash() {
     for disk in [&disk, &closed] {
         disk.flip_bit(&first_segment(), offsets[1] + 35, 0);
     }
+
+    // After a crash, the damage looks like a torn write.
     let (mut log, recovered) = open(&disk).unwrap();
     let tail = recovered.tail.clone().unwrap();
     assert_eq!((&tail.path, tail.offset), (&first_segment(), offsets[1]));
@@ -139,6 +141,7 @@ fn damaged_last_frame_is_cut_off_only_after_a_crash() {
     assert_eq!(content(&recovered).entries, entries(1, 1..=1).entries);
     log.append(&[entries(1, 2..=2)]).unwrap();
 
+    // After a clean close, the frame is known to have been durable.
     assert_eq!(recover(&closed).unwrap_err().offset, offsets[1]);
 }
 
@@ -146,11 +149,11 @@ fn damaged_last_frame_is_cut_off_only_after_a_crash() {
 /// log's content.
 fn long_log() -> (FaultFs, Model) {
     let disk = FaultFs::new();
-    let outcome = workload(&disk, 24, 45);
-    assert!(outcome.finished);
+    let progress = workload(&disk, 24, 45);
+    assert!(progress.finished);
 
     // The workload purges often. Add entries that span several segments.
-    let mut model = outcome.states.last().unwrap().clone();
+    let mut model = progress.states.last().unwrap().clone();
     let mut log = open(&disk).unwrap().0;
     while log.stats().segments < 5 {
         let next = last(&model).index + 1;
@@ -167,6 +170,7 @@ fn any_flipped_bit_in_a_raft_log_is_detected() {
     let (disk, expected) = long_log();
     let clean = open(&disk.fork()).unwrap().1;
     assert_eq!(content(&clean), expected);
+
     let mut flips = 0;
     let mut spared = 0;
     let mut files = segments(&disk);
@@ -184,6 +188,7 @@ fn any_flipped_bit_in_a_raft_log_is_detected() {
             }
         }
     }
+
     assert!(flips > 3000, "{flips} bits flipped");
     assert!(spared > 100, "only {spared} flipped bits were harmless");
 }
@@ -194,8 +199,9 @@ fn missing_segment_of_a_raft_log_is_detected() {
     let all = segments(&disk);
     let with_frames: Vec<_> = all
         .iter()
-        .filter(|path| disk.read(path).unwrap().len() > 32)
+        .filter(|path| disk.read(path).unwrap().len() > HEADER_BYTES)
         .collect();
+
     let mut harmful = 0;
     for path in &with_frames[..with_frames.len() - 1] {
         let disk = disk.fork();
@@ -212,7 +218,7 @@ fn missing_end_of_a_raft_log_is_detected() {
     let mut all = segments(&disk);
     while all.len() > 1 {
         let path = all.pop().unwrap();
-        let had_frames = disk.read(&path).unwrap().len() > 32;
+        let had_frames = disk.read(&path).unwrap().len() > HEADER_BYTES;
         disk.remove(&path).unwrap();
         disk.sync_dir(&dir()).unwrap();
         assert_eq!(
@@ -228,7 +234,7 @@ fn missing_end_of_a_raft_log_is_detected() {
 fn missing_end_is_still_detected_after_a_failed_open() {
     let (disk, _) = long_log();
     for path in segments(&disk).into_iter().rev() {
-        let had_frames = disk.read(&path).unwrap().len() > 32;
+        let had_frames = disk.read(&path).unwrap().len() > HEADER_BYTES;
         disk.remove(&path).unwrap();
         if had_frames {
             break;
@@ -236,6 +242,7 @@ fn missing_end_is_still_detected_after_a_failed_open() {
     }
     disk.sync_dir(&dir()).unwrap();
     let expected = recover(&disk.fork()).unwrap_err();
+
     // An open needs fewer than 200 operations.
     for failing in 1..=200 {
         let disk = disk.fork();
@@ -258,6 +265,7 @@ fn damaged_spare_segments_do_not_look_like_a_missing_end() {
         last += 1;
         log.append(&[entries(1, [last])]).unwrap();
     }
+
     // The first segment has its footer. The frames in the second one were not synced.
     let disk = disk.crash(CrashMode::LoseAll);
     for spare in &segments(&disk)[1..] {
@@ -265,11 +273,13 @@ fn damaged_spare_segments_do_not_look_like_a_missing_end() {
         assert_eq!(file.len().unwrap(), 32);
         file.write_all_at(b"damage", 0).unwrap();
     }
+
     for _ in 0..3 {
         let (mut log, recovered) = open(&disk).unwrap();
         assert_eq!(intact(recovered).entries.len() as u64, last - 1);
         log.sync().unwrap();
     }
+
     let mut log = open(&disk).unwrap().0;
     log.append(&[entries(1, last..last + 50)]).unwrap();
     log.close().unwrap();

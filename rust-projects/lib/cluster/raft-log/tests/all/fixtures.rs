@@ -57,10 +57,12 @@ fn stored_log_can_be_read() {
         }
         log.close().unwrap();
     }
+
     for entry in std::fs::read_dir(from).unwrap() {
         let path = entry.unwrap().path();
         std::fs::copy(&path, copy.path().join(path.file_name().unwrap())).unwrap();
     }
+
     let opened = RaftLog::open(Arc::new(RealFs), copy.path(), options());
     let mut expected = Model::default();
     for operation in operations() {
@@ -98,6 +100,7 @@ fn raft_log_format_document_shows_the_actual_bytes() {
     log.sync().unwrap();
     log.purge(id(2, 1), &members([1, 2, 3])).unwrap();
     log.close().unwrap();
+
     let page = include_str!("../../../../../../docs/format-raft-log.md");
     let dump = hex_dump(&disk.read(&dir().join("0000000001.segment")).unwrap());
     assert!(

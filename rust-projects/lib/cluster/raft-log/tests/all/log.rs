@@ -12,7 +12,7 @@ use crate::support::{
     SEGMENT_BYTES, content, dir, entries, id, last_segment, members, open, segments, vote,
 };
 
-fn invalid(log: &mut RaftLog, write: Write) -> &'static str {
+fn rejection_reason(log: &mut RaftLog, write: Write) -> &'static str {
     let before = log.appended();
     match log.append(&[write]) {
         Err(Error::Invalid { what }) => {
@@ -29,11 +29,13 @@ fn appended_entries_are_read_back_after_reopening_the_log() {
     let open = || RaftLog::open(Arc::new(RealFs), dir.path(), Options::default()).unwrap();
     let (mut log, recovered) = open();
     assert!(recovered == raft_log::Recovered::default());
+
     log.append(&[vote(3, 2), entries(3, 1..=3)]).unwrap();
     log.append(&[entries(4, 3..=3)]).unwrap();
     let number = log.purge(id(3, 1), &members([1, 2, 3])).unwrap();
     assert_eq!(log.sync().unwrap(), number);
     drop(log);
+
     let (log, recovered) = open();
     assert_eq!(
         recovered.hard_state,
@@ -49,6 +51,7 @@ fn appended_entries_are_read_back_after_reopening_the_log() {
     );
     let ids: Vec<_> = recovered.entries.iter().map(|entry| entry.id).collect();
     assert_eq!(ids, [id(3, 2), id(4, 3)]);
+
     log.close().unwrap();
     assert_eq!(open().1, recovered);
 }
@@ -59,25 +62,28 @@ fn batch_with_a_write_that_breaks_raft_rules_is_refused() {
     let mut log = open(&disk).unwrap().0;
     log.append(&[vote(5, 2), entries(5, 1..=4)]).unwrap();
     log.purge(id(5, 2), &members([1])).unwrap();
+
     let before = log.appended();
     assert_eq!(
-        invalid(&mut log, vote(4, 2)),
+        rejection_reason(&mut log, vote(4, 2)),
         "the term is lower than the current one"
     );
     assert_eq!(
-        invalid(&mut log, vote(5, 3)),
+        rejection_reason(&mut log, vote(5, 3)),
         "the vote of a term cannot change"
     );
-    assert!(invalid(&mut log, entries(5, 6..=6)).contains("gap"));
-    assert!(invalid(&mut log, entries(5, 2..=5)).contains("purged"));
-    assert!(invalid(&mut log, entries(5, [5, 7])).contains("consecutive"));
+    assert!(rejection_reason(&mut log, entries(5, 6..=6)).contains("gap"));
+    assert!(rejection_reason(&mut log, entries(5, 2..=5)).contains("purged"));
+    assert!(rejection_reason(&mut log, entries(5, [5, 7])).contains("consecutive"));
     let error = log.append(&[vote(6, 1), vote(5, 2)]).unwrap_err();
     assert!(matches!(error, Error::Invalid { .. }));
     let error = log.purge(id(5, 5), &members([1])).unwrap_err();
     assert!(matches!(error, Error::Invalid { .. }));
+
     // Entries that are already purged are skipped, and so are writes without content.
     assert_eq!(log.purge(id(5, 1), &members([1])).unwrap(), before);
     assert_eq!(log.append(&[Write::default()]).unwrap(), before);
+
     log.sync().unwrap();
     drop(log);
     let found = content(&open(&disk).unwrap().1);
@@ -92,14 +98,17 @@ fn one_sync_makes_all_batches_durable() {
     let is_sync = |operation: &Operation| matches!(operation, Operation::SyncData { .. });
     log.sync().unwrap();
     let before = disk.count(is_sync);
+
     log.append(&[vote(1, 1), entries(1, 1..=2)]).unwrap();
     let number = log.append(&[entries(1, 3..=3)]).unwrap();
     assert!(log.durable() < number);
     assert!(!disk.is_durable(&last_segment(&disk)));
+
     assert_eq!(log.sync().unwrap(), number);
     assert_eq!(log.durable(), number);
     assert_eq!(disk.count(is_sync) - before, 1);
     assert!(disk.is_durable(&last_segment(&disk)));
+
     log.sync().unwrap();
     assert_eq!(disk.count(is_sync) - before, 1);
 }
@@ -111,10 +120,12 @@ fn failed_sync_poisons_the_log_and_is_never_retried() {
         let mut log = open(&disk).unwrap().0;
         log.append(&[entries(1, 1..=1)]).unwrap();
         log.sync().unwrap();
+
         let is_sync = |operation: &Operation| matches!(operation, Operation::SyncData { .. });
         disk.fail_nth(1, fault, is_sync);
         log.append(&[entries(1, 2..=2)]).unwrap();
         assert!(matches!(log.sync(), Err(Error::Poisoned { .. })));
+
         let operations = disk.operations();
         // The disk works again, but the log must not write: a retried sync could succeed although
         // the data is lost.
@@ -126,6 +137,7 @@ fn failed_sync_poisons_the_log_and_is_never_retried() {
         assert!(matches!(log.reclaim(), Err(Error::Poisoned { .. })));
         assert!(matches!(log.close(), Err(Error::Poisoned { .. })));
         assert_eq!(disk.operations(), operations);
+
         let found = content(&open(&disk.crash(CrashMode::LoseAll)).unwrap().1);
         assert_eq!(found.entries, entries(1, 1..=1).entries);
     }
@@ -137,6 +149,7 @@ fn a_failed_write_poisons_the_log() {
     let mut log = open(&disk).unwrap().0;
     log.append(&[entries(1, 1..=1)]).unwrap();
     log.sync().unwrap();
+
     disk.fail_nth(1, Fault::Io, |operation| {
         matches!(operation, Operation::Write { .. })
     });
@@ -146,6 +159,7 @@ fn a_failed_write_poisons_the_log() {
         log.append(&[entries(1, 2..=2)]),
         Err(Error::Poisoned { .. })
     ));
+
     let found = content(&open(&disk.crash(CrashMode::KeepAll)).unwrap().1);
     assert_eq!(found.entries, entries(1, 1..=1).entries);
 }
@@ -179,6 +193,7 @@ fn log_stays_usable_if_the_disk_is_too_full_for_a_footer() {
     log.sync().unwrap();
     drop(log);
     let crashed = disk.crash(CrashMode::KeepAll);
+
     let mut refusals = 0;
     for free in 0..SEGMENT_BYTES {
         let disk = crashed.fork();
@@ -196,7 +211,7 @@ fn log_stays_usable_if_the_disk_is_too_full_for_a_footer() {
 }
 
 /// Appends entries until the disk is full, and returns their number.
-fn fill(log: &mut RaftLog) -> u64 {
+fn fill_disk(log: &mut RaftLog) -> u64 {
     let refused = (1..5000).find(|&index| {
         let appended = log.append(&[entries(1, index..=index)]);
         let is_full = matches!(appended, Err(Error::DiskFull { .. }));
@@ -212,9 +227,11 @@ fn full_disk_rejects_entries_but_accepts_votes_and_purges() {
     let mut log = open(&disk).unwrap().0;
     log.append(&[entries(1, 1..=1)]).unwrap();
     disk.set_capacity(Some(disk.used_bytes() + 20_000));
-    let last = fill(&mut log);
+    let last = fill_disk(&mut log);
     assert!(last > 200, "{last}");
-    let (number, stats) = (log.appended(), log.stats());
+
+    let number = log.appended();
+    let stats = log.stats();
     let error = log.append(&[entries(1, last + 1..=last + 1)]).unwrap_err();
     assert!(matches!(&error, Error::DiskFull { path } if *path == dir()));
     assert!(
@@ -223,6 +240,7 @@ fn full_disk_rejects_entries_but_accepts_votes_and_purges() {
             .contains("purge old entries or free some space")
     );
     assert_eq!((log.appended(), log.stats()), (number, stats));
+
     // The log is not poisoned, and no part of the rejected batch was written.
     log.append(&[vote(2, 1)]).unwrap();
     log.sync().unwrap();
@@ -232,6 +250,7 @@ fn full_disk_rejects_entries_but_accepts_votes_and_purges() {
     log.append(std::slice::from_ref(&next)).unwrap();
     log.sync().unwrap();
     drop(log);
+
     let found = content(&open(&disk.crash(CrashMode::LoseAll)).unwrap().1);
     assert_eq!(found.entries[1..], next.entries);
     assert_eq!(found.hard_state.term, 2);
@@ -242,7 +261,8 @@ fn log_can_be_purged_when_disk_and_segment_are_full() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     disk.set_capacity(Some(disk.used_bytes() + 9000));
-    let last = fill(&mut log);
+    let last = fill_disk(&mut log);
+
     // Votes still fit: first in the rest of the active segment, then in the one created in advance.
     let before = log.stats().segments;
     let mut term = 2;
@@ -250,6 +270,7 @@ fn log_can_be_purged_when_disk_and_segment_are_full() {
         log.append(&[vote(term, 1)]).unwrap();
         term += 1;
     }
+
     log.purge(id(1, last), &members([1])).unwrap();
     assert!(log.reclaim().unwrap() > 3);
     log.append(&[entries(term, last + 1..=last + 1)]).unwrap();
@@ -260,7 +281,7 @@ fn raft_log_opens_on_a_full_disk() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     disk.set_capacity(Some(disk.used_bytes() + 9000));
-    let last = fill(&mut log);
+    let last = fill_disk(&mut log);
     drop(log);
     disk.set_capacity(Some(disk.used_bytes()));
     let (mut log, recovered) = open(&disk).unwrap();
@@ -294,6 +315,7 @@ fn directory_in_use_or_of_another_engine_is_refused() {
         "{error}"
     );
     drop(log);
+
     let path = dir().join("KEYPROOF");
     disk.tamper(&path, |bytes| *bytes = b"keyproof kvs 1\n".to_vec());
     let error = open(&disk).unwrap_err();
@@ -302,6 +324,7 @@ fn directory_in_use_or_of_another_engine_is_refused() {
     };
     assert_eq!(*found, Owner::Engine(EngineKind::Kvs));
     assert!(error.to_string().contains("`kvs`"));
+
     disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 3\n".to_vec());
     let error = open(&disk).unwrap_err();
     assert!(
@@ -311,12 +334,14 @@ fn directory_in_use_or_of_another_engine_is_refused() {
         ),
         "{error}"
     );
+
     disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 1\n".to_vec());
     let error = open(&disk).unwrap_err();
     assert!(
         matches!(error, Error::Storage(storage::Error::OlderFormat { .. })),
         "{error}"
     );
+
     disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 2\n".to_vec());
     assert!(open(&disk).is_ok());
     assert!(disk.exists(&path).unwrap());
@@ -359,12 +384,14 @@ fn kept_entries_are_readable_until_they_are_released() {
     let disk = FaultFs::new();
     let mut log = with_kept_entries(&disk);
     assert!(log.reader(1..=300).is_none());
+
     let mut found = Vec::new();
     while found.len() < 200 {
         let reader = log.reader(101 + found.len() as u64..=300);
         found.extend(reader.unwrap().read().unwrap());
     }
     assert_eq!(found, entries(1, 101..=300).entries);
+
     assert!(log.stats().segments > 3);
     while log.keep_purged(None) {
         assert!(log.reclaim().unwrap() <= 1);

@@ -23,7 +23,11 @@ enum Step {
 }
 
 fn pick() -> impl Strategy<Value = Pick> {
-    (0..Pick::KINDS, 0..1000_u64, 0..200_usize).prop_map(|(kind, a, len)| Pick { kind, a, len })
+    (0..Pick::KINDS, 0..1000_u64, 0..200_usize).prop_map(|(kind, variation, len)| Pick {
+        kind,
+        variation,
+        len,
+    })
 }
 
 fn crash_mode() -> impl Strategy<Value = CrashMode> {

@@ -10,6 +10,8 @@ use storage::file::FileSystem;
 use storage::file::fault::{FaultFs, SplitMix64};
 
 pub(crate) const SEGMENT_BYTES: u64 = 1500;
+/// Length of a segment without frames.
+pub(crate) const HEADER_BYTES: usize = 32;
 
 pub(crate) fn dir() -> PathBuf {
     PathBuf::from("/raft")
@@ -37,7 +39,7 @@ pub(crate) fn segments(disk: &FaultFs) -> Vec<PathBuf> {
 pub(crate) fn last_segment(disk: &FaultFs) -> PathBuf {
     let mut segments = segments(disk).into_iter();
     segments
-        .rfind(|path| disk.read(path).unwrap().len() > 32)
+        .rfind(|path| disk.read(path).unwrap().len() > HEADER_BYTES)
         .expect("the log has a segment with frames")
 }
 
@@ -155,8 +157,12 @@ impl Op {
 /// Random numbers from which a test computes a write or purge that is valid for the model.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Pick {
+    /// 0 to 2: a new term; 3: a snapshot; 4 to 6: an overwrite; 7 to 19: an append; 20 and 21: a
+    /// purge.
     pub(crate) kind: u8,
-    pub(crate) a: u64,
+    /// Chooses the details, such as the vote and the number of entries.
+    pub(crate) variation: u64,
+    /// Bytes of padding in each command.
     pub(crate) len: usize,
 }
 
@@ -166,7 +172,7 @@ impl Pick {
     pub(crate) fn random(random: &mut SplitMix64) -> Self {
         Self {
             kind: random.below(u64::from(Self::KINDS)) as u8,
-            a: random.below(1000),
+            variation: random.below(1000),
             len: random.below(120) as usize,
         }
     }
@@ -194,9 +200,9 @@ impl Pick {
         let count = found.entries.len() as u64;
         // Purge all entries, or all except the last one or two: with smaller purges the log would
         // only grow.
-        let at = count.checked_sub(1 + self.a % 3)?;
+        let at = count.checked_sub(1 + self.variation % 3)?;
         let last = found.entries[at as usize].id;
-        Some(Op::Purge(last, members([1, self.a])))
+        Some(Op::Purge(last, members([1, self.variation])))
     }
 
     fn write(&self, found: &Model, step: u64) -> Write {
@@ -211,7 +217,7 @@ impl Pick {
             4..7 => {
                 // Overwrites the last entries in a new term.
                 let hard_state = self.next_term(found);
-                let back = self.a % (found.entries.len() as u64 + 1);
+                let back = self.variation % (found.entries.len() as u64 + 1);
                 let first = last(found).index + 1 - back;
                 write.hard_state = Some(hard_state);
                 write.entries = self.entries(hard_state.term, first, step);
@@ -223,21 +229,24 @@ impl Pick {
 
     fn next_term(&self, found: &Model) -> HardState {
         HardState {
-            term: found.hard_state.term + 1 + self.a % 2,
-            voted_for: (!self.a.is_multiple_of(3)).then_some(self.a),
+            term: found.hard_state.term + 1 + self.variation % 2,
+            voted_for: (!self.variation.is_multiple_of(3)).then_some(self.variation),
         }
     }
 
     fn snapshot(&self, found: &Model, step: u64) -> Write {
         let term = found.hard_state.term.max(1);
-        let last = id(term, last(found).index + self.a % 7);
-        let entries = match self.a % 2 {
+        let last = id(term, last(found).index + self.variation % 7);
+        let entries = match self.variation % 2 {
             0 => Vec::new(),
             _ => self.entries(term, last.index + 1, step),
         };
         Write {
             number: step,
-            hard_state: self.a.is_multiple_of(3).then(|| self.next_term(found)),
+            hard_state: self
+                .variation
+                .is_multiple_of(3)
+                .then(|| self.next_term(found)),
             snapshot: Some(SnapshotMeta {
                 id: step,
                 last,
@@ -245,7 +254,7 @@ impl Pick {
                     outgoing: [4, 5].into(),
                     learners: [6].into(),
                     incoming_learners: [5].into(),
-                    ..members([1, 2, self.a])
+                    ..members([1, 2, self.variation])
                 },
             }),
             entries,
@@ -253,7 +262,7 @@ impl Pick {
     }
 
     fn entries(&self, term: u64, first: u64, step: u64) -> Vec<Entry> {
-        let payload = |index| match (self.a + index) % 9 {
+        let payload = |index| match (self.variation + index) % 9 {
             0 => Payload::Noop,
             1 => Payload::Configuration(members([1, index])),
             _ => {
@@ -262,7 +271,7 @@ impl Pick {
                 Payload::Command(text.into())
             }
         };
-        let indexes = first..=first + self.a % 3;
+        let indexes = first..=first + self.variation % 3;
         indexes
             .map(|index| Entry {
                 id: id(term, index),
@@ -273,7 +282,7 @@ impl Pick {
 }
 
 /// The progress of a workload until the disk failed.
-pub(crate) struct Outcome {
+pub(crate) struct WorkloadProgress {
     /// The model after each attempted batch, beginning with the empty one.
     pub(crate) states: Vec<Model>,
     /// Index of the last state that was synced.
@@ -285,41 +294,41 @@ pub(crate) struct Outcome {
 
 /// Appends, truncates, resets, purges, syncs from time to time, reclaims, closes and reopens. Stops
 /// at the first error.
-pub(crate) fn workload(disk: &FaultFs, seed: u64, steps: u64) -> Outcome {
-    let mut outcome = Outcome {
+pub(crate) fn workload(disk: &FaultFs, seed: u64, steps: u64) -> WorkloadProgress {
+    let mut progress = WorkloadProgress {
         states: vec![Model::default()],
         synced: 0,
         finished: false,
         steps: 0,
     };
-    let ended = run(disk, seed, steps, &mut outcome);
+    let ended = run(disk, seed, steps, &mut progress);
     if let Err(error) = ended {
-        assert!(disk.is_crashed(), "step {}: {error}", outcome.steps);
+        assert!(disk.is_crashed(), "step {}: {error}", progress.steps);
     } else {
-        outcome.finished = true;
+        progress.finished = true;
     }
-    outcome
+    progress
 }
 
-fn run(disk: &FaultFs, seed: u64, steps: u64, outcome: &mut Outcome) -> Result<()> {
+fn run(disk: &FaultFs, seed: u64, steps: u64, progress: &mut WorkloadProgress) -> Result<()> {
     let mut random = SplitMix64::new(seed);
     let mut log = open(disk)?.0;
     for step in 1..=steps {
-        outcome.steps = step;
+        progress.steps = step;
         let picks: Vec<_> = (0..1 + random.below(3))
             .map(|_| Pick::random(&mut random))
             .collect();
-        let model = outcome.states.last().unwrap();
+        let model = progress.states.last().unwrap();
         if let Some(op) = Pick::resolve(&picks, model, step) {
             let mut model = model.clone();
             op.apply(&mut model);
-            outcome.states.push(model);
+            progress.states.push(model);
             op.run(&mut log)?;
         }
         match random.below(12) {
             0..5 => {
                 log.sync()?;
-                outcome.synced = outcome.states.len() - 1;
+                progress.synced = progress.states.len() - 1;
                 assert!(disk.is_durable(&last_segment(disk)), "step {step}");
             }
             5 => {
@@ -327,9 +336,9 @@ fn run(disk: &FaultFs, seed: u64, steps: u64, outcome: &mut Outcome) -> Result<(
             }
             6 if random.below(3) == 0 => {
                 log.close()?;
-                outcome.synced = outcome.states.len() - 1;
+                progress.synced = progress.states.len() - 1;
                 let (opened, recovered) = open(disk)?;
-                assert_eq!(&content(&recovered), outcome.states.last().unwrap());
+                assert_eq!(&content(&recovered), progress.states.last().unwrap());
                 assert_eq!(recovered.tail, None);
                 log = opened;
             }
@@ -337,7 +346,7 @@ fn run(disk: &FaultFs, seed: u64, steps: u64, outcome: &mut Outcome) -> Result<(
         }
     }
     log.close()?;
-    outcome.synced = outcome.states.len() - 1;
+    progress.synced = progress.states.len() - 1;
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use redis_replica::Answer;
 use replica::{Client, Event, WINDOW};
 use resp::Reply;
 
-use crate::support::{Cluster, command, one};
+use crate::support::{Cluster, command, single_reply};
 
 const BUSY: Option<Answer> = Some(Answer::Refused(Refused::Busy));
 
@@ -17,13 +17,13 @@ fn set(bytes: usize) -> String {
 }
 
 fn assert_count(cluster: &mut Cluster, expected: &str) {
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     let node = cluster.leader();
     let read = cluster.read(node, "GET count");
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     assert_eq!(
         cluster.answer(read),
-        Some(one(Reply::bulk(expected.to_owned())))
+        Some(single_reply(Reply::bulk(expected.to_owned())))
     );
 }
 
@@ -34,23 +34,26 @@ fn applied(cluster: &mut Cluster, client: Client) -> bool {
 #[test]
 fn requests_are_refused_at_the_uncommitted_bytes_limit() {
     let mut cluster = Cluster::new(|settings| settings.raft.max_uncommitted_bytes = 1000);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     for node in 1..=3 {
         cluster.hold_disk(node);
     }
+
     let large = cluster.write(leader, &set(2000));
     assert_eq!(cluster.answer(large), None);
     let small = cluster.write(leader, "INCR count");
     assert_eq!(cluster.answer(small), BUSY);
     let forwarded = cluster.write(follower, "INCR count");
     assert_eq!(cluster.answer(forwarded), BUSY);
+
     for node in 1..=3 {
         cluster.release_disk(node);
     }
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     assert!(applied(&mut cluster, large));
     let again = cluster.write(follower, "INCR count");
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     assert!(applied(&mut cluster, again));
     assert_count(&mut cluster, "1");
 }
@@ -65,10 +68,12 @@ fn requests_are_refused_at_the_unapplied_entries_limit() {
         .collect();
     let core = cluster.servers[&leader].core();
     assert_eq!(core.committed() - core.applied(), 4, "by the others");
+
     let refused = cluster.write(leader, "INCR count");
     assert_eq!(cluster.answer(refused), BUSY);
     let forwarded = cluster.write(cluster.follower(), "INCR count");
     assert_eq!(cluster.answer(forwarded), BUSY);
+
     cluster.release_disk(leader);
     for client in waiting {
         assert!(applied(&mut cluster, client));
@@ -93,7 +98,8 @@ fn requests_are_refused_at_the_unapplied_bytes_limit() {
 #[test]
 fn follower_with_a_slow_disk_is_busy_while_the_leader_serves() {
     let mut cluster = Cluster::new(|settings| settings.max_unapplied_entries = 3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.hold_disk(follower);
     for _ in 0..6 {
         let done = cluster.write(leader, "INCR count");
@@ -108,9 +114,11 @@ fn follower_with_a_slow_disk_is_busy_while_the_leader_serves() {
 #[test]
 fn number_of_unanswered_requests_is_limited() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.cut_off.insert(follower);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
+
     let window = usize::try_from(WINDOW).unwrap();
     let mut clients = cluster.writes(follower, &vec!["INCR count"; window + 3]);
     let refused = clients.split_off(window);
@@ -122,8 +130,9 @@ fn number_of_unanswered_requests_is_limited() {
         None,
         "the request must wait until there is a leader"
     );
+
     cluster.cut_off.clear();
-    cluster.pass(2000);
+    cluster.advance_ms(2000);
     assert!(
         clients
             .into_iter()
@@ -140,33 +149,40 @@ fn committed_entries_are_applied_over_several_steps() {
     cluster.hold_disk(leader);
     let clients = cluster.writes(leader, &["INCR count"; 5]);
     cluster.release_disk(leader);
+
     let server = &cluster.servers[&leader];
-    let (handed_out, applied) = (server.core().applied(), server.machine().applied().index);
+    let handed_out = server.core().applied();
+    let applied = server.machine().applied().index;
     assert_eq!(handed_out - applied, 4);
     assert_eq!(
         server.deadline(),
         Some(cluster.now.time),
         "the server must ask for another step at once"
     );
+
     for _ in 0..4 {
         cluster.step(leader, Event::Tick);
     }
     for (client, count) in clients.into_iter().zip(1..) {
-        assert_eq!(cluster.answer(client), Some(one(Reply::Integer(count))));
+        assert_eq!(
+            cluster.answer(client),
+            Some(single_reply(Reply::Integer(count)))
+        );
     }
 }
 
 #[test]
 fn entries_from_before_a_restart_count_for_the_log_limit() {
     let limits = |settings: &mut replica::Settings| {
-        (settings.flush_bytes, settings.compact_bytes) = (5000, 10_000);
+        settings.flush_bytes = 5000;
+        settings.compact_bytes = 10_000;
         settings.keep_bytes = 100;
     };
-    let mut cluster = Cluster::of(1, 1..=1, limits);
+    let mut cluster = Cluster::with_members(1, 1..=1, limits);
     cluster.write(1, &set(6000));
     assert_eq!(cluster.servers[&1].core().compacted().index, 0);
     cluster.restart(1, limits);
-    cluster.pass(2000);
+    cluster.advance_ms(2000);
     cluster.write(1, &set(6000));
     assert!(cluster.servers[&1].core().compacted().index > 0);
 }
@@ -179,9 +195,9 @@ fn follower_repeats_large_writes_later_than_small_ones() {
         cluster.cut_off.insert(follower);
         let write = cluster.write(follower, &set(bytes));
         cluster.cut_off.clear();
-        cluster.pass(earliest_ms);
+        cluster.advance_ms(earliest_ms);
         assert_eq!(cluster.answer(write), None, "{bytes} bytes");
-        cluster.pass(200);
+        cluster.advance_ms(200);
         assert!(applied(&mut cluster, write), "{bytes} bytes");
     }
 }
@@ -189,14 +205,15 @@ fn follower_repeats_large_writes_later_than_small_ones() {
 #[test]
 fn slow_write_through_a_follower_is_in_the_log_once() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let large_entries = |cluster: &Cluster| {
         let entries = cluster.servers[&leader].core().entries();
         entries.filter(|entry| entry.size() > 2000).count()
     };
     cluster.hold_disk(follower);
     let write = cluster.write(follower, &set(2000));
-    cluster.pass(2000);
+    cluster.advance_ms(2000);
     assert_eq!(cluster.answer(write), None);
     cluster.release_disk(follower);
     assert!(applied(&mut cluster, write));
@@ -213,7 +230,7 @@ fn expiry_keeps_up_with_writes_if_commits_are_slow() {
         let sets = (0..200).map(|n| format!("SET {round:02}{n:04094} 1 PX 1"));
         let sets: Vec<_> = sets.collect();
         cluster.writes(leader, &sets.iter().map(String::as_str).collect::<Vec<_>>());
-        cluster.pass(100);
+        cluster.advance_ms(100);
     }
     let count = cluster.read_stale(leader, "DBSIZE");
     assert!(matches!(count, Reply::Integer(..1000)), "{count:?}");
@@ -221,13 +238,16 @@ fn expiry_keeps_up_with_writes_if_commits_are_slow() {
 
 #[test]
 fn long_reads_run_as_tasks_and_are_answered_in_parts() {
-    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
     cluster.write(1, "SETRANGE large 2000000 x");
     cluster.tasks = Some(Vec::new());
+    let reader = 1000;
     cluster
         .server(1)
-        .prepare_read(1000, vec![command("GET large"); 3]);
-    cluster.step(1, Event::Read(vec![1000]));
+        .prepare_read(reader, vec![command("GET large"); 3]);
+    cluster.step(1, Event::Read(vec![reader]));
+
+    // Short requests overtake the long read, which still sees the deleted value.
     let short = [
         cluster.write(1, "DEL large"),
         cluster.read(1, "EXISTS large"),
@@ -236,17 +256,18 @@ fn long_reads_run_as_tasks_and_are_answered_in_parts() {
         short.map(|client| cluster.reply(client)),
         [1, 0].map(Reply::Integer)
     );
-    assert_eq!(cluster.answer(1000), None);
+    assert_eq!(cluster.answer(reader), None);
+
     cluster.release_tasks();
-    assert!(matches!(cluster.reply(1000), Reply::Bulk(value) if value.len() == 2_000_001));
+    assert!(matches!(cluster.reply(reader), Reply::Bulk(value) if value.len() == 2_000_001));
 }
 
 #[test]
 fn long_read_that_has_waited_too_long_is_refused() {
-    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
     cluster.write(1, "SETRANGE large 2000000 x");
     cluster.server(1).pauses_long_reads = true;
     let read = cluster.read(1, "GET large");
-    cluster.pass(6000);
+    cluster.advance_ms(6000);
     assert_eq!(cluster.answer(read), BUSY);
 }

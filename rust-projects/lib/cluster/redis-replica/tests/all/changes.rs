@@ -29,7 +29,7 @@ fn changes(cluster: &Cluster, lead: &Lead, key: &'static str) -> Changes {
     }
 }
 
-fn holds(cluster: &Cluster, node: NodeId, key: &str) -> bool {
+fn has_key(cluster: &Cluster, node: NodeId, key: &str) -> bool {
     let engine = cluster.servers[&node].machine().engine();
     engine.latest().get(key.as_bytes()).unwrap().is_some()
 }
@@ -42,7 +42,7 @@ fn changes_computed_on_the_leader_are_applied_on_all_servers() {
     let answer = cluster.ask(|client| Event::Changes(vec![(client, changes)]));
     assert!(matches!(answer, Answer::Done(_)), "{answer:?}");
     for node in 1..=3 {
-        assert!(holds(&cluster, node, "wa"), "on {node}");
+        assert!(has_key(&cluster, node, "wa"), "on {node}");
     }
 }
 
@@ -51,13 +51,15 @@ fn changes_computed_on_the_leader_are_applied_on_all_servers() {
 fn changes_computed_in_an_earlier_term_are_refused() {
     let mut cluster = Cluster::new(|_| {});
     let old = cluster.leader();
-    let effects = lead(&mut cluster);
-    let changes = changes(&cluster, &effects, "wa");
+    let old_lead = lead(&mut cluster);
+    let changes = changes(&cluster, &old_lead, "wa");
+
     cluster.cut_off.insert(old);
-    cluster.pass(3000);
+    cluster.advance_ms(3000);
     let new = cluster.leader();
     cluster.cut_off.clear();
-    cluster.pass(3000);
+    cluster.advance_ms(3000);
+
     for node in [new, old] {
         cluster.step(node, Event::Changes(vec![(FIRST, changes.clone())]));
         let answer = cluster
@@ -68,14 +70,15 @@ fn changes_computed_in_an_earlier_term_are_refused() {
             "{answer:?}"
         );
     }
+
     // The leader of a third term must refuse the changes as well.
     cluster.cut_off.insert(new);
-    cluster.pass(3000);
+    cluster.advance_ms(3000);
     let third = cluster.leader();
     cluster.step(third, Event::Changes(vec![(FIRST, changes)]));
     assert!(matches!(cluster.answer(FIRST), Some(Answer::Refused(_))));
-    cluster.pass(1000);
-    assert!((1..=3).all(|node| !holds(&cluster, node, "wa")));
+    cluster.advance_ms(1000);
+    assert!((1..=3).all(|node| !has_key(&cluster, node, "wa")));
 }
 
 #[test]
@@ -84,14 +87,16 @@ fn leader_change_makes_the_outcome_of_pending_changes_unknown() {
     let old = cluster.leader();
     let lead = lead(&mut cluster);
     let changes = changes(&cluster, &lead, "wa");
+
     cluster.cut_off.insert(old);
     cluster.step(old, Event::Changes(vec![(FIRST, changes)]));
     assert_eq!(cluster.answer(FIRST), None);
-    cluster.pass(3000);
+    cluster.advance_ms(3000);
     assert_eq!(cluster.answer(FIRST), Some(Answer::Unknown));
+
     cluster.cut_off.clear();
-    cluster.pass(3000);
-    assert!((1..=3).all(|node| !holds(&cluster, node, "wa")));
+    cluster.advance_ms(3000);
+    assert!((1..=3).all(|node| !has_key(&cluster, node, "wa")));
 }
 
 #[test]
@@ -103,23 +108,25 @@ fn changes_for_an_outdated_region_epoch_are_not_applied() {
     let mut late = changes(&cluster, &lead, "wb");
     late.epoch.configuration -= 1;
     cluster.step(node, Event::Changes(vec![(FIRST, current), (SECOND, late)]));
-    cluster.pass(100);
+    cluster.advance_ms(100);
     assert!(matches!(cluster.answer(FIRST), Some(Answer::Done(_))));
     assert_eq!(cluster.answer(SECOND), Some(Answer::Stale));
     for node in 1..=3 {
-        assert!(holds(&cluster, node, "wa") && !holds(&cluster, node, "wb"));
+        assert!(has_key(&cluster, node, "wa") && !has_key(&cluster, node, "wb"));
     }
 }
 
 #[test]
 fn leader_is_confirmed_only_if_it_reaches_a_majority() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.step(follower, Event::Lead(FIRST));
     assert_eq!(
         cluster.answer(FIRST),
         Some(Answer::Refused(Refused::NotLeader(Some(leader))))
     );
+
     cluster.cut_off.insert(leader);
     cluster.step(leader, Event::Lead(SECOND));
     assert_eq!(
@@ -127,7 +134,7 @@ fn leader_is_confirmed_only_if_it_reaches_a_majority() {
         None,
         "the leader must not answer before a majority has confirmed it"
     );
-    cluster.pass(3000);
+    cluster.advance_ms(3000);
     assert!(matches!(cluster.answer(SECOND), Some(Answer::Refused(_))));
 }
 
@@ -135,13 +142,13 @@ fn leader_is_confirmed_only_if_it_reaches_a_majority() {
 fn new_leader_has_all_acknowledged_changes() {
     let mut cluster = Cluster::new(|_| {});
     let old = cluster.leader();
-    let effects = lead(&mut cluster);
-    let changes = changes(&cluster, &effects, "wa");
+    let old_lead = lead(&mut cluster);
+    let changes = changes(&cluster, &old_lead, "wa");
     let answer = cluster.ask(|client| Event::Changes(vec![(client, changes)]));
     assert!(matches!(answer, Answer::Done(_)));
     cluster.cut_off.insert(old);
-    cluster.pass(3000);
+    cluster.advance_ms(3000);
     let lead = lead(&mut cluster);
-    assert!(lead.term > effects.term);
+    assert!(lead.term > old_lead.term);
     assert!(lead.engine.latest().get(b"wa").unwrap().is_some());
 }

@@ -11,7 +11,7 @@ use crate::support::{Cluster, transaction};
 const INCREMENT: &str = "EVAL return(redis.call('incr','n')) 0";
 
 #[track_caller]
-fn number(cluster: &mut Cluster, client: Client) -> i64 {
+fn integer_reply(cluster: &mut Cluster, client: Client) -> i64 {
     match cluster.reply(client) {
         Reply::Integer(number) => number,
         other => panic!("expected a number, got {other:?}"),
@@ -24,7 +24,7 @@ fn watch(cluster: &mut Cluster) -> Vec<Watch> {
     request[0].watches(&cluster.reply(client)).unwrap()
 }
 
-fn holds(cluster: &mut Cluster, watches: Vec<Watch>) -> bool {
+fn exec_succeeds(cluster: &mut Cluster, watches: Vec<Watch>) -> bool {
     let client = cluster.request(1, transaction(&["SET n 100"], watches));
     cluster.reply(client) != Reply::NullArray
 }
@@ -38,7 +38,8 @@ fn transfer(cluster: &mut Cluster, to: NodeId) {
 fn with_slow_scripts() -> (Cluster, NodeId, NodeId) {
     let mut cluster = Cluster::new(|_| {});
     cluster.tasks = Some(Vec::new());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     (cluster, leader, follower)
 }
 
@@ -48,6 +49,7 @@ fn requests_see_uncommitted_effects_but_clients_do_not() {
     let leader = cluster.leader();
     let last = cluster.servers[&leader].core().last().index;
     (1..=3).for_each(|node| cluster.hold_disk(node));
+
     let clients = [
         (1, "INCR n"),
         (2, INCREMENT),
@@ -58,8 +60,12 @@ fn requests_see_uncommitted_effects_but_clients_do_not() {
     assert_eq!(cluster.servers[&leader].core().last().index, last + 4);
     assert_eq!(cluster.read_stale(leader, "GET n"), Reply::Null);
     assert!(clients.iter().all(|&id| cluster.answer(id).is_none()));
+
     (1..=3).for_each(|node| cluster.release_disk(node));
-    assert_eq!(clients.map(|id| number(&mut cluster, id)), [1, 2, 0, 3]);
+    assert_eq!(
+        clients.map(|id| integer_reply(&mut cluster, id)),
+        [1, 2, 0, 3]
+    );
 }
 
 #[test]
@@ -68,11 +74,14 @@ fn slow_script_runs_once_and_does_not_delay_reads() {
     let script = cluster.write(follower, INCREMENT);
     let read = cluster.read(follower, "GET n");
     // The follower forwards the script several times.
-    cluster.pass(2000);
+    cluster.advance_ms(2000);
     assert_eq!(cluster.reply(read), Reply::Null);
     let next = cluster.write(leader, INCREMENT);
     cluster.release_tasks();
-    assert_eq!([script, next].map(|id| number(&mut cluster, id)), [1, 2]);
+    assert_eq!(
+        [script, next].map(|id| integer_reply(&mut cluster, id)),
+        [1, 2]
+    );
 }
 
 #[test]
@@ -81,23 +90,23 @@ fn clients_of_all_servers_wait_for_a_long_script() {
     let script = cluster.write(follower, INCREMENT);
     let writes = [follower, leader].map(|node| cluster.write(node, "INCR n"));
 
-    cluster.pass(20_000);
+    cluster.advance_ms(20_000);
     assert_eq!(cluster.leader(), leader);
     cluster.release_tasks();
 
-    assert_eq!(number(&mut cluster, script), 1);
-    assert_eq!(writes.map(|id| number(&mut cluster, id)), [2, 3]);
+    assert_eq!(integer_reply(&mut cluster, script), 1);
+    assert_eq!(writes.map(|id| integer_reply(&mut cluster, id)), [2, 3]);
 }
 
 #[test]
 fn client_stops_waiting_for_a_script_without_a_leader() {
     let (mut cluster, _, follower) = with_slow_scripts();
     let script = cluster.write(follower, INCREMENT);
-    cluster.pass(10_000);
+    cluster.advance_ms(10_000);
 
     // The last notice announces 3 s, and a request may take 5 s.
     cluster.cut_off.insert(follower);
-    cluster.pass(9000);
+    cluster.advance_ms(9000);
     assert_eq!(cluster.answer(script), Some(Answer::Unknown));
 }
 
@@ -110,12 +119,12 @@ fn write_that_reads_much_moves_to_another_thread() {
     cluster.tasks = Some(Vec::new());
 
     let [copy, next] = ["COPY big copy", "STRLEN copy"].map(|words| cluster.write(1, words));
-    cluster.pass(100);
+    cluster.advance_ms(100);
     assert_eq!(cluster.answer(copy), None);
 
     cluster.release_tasks();
     assert_eq!(
-        [copy, next].map(|id| number(&mut cluster, id)),
+        [copy, next].map(|id| integer_reply(&mut cluster, id)),
         [1, 5 << 20]
     );
 }
@@ -128,13 +137,13 @@ fn clients_wait_longer_for_the_commit_of_a_large_entry() {
 
     let script = "EVAL return(redis.call('append','big',('x'):rep(2^24))) 0";
     let [large, next] = [script, "INCR n"].map(|words| cluster.write(follower, words));
-    cluster.pass(3500);
+    cluster.advance_ms(3500);
     assert_eq!(cluster.answer(next), None);
 
     (1..=3).for_each(|node| cluster.release_disk(node));
-    cluster.pass(100);
+    cluster.advance_ms(100);
     assert_eq!(
-        [large, next].map(|id| number(&mut cluster, id)),
+        [large, next].map(|id| integer_reply(&mut cluster, id)),
         [1 << 24, 1]
     );
 }
@@ -144,14 +153,18 @@ fn result_from_an_earlier_term_is_dropped() {
     let (mut cluster, first, second) = with_slow_scripts();
     let script = cluster.write(first, INCREMENT);
     let outdated = cluster.tasks.take();
+
+    // The new leader runs the script, while the task of the old leader is held back.
     transfer(&mut cluster, second);
-    assert_eq!(number(&mut cluster, script), 1);
+    assert_eq!(integer_reply(&mut cluster, script), 1);
     cluster.write(second, INCREMENT);
+
+    // The old task ends when its server leads again. It must not set `n` back to 1.
     transfer(&mut cluster, first);
     cluster.tasks = outdated;
     cluster.release_tasks();
     let script = cluster.write(first, INCREMENT);
-    assert_eq!(number(&mut cluster, script), 3);
+    assert_eq!(integer_reply(&mut cluster, script), 3);
 }
 
 #[test]
@@ -159,12 +172,12 @@ fn entry_that_overtakes_a_script_does_not_expire_its_key() {
     let (mut cluster, leader, follower) = with_slow_scripts();
     cluster.write(leader, "SET n 1 PX 100");
     cluster.write(leader, "EVAL return(redis.call('persist','n')) 0");
-    cluster.pass(500);
+    cluster.advance_ms(500);
     cluster.step(
         leader,
         Event::AdminCommand(1000, AdminCommand::Attest(None, 0)),
     );
-    cluster.pass(100);
+    cluster.advance_ms(100);
     let read = cluster.read(follower, "GET n");
     cluster.release_tasks();
     assert_eq!(cluster.reply(read), Reply::bulk("1"));
@@ -198,22 +211,27 @@ fn watch_notices_exactly_the_changes_of_its_key() {
         cluster.write(1, before);
         let watches = watch(&mut cluster);
         cluster.writes(2, between);
-        cluster.pass(2000);
-        assert_eq!(holds(&mut cluster, watches), expected, "{between:?}");
+        cluster.advance_ms(2000);
+        assert_eq!(
+            exec_succeeds(&mut cluster, watches),
+            expected,
+            "{between:?}"
+        );
     }
 }
 
 #[test]
 fn watch_notices_a_change_under_another_leader() {
     let mut cluster = Cluster::new(|_| {});
-    let (first, second) = (cluster.leader(), cluster.follower());
+    let first = cluster.leader();
+    let second = cluster.follower();
     cluster.write(first, "SET n 1");
     let watches = watch(&mut cluster);
     transfer(&mut cluster, second);
     cluster.write(second, "SET n 2");
     transfer(&mut cluster, first);
     watch(&mut cluster);
-    assert!(!holds(&mut cluster, watches));
+    assert!(!exec_succeeds(&mut cluster, watches));
 }
 
 #[test]
@@ -237,7 +255,7 @@ fn transaction_too_large_for_one_log_entry_changes_nothing() {
 
 #[test]
 fn full_disk_refuses_only_the_scripts_that_add_data() {
-    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
     let delete = "EVAL return(redis.call('del','n','lock')) 0";
     cluster.write(1, delete);
     cluster.write(1, "SET lock 1");
@@ -252,5 +270,5 @@ fn full_disk_refuses_only_the_scripts_that_add_data() {
         cluster.answer(clients[0]),
         Some(Answer::Refused(Refused::DiskFull))
     );
-    assert_eq!(number(&mut cluster, clients[1]), 1);
+    assert_eq!(integer_reply(&mut cluster, clients[1]), 1);
 }

@@ -62,7 +62,7 @@ impl Server {
     }
 
     /// Lets time pass until the server starts an election, and wins it.
-    fn win(&mut self) {
+    fn win_election(&mut self) {
         self.now.time += Duration::from_secs(1);
         let actions = self.step(Event::Tick);
         self.waiting.extend(actions.write.map(|write| write.number));
@@ -127,7 +127,7 @@ fn new_leader_ignores_a_duplicate_of_a_request_it_has_refused() {
     let mut server = Server::new();
     let refused = Fate::Refused(Refused::NotLeader(None));
     assert_eq!(server.forward(1, 1), refused);
-    server.win();
+    server.win_election();
     assert_eq!(server.forward(1, 1), Fate::NoAnswer);
     assert_eq!(server.forward(1, 2), Fate::Proposed, "a new sending");
 }
@@ -135,7 +135,7 @@ fn new_leader_ignores_a_duplicate_of_a_request_it_has_refused() {
 #[test]
 fn duplicate_of_a_request_refused_as_busy_is_ignored() {
     let mut server = Server::new();
-    server.win();
+    server.win_election();
     assert_eq!(server.forward(1, 1), Fate::Proposed);
     let second = RequestId {
         sequence: 2,
@@ -151,7 +151,7 @@ fn duplicate_of_a_request_refused_as_busy_is_ignored() {
 #[test]
 fn duplicate_of_a_proposed_request_gets_no_reply() {
     let mut server = Server::new();
-    server.win();
+    server.win_election();
     assert_eq!(server.forward(1, 1), Fate::Proposed);
     assert_eq!(
         server.forward(1, 1),
@@ -185,7 +185,7 @@ fn request_forwarded_before_a_restart_gets_no_reply() {
 #[test]
 fn forwarded_requests_with_invalid_ids_are_ignored() {
     let mut server = Server::new();
-    server.win();
+    server.win_election();
     let impossible = [
         RequestId { node: 3, ..ORIGIN },
         RequestId {

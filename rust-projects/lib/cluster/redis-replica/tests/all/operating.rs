@@ -16,10 +16,12 @@ use replica::{
 };
 use storage::{MemoryEngine, Reader};
 
-use crate::support::{self, Cluster, request};
+use crate::support::{self, Cluster, next_node, request};
 
 /// Maximum size of the log entries that are kept for a follower that receives a snapshot, in bytes.
 const PIN_BYTES: usize = 20_000;
+/// Upper bound for a log that keeps no entries for a follower, in bytes.
+const COMPACTED_LOG_BYTES: usize = 1500;
 
 fn member(node: NodeId) -> Member {
     Member {
@@ -35,12 +37,14 @@ fn member(node: NodeId) -> Member {
 /// Changes the settings so that every server announces its address, and compacts its log often.
 fn settings(settings: &mut Settings) {
     settings.member = Some(member(settings.raft.id));
-    (settings.flush_bytes, settings.compact_bytes) = (1, 1000);
-    (settings.keep_bytes, settings.pin_bytes) = (100, PIN_BYTES);
+    settings.flush_bytes = 1;
+    settings.compact_bytes = 1000;
+    settings.keep_bytes = 100;
+    settings.pin_bytes = PIN_BYTES;
 }
 
 fn founded_by(nodes: NodeId) -> Cluster {
-    Cluster::of(nodes, 1..=nodes, settings)
+    Cluster::with_members(nodes, 1..=nodes, settings)
 }
 
 /// Starts a server with an empty log, which is not a member of a cluster yet.
@@ -93,14 +97,16 @@ fn added_server_catches_up_and_votes_after_promotion() {
         panic!("a server that has not started must not become a voter: {declined:?}");
     };
     assert!(behind > 0);
+
     start(&mut cluster, 4);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     let promoted = cluster.admin_command(AdminCommand::Promote(4));
     assert!(matches!(promoted, Answer::Done(_)), "{promoted:?}");
     assert_eq!(
         cluster.admin_command(AdminCommand::Promote(4)),
         Answer::MembershipError(MembershipError::Votes(4))
     );
+
     let configuration = cluster.servers[&4].core().configuration().membership;
     assert_eq!(configuration, &Configuration::from_voters(1..=4));
     let hash = |node: NodeId| cluster.servers[&node].machine().hash();
@@ -109,7 +115,7 @@ fn added_server_catches_up_and_votes_after_promotion() {
 
 #[test]
 fn server_removed_before_it_registers_cannot_be_added_again() {
-    let mut cluster = Cluster::of(3, 1..=2, settings);
+    let mut cluster = Cluster::with_members(3, 1..=2, settings);
     assert_eq!(cluster.servers[&1].machine().registry().get(3), None);
     let removed = cluster.admin_command(AdminCommand::Remove(3));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
@@ -136,17 +142,18 @@ fn membership_change_needs_a_responding_majority() {
     let mut cluster = founded_by(1);
     cluster.admin_command(AdminCommand::Add(2, member(2)));
     start(&mut cluster, 2);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     cluster.cut_off.insert(2);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     assert_eq!(cluster.admin_command(AdminCommand::Promote(2)), no_majority);
 
     let mut cluster = founded_by(3);
     let leader = cluster.leader();
     let mut followers = (1..=3).filter(|node| *node != leader);
-    let (dead, alive) = (followers.next().unwrap(), followers.next().unwrap());
+    let dead = followers.next().unwrap();
+    let alive = followers.next().unwrap();
     cluster.cut_off.insert(dead);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     assert_eq!(
         cluster.admin_command(AdminCommand::Remove(alive)),
         no_majority
@@ -164,7 +171,7 @@ fn majority_check_excludes_a_server_that_has_just_died() {
     let mut cluster = founded_by(3);
     let dead = cluster.follower();
     cluster.cut_off.insert(dead);
-    let refused = cluster.admin_command(AdminCommand::Remove(dead % 3 + 1));
+    let refused = cluster.admin_command(AdminCommand::Remove(next_node(dead)));
     let why = MembershipError::NoMajority {
         voters: 2,
         responding: 1,
@@ -182,13 +189,15 @@ fn server_joining_by_snapshot_receives_the_member_registry() {
     for _ in 0..20 {
         cluster.set("again");
     }
+
     cluster.admin_command(AdminCommand::Add(4, member(4)));
     start(&mut cluster, 4);
-    cluster.pass(2000);
+    cluster.advance_ms(2000);
     assert!(
         cluster.snapshots > 0,
         "the new server must receive a snapshot"
     );
+
     let registry = |node: NodeId| cluster.servers[&node].machine().registry();
     assert_eq!(registry(4).get(1), Some(&member(1)));
     assert!(registry(4).is_removed(3));
@@ -205,10 +214,14 @@ fn third_needs_a_snapshot() -> Cluster {
     for _ in 0..20 {
         cluster.set("again");
     }
-    cluster.slow = Some(Vec::new());
+    cluster.held_snapshots = Some(Vec::new());
     cluster.cut_off.clear();
-    cluster.pass(500);
-    assert_eq!(cluster.slow.as_ref().map(Vec::len), Some(1), "it is needed");
+    cluster.advance_ms(500);
+    assert_eq!(
+        cluster.held_snapshots.as_ref().map(Vec::len),
+        Some(1),
+        "it is needed"
+    );
     cluster
 }
 
@@ -231,16 +244,16 @@ fn log_bytes(cluster: &Cluster, node: NodeId) -> usize {
 
 /// Delivers the snapshot of [`third_needs_a_snapshot`], and checks that the follower catches up.
 fn deliver_snapshot(cluster: &mut Cluster) {
-    for (from, to, message) in cluster.slow.take().unwrap() {
+    for (from, to, message) in cluster.held_snapshots.take().unwrap() {
         cluster.arrive(from, to, message);
     }
-    cluster.pass(500);
+    cluster.advance_ms(500);
     let hash = |node| cluster.servers[&node].machine().hash();
     assert_eq!(hash(3), hash(1));
 }
 
 /// Tells server 1 that it has much data, and that its disk has `available` bytes.
-fn measure(cluster: &mut Cluster, available: u64) {
+fn report_free_space(cluster: &mut Cluster, available: u64) {
     let space = Space {
         available,
         data_bytes: 1 << 30,
@@ -252,28 +265,29 @@ fn measure(cluster: &mut Cluster, available: u64) {
 #[test]
 fn follower_needs_one_snapshot_despite_many_writes() {
     let mut cluster = third_needs_a_snapshot();
-    measure(&mut cluster, 1 << 40);
+    report_free_space(&mut cluster, 1 << 40);
     for _ in 0..1000 {
         cluster.set("again");
     }
     assert!(log_bytes(&cluster, 1) > 2 * PIN_BYTES);
     let in_memory = cluster.servers[&1].core().entries();
-    assert!(in_memory.map(raft::Entry::size).sum::<usize>() <= 1500);
+    assert!(in_memory.map(raft::Entry::size).sum::<usize>() <= COMPACTED_LOG_BYTES);
     deliver_snapshot(&mut cluster);
     assert_eq!(cluster.snapshots, 1);
-    assert!(log_bytes(&cluster, 1) <= 1500);
+    assert!(log_bytes(&cluster, 1) <= COMPACTED_LOG_BYTES);
 }
 
 #[test]
 fn distant_follower_catches_up_after_lost_messages() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     // A round trip takes longer than the time between two heartbeats.
     cluster.latency = std::time::Duration::from_millis(40);
     cluster.cut_off.insert(follower);
     cluster.set("lost");
     cluster.cut_off.clear();
-    cluster.pass(3000);
+    cluster.advance_ms(3000);
     let applied = |node| cluster.servers[&node].machine().applied();
     assert_eq!(applied(follower), applied(leader));
 }
@@ -283,12 +297,12 @@ fn learner_that_lacks_compacted_entries_is_not_promoted() {
     let mut cluster = founded_by(3);
     cluster.admin_command(AdminCommand::Add(4, member(4)));
     start(&mut cluster, 4);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     cluster.cut_off.insert(4);
     for _ in 0..20 {
         cluster.set("again");
     }
-    cluster.slow = Some(Vec::new());
+    cluster.held_snapshots = Some(Vec::new());
     cluster.cut_off.clear();
     let answer = cluster.admin_command(AdminCommand::Promote(4));
     assert!(
@@ -306,9 +320,9 @@ fn entries_for_a_follower_do_not_fill_the_disk() {
     for _ in 0..200 {
         cluster.set("again");
     }
-    measure(&mut cluster, 5000);
+    report_free_space(&mut cluster, 5000);
     assert_eq!(cluster.outrun, [3]);
-    assert!(log_bytes(&cluster, 1) <= 1500);
+    assert!(log_bytes(&cluster, 1) <= COMPACTED_LOG_BYTES);
     deliver_snapshot(&mut cluster);
 }
 
@@ -335,7 +349,7 @@ fn entries_are_kept_while_a_follower_gets_a_snapshot() {
     for _ in 0..10 {
         cluster.set("again");
     }
-    assert!(log_bytes(&cluster, 1) <= 1500);
+    assert!(log_bytes(&cluster, 1) <= COMPACTED_LOG_BYTES);
     assert_eq!(cluster.snapshots, 1);
     assert!(cluster.outrun.is_empty());
 }
@@ -344,12 +358,13 @@ fn entries_are_kept_while_a_follower_gets_a_snapshot() {
 fn log_is_compacted_after_a_snapshot_transfer_failed() {
     let mut cluster = third_needs_a_snapshot();
     cluster.cut_off.insert(3);
-    let (to, delivered) = (3, false);
+    let to = 3;
+    let delivered = false;
     cluster.step(1, Event::SnapshotSent { to, delivered });
     for _ in 0..20 {
         cluster.set("again");
     }
-    assert!(log_bytes(&cluster, 1) <= 1500);
+    assert!(log_bytes(&cluster, 1) <= COMPACTED_LOG_BYTES);
 }
 
 #[test]
@@ -360,9 +375,12 @@ fn log_size_stays_limited_during_a_snapshot_transfer() {
         cluster.set("again");
         most = most.max(log_bytes(&cluster, 1));
     }
-    assert!(most > PIN_BYTES / 2 && most <= PIN_BYTES + 1500, "{most}");
+    assert!(
+        most > PIN_BYTES / 2 && most <= PIN_BYTES + COMPACTED_LOG_BYTES,
+        "{most}"
+    );
     assert_eq!(cluster.outrun, [3]);
-    assert!(log_bytes(&cluster, 1) <= 1500);
+    assert!(log_bytes(&cluster, 1) <= COMPACTED_LOG_BYTES);
 }
 
 #[test]
@@ -374,7 +392,7 @@ fn adding_a_known_node_id_with_another_directory_is_refused() {
     };
     let declined = Answer::MembershipError(MembershipError::OtherData(2));
     assert_eq!(cluster.admin_command(AdminCommand::Add(2, other)), declined);
-    let mut cluster = Cluster::of(3, [1, 2].into_iter(), settings);
+    let mut cluster = Cluster::with_members(3, [1, 2].into_iter(), settings);
     let declined = Answer::MembershipError(MembershipError::OtherData(3));
     assert_eq!(
         cluster.admin_command(AdminCommand::Add(3, member(3))),
@@ -390,7 +408,7 @@ fn removed_server_stops_and_cannot_be_added_again() {
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
     assert_eq!(cluster.stopped.get(&leader), Some(&Stop::Removed));
     cluster.servers.remove(&leader);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     cluster.set("after");
     let again = cluster.admin_command(AdminCommand::Add(leader, member(leader)));
     assert_eq!(
@@ -404,7 +422,7 @@ fn removed_learner_is_notified_and_stops() {
     let mut cluster = founded_by(1);
     cluster.admin_command(AdminCommand::Add(2, member(2)));
     start(&mut cluster, 2);
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     let removed = cluster.admin_command(AdminCommand::Remove(2));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
     assert_eq!(cluster.stopped.get(&2), Some(&Stop::Removed));
@@ -414,16 +432,18 @@ fn removed_learner_is_notified_and_stops() {
 fn leadership_is_transferred_to_the_chosen_or_best_voter() {
     let mut cluster = founded_by(3);
     let first = cluster.leader();
-    let to = first % 3 + 1;
-    let other = to % 3 + 1;
+    let to = next_node(first);
+    let other = next_node(to);
     let done = cluster.admin_command(AdminCommand::Transfer(Some(to)));
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     assert_eq!(cluster.leader(), to);
+
     cluster.cut_off.insert(first);
-    cluster.pass(500);
+    cluster.advance_ms(500);
     let done = cluster.admin_command(AdminCommand::Transfer(None));
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     assert_eq!(cluster.leader(), other);
+
     let not_taken = Answer::MembershipError(MembershipError::NotTaken(first));
     assert_eq!(
         cluster.admin_command(AdminCommand::Transfer(Some(first))),
@@ -436,7 +456,7 @@ fn leader_transfers_leadership_quickly_when_it_is_stopped() {
     let mut cluster = founded_by(3);
     let leader = cluster.leader();
     cluster.step(leader, Event::Stop);
-    cluster.pass(50);
+    cluster.advance_ms(50);
     assert_eq!(cluster.stopped.get(&leader), Some(&Stop::Asked));
     assert_ne!(cluster.leader(), leader);
     cluster.servers.remove(&leader);
@@ -452,12 +472,14 @@ fn backup_restores_into_a_new_single_node_cluster() {
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     cluster.set("kept");
     let backup = cluster.servers[&1].machine().export().unwrap();
+
     let engine = Arc::new(MemoryEngine::new());
     let mut restore = Restore::new(&*engine);
     for chunk in backup.chunks(100) {
         restore.take(&chunk.unwrap()).unwrap();
     }
     let base = restore.finish(1).unwrap();
+
     let log = Recovered {
         compacted: base.last,
         configuration: base.configuration,
@@ -475,8 +497,9 @@ fn backup_restores_into_a_new_single_node_cluster() {
     .unwrap();
     assert_eq!(anew, None);
     assert_eq!(replica.machine().registry().members().count(), 0);
+
     cluster.servers.insert(1, support::with_redis(replica));
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     cluster.set("new");
     let pairs = engine.scan_keys(&storage::KeyRange::all(), storage::Direction::Forward);
     let keys: Vec<_> = pairs.map(Result::unwrap).collect();
@@ -486,7 +509,7 @@ fn backup_restores_into_a_new_single_node_cluster() {
 }
 
 /// Returns a cluster whose memory limit allows three keys of one byte with values of one byte.
-fn limited(policy: Policy) -> Cluster {
+fn with_memory_limit(policy: Policy) -> Cluster {
     let mut cluster = founded_by(3);
     for server in cluster.servers.values_mut() {
         server.memory_limit = Some(MemoryLimit {
@@ -500,16 +523,16 @@ fn limited(policy: Policy) -> Cluster {
 /// Sends a write command to a follower, and waits until all servers have applied its effects.
 fn write_and_wait(cluster: &mut Cluster, words: &str) -> Answer {
     let client = cluster.write(cluster.follower(), words);
-    cluster.pass(500);
+    cluster.advance_ms(500);
     cluster.answer(client).unwrap()
 }
 
 #[test]
 fn reads_on_a_follower_protect_a_key_from_eviction() {
-    let mut cluster = limited(Policy::AllKeysLru);
+    let mut cluster = with_memory_limit(Policy::AllKeysLru);
     write_and_wait(&mut cluster, "MSET a 1 b 1 c 1");
     cluster.read(cluster.follower(), "GET a");
-    cluster.pass(500);
+    cluster.advance_ms(500);
     write_and_wait(&mut cluster, "SET d 1");
     let kept = resp::Reply::Array(["a", "c", "d"].map(resp::Reply::bulk).into());
     for node in 1..=3 {
@@ -519,7 +542,7 @@ fn reads_on_a_follower_protect_a_key_from_eviction() {
 
 #[test]
 fn all_servers_obey_the_memory_limit_of_the_leader() {
-    let mut cluster = limited(Policy::NoEviction);
+    let mut cluster = with_memory_limit(Policy::NoEviction);
     write_and_wait(&mut cluster, "MSET a 1 b 1 c 1 d 1");
     cluster.restart(cluster.follower(), settings);
     let refused = write_and_wait(&mut cluster, "SET e 1");
@@ -527,6 +550,6 @@ fn all_servers_obey_the_memory_limit_of_the_leader() {
     write_and_wait(&mut cluster, "DEL a b");
     assert_eq!(
         write_and_wait(&mut cluster, "SET e 1"),
-        support::one(resp::Reply::OK)
+        support::single_reply(resp::Reply::OK)
     );
 }

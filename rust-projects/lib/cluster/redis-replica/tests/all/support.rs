@@ -23,7 +23,7 @@ pub(crate) struct Cluster {
     pub(crate) skews_ms: BTreeMap<NodeId, i64>,
     /// For servers with a fast monotonic clock, the time by which it is ahead of `now`.
     pub(crate) gained: BTreeMap<NodeId, Duration>,
-    under_way: VecDeque<(NodeId, NodeId, PeerMessage)>,
+    in_flight: VecDeque<(NodeId, NodeId, PeerMessage)>,
     /// Time that each message takes, and the messages that wait for it, each with the time of its
     /// arrival.
     pub(crate) latency: Duration,
@@ -45,13 +45,13 @@ pub(crate) struct Cluster {
     /// Followers about which the operator was warned, because they need another snapshot.
     pub(crate) outrun: Vec<NodeId>,
     /// If set, snapshots are not delivered but collected here, to simulate a slow transfer.
-    pub(crate) slow: Option<Vec<(NodeId, NodeId, PeerMessage)>>,
+    pub(crate) held_snapshots: Option<Vec<(NodeId, NodeId, PeerMessage)>>,
 }
 
 /// A new engine in memory for a received snapshot.
-struct Beside(Arc<dyn StateEngine>);
+struct MemoryStaging(Arc<dyn StateEngine>);
 
-impl Staging for Beside {
+impl Staging for MemoryStaging {
     fn engine(&self) -> &Arc<dyn StateEngine> {
         &self.0
     }
@@ -92,21 +92,26 @@ pub(crate) fn with_redis(replica: Replica) -> RedisReplica {
 }
 
 /// Returns the expected answer to a request with a single command: `reply` alone.
-pub(crate) fn one(reply: Reply) -> Answer {
+pub(crate) fn single_reply(reply: Reply) -> Answer {
     Answer::Replies(vec![reply])
+}
+
+/// Returns the server after `node` in the cycle 1, 2, 3.
+pub(crate) fn next_node(node: NodeId) -> NodeId {
+    node % 3 + 1
 }
 
 impl Cluster {
     /// Creates a cluster of three servers, and lets time pass until one of them is the leader.
     pub(crate) fn new(settings: impl Fn(&mut Settings)) -> Self {
-        Self::of(3, 1..=3, settings)
+        Self::with_members(3, 1..=3, settings)
     }
 
     /// Creates a cluster whose initial members are the servers 1 to `founders`. Only the servers in
-    /// `there` are running.
-    pub(crate) fn of(
+    /// `running` are running.
+    pub(crate) fn with_members(
         founders: NodeId,
-        there: impl Iterator<Item = NodeId>,
+        running: impl Iterator<Item = NodeId>,
         settings: impl Fn(&mut Settings),
     ) -> Self {
         let now = Now {
@@ -118,7 +123,7 @@ impl Cluster {
             now,
             skews_ms: BTreeMap::new(),
             gained: BTreeMap::new(),
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             latency: Duration::ZERO,
             delayed: VecDeque::new(),
             answers: BTreeMap::new(),
@@ -131,11 +136,12 @@ impl Cluster {
             sent_snapshots: BTreeMap::new(),
             logs: BTreeMap::new(),
             outrun: Vec::new(),
-            slow: None,
+            held_snapshots: None,
         };
+
         let founders = Configuration::from_voters(1..=founders);
-        there.for_each(|node| cluster.start(node, &founders, &settings));
-        cluster.pass(2000);
+        running.for_each(|node| cluster.start(node, &founders, &settings));
+        cluster.advance_ms(2000);
         cluster
     }
 
@@ -145,24 +151,26 @@ impl Cluster {
         configuration: &Configuration,
         settings: impl Fn(&mut Settings),
     ) {
-        let mut its = Settings::new(node);
-        its.read_value = attested_value;
-        settings(&mut its);
+        let mut node_settings = Settings::new(node);
+        node_settings.read_value = attested_value;
+        settings(&mut node_settings);
         let log = Recovered {
             configuration: configuration.clone(),
             ..Recovered::default()
         };
         let engine = Arc::new(MemoryEngine::new());
-        let (replica, _) = Replica::open(its, engine, log, 1, self.now, node).unwrap();
+        let boot = 1;
+        let (replica, _) = Replica::open(node_settings, engine, log, boot, self.now, node).unwrap();
         self.servers.insert(node, with_redis(replica));
     }
 
     /// Restarts a server with its log and its state, but with new settings. A test can restart each
     /// server only once.
     pub(crate) fn restart(&mut self, node: NodeId, settings: impl Fn(&mut Settings)) {
-        let mut its = Settings::new(node);
-        its.read_value = attested_value;
-        settings(&mut its);
+        let mut node_settings = Settings::new(node);
+        node_settings.read_value = attested_value;
+        settings(&mut node_settings);
+
         let core = self.servers[&node].core();
         let log = Recovered {
             hard_state: core.hard_state(),
@@ -171,7 +179,8 @@ impl Cluster {
             entries: core.entries().cloned().collect(),
         };
         let engine = Arc::clone(self.servers[&node].machine().engine());
-        let (replica, _) = Replica::open(its, engine, log, 2, self.now, node).unwrap();
+        let boot = 2;
+        let (replica, _) = Replica::open(node_settings, engine, log, boot, self.now, node).unwrap();
         self.servers.insert(node, with_redis(replica));
     }
 
@@ -184,7 +193,7 @@ impl Cluster {
 
     /// Returns a server that is not the leader.
     pub(crate) fn follower(&self) -> NodeId {
-        self.leader() % 3 + 1
+        next_node(self.leader())
     }
 
     /// Stops the disk of a server: its next writes do not become durable.
@@ -263,7 +272,7 @@ impl Cluster {
         for (node, task) in self.tasks.take().unwrap() {
             self.run(node, task);
         }
-        self.pass(100);
+        self.advance_ms(100);
     }
 
     fn run(&mut self, node: NodeId, task: Task) {
@@ -271,6 +280,7 @@ impl Cluster {
         self.work(node);
     }
 
+    /// Does the work that a server has queued, and collects its answers.
     fn work(&mut self, node: NodeId) {
         for work in self.server(node).take_work().unwrap() {
             match (work, &mut self.tasks) {
@@ -294,13 +304,13 @@ impl Cluster {
         self.clients += 1;
         let client = self.clients;
         self.step(self.leader(), event(client));
-        self.pass(2000);
+        self.advance_ms(2000);
         self.answer(client).expect("it is answered")
     }
 
     /// Lets `ms` milliseconds pass, in steps of 10 ms. All servers get ticks, and all messages
     /// arrive.
-    pub(crate) fn pass(&mut self, ms: u64) {
+    pub(crate) fn advance_ms(&mut self, ms: u64) {
         for _ in 0..ms / 10 {
             self.now.time += Duration::from_millis(10);
             self.now.wall_ms += 10;
@@ -325,6 +335,7 @@ impl Cluster {
         self.work(node);
     }
 
+    /// Acts as the disk and the network of a server.
     fn handle_actions(&mut self, node: NodeId, actions: Actions) {
         let server = &self.servers[&node];
         for (to, message) in &actions.messages {
@@ -335,18 +346,22 @@ impl Cluster {
                 self.sent_snapshots.insert(*to, data.clone());
             }
         }
+
+        // Store new entries, and drop compacted ones unless they are kept for a follower.
         let log = self.logs.entry(node).or_default();
         let written = actions.write.iter().flat_map(|write| &write.entries);
         log.extend(written.map(|entry| (entry.id.index, entry.clone())));
         let first = server.core().compacted().index + 1;
         let first = server.first_kept().map_or(first, |kept| kept.min(first));
         *log = log.split_off(&first);
+
         let messages = actions.messages.into_iter();
-        self.under_way
+        self.in_flight
             .extend(messages.map(|(to, message)| (node, to, message)));
         self.outrun.extend(actions.outrun);
         self.stopped
             .extend(actions.stop.map(|reason| (node, reason)));
+
         if let Some(write) = actions.write {
             match self.held.get_mut(&node) {
                 Some(held) => held.push(write.number),
@@ -371,16 +386,20 @@ impl Cluster {
         let Message::InstallSnapshot { snapshot, .. } = &envelope.message else {
             return self.step(to, Event::Peer(from, PeerMessage::Raft(envelope)));
         };
-        if let Some(slow) = &mut self.slow {
-            return slow.push((from, to, PeerMessage::Raft(envelope)));
+        if let Some(held_snapshots) = &mut self.held_snapshots {
+            return held_snapshots.push((from, to, PeerMessage::Raft(envelope)));
         }
+
         let data = self.sent_snapshots.remove(&to);
-        let mut receiving =
-            SnapshotReceiver::new(Box::new(Beside(Arc::new(MemoryEngine::new()))), snapshot);
+        let mut receiving = SnapshotReceiver::new(
+            Box::new(MemoryStaging(Arc::new(MemoryEngine::new()))),
+            snapshot,
+        );
         for chunk in data.unwrap().chunks(100) {
             receiving.take(&chunk.unwrap()).unwrap();
         }
         let staged = receiving.finish().unwrap();
+
         self.step(to, Event::Snapshot(envelope, staged));
         let delivered = true;
         self.step(from, Event::SnapshotSent { to, delivered });
@@ -389,7 +408,7 @@ impl Cluster {
 
     fn next_message(&mut self) -> Option<(NodeId, NodeId, PeerMessage)> {
         let now = self.now.time;
-        let sent = self.under_way.drain(..);
+        let sent = self.in_flight.drain(..);
         self.delayed
             .extend(sent.map(|sent| (now + self.latency, sent)));
         Some(self.delayed.pop_front_if(|(at, _)| *at <= now)?.1)

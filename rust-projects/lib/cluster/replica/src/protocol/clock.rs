@@ -262,10 +262,10 @@ impl Clocks {
             return Ok(());
         }
 
-        if self.shows(server, server.core.id(), wall_ms) {
+        if self.wall_clock_is_near(server, server.core.id(), wall_ms) {
             self.wrong_since = None;
         } else if now >= *self.wrong_since.get_or_insert(now) + JUMP_DELAY
-            && let Some(to) = server.successor_among(|node| self.shows(server, node, wall_ms))
+            && let Some(to) = server.successor_among(|node| self.wall_clock_is_near(server, node, wall_ms))
         {
             // If the transfer fails, the leader tries again after the same delay.
             self.wrong_since = None;
@@ -291,14 +291,14 @@ impl Clocks {
     }
 
     /// Returns whether the wall clock of a server shows about the time `wall_ms`.
-    fn shows(&self, server: &Server, node: NodeId, wall_ms: u64) -> bool {
+    fn wall_clock_is_near(&self, server: &Server, node: NodeId, wall_ms: u64) -> bool {
         self.wall_ms_of(server, node)
             .is_some_and(|ms| ms.abs_diff(wall_ms) <= MAX_SKEW_MS)
     }
 
     fn majority_shows(&self, server: &Server, wall_ms: u64) -> bool {
         let configuration = server.core.configuration().membership;
-        configuration.quorum(|node| self.shows(server, node, wall_ms)) == Some(true)
+        configuration.quorum(|node| self.wall_clock_is_near(server, node, wall_ms)) == Some(true)
     }
 }
 

@@ -13,13 +13,13 @@ use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Direction, KeyRange};
 
 use super::set;
-use crate::support::{Cluster, one, transaction, with_redis};
+use crate::support::{Cluster, next_node, single_reply, transaction, with_redis};
 
 const FULL: Option<Answer> = Some(Answer::Refused(Refused::DiskFull));
-const AMPLE: u64 = 1 << 40;
+const AMPLE_BYTES: u64 = 1 << 40;
 
 /// Tells `nodes` that their disks have `available` bytes.
-fn measure(cluster: &mut Cluster, nodes: &[NodeId], available: u64) {
+fn report_free_space(cluster: &mut Cluster, nodes: &[NodeId], available: u64) {
     let space = Space {
         available,
         reserved: 4000,
@@ -31,37 +31,41 @@ fn measure(cluster: &mut Cluster, nodes: &[NodeId], available: u64) {
     for &node in nodes {
         cluster.step(node, Event::Space(space));
     }
-    cluster.pass(100);
+    cluster.advance_ms(100);
 }
 
 fn write(cluster: &mut Cluster, node: NodeId, words: &str) -> Option<Answer> {
     let client = cluster.write(node, words);
-    cluster.pass(100);
+    cluster.advance_ms(100);
     cluster.answer(client)
 }
 
 #[test]
 fn full_disks_refuse_values_but_accept_deletions() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     write(&mut cluster, leader, &set(5000));
-    measure(&mut cluster, &[1, 2, 3], 8000);
+
+    report_free_space(&mut cluster, &[1, 2, 3], 8000);
     assert_eq!(write(&mut cluster, leader, &set(5000)), FULL);
     assert_eq!(write(&mut cluster, follower, "SETRANGE key 3000 x"), FULL);
-    measure(&mut cluster, &[1, 2, 3], 0);
+
+    report_free_space(&mut cluster, &[1, 2, 3], 0);
     assert_eq!(
         write(&mut cluster, follower, "DEL large"),
-        Some(one(Reply::Integer(1)))
+        Some(single_reply(Reply::Integer(1)))
     );
     assert_eq!(
         write(&mut cluster, leader, "FLUSHALL"),
-        Some(one(Reply::OK))
+        Some(single_reply(Reply::OK))
     );
     assert_eq!(cluster.leader(), leader);
-    measure(&mut cluster, &[1, 2, 3], 1 << 20);
+
+    report_free_space(&mut cluster, &[1, 2, 3], 1 << 20);
     assert_eq!(
         write(&mut cluster, follower, &set(5000)),
-        Some(one(Reply::OK))
+        Some(single_reply(Reply::OK))
     );
 }
 
@@ -70,15 +74,15 @@ fn full_disks_let_a_queue_shrink_but_not_grow() {
     let mut cluster = Cluster::new(|_| {});
     let follower = cluster.follower();
     write(&mut cluster, follower, "RPUSH queue a b");
-    measure(&mut cluster, &[1, 2, 3], 0);
+    report_free_space(&mut cluster, &[1, 2, 3], 0);
     assert_eq!(write(&mut cluster, follower, "RPUSH queue c"), FULL);
     let popped = write(&mut cluster, follower, "LPOP queue");
-    assert_eq!(popped, Some(one(Reply::bulk("a"))));
+    assert_eq!(popped, Some(single_reply(Reply::bulk("a"))));
 }
 
 #[test]
 fn deletions_keep_their_share_when_consumers_have_used_theirs() {
-    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
     let elements = format!(" {:0500}", 0).repeat(100);
     write(&mut cluster, 1, &format!("RPUSH log{elements}"));
     let capped_push = |cluster: &mut Cluster, reserved_for_consumers| {
@@ -99,11 +103,11 @@ fn deletions_keep_their_share_when_consumers_have_used_theirs() {
 
     assert_eq!(
         write(&mut cluster, 1, "LTRIM log 0 89"),
-        Some(one(Reply::OK))
+        Some(single_reply(Reply::OK))
     );
     assert_eq!(
         write(&mut cluster, 1, "DEL log"),
-        Some(one(Reply::Integer(1)))
+        Some(single_reply(Reply::Integer(1)))
     );
 }
 
@@ -113,7 +117,7 @@ fn consumers_need_their_share_on_a_majority() {
     let leader = cluster.leader();
     write(&mut cluster, leader, "RPUSH waiting a b");
 
-    measure(&mut cluster, &[leader], AMPLE);
+    report_free_space(&mut cluster, &[leader], AMPLE_BYTES);
     let without_share = Space {
         reserved: 4000,
         reserved_for_deletions: 2000,
@@ -122,14 +126,14 @@ fn consumers_need_their_share_on_a_majority() {
     for follower in (1..=3).filter(|&node| node != leader) {
         cluster.step(follower, Event::Space(without_share));
     }
-    cluster.pass(100);
+    cluster.advance_ms(100);
 
     assert_eq!(
         write(&mut cluster, leader, "RPOPLPUSH waiting active"),
         FULL
     );
     let popped = write(&mut cluster, leader, "LPOP waiting");
-    assert_eq!(popped, Some(one(Reply::bulk("a"))));
+    assert_eq!(popped, Some(single_reply(Reply::bulk("a"))));
 }
 
 #[test]
@@ -139,9 +143,11 @@ fn full_disks_accept_changes_that_are_marked_as_freeing_space() {
         let Answer::Leads(lead) = cluster.ask(Event::Lead) else {
             panic!("there is no leader");
         };
-        let (term, server) = (lead.term, &cluster.servers[&cluster.leader()]);
+        let term = lead.term;
+        let server = &cluster.servers[&cluster.leader()];
         let epoch = server.machine().epoch();
-        measure(&mut cluster, &[1, 2, 3], 0);
+        report_free_space(&mut cluster, &[1, 2, 3], 0);
+
         let mut batch = Batch::new();
         batch.put("write", "rollback");
         let changes = Changes {
@@ -160,18 +166,21 @@ fn full_disks_accept_changes_that_are_marked_as_freeing_space() {
 #[test]
 fn writes_need_disk_space_on_a_majority() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, full) = (cluster.leader(), cluster.follower());
-    measure(&mut cluster, &[leader], AMPLE);
-    measure(&mut cluster, &[full], 0);
+    let leader = cluster.leader();
+    let full = cluster.follower();
+    report_free_space(&mut cluster, &[leader], AMPLE_BYTES);
+    report_free_space(&mut cluster, &[full], 0);
     assert_eq!(
         write(&mut cluster, leader, &set(5000)),
-        Some(one(Reply::OK))
+        Some(single_reply(Reply::OK))
     );
     assert_eq!(cluster.read_stale(full, "STRLEN large"), Reply::Integer(0));
-    measure(&mut cluster, &[full % 3 + 1], 0);
+
+    report_free_space(&mut cluster, &[next_node(full)], 0);
     assert_eq!(write(&mut cluster, leader, "SET other 1"), FULL);
-    measure(&mut cluster, &[full], AMPLE);
-    cluster.pass(2000);
+
+    report_free_space(&mut cluster, &[full], AMPLE_BYTES);
+    cluster.advance_ms(2000);
     assert_eq!(
         cluster.read_stale(full, "STRLEN large"),
         Reply::Integer(5000)
@@ -181,24 +190,28 @@ fn writes_need_disk_space_on_a_majority() {
 #[test]
 fn leader_with_a_full_disk_transfers_its_leadership() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, follower) = (cluster.leader(), cluster.follower());
-    measure(&mut cluster, &[leader], 0);
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    report_free_space(&mut cluster, &[leader], 0);
     assert_eq!(write(&mut cluster, follower, &set(1)), FULL);
-    measure(&mut cluster, &[leader], 0);
-    assert_eq!(write(&mut cluster, follower, &set(1)), Some(one(Reply::OK)));
+    report_free_space(&mut cluster, &[leader], 0);
+    assert_eq!(
+        write(&mut cluster, follower, &set(1)),
+        Some(single_reply(Reply::OK))
+    );
 }
 
 #[test]
 fn leader_with_a_full_disk_does_not_choose_a_dead_successor() {
     for position in 0..4 {
-        let mut cluster = Cluster::of(5, 1..=5, |_| {});
+        let mut cluster = Cluster::with_members(5, 1..=5, |_| {});
         let leader = cluster.leader();
         let dead = (1..=5).filter(|&node| node != leader).nth(position);
         cluster.cut_off.extend(dead);
-        cluster.pass(2000);
-        measure(&mut cluster, &[leader], 0);
+        cluster.advance_ms(2000);
+        report_free_space(&mut cluster, &[leader], 0);
         assert_eq!(write(&mut cluster, leader, &set(1)), FULL);
-        measure(&mut cluster, &[leader], 0);
+        report_free_space(&mut cluster, &[leader], 0);
         assert_ne!(cluster.leader(), leader);
     }
 }
@@ -206,16 +219,17 @@ fn leader_with_a_full_disk_does_not_choose_a_dead_successor() {
 #[test]
 fn entries_for_a_lagging_follower_stay_until_the_disk_is_full() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let common = cluster.servers[&follower].core().last();
     cluster.cut_off.insert(follower);
     write(&mut cluster, leader, &set(1));
     for _ in 0..30 {
-        measure(&mut cluster, &[1, 2, 3], AMPLE);
+        report_free_space(&mut cluster, &[1, 2, 3], AMPLE_BYTES);
     }
     assert_eq!(cluster.servers[&leader].core().compacted(), common);
     for _ in 0..10 {
-        measure(&mut cluster, &[leader], 0);
+        report_free_space(&mut cluster, &[leader], 0);
     }
     assert!(cluster.servers[&leader].core().compacted().index > common.index);
 }
@@ -235,6 +249,7 @@ fn with_small_first_disk(size: NodeId, change: fn(&mut Settings)) -> (Cluster, F
         ..Options::small()
     };
     let engine = Arc::new(LogEngine::open(Path::new("/state"), options).unwrap());
+
     let log = Recovered {
         configuration: Configuration::from_voters(1..=size),
         ..Recovered::default()
@@ -242,11 +257,12 @@ fn with_small_first_disk(size: NodeId, change: fn(&mut Settings)) -> (Cluster, F
     let mut settings = Settings::new(1);
     settings.apply_bytes = 1000;
     change(&mut settings);
-    let mut cluster = Cluster::of(size, 2..=size, |_| {});
+
+    let mut cluster = Cluster::with_members(size, 2..=size, |_| {});
     let (replica, _) = Replica::open(settings, engine, log, 1, cluster.now, 1).unwrap();
     cluster.servers.insert(1, with_redis(replica));
-    cluster.pass(2000);
-    measure(&mut cluster, &[1], AMPLE);
+    cluster.advance_ms(2000);
+    report_free_space(&mut cluster, &[1], AMPLE_BYTES);
     (cluster, disk)
 }
 
@@ -255,15 +271,16 @@ fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
     for deletion in [None, Some("DEL large"), Some("FLUSHALL")] {
         let (mut cluster, disk) = with_small_disk(|_| {});
         let client = cluster.write(1, &set(100_000));
-        measure(&mut cluster, &[1], AMPLE);
+        report_free_space(&mut cluster, &[1], AMPLE_BYTES);
         assert_eq!(write(&mut cluster, 1, "SET other 1"), FULL);
         assert_eq!(cluster.answer(client), None);
+
         match deletion {
             Some(words) => assert_eq!(write(&mut cluster, 1, words), None),
             None => disk.set_capacity(None),
         }
-        cluster.pass(2000);
-        assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+        cluster.advance_ms(2000);
+        assert_eq!(cluster.answer(client), Some(single_reply(Reply::OK)));
         let exists = Reply::Integer(deletion.is_none().into());
         assert_eq!(cluster.read_stale(1, "EXISTS large"), exists);
     }
@@ -273,19 +290,19 @@ fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
 fn leader_that_cannot_apply_transfers_its_leadership_without_a_refused_write() {
     let (mut cluster, _disk) = with_small_first_disk(3, |_| {});
     cluster.ask(|client| Event::AdminCommand(client, AdminCommand::Transfer(Some(1))));
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     assert_eq!(cluster.leader(), 1);
     write(&mut cluster, 1, &set(100_000));
-    measure(&mut cluster, &[1, 2, 3], AMPLE);
+    report_free_space(&mut cluster, &[1, 2, 3], AMPLE_BYTES);
     assert_ne!(cluster.leader(), 1);
 }
 
 #[test]
 fn copying_an_unapplied_value_needs_free_disk_space() {
     let mut cluster = Cluster::new(|_| {});
-    measure(&mut cluster, &[1, 2, 3], 64_000);
+    report_free_space(&mut cluster, &[1, 2, 3], 64_000);
     let clients = cluster.writes(cluster.leader(), &[&set(5000), "COPY large other"]);
-    assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
+    assert_eq!(cluster.answer(clients[0]), Some(single_reply(Reply::OK)));
     assert_eq!(cluster.answer(clients[1]), super::BUSY);
 }
 
@@ -295,10 +312,10 @@ fn deletion_after_a_restart_makes_room_for_an_entry() {
         let (mut cluster, _) = with_small_disk(|_| {});
         cluster.write(1, &set(100_000));
         cluster.restart(1, |_| {});
-        measure(&mut cluster, &[1], AMPLE);
-        cluster.pass(2000);
+        report_free_space(&mut cluster, &[1], AMPLE_BYTES);
+        cluster.advance_ms(2000);
         let client = cluster.write(1, deletion);
-        cluster.pass(2000);
+        cluster.advance_ms(2000);
         assert!(super::applied(&mut cluster, client), "{deletion}");
         assert_eq!(cluster.read_stale(1, "EXISTS large"), Reply::Integer(0));
     }
@@ -309,8 +326,8 @@ fn flushall_frees_space_while_many_entries_wait_for_disk_space() {
     let (mut cluster, _) = with_small_disk(|settings| settings.max_unapplied_entries = 2);
     cluster.writes(1, &[&set(100_000), "DEL a", "DEL b"]);
     let client = cluster.write(1, "FLUSHALL");
-    cluster.pass(2000);
-    assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+    cluster.advance_ms(2000);
+    assert_eq!(cluster.answer(client), Some(single_reply(Reply::OK)));
 }
 
 #[test]
@@ -319,30 +336,30 @@ fn changing_an_expiry_needs_disk_space_for_the_whole_value() {
     let follower = cluster.follower();
     write(&mut cluster, follower, &set(60_000));
     write(&mut cluster, follower, "SET small 1");
-    measure(&mut cluster, &[1, 2, 3], 80_000);
+    report_free_space(&mut cluster, &[1, 2, 3], 80_000);
     for words in ["EXPIRE large 99", "PEXPIRE large 9999", "GETEX large EX 9"] {
         assert_eq!(write(&mut cluster, follower, words), FULL, "{words}");
     }
     let answer = write(&mut cluster, follower, "EXPIRE small 99");
-    assert_eq!(answer, Some(one(Reply::Integer(1))));
+    assert_eq!(answer, Some(single_reply(Reply::Integer(1))));
 }
 
 #[test]
 fn disk_space_stays_reserved_until_the_request_is_applied() {
     let mut cluster = Cluster::new(|_| {});
     let leader = cluster.leader();
-    measure(&mut cluster, &[1, 2, 3], 80_000);
+    report_free_space(&mut cluster, &[1, 2, 3], 80_000);
     (1..=3).for_each(|node| cluster.hold_disk(node));
     assert_eq!(write(&mut cluster, leader, "SETRANGE a 6000 x"), None);
-    measure(&mut cluster, &[1, 2, 3], 80_000);
+    report_free_space(&mut cluster, &[1, 2, 3], 80_000);
     assert_eq!(
         write(&mut cluster, leader, "SETRANGE b 6000 x"),
         super::BUSY
     );
     (1..=3).for_each(|node| cluster.release_disk(node));
-    measure(&mut cluster, &[1, 2, 3], 80_000);
+    report_free_space(&mut cluster, &[1, 2, 3], 80_000);
     let answer = write(&mut cluster, leader, "SETRANGE b 6000 x");
-    assert_eq!(answer, Some(one(Reply::Integer(6001))));
+    assert_eq!(answer, Some(single_reply(Reply::Integer(6001))));
 }
 
 /// Returns a cluster of one server with 200 keys of 4 kB, which expire after `ttl_ms`. Its disk has
@@ -353,7 +370,7 @@ fn with_long_keys(ttl_ms: u64) -> (Cluster, FaultFs) {
     for number in 0..200 {
         cluster.write(1, &format!("SET {number:04000} v PX {ttl_ms}"));
     }
-    cluster.pass(100);
+    cluster.advance_ms(100);
     disk.set_capacity(Some(disk.used_bytes() + 400_000));
     (cluster, disk)
 }
@@ -366,20 +383,22 @@ fn assert_long_keys_are_removed_in_steps(cluster: &mut Cluster, disk: &FaultFs) 
         let heads = engine.scan_keys(&KeyRange::prefix(b"r0"), Direction::Forward);
         heads.count()
     };
+
     let space = Space {
         reserved: 1_600_000,
         reserved_for_deletions: 800_000,
         ..Space::default()
     };
     cluster.step(1, Event::Space(space));
-    cluster.pass(5000);
+    cluster.advance_ms(5000);
     let read = cluster.read(1, "EXISTS other");
-    cluster.pass(100);
-    assert_eq!(cluster.answer(read), Some(one(Reply::Integer(0))));
+    cluster.advance_ms(100);
+    assert_eq!(cluster.answer(read), Some(single_reply(Reply::Integer(0))));
     assert!((1..200).contains(&stored(cluster)), "{}", stored(cluster));
+
     disk.set_capacity(None);
-    measure(cluster, &[1], AMPLE);
-    cluster.pass(2000);
+    report_free_space(cluster, &[1], AMPLE_BYTES);
+    cluster.advance_ms(2000);
     assert_eq!(stored(cluster), 0);
 }
 
@@ -402,15 +421,15 @@ fn long_keys_are_evicted_in_steps_that_fit_on_the_disk() {
 #[test]
 fn flushall_makes_room_for_waiting_deletions_of_long_keys() {
     let (mut cluster, _) = with_long_keys(2000);
-    cluster.pass(5000);
+    cluster.advance_ms(5000);
     let client = cluster.write(1, "FLUSHALL");
-    cluster.pass(2000);
-    assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+    cluster.advance_ms(2000);
+    assert_eq!(cluster.answer(client), Some(single_reply(Reply::OK)));
 }
 
 #[test]
 fn value_with_many_chunks_expires_on_a_full_disk() {
-    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
     // The deletions of this value take more than half of the reserve for deletions.
     for page in 8..50 {
         cluster.write(1, &format!("SETRANGE large {} x", page * 8192));
@@ -418,17 +437,17 @@ fn value_with_many_chunks_expires_on_a_full_disk() {
     cluster.write(1, "PEXPIRE large 1000");
     cluster.write(1, "SET small v PX 1001");
     for _ in 0..20 {
-        measure(&mut cluster, &[1], 0);
+        report_free_space(&mut cluster, &[1], 0);
     }
     let read = cluster.read(1, "GET small");
-    cluster.pass(100);
-    assert_eq!(cluster.answer(read), Some(one(Reply::Null)));
+    cluster.advance_ms(100);
+    assert_eq!(cluster.answer(read), Some(single_reply(Reply::Null)));
 }
 
 #[test]
 fn large_request_with_flushall_cannot_use_the_whole_reserve() {
-    let mut cluster = Cluster::of(1, 1..=1, |_| {});
-    measure(&mut cluster, &[1], 0);
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
+    report_free_space(&mut cluster, &[1], 0);
     let large = transaction(&["FLUSHALL", &format!("ECHO {:050000}", 0)], Vec::new());
     let answer = cluster.ask(|client| Event::Write(vec![(client, large)]));
     assert_eq!(Some(answer), FULL);
@@ -436,14 +455,17 @@ fn large_request_with_flushall_cannot_use_the_whole_reserve() {
 
 #[test]
 fn flood_of_flushdb_cannot_use_the_whole_reserve() {
-    let mut cluster = Cluster::of(1, 1..=1, |_| {});
-    measure(&mut cluster, &[1], 0);
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
+    report_free_space(&mut cluster, &[1], 0);
     let clients = cluster.writes(1, &["FLUSHDB"; 100]);
-    assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
+    assert_eq!(cluster.answer(clients[0]), Some(single_reply(Reply::OK)));
     assert_eq!(cluster.answer(clients[99]), super::BUSY);
     assert_eq!(write(&mut cluster, 1, "FLUSHDB"), super::BUSY);
-    measure(&mut cluster, &[1], 0);
-    assert_eq!(write(&mut cluster, 1, "FLUSHDB"), Some(one(Reply::OK)));
+    report_free_space(&mut cluster, &[1], 0);
+    assert_eq!(
+        write(&mut cluster, 1, "FLUSHDB"),
+        Some(single_reply(Reply::OK))
+    );
 }
 
 #[test]
@@ -455,7 +477,7 @@ fn deletions_behind_a_waiting_entry_share_the_reserve() {
     let clients = cluster.writes(1, &[&first, &del]);
     assert_eq!(cluster.answer(clients[0]), None);
     assert_eq!(cluster.answer(clients[1]), super::BUSY);
-    measure(&mut cluster, &[1], AMPLE);
+    report_free_space(&mut cluster, &[1], AMPLE_BYTES);
     assert_eq!(write(&mut cluster, 1, &del), None);
 }
 
@@ -463,11 +485,13 @@ fn deletions_behind_a_waiting_entry_share_the_reserve() {
 /// become full.
 fn write_while_followers_fill_up(cluster: &mut Cluster, node: NodeId) {
     let leader = cluster.leader();
+
+    // Cut the leader off, so that it misses the reports of the full disks.
     let cut_off = std::mem::replace(&mut cluster.cut_off, [leader].into());
     for follower in (1..=3).filter(|&node| node != leader) {
         cluster.step(follower, Event::Space(Space::default()));
     }
-    cluster.pass(0);
+    cluster.advance_ms(0);
     cluster.cut_off = cut_off;
     cluster.write(node, &set(50_000));
 }
@@ -475,7 +499,7 @@ fn write_while_followers_fill_up(cluster: &mut Cluster, node: NodeId) {
 /// Lets `ms` milliseconds pass while all disks are full.
 fn stay_full(cluster: &mut Cluster, ms: u64) {
     for _ in 0..ms / 100 {
-        measure(cluster, &[1, 2, 3], 0);
+        report_free_space(cluster, &[1, 2, 3], 0);
     }
 }
 
@@ -483,11 +507,13 @@ fn stay_full(cluster: &mut Cluster, ms: u64) {
 fn entry_that_no_follower_can_store_blocks_no_deletions() {
     for case in ["leader", "forwarded", "one is down", "earlier term"] {
         let mut cluster = Cluster::new(|_| {});
-        let (leader, follower) = (cluster.leader(), cluster.follower());
+        let leader = cluster.leader();
+        let follower = cluster.follower();
         write(&mut cluster, leader, "SET small 1");
         if case == "one is down" {
-            cluster.cut_off.insert(follower % 3 + 1);
+            cluster.cut_off.insert(next_node(follower));
         }
+
         let origin = if case == "forwarded" {
             follower
         } else {
@@ -500,25 +526,31 @@ fn entry_that_no_follower_can_store_blocks_no_deletions() {
                 settings.raft.election_spread /= 100;
             });
         }
+
         stay_full(&mut cluster, 3000);
         let answer = write(&mut cluster, follower, "DEL small");
-        assert_eq!(answer, Some(one(Reply::Integer(1))), "{case}");
+        assert_eq!(answer, Some(single_reply(Reply::Integer(1))), "{case}");
         let read = cluster.read(leader, "DBSIZE");
-        cluster.pass(100);
-        assert_eq!(cluster.answer(read), Some(one(Reply::Integer(0))), "{case}");
+        cluster.advance_ms(100);
+        assert_eq!(
+            cluster.answer(read),
+            Some(single_reply(Reply::Integer(0))),
+            "{case}"
+        );
     }
 }
 
 #[test]
 fn leader_stays_if_a_full_follower_lacks_committed_entries() {
     let mut cluster = Cluster::new(|_| {});
-    let (leader, full) = (cluster.leader(), cluster.follower());
-    measure(&mut cluster, &[full], 0);
+    let leader = cluster.leader();
+    let full = cluster.follower();
+    report_free_space(&mut cluster, &[full], 0);
     write(&mut cluster, leader, &set(50_000));
-    cluster.cut_off.insert(full % 3 + 1);
+    cluster.cut_off.insert(next_node(full));
     cluster.write(leader, "FLUSHALL");
     stay_full(&mut cluster, 3000);
     let read = cluster.read(leader, "DBSIZE");
-    cluster.pass(100);
-    assert_eq!(cluster.answer(read), Some(one(Reply::Integer(1))));
+    cluster.advance_ms(100);
+    assert_eq!(cluster.answer(read), Some(single_reply(Reply::Integer(1))));
 }

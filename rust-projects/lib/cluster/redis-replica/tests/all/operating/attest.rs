@@ -26,23 +26,23 @@ fn addresses(nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<attestation::A
     nodes.into_iter().map(|node| key(node).address()).collect()
 }
 
-fn attesting(nodes: NodeId) -> Cluster {
+fn attesting_cluster(nodes: NodeId) -> Cluster {
     let mut cluster = founded_by(nodes);
-    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
+    cluster.apply_admin_command(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     (1..=nodes).for_each(|node| cluster.register(node));
     cluster
 }
 
 impl Cluster {
-    fn obey(&mut self, admin_command: AdminCommand) {
+    fn apply_admin_command(&mut self, admin_command: AdminCommand) {
         let answer = self.admin_command(admin_command);
         assert!(matches!(answer, Answer::Done(_)), "{answer:?}");
-        self.pass(1000);
+        self.advance_ms(1000);
     }
 
     fn attest(&mut self, node: NodeId, request: &AttestRequest) -> Reply {
         let client = self.request(node, replica::Request::Attest(request.clone()));
-        self.pass(100);
+        self.advance_ms(100);
         match self.answer(client) {
             Some(Answer::Claim(claim)) => claim.map_or_else(Reply::error, |claim| claim.to_reply()),
             Some(Answer::Done(_)) => Reply::OK,
@@ -72,11 +72,11 @@ impl Cluster {
 
     fn add_voter(&mut self, node: NodeId) {
         start(self, node);
-        self.obey(AdminCommand::Add(node, member(node)));
+        self.apply_admin_command(AdminCommand::Add(node, member(node)));
         let refused = Answer::MembershipError(MembershipError::CannotSign(node));
         assert_eq!(self.admin_command(AdminCommand::Promote(node)), refused);
         self.register(node);
-        self.obey(AdminCommand::Promote(node));
+        self.apply_admin_command(AdminCommand::Promote(node));
     }
 
     fn claim(&mut self, key: &'static str) -> Result<Claim, Reply> {
@@ -91,12 +91,12 @@ impl Cluster {
 
 #[test]
 fn all_servers_sign_the_value_at_the_index_of_the_claim() {
-    let mut cluster = attesting(3);
+    let mut cluster = attesting_cluster(3);
     cluster.write(1, "SET a/1 old PX 1000");
-    cluster.pass(100);
+    cluster.advance_ms(100);
     let claim = cluster.claim("a/1").unwrap();
     assert_eq!(claim.value, Some("old".into()));
-    cluster.pass(1000);
+    cluster.advance_ms(1000);
     assert_eq!(cluster.claim("a/1").unwrap().value, None);
     let message = claim.message(&cluster.attestation().committee);
     for server in cluster.servers.values() {
@@ -107,22 +107,24 @@ fn all_servers_sign_the_value_at_the_index_of_the_claim() {
 
 #[test]
 fn only_short_values_under_the_prefix_are_attested() {
-    let mut cluster = attesting(3);
+    let mut cluster = attesting_cluster(3);
     assert!(cluster.claim("b/1").is_err());
     for (offset, fits) in [(MAX_ATTESTED_BYTES - 1, true), (MAX_ATTESTED_BYTES, false)] {
         cluster.write(1, &format!("SETRANGE a/1 {offset} x"));
-        cluster.pass(100);
+        cluster.advance_ms(100);
         assert_eq!(cluster.claim("a/1").is_ok(), fits);
     }
-    cluster.obey(AdminCommand::Attest(None, CLUSTER_ID));
+    cluster.apply_admin_command(AdminCommand::Attest(None, CLUSTER_ID));
     assert_eq!(cluster.claim("a/2"), Err(Reply::error(ATTESTATION_IS_OFF)));
 }
 
 #[test]
 fn handover_needs_a_quorum_of_the_old_committee_and_never_changes() {
-    let mut cluster = attesting(3);
+    let mut cluster = attesting_cluster(3);
     cluster.attest(1, &AttestRequest::Register([9; 32]));
     cluster.add_voter(4);
+
+    // A repeated approval, one by the new server and one for another epoch do not count.
     cluster.approve(1, [1, 1, 2, 4]);
     cluster.approve(2, [3]);
     cluster.add_voter(5);
@@ -148,7 +150,7 @@ fn handover_needs_a_quorum_of_the_old_committee_and_never_changes() {
 
 #[test]
 fn invalid_signatures_do_not_count_for_a_handover() {
-    let mut cluster = attesting(3);
+    let mut cluster = attesting_cluster(3);
     cluster.add_voter(4);
     cluster.approve(1, [1, 2]);
     let message = cluster.handover_message();
@@ -168,8 +170,8 @@ fn invalid_signatures_do_not_count_for_a_handover() {
 fn new_server_gets_the_same_committee_from_the_whole_log() {
     let keep_log =
         |settings: &mut replica::Settings| settings.member = Some(member(settings.raft.id));
-    let mut cluster = Cluster::of(3, 1..=3, keep_log);
-    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
+    let mut cluster = Cluster::with_members(3, 1..=3, keep_log);
+    cluster.apply_admin_command(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     (1..=3).for_each(|node| cluster.register(node));
     cluster.add_voter(4);
     assert_eq!(cluster.snapshots, 0);
@@ -181,7 +183,7 @@ fn new_server_gets_the_same_committee_from_the_whole_log() {
 
 #[test]
 fn voter_is_not_removed_while_the_committee_needs_it() {
-    let mut cluster = attesting(3);
+    let mut cluster = attesting_cluster(3);
     let leaving = cluster.follower();
     let refused = Answer::MembershipError(MembershipError::NeededToSign(leaving));
     assert_eq!(
@@ -194,20 +196,23 @@ fn voter_is_not_removed_while_the_committee_needs_it() {
         refused
     );
     cluster.approve(1, 1..=3);
-    cluster.obey(AdminCommand::Remove(leaving));
+    cluster.apply_admin_command(AdminCommand::Remove(leaving));
 }
 
 #[test]
 fn voters_that_cannot_sign_do_not_count_for_a_removal() {
-    let mut cluster = attesting(5);
+    let mut cluster = attesting_cluster(5);
     let others: Vec<NodeId> = (1..=5).filter(|node| *node != cluster.leader()).collect();
-    let (leaving, broken) = (others[0], others[1]);
+    let leaving = others[0];
+    let broken = others[1];
     let refused = Answer::MembershipError(MembershipError::NeededToSign(leaving));
+
     cluster.attest(broken, &AttestRequest::KeyLost);
     assert_eq!(
         cluster.admin_command(AdminCommand::Remove(leaving)),
         refused
     );
+
     cluster.register(broken);
     assert!(cluster.attestation().lost_keys.is_empty());
     cluster.cut_off.insert(broken);
@@ -215,20 +220,20 @@ fn voters_that_cannot_sign_do_not_count_for_a_removal() {
         cluster.admin_command(AdminCommand::Remove(leaving)),
         refused
     );
-    cluster.obey(AdminCommand::Remove(broken));
+    cluster.apply_admin_command(AdminCommand::Remove(broken));
 }
 
 #[test]
 fn committee_continues_after_a_pause_unless_it_has_lost_its_quorum() {
-    let mut cluster = attesting(3);
+    let mut cluster = attesting_cluster(3);
     let before = cluster.attestation();
-    cluster.obey(AdminCommand::Attest(None, CLUSTER_ID));
-    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
+    cluster.apply_admin_command(AdminCommand::Attest(None, CLUSTER_ID));
+    cluster.apply_admin_command(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     assert_eq!(cluster.attestation(), before);
 
-    cluster.obey(AdminCommand::Attest(None, CLUSTER_ID));
-    cluster.obey(AdminCommand::Remove(cluster.follower()));
-    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
+    cluster.apply_admin_command(AdminCommand::Attest(None, CLUSTER_ID));
+    cluster.apply_admin_command(AdminCommand::Remove(cluster.follower()));
+    cluster.apply_admin_command(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     let state = cluster.attestation();
     assert_eq!(
         (state.committee.epoch, state.committee.members.len()),
@@ -239,7 +244,7 @@ fn committee_continues_after_a_pause_unless_it_has_lost_its_quorum() {
 
 #[test]
 fn restored_backup_attests_nothing() {
-    let backup = attesting(3).servers[&1].machine().export().unwrap();
+    let backup = attesting_cluster(3).servers[&1].machine().export().unwrap();
     let engine = Arc::new(MemoryEngine::new());
     let mut restore = Restore::new(&*engine);
     backup

@@ -7,7 +7,7 @@ use redis_replica::Answer;
 use resp::Reply;
 
 use super::settings;
-use crate::support::{Cluster, one};
+use crate::support::{Cluster, single_reply};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -53,7 +53,7 @@ fn leader_with_a_wrong_clock_transfers_its_leadership() {
         let wrong = cluster.leader();
         cluster.skews_ms.insert(wrong, skew_ms);
         cluster.write(wrong, "SET other value");
-        cluster.pass(8000);
+        cluster.advance_ms(8000);
         assert_ne!(cluster.leader(), wrong);
         assert_eq!(skew_s(&cluster, wrong), skew_ms / 1000);
         assert_eq!(skew_s(&cluster, cluster.leader()), 0);
@@ -67,11 +67,11 @@ fn jump_of_all_clocks_changes_only_the_unix_time() {
         let mut cluster = with_lock();
         let leader = cluster.leader();
         set_all_clocks(&mut cluster, skew_ms);
-        cluster.pass(10_000);
+        cluster.advance_ms(10_000);
         assert_eq!((cluster.leader(), skew_s(&cluster, leader)), (leader, 0));
         assert_lock_has(&mut cluster, 50_000);
         (1..=3).for_each(|node| cluster.restart(node, settings));
-        cluster.pass(5000);
+        cluster.advance_ms(5000);
         assert_lock_has(&mut cluster, 45_000);
     }
 }
@@ -83,7 +83,7 @@ fn absolute_expiry_follows_the_clocks_of_a_majority() {
     cluster.write(cluster.leader(), &set);
     for (node, exists) in [(1, true), (2, false)] {
         cluster.skews_ms.insert(node, HOUR_MS);
-        cluster.pass(9000);
+        cluster.advance_ms(9000);
         assert_eq!(ttl_ms(&mut cluster, "key") > 0, exists);
     }
 }
@@ -96,7 +96,7 @@ fn restarted_cluster_ignores_one_wrong_clock() {
             cluster.skews_ms.insert(wrong, skew_ms);
             cluster.now.wall_ms += 20_000;
             (1..=3).for_each(|node| cluster.restart(node, settings));
-            cluster.pass(4000);
+            cluster.advance_ms(4000);
             assert_lock_has(&mut cluster, 36_000);
         }
     }
@@ -107,9 +107,9 @@ fn idle_cluster_does_not_return_an_expired_key() {
     let mut cluster = Cluster::new(settings);
     for node in 1..=3 {
         cluster.write(node, "SET key value PX 5");
-        cluster.pass(20);
+        cluster.advance_ms(20);
         let read = cluster.read(node, "GET key");
-        assert_eq!(cluster.answer(read), Some(one(Reply::Null)));
+        assert_eq!(cluster.answer(read), Some(single_reply(Reply::Null)));
     }
 }
 
@@ -118,13 +118,16 @@ fn key_does_not_expire_while_its_renewal_is_uncommitted() {
     let mut cluster = Cluster::new(settings);
     let leader = cluster.leader();
     cluster.write(leader, "SET key value PX 15");
-    cluster.pass(10);
+    cluster.advance_ms(10);
     (1..=3).for_each(|node| cluster.hold_disk(node));
     cluster.write(leader, "PERSIST key");
-    cluster.pass(20);
+    cluster.advance_ms(20);
     let read = cluster.read(leader, "GET key");
     (1..=3).for_each(|node| cluster.release_disk(node));
-    assert_eq!(cluster.answer(read), Some(one(Reply::bulk("value"))));
+    assert_eq!(
+        cluster.answer(read),
+        Some(single_reply(Reply::bulk("value")))
+    );
 }
 
 #[test]
@@ -134,9 +137,9 @@ fn one_fast_monotonic_clock_does_not_shorten_ttls() {
         for _ in 0..100 {
             *cluster.gained.entry(fast).or_default() += Duration::from_millis(8);
             cluster.write(fast, "SET other value");
-            cluster.pass(100);
+            cluster.advance_ms(100);
         }
-        cluster.pass(2000);
+        cluster.advance_ms(2000);
         assert_lock_has(&mut cluster, 48_000);
     }
 }
@@ -144,10 +147,10 @@ fn one_fast_monotonic_clock_does_not_shorten_ttls() {
 #[test]
 fn restart_with_clocks_set_back_does_not_reset_ttls() {
     let mut cluster = with_lock();
-    cluster.pass(11_000);
+    cluster.advance_ms(11_000);
     set_all_clocks(&mut cluster, -HOUR_MS);
     (1..=3).for_each(|node| cluster.restart(node, settings));
-    cluster.pass(2000);
+    cluster.advance_ms(2000);
     assert!((47_000..=50_000).contains(&ttl_ms(&mut cluster, "lock")));
 }
 
@@ -159,10 +162,10 @@ fn deleted_key_does_not_return_when_clocks_are_set_back() {
         leader,
         &format!("SET key value PXAT {}", cluster.now.wall_ms + 50),
     );
-    cluster.pass(100);
+    cluster.advance_ms(100);
     cluster.write(leader, "DEL key");
     set_all_clocks(&mut cluster, -HOUR_MS);
-    cluster.pass(9000);
+    cluster.advance_ms(9000);
     assert_eq!(ttl_ms(&mut cluster, "key"), -2);
 }
 
@@ -175,7 +178,7 @@ fn with_expired_keys(count: usize) -> Cluster {
         .collect();
     let sets: Vec<_> = sets.iter().map(String::as_str).collect();
     cluster.writes(cluster.leader(), &sets);
-    cluster.pass(100);
+    cluster.advance_ms(100);
     cluster.write(cluster.leader(), "SET other value");
     cluster
 }
@@ -192,7 +195,7 @@ fn expired_keys_stay_gone_when_clocks_are_set_back() {
         if restarts {
             (1..=3).for_each(|node| cluster.restart(node, rare_expiry));
         }
-        cluster.pass(30_000);
+        cluster.advance_ms(30_000);
         assert_eq!(skew_s(&cluster, 1), 0);
         assert_eq!(cluster.read_stale(1, "DBSIZE"), Reply::Integer(1));
     }
@@ -201,7 +204,7 @@ fn expired_keys_stay_gone_when_clocks_are_set_back() {
 #[test]
 fn thousands_of_expired_keys_are_removed_in_one_cleanup() {
     let mut cluster = with_expired_keys(2500);
-    cluster.pass(21_000);
+    cluster.advance_ms(21_000);
     let stored = cluster.servers[&1].machine().engine().latest();
     let next = commands::keyspace::next_expiry(stored, Default::default());
     assert_eq!(next.unwrap(), None);
