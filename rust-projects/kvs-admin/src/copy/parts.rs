@@ -269,7 +269,8 @@ mod tests {
     #[test]
     fn stream_that_would_crash_valkey_is_written_with_xadd() {
         for (len, uses_xadd) in [(16_377, false), (16_378, true)] {
-            let (mut stream, id) = (Stream::default(), StreamId { ms: 1, seq: 0 });
+            let mut stream = Stream::default();
+            let id = StreamId { ms: 1, seq: 0 };
             stream.entries = [(id, vec!["field".into(), vec![0; len].into()])].into();
             let parts = parts_of(stream);
             let mut requests = parts.iter().flat_map(|part| &part.requests);

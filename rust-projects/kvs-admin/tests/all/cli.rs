@@ -16,6 +16,9 @@ use test_support::{SmallDisk, skip, stderr, stdout};
 
 use crate::support::{assert_code, run};
 
+/// An offset in the segment of [`sample_data`] that belongs to the write of `greeting`.
+const IN_FIRST_WRITE: usize = 70;
+
 fn json(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
 }
@@ -67,7 +70,7 @@ impl Data {
 
 /// Creates a data directory with three strings, one of which is binary, and a fourth string that
 /// has expired. No process uses the directory.
-fn data() -> Data {
+fn sample_data() -> Data {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().to_owned();
     let dir = path.join("data");
@@ -102,17 +105,19 @@ fn get(engine: &LogEngine, key: &str) -> Option<String> {
 
 #[test]
 fn verify_and_repair_leave_an_undamaged_directory_unchanged() {
-    let data = data();
+    let data = sample_data();
     let before = data.files();
     let output = run(&["verify", &data.dir]);
     assert_code(&output, 0);
     assert!(stdout(&output).ends_with("sound\n"), "{output:?}");
     assert_eq!(stderr(&output), "");
+
     let report = json(&run(&["verify", "--json", &data.dir]));
     assert_eq!(report["sound"], true);
     assert_eq!(report["segments"][0]["kind"], "log");
     assert_eq!(report["segments"][0]["hint"], "used");
     assert_eq!(report["segments"][0]["records"], 6);
+
     let output = run(&["repair", &data.dir]);
     assert_code(&output, 0);
     assert!(stdout(&output).contains("nothing to do"));
@@ -121,9 +126,10 @@ fn verify_and_repair_leave_an_undamaged_directory_unchanged() {
 
 #[test]
 fn repair_removes_the_damage_that_verify_reports() {
-    let data = data();
-    data.flip_bit(70);
+    let data = sample_data();
+    data.flip_bit(IN_FIRST_WRITE);
     let before = data.files();
+
     let output = run(&["verify", &data.dir]);
     assert_code(&output, 1);
     assert!(
@@ -131,16 +137,19 @@ fn repair_removes_the_damage_that_verify_reports() {
         "{output:?}"
     );
     assert!(stdout(&output).contains("kvs-admin repair --dry-run"));
+
     let output = run(&["repair", "--dry-run", "--json", &data.dir]);
     assert_code(&output, 1);
     let plan = json(&output);
     assert_eq!(plan["dropped"][0]["offset"], 32);
     assert_eq!(data.files(), before);
+
     let output = run(&["repair", "--json", &data.dir]);
     assert_code(&output, 0);
     let done = json(&output);
     assert_eq!(done["actions"], plan["actions"]);
     assert_eq!(done["actions"][1]["records"], 5);
+
     assert_code(&run(&["verify", &data.dir]), 0);
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     assert_eq!(
@@ -154,7 +163,7 @@ fn repair_removes_the_damage_that_verify_reports() {
 #[test]
 fn dry_run_names_the_keys_that_the_repair_changes() {
     for has_hint_file in [true, false] {
-        let data = data();
+        let data = sample_data();
         data.flip_bit(
             fs::read(data.segment())
                 .unwrap()
@@ -181,15 +190,18 @@ fn dry_run_names_the_keys_that_the_repair_changes() {
 
 #[test]
 fn repair_restores_a_lost_internal_record() {
-    let data = data();
+    let data = sample_data();
+    // The entry of `past` in the index of expiry times.
     let entry = [&b"e"[..], &1_u64.to_be_bytes(), b"past"].concat();
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     engine.write(Batch::new().delete(entry.clone())).unwrap();
     engine.close().unwrap();
+
     let output = run(&["check", "--json", &data.dir]);
     assert_code(&output, 1);
     let findings = &json(&output)["key_findings"];
     assert_eq!(findings[0]["key"], "past");
+
     let output = run(&["repair", "--json", &data.dir]);
     assert_eq!(&json(&output)["key_findings"], findings);
     assert_code(&run(&["check", &data.dir]), 0);
@@ -199,7 +211,7 @@ fn repair_restores_a_lost_internal_record() {
 
 #[test]
 fn export_contains_keys_and_values_as_clients_see_them() {
-    let data = data();
+    let data = sample_data();
     let output = run(&["copy", "--to=-", "--from", &data.dir]);
     assert_code(&output, 0);
     let lines = stdout(&output);
@@ -216,7 +228,7 @@ fn export_contains_keys_and_values_as_clients_see_them() {
 
 #[test]
 fn stats_count_keys_and_bytes() {
-    let data = data();
+    let data = sample_data();
     let before = data.files();
     let output = run(&["stats", "--json", &data.dir]);
     assert_code(&output, 0);
@@ -231,12 +243,14 @@ fn stats_count_keys_and_bytes() {
 
 #[test]
 fn a_backup_restores_to_the_same_data() {
-    let data = data();
-    let (backup, restored) = (data.path("backup/monday"), data.path("restored"));
+    let data = sample_data();
+    let backup = data.path("backup/monday");
+    let restored = data.path("restored");
     let output = run(&["backup", &data.dir, &backup]);
     assert_code(&output, 0);
     assert_eq!(stderr(&output), "");
-    data.flip_bit(70);
+
+    data.flip_bit(IN_FIRST_WRITE);
     fs::create_dir(&restored).unwrap();
     let output = run(&["restore", &backup, &restored, "--json"]);
     assert_code(&output, 0);
@@ -244,9 +258,11 @@ fn a_backup_restores_to_the_same_data() {
     let engine = LogEngine::open(Path::new(&restored), options()).unwrap();
     assert_eq!(get(&engine, "greeting").as_deref(), Some("hello"));
     drop(engine);
+
     let output = run(&["restore", &backup, &data.dir]);
     assert_code(&output, 1);
     assert!(stderr(&output).contains("not empty"), "{output:?}");
+
     let output = run(&["restore", &data.path("new"), &backup]);
     assert_code(&output, 2);
     assert!(stderr(&output).contains("restore BACKUP DIR"), "{output:?}");
@@ -254,7 +270,7 @@ fn a_backup_restores_to_the_same_data() {
 
 #[test]
 fn backup_whose_end_is_cut_off_is_not_restored() {
-    let data = data();
+    let data = sample_data();
     let backup = data.path("backup");
     assert_code(&run(&["backup", &data.dir, &backup]), 0);
     let segment = data.path("backup/0000000001.segment");
@@ -267,11 +283,13 @@ fn backup_whose_end_is_cut_off_is_not_restored() {
 #[test]
 fn backup_without_an_intact_segment_list_is_not_restored() {
     for list in ["", "damaged"] {
-        let data = data();
-        let (backup, restored) = (data.path("backup"), data.path("restored"));
+        let data = sample_data();
+        let backup = data.path("backup");
+        let restored = data.path("restored");
         assert_code(&run(&["backup", &data.dir, &backup]), 0);
         fs::remove_file(data.path("backup/0000000001.segment")).unwrap();
         fs::write(data.path("backup/segments.hint"), list).unwrap();
+
         assert_code(&run(&["verify", &backup]), 1);
         let output = run(&["restore", &backup, &restored]);
         assert_code(&output, 1);
@@ -282,18 +300,21 @@ fn backup_without_an_intact_segment_list_is_not_restored() {
 
 #[test]
 fn read_only_backup_is_restored_into_a_mount_point() {
-    let data = data();
-    let (backup, restored) = (data.path("backup"), data.path("restored"));
+    let data = sample_data();
+    let backup = data.path("backup");
+    let restored = data.path("restored");
     let mount = |dir: &str| SmallDisk::mount(Path::new(dir), 16);
     let (Ok(_source), Ok(_target)) = (mount(&backup), mount(&restored)) else {
         return skip("no disk can be mounted");
     };
+
     fs::create_dir(data.path("restored/lost+found")).unwrap();
     assert_code(&run(&["backup", &data.dir, &backup]), 0);
     let remount = Command::new("mount")
         .args(["-o", "remount,ro", &backup])
         .status();
     assert!(remount.unwrap().success());
+
     assert_code(&run(&["verify", &backup]), 0);
     assert_code(&run(&["repair", "--dry-run", &backup]), 0);
     assert_code(&run(&["restore", &backup, &restored]), 0);
@@ -303,11 +324,12 @@ fn read_only_backup_is_restored_into_a_mount_point() {
 
 #[test]
 fn failed_copy_into_an_existing_directory_can_be_repeated() {
-    let data = data();
+    let data = sample_data();
     let backup = data.path("backup");
     fs::create_dir(&backup).unwrap();
+    // The first flip damages the source, and the second one restores it.
     for code in [1, 0] {
-        data.flip_bit(70);
+        data.flip_bit(IN_FIRST_WRITE);
         assert_code(&run(&["backup", &data.dir, &backup]), code);
     }
 }
@@ -315,7 +337,7 @@ fn failed_copy_into_an_existing_directory_can_be_repeated() {
 #[test]
 fn existing_target_is_closed_to_other_users() {
     use std::os::unix::fs::PermissionsExt;
-    let data = data();
+    let data = sample_data();
     let backup = data.path("backup");
     fs::create_dir(&backup).unwrap();
     fs::set_permissions(&backup, fs::Permissions::from_mode(0o777)).unwrap();
@@ -336,8 +358,8 @@ fn engine_refuses_the_target_of_an_interrupted_restore() {
 
 #[test]
 fn verify_reports_damage_even_if_its_output_is_closed() {
-    let data = data();
-    data.flip_bit(70);
+    let data = sample_data();
+    data.flip_bit(IN_FIRST_WRITE);
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let mut verify = Command::new(env!("CARGO_BIN_EXE_kvs-admin"));
@@ -347,8 +369,8 @@ fn verify_reports_damage_even_if_its_output_is_closed() {
 
 #[test]
 fn a_damaged_directory_is_not_backed_up() {
-    let data = data();
-    data.flip_bit(70);
+    let data = sample_data();
+    data.flip_bit(IN_FIRST_WRITE);
     let backup = data.path("backup");
     let output = run(&["backup", &data.dir, &backup]);
     assert_code(&output, 1);
@@ -362,7 +384,7 @@ fn a_damaged_directory_is_not_backed_up() {
 
 #[test]
 fn a_directory_in_use_is_refused_by_every_command() {
-    let data = data();
+    let data = sample_data();
     let backup = data.path("backup");
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     let commands: &[&[&str]] = &[
@@ -373,6 +395,7 @@ fn a_directory_in_use_is_refused_by_every_command() {
         &["copy", "--to=-", "--from", &data.dir],
         &["backup", &data.dir, &backup],
     ];
+
     for command in commands {
         let output = run(command);
         assert_code(&output, 1);
@@ -387,12 +410,10 @@ fn a_directory_in_use_is_refused_by_every_command() {
 
 #[test]
 fn directory_without_data_is_refused_and_not_changed() {
-    let data = data();
-    let (empty, missing, backup) = (
-        data.path("empty"),
-        data.path("missing"),
-        data.path("backup"),
-    );
+    let data = sample_data();
+    let empty = data.path("empty");
+    let missing = data.path("missing");
+    let backup = data.path("backup");
     fs::create_dir(&empty).unwrap();
     for dir in [&empty, &missing] {
         for command in [
@@ -413,7 +434,7 @@ fn directory_without_data_is_refused_and_not_changed() {
 
 #[test]
 fn error_says_which_other_engine_owns_the_directory() {
-    let data = data();
+    let data = sample_data();
     let identity = Path::new(&data.dir).join("KEYPROOF");
     fs::write(&identity, "keyproof sled 1\n").unwrap();
     let backup = data.path("backup");
@@ -426,7 +447,7 @@ fn error_says_which_other_engine_owns_the_directory() {
 
 #[test]
 fn export_of_a_damaged_directory_fails_and_suggests_a_remedy() {
-    let data = data();
+    let data = sample_data();
     // This byte belongs to the first value.
     data.flip_bit(78);
     let output = run(&["copy", "--to=-", "--from", &data.dir]);
@@ -444,7 +465,7 @@ fn export_of_a_damaged_directory_fails_and_suggests_a_remedy() {
 
 #[test]
 fn invalid_command_line_exits_with_code_2_and_help_with_0() {
-    let data = data();
+    let data = sample_data();
     let inside = format!("{}/backup", data.dir);
     let misuses: &[&[&str]] = &[
         &["copy", "--replace", "--from", &data.dir, "--to", &data.dir],
@@ -465,12 +486,14 @@ fn invalid_command_line_exits_with_code_2_and_help_with_0() {
         &["backup", &data.dir, &data.dir],
         &["completions", "no-shell"],
     ];
+
     for misuse in misuses {
         let output = run(misuse);
         assert_code(&output, 2);
         assert_eq!(stdout(&output), "", "{misuse:?}");
         assert!(!stderr(&output).is_empty());
     }
+
     let help = run(&["--help"]);
     assert_code(&help, 0);
     assert!(stdout(&help).contains("kvs-admin backup /var/lib/kvs /backup/monday"));
@@ -487,8 +510,9 @@ fn command_line_completions_are_generated_for_each_shell() {
 
 #[test]
 fn state_of_a_node_is_neither_repaired_nor_restored() {
-    let data = data();
-    let (state, other) = (data.path("state"), data.path("state-1"));
+    let data = sample_data();
+    let state = data.path("state");
+    let other = data.path("state-1");
     assert_code(&run(&["restore", &data.dir, &state]), 0);
     fs::write(data.path("NODE"), "").unwrap();
     for output in [
@@ -518,13 +542,15 @@ fn serve_bgsave(listener: &TcpListener, save: impl Fn()) {
 
 #[test]
 fn backup_of_a_running_server_needs_a_new_undamaged_bgsave() {
-    let data = data();
+    let data = sample_data();
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     engine.put(b"latest", b"value").unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let saved = Path::new(&data.dir).join("bgsave");
+
     std::thread::spawn(move || {
+        // The first BGSAVE loses a segment, and the second is complete.
         serve_bgsave(&listener, || {
             engine.checkpoint(&saved).unwrap();
             fs::remove_file(saved.join("0000000001.segment")).unwrap();
@@ -533,22 +559,25 @@ fn backup_of_a_running_server_needs_a_new_undamaged_bgsave() {
         // A server with another data directory creates no backup here.
         serve_bgsave(&listener, || {});
     });
+
     let backup = |to| run(&["backup", &data.dir, &data.path(to), "--addr", &addr]);
     // An unusable target is refused before BGSAVE is sent.
     fs::create_dir_all(data.path("sunday/other")).unwrap();
     assert!(stderr(&backup("sunday")).contains("not empty"));
     assert!(stderr(&backup("monday")).contains("damaged"));
     assert!(!data.root.join("data/bgsave").exists());
+
     assert_code(&backup("monday"), 0);
     assert!(!data.root.join("data/bgsave").exists());
     let copy = LogEngine::open(&data.root.join("monday"), options()).unwrap();
     assert!(copy.contains(b"latest").unwrap());
+
     assert!(stderr(&backup("tuesday")).contains("not its data directory"));
 }
 
 #[test]
 fn second_backup_of_a_running_server_says_that_a_backup_is_in_progress() {
-    let data = data();
+    let data = sample_data();
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
@@ -578,17 +607,19 @@ fn exit_code_is_kept_if_stderr_is_unwritable() {
 
 #[test]
 fn directory_of_another_user_is_not_changed() {
-    let data = data();
+    let data = sample_data();
     let identity = Path::new(&data.dir).join("KEYPROOF");
     if std::os::unix::fs::chown(&identity, Some(12345), None).is_err() {
         return skip("only root can change the owner of a file");
     }
+
     for command in [&["stats"][..], &["repair"], &["copy", "--to=-", "--from"]] {
         let output = run(&[command, &[&data.dir]].concat());
         assert_code(&output, 1);
         assert!(stderr(&output).contains("sudo -u '#12345'"), "{output:?}");
     }
     assert_code(&run(&["verify", &data.dir]), 0);
+
     fs::remove_file(&identity).unwrap();
     let segment = identity.with_file_name("0000000001.segment");
     std::os::unix::fs::chown(segment, Some(12345), None).unwrap();
@@ -597,7 +628,7 @@ fn directory_of_another_user_is_not_changed() {
 
 #[test]
 fn control_characters_from_a_server_are_escaped() {
-    let data = data();
+    let data = sample_data();
     let _running = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
@@ -612,7 +643,7 @@ fn control_characters_from_a_server_are_escaped() {
 
 #[test]
 fn backup_with_control_characters_in_its_name_is_refused() {
-    let data = data();
+    let data = sample_data();
     let head = serde_json::json!({
         "keyproof-backup": 2,
         "name": "x\nplace 2 127.0.0.1:1",
@@ -628,8 +659,10 @@ fn backup_with_control_characters_in_its_name_is_refused() {
 
 #[test]
 fn wrong_kind_of_path_is_answered_with_the_right_command() {
-    let data = data();
-    let (node, file, new) = (data.path(""), data.path("NODE"), data.path("new"));
+    let data = sample_data();
+    let node = data.path("");
+    let file = data.path("NODE");
+    let new = data.path("new");
     fs::write(&file, "").unwrap();
     let cases: [(&[&str], _); 5] = [
         (&["verify", &node], "subdirectory `state`"),
@@ -656,7 +689,7 @@ fn wrong_kind_of_path_is_answered_with_the_right_command() {
 
 #[test]
 fn backup_refuses_a_directory_that_the_running_server_does_not_use() {
-    let data = data();
+    let data = sample_data();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let output = run(&["backup", &data.dir, &data.path("copy"), "--addr", &addr]);

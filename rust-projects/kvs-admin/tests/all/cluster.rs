@@ -15,7 +15,7 @@ use crate::support::assert_code;
 const ADMIN: &str = env!("CARGO_BIN_EXE_kvs-admin");
 
 /// Starts a cluster, and waits for its leader. Returns `None` if `kvs-node` was not built.
-fn running(nodes: usize) -> Option<Cluster> {
+fn start_cluster(nodes: usize) -> Option<Cluster> {
     let mut cluster = Cluster::new(sibling_program(ADMIN, "kvs-node")?, nodes + 1, nodes);
     cluster.start_all("--segment-mib=1");
     for id in 1..=nodes {
@@ -47,7 +47,7 @@ fn run(cluster: &Cluster, arguments: &str) -> Output {
 
 #[test]
 fn admin_commands_reach_the_leader_through_any_node() {
-    let Some(mut cluster) = running(3) else {
+    let Some(mut cluster) = start_cluster(3) else {
         return;
     };
     assert_eq!(cluster.ask(1, &["SET", "a", "1"]), Reply::OK);
@@ -75,7 +75,9 @@ fn admin_commands_reach_the_leader_through_any_node() {
 
 #[test]
 fn a_node_can_be_added_and_removed_before_it_ever_runs() {
-    let Some(cluster) = running(1) else { return };
+    let Some(cluster) = start_cluster(1) else {
+        return;
+    };
     let addr = cluster.peer_addr(2);
     assert_code(&admin(&cluster, 1, &format!("add 2 --peer-addr {addr}")), 0);
     let member = &status(&cluster, 1)["members"][1];
@@ -84,6 +86,7 @@ fn a_node_can_be_added_and_removed_before_it_ever_runs() {
         (&2.into(), &false.into())
     );
     assert_eq!(member["reachable"], false);
+
     let output = admin(&cluster, 1, "promote 2");
     assert_failure(&output, 1, "behind");
     assert_code(&admin(&cluster, 1, "remove 2"), 0);
@@ -93,7 +96,9 @@ fn a_node_can_be_added_and_removed_before_it_ever_runs() {
 
 #[test]
 fn member_is_unreachable_if_another_node_has_its_address() {
-    let Some(cluster) = running(1) else { return };
+    let Some(cluster) = start_cluster(1) else {
+        return;
+    };
     let addr = cluster.peer_addr(1);
     assert_code(&admin(&cluster, 1, &format!("add 2 --peer-addr {addr}")), 0);
     assert_eq!(status(&cluster, 1)["members"][1]["reachable"], false);
@@ -101,8 +106,8 @@ fn member_is_unreachable_if_another_node_has_its_address() {
 
 #[test]
 fn token_file_of_another_cluster_changes_nothing() {
-    let Some(own) = running(1) else { return };
-    let other = running(1).unwrap();
+    let Some(own) = start_cluster(1) else { return };
+    let other = start_cluster(1).unwrap();
     std::fs::copy(own.token_file(1), other.token_file(1)).unwrap();
 
     let add = "cluster add 2 --peer-addr 127.0.0.1:1 --token-file 1/TOKEN";
@@ -113,19 +118,23 @@ fn token_file_of_another_cluster_changes_nothing() {
 
 #[test]
 fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
-    let Some(mut cluster) = running(3) else {
+    let Some(mut cluster) = start_cluster(3) else {
         return;
     };
     assert_eq!(cluster.ask(2, &["SET", "kept", "yes"]), Reply::OK);
+
     let file = cluster.path().join("monday");
+    // Hold the lock that a backup in progress would hold.
     let running = std::fs::File::create(file.with_extension("partial")).unwrap();
     running.lock().unwrap();
     let output = admin(&cluster, 3, "backup monday");
     assert!(stderr(&output).contains("another backup"), "{output:?}");
     running.unlock().unwrap();
+
     assert_code(&admin(&cluster, 3, "backup monday"), 0);
     let output = admin(&cluster, 3, "backup monday");
     assert_failure(&output, 1, "exists");
+
     assert_eq!(cluster.ask(2, &["SET", "kept", "no"]), Reply::OK);
     let before = status(&cluster, 1)["cluster"].clone();
     (1..=3).for_each(|id| cluster.stop(id));
@@ -152,7 +161,7 @@ fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
 
 #[test]
 fn a_truncated_or_damaged_backup_is_not_restored() {
-    let Some(mut cluster) = running(1) else {
+    let Some(mut cluster) = start_cluster(1) else {
         return;
     };
     assert_eq!(cluster.ask(1, &["SET", "kept", "yes"]), Reply::OK);
@@ -161,18 +170,31 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
     cluster.stop(1);
     assert_code(&run(&cluster, "verify monday"), 0);
     assert_eq!(std::fs::metadata(&file).unwrap().mode() & 0o077, 0);
+
     let whole = std::fs::read(&file).unwrap();
-    let text = whole.iter().position(|&byte| byte == b'\n').unwrap();
+    let header_len = whole.iter().position(|&byte| byte == b'\n').unwrap();
     let new = cluster.path().join("new");
     let restore = "cluster restore monday --id 1 --data-dir new";
-    let cuts = [0, text, text + 1, text + 20, whole.len() - 1];
+    let cuts = [
+        0,
+        header_len,
+        header_len + 1,
+        header_len + 20,
+        whole.len() - 1,
+    ];
     let cut = cuts.map(|cut| whole[..cut].to_vec());
-    let flips = [text + 2, text + 20, whole.len() - 40, whole.len() - 1];
+    let flips = [
+        header_len + 2,
+        header_len + 20,
+        whole.len() - 40,
+        whole.len() - 1,
+    ];
     let flipped = flips.map(|at| {
         let mut bytes = whole.clone();
         bytes[at] ^= 1;
         bytes
     });
+
     for bytes in cut.into_iter().chain(flipped) {
         std::fs::write(&file, bytes).unwrap();
         assert_code(&run(&cluster, "verify monday"), 1);
@@ -180,6 +202,7 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
         assert_failure(&output, 1, "not a backup");
         assert!(!new.exists());
     }
+
     // The failed attempts leave no files that prevent a new restore.
     std::fs::write(&file, whole).unwrap();
     assert_code(&run(&cluster, restore), 0);
@@ -187,7 +210,7 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
 
 #[test]
 fn unsafe_recover_command_creates_a_cluster_from_one_node() {
-    let Some(mut cluster) = running(3) else {
+    let Some(mut cluster) = start_cluster(3) else {
         return;
     };
     assert_code(&admin(&cluster, 1, "attest --prefix k"), 0);
@@ -195,10 +218,12 @@ fn unsafe_recover_command_creates_a_cluster_from_one_node() {
     // After this read, node 2 has the entry in its log.
     assert_eq!(cluster.ask(2, &["GET", "kept"]), Reply::bulk("yes"));
     let before = status(&cluster, 1)["cluster"].clone();
+
     let recover = "cluster unsafe-recover --data-dir 2";
     let confirmed = format!("{recover} --acknowledged-writes-may-be-lost --json");
     let output = run(&cluster, &confirmed);
     assert_failure(&output, 1, "in use");
+
     (1..=3).for_each(|id| cluster.stop(id));
     assert_code(&run(&cluster, recover), 2);
     let output = run(&cluster, &confirmed);
@@ -209,12 +234,14 @@ fn unsafe_recover_command_creates_a_cluster_from_one_node() {
     cluster.run(2, cluster.command(2, ""));
     assert_eq!(cluster.ask(2, &["GET", "kept"]), Reply::bulk("yes"));
     assert_eq!(cluster.ask(2, &["SET", "alone", "yes"]), Reply::OK);
+
     // The state of attestation contains the id of the lost cluster.
     let claim = call(&mut connect(cluster.port(2)), &["ATTEST", "GET", "kept"]);
     assert!(
         format!("{claim:?}").contains("attestation is off"),
         "{claim:?}"
     );
+
     let after = status(&cluster, 2);
     assert_ne!(after["cluster"], before);
     assert_eq!(after["members"].as_array().unwrap().len(), 1);
@@ -222,7 +249,7 @@ fn unsafe_recover_command_creates_a_cluster_from_one_node() {
 
 #[test]
 fn a_node_with_tls_accepts_only_certificates_of_its_ca() {
-    let Some(mut cluster) = running(1) else {
+    let Some(mut cluster) = start_cluster(1) else {
         return;
     };
     let authority = Authority::new("this cluster");

@@ -63,6 +63,7 @@ fn copy_with_a_wrong_clock_loses_no_keys() {
         ask(addr.port(), &["SET", "k", "v", "EX", "3600"]),
         Reply::OK
     );
+
     let copy_to = |to: &str| {
         let mut command = copy(&format!("redis://{addr}"), to);
         clock.attach(&mut command);
@@ -85,17 +86,16 @@ fn copy_visits_all_kinds_of_places_and_resumes() {
     for number in 0..8000 {
         keyspace::set(&mut batch, format!("k{number}").as_bytes(), b"value", None);
     }
-    keyspace::set(&mut batch, b"large", &vec![7; 200_000], Some(1 << 42));
+    let far_future_ms = 1 << 42;
+    keyspace::set(&mut batch, b"large", &vec![7; 200_000], Some(far_future_ms));
     keyspace::set(&mut batch, b"expired", b"", Some(1));
     LogEngine::open(dir.path().join("first").as_path(), Options::small())
         .unwrap()
         .write(&batch)
         .unwrap();
 
-    let (redis, tikv) = (
-        format!("redis://{addr}"),
-        format!("tikv://{peer_addr}/shop"),
-    );
+    let redis = format!("redis://{addr}");
+    let tikv = format!("tikv://{peer_addr}/shop");
     assert_eq!(
         report(&copy(&path("first"), &redis).output().unwrap())["keys"],
         8001
@@ -157,6 +157,7 @@ fn refused_copy_creates_no_directory() {
             LogEngine::open(dir.path().join("source").as_path(), Options::small()).unwrap();
         source.write(&batch).unwrap();
         source.close().unwrap();
+
         let refused = copy(&path("source"), &path("new/target"))
             .args(options)
             .output()
@@ -253,6 +254,7 @@ fn all_types_travel_from_redis_and_back() {
         let copied = report(&copy(&places[0], &places[1]).output().unwrap());
         assert_eq!(copied["ranges"], direct["ranges"]);
     }
+
     assert_eq!(content(last), content(first));
     assert_eq!(
         ask(last, &["FCALL", "greet", "0", "you"]),
@@ -297,6 +299,7 @@ fn copy_uses_tls_a_user_and_a_unix_socket() {
             &pair.signing_key.serialize_pem(),
         );
     }
+
     let [addr, peer_addr] = free_addrs(1)[0];
     let runtime = spawn_node(&format!(
         "--addr={addr},{0}/socket --peer-addr={peer_addr} --data-dir={0}/node \
@@ -342,7 +345,8 @@ fn source_and_target_can_have_different_passwords() {
     let [source, target] = [from, to].map(|port| format!("redis://127.0.0.1:{port}"));
     let mut command = copy(&source, &target);
     for (port, option) in [(from, "--password-file"), (to, "--to-password-file")] {
-        let (file, password) = (dir.path().join(option), format!("the-password-of-{port}"));
+        let file = dir.path().join(option);
+        let password = format!("the-password-of-{port}");
         ask(port, &["CONFIG", "SET", "requirepass", &password]);
         test_support::private_file(&file, &password);
         command.arg(option).arg(file);
@@ -386,12 +390,14 @@ fn resumed_copy_replaces_partial_keys_and_finds_extra_ones() {
         &["MSET", "keyproof:copy", &marker, "extra", ""],
     );
     ask(addr.port(), &["RPUSH", "list", ""]);
+
     let resume = || {
         copy(&rdb_file(), &format!("redis://{addr}"))
             .output()
             .unwrap()
     };
     assert!(stderr(&resume()).contains(r#""extra" in database 0 differs"#));
+
     ask(addr.port(), &["DEL", "extra"]);
     assert_eq!(report(&resume())["was_resumed"], true);
     assert_eq!(ask(addr.port(), &["LLEN", "list"]), Reply::Integer(16));

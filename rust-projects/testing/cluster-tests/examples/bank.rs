@@ -81,7 +81,8 @@ async fn watch(arguments: &Arguments, bank: &Arc<Bank>) -> Result<()> {
     let over = Arc::new(AtomicBool::new(false));
     let mut tasks = JoinSet::new();
     for client in 0..arguments.clients {
-        let (bank, over) = (Arc::clone(bank), Arc::clone(&over));
+        let bank = Arc::clone(bank);
+        let over = Arc::clone(&over);
         let mut rng = SmallRng::seed_from_u64(arguments.seed << 32 | client);
         tasks.spawn(async move {
             while !over.load(Ordering::Relaxed) {
@@ -93,7 +94,8 @@ async fn watch(arguments: &Arguments, bank: &Arc<Bank>) -> Result<()> {
         });
     }
     for backwards in [false, true] {
-        let (bank, over) = (Arc::clone(bank), Arc::clone(&over));
+        let bank = Arc::clone(bank);
+        let over = Arc::clone(&over);
         tasks.spawn(async move {
             while !over.load(Ordering::Relaxed) {
                 let _ = tokio::time::timeout(GIVING_UP, bank.look(backwards)).await;

@@ -34,6 +34,7 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
     ask(port, &["SET", "k", &value]);
     let mut small_client = connect(port);
     let before = memory_bytes(process, "VmHWM");
+
     let set = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n{argument}");
     let unread_replies = format!("MGET{}\r\n", " k".repeat(7)).repeat(4) + &set.repeat(3);
     let half_request = format!(
@@ -41,6 +42,7 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
         argument.repeat(8),
         &value[..500_000]
     );
+
     for (name, requests) in [
         ("unread replies", unread_replies),
         ("half a request", half_request),
@@ -57,6 +59,7 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
             (info_number(port, "mem_clients_normal") <= 128 << 10).then_some(())
         });
     }
+
     let grown = memory_bytes(process, "VmHWM").saturating_sub(before) >> 20;
     assert!(grown < 200, "the server grew by {grown} MiB");
 }

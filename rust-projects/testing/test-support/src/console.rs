@@ -67,13 +67,16 @@ pub fn session(page: &'static str, marker: &str, prompt: &str) -> Vec<(&'static 
 
 /// Returns true if `text` matches `pattern`, in which `...` stands for any text.
 pub fn matches(pattern: &str, text: &str) -> bool {
-    let (pattern, text) = (pattern.trim_end(), text.trim_end());
+    let pattern = pattern.trim_end();
+    let text = text.trim_end();
     let Some((first, others)) = pattern.split_once("...") else {
         return text == pattern;
     };
     let Some(mut rest) = text.strip_prefix(first) else {
         return false;
     };
+
+    // Taking the earliest match of each middle part leaves the most text for the others.
     let mut others: Vec<_> = others.split("...").collect();
     let last = others.pop().unwrap_or_default();
     for part in others {

@@ -63,11 +63,13 @@ impl SmallDisk {
     pub fn cut_power(&self) -> io::Result<()> {
         const EXT4_IOC_SHUTDOWN: Opcode = opcode::read::<u32>(b'X', 125);
         const NO_LOG_FLUSH: u32 = 2;
+
         let image = self.image.as_ref().ok_or(io::ErrorKind::Unsupported)?;
         // After a failed mount, the call would stop the file system of the parent directory.
         if self.dir.metadata()?.dev() == image.metadata()?.dev() {
             return Err(io::Error::other("the disk is not mounted"));
         }
+
         let root = File::open(&self.dir)?;
         // SAFETY: this request only reads a `u32` with flags.
         unsafe { ioctl(root, Setter::<EXT4_IOC_SHUTDOWN, u32>::new(NO_LOG_FLUSH)) }?;

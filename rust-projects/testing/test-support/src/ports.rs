@@ -10,10 +10,10 @@ use std::ops::Range;
 use std::process;
 use std::sync::{Mutex, PoisonError};
 
-const LOWEST: u16 = 10_240;
+const LOWEST_PORT: u16 = 10_240;
 /// Number of ports between the first ports of two processes with consecutive ids. It keeps tests in
 /// different processes apart.
-const APART: u32 = 509;
+const PROCESS_STRIDE: u32 = 509;
 
 static NEXT: Mutex<Option<u16>> = Mutex::new(None);
 
@@ -22,18 +22,19 @@ static NEXT: Mutex<Option<u16>> = Mutex::new(None);
 /// # Panics
 /// Panics if there are not enough free ports.
 pub fn free_ports(count: u16) -> Range<u16> {
-    let end = first_of_connections();
-    let span = end.checked_sub(LOWEST);
+    let end = first_ephemeral_port();
+    let span = end.checked_sub(LOWEST_PORT);
     let span =
         u32::from(span.expect("there are free ports below the range for outgoing connections"));
-    let by_process = process::id().wrapping_mul(APART) % span;
-    let by_process =
-        LOWEST + u16::try_from(by_process).expect("the result is less than the number of ports");
+    let by_process = process::id().wrapping_mul(PROCESS_STRIDE) % span;
+    let by_process = LOWEST_PORT
+        + u16::try_from(by_process).expect("the result is less than the number of ports");
+
     let mut next = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
     let mut first = next.unwrap_or(by_process);
     for _ in 0..span {
         if end - first < count {
-            first = LOWEST;
+            first = LOWEST_PORT;
         }
         let ports = first..first + count;
         let is_taken = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_err();
@@ -47,7 +48,7 @@ pub fn free_ports(count: u16) -> Range<u16> {
     panic!("there are no {count} consecutive free ports on loopback")
 }
 
-fn first_of_connections() -> u16 {
+fn first_ephemeral_port() -> u16 {
     let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
     let range = range.expect("Linux provides the range of ports for outgoing connections");
     let first = range.split_whitespace().next();

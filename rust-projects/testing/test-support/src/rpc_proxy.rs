@@ -76,14 +76,17 @@ impl RpcProxy {
             state: Mutex::default(),
             released: Condvar::new(),
         });
+
         let own = Arc::clone(&shared);
         thread::spawn(move || {
             let streams = listener.incoming().flatten();
             for stream in streams.take_while(|_| !own.state().is_stopped) {
-                let (own, stream) = (Arc::clone(&own), wrap(stream));
+                let own = Arc::clone(&own);
+                let stream = wrap(stream);
                 thread::spawn(move || own.serve(stream));
             }
         });
+
         Self { addr, shared }
     }
 
@@ -128,11 +131,13 @@ impl RpcProxy {
             let reply = post(&node, &request).expect("the node answers");
             serde_json::from_slice::<Value>(&reply).expect("the reply is JSON")["result"].take()
         };
+
         let previous = format!("{:#x}", quantity(&ask("eth_blockNumber", json!([]))) - 1);
         let mut remaining = 0..requests;
         self.inject(move |request| {
             remaining.next()?;
-            let (method, params) = (request["method"].as_str()?, &request["params"]);
+            let method = request["method"].as_str()?;
+            let params = &request["params"];
             Some(Fault::Result(match method {
                 "eth_blockNumber" => json!(previous),
                 "eth_getBlockByNumber" if params[0] == "latest" => {
@@ -173,6 +178,7 @@ impl Shared {
             state.requests.push(request.clone());
             state.rule.as_mut().and_then(|rule| rule(&request))
         };
+
         let (status, body) = match fault {
             None => (200, post(&self.node, &request)?),
             Some(Fault::Status(status)) => (status, Vec::new()),
@@ -191,6 +197,7 @@ impl Shared {
         write_message(client, &format!("HTTP/1.1 {status} Status"), &body)
     }
 
+    /// Handles a request whose client gets no reply.
     fn lose(&self, request: &Value, fault: &Fault) -> io::Result<()> {
         if matches!(fault, Fault::LoseReply | Fault::HoldReply) {
             post(&self.node, request)?;
@@ -221,8 +228,10 @@ fn write_message(mut stream: impl Write, start: &str, body: &[u8]) -> io::Result
     stream.flush()
 }
 
+/// Reads an HTTP message, and returns as many bytes of its body as `Content-Length` announces.
 fn read_body(stream: impl Read) -> io::Result<Vec<u8>> {
-    let (mut stream, mut body) = (BufReader::new(stream), Vec::new());
+    let mut stream = BufReader::new(stream);
+    let mut body = Vec::new();
     for line in stream.by_ref().lines() {
         let line = line?.to_ascii_lowercase();
         if let Some(length) = line.strip_prefix("content-length:") {
@@ -231,6 +240,7 @@ fn read_body(stream: impl Read) -> io::Result<Vec<u8>> {
             break;
         }
     }
+
     stream.read_exact(&mut body)?;
     Ok(body)
 }

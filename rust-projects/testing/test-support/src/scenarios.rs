@@ -24,6 +24,7 @@ pub fn check_scenarios(package: &str, play: impl Fn(&str) -> String) {
             wrong += &format!("{}:{difference}\n", path.display());
         }
     }
+
     assert!(
         wrong.is_empty(),
         "the output of scenarios has changed:\n{wrong}"
@@ -53,13 +54,15 @@ pub fn scenarios(package: &str) -> Vec<(PathBuf, String)> {
 /// Describes the first line in which two texts differ, with the line number. Returns `None` if they
 /// are equal.
 fn first_difference(written: &str, played: &str) -> Option<String> {
-    let (mut written, mut played) = (written.split('\n'), played.split('\n'));
+    let mut written = written.split('\n');
+    let mut played = played.split('\n');
     for number in 1.. {
         match (written.next(), played.next()) {
             (None, None) => break,
             (left, right) if left == right => {}
             (left, right) => {
-                let (left, right) = (left.unwrap_or_default(), right.unwrap_or_default());
+                let left = left.unwrap_or_default();
+                let right = right.unwrap_or_default();
                 return Some(format!("{number}: expected {left:?}, got {right:?}"));
             }
         }
@@ -71,7 +74,8 @@ fn first_difference(written: &str, played: &str) -> Option<String> {
 pub fn show_reply(reply: &Reply, protocol: Protocol) -> String {
     let mut wire = Vec::new();
     reply.encode(protocol, &mut wire);
-    let (mut rest, mut text) = (&wire[..], String::new());
+    let mut rest = &wire[..];
+    let mut text = String::new();
     while !rest.is_empty() {
         show_item(&mut rest, 1, &mut text);
     }
@@ -88,13 +92,16 @@ pub fn show_next_reply(wire: &mut impl BufRead) -> String {
     text
 }
 
+/// Reads one RESP item with all nested items, and appends it to `text`, indented by `depth` levels.
 fn show_item(wire: &mut impl BufRead, depth: usize, text: &mut String) {
     let mut line = String::new();
     wire.read_line(&mut line).expect("a line of text");
     let header = line.strip_suffix("\r\n").expect("each item has a line");
     let line = header.as_bytes();
     let number = || header[1..].parse::<i64>().expect("a length");
+
     text.extend(std::iter::repeat_n("  ", depth));
+    // The header of a bulk or verbatim string is followed by its bytes and CRLF.
     if matches!(line[0], b'$' | b'=') && number() >= 0 {
         let mut body = vec![0; number() as usize + 2];
         wire.read_exact(&mut body).expect("a complete string");
@@ -103,7 +110,9 @@ fn show_item(wire: &mut impl BufRead, depth: usize, text: &mut String) {
         *text += &format!("{kind}\"{}\"\n", body.escape_ascii());
         return;
     }
+
     *text += &format!("{header}\n");
+    // Arrays, sets and pushes count items; maps count pairs.
     let items = match line[0] {
         b'*' | b'~' | b'>' => number(),
         b'%' => number() * 2,

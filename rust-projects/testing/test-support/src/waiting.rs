@@ -46,6 +46,7 @@ impl Players {
                 Some((before, rest)) => [before, &self.clients[&rest[..2]].1, &rest[2..]].concat(),
                 None => requests.to_owned(),
             };
+
             let port = self.ports[usize::from(!name.starts_with('a'))];
             let entry = self.clients.entry(name.to_owned());
             let (client, id) = entry.or_insert_with(|| connect_with_id(port));
@@ -54,6 +55,7 @@ impl Players {
                 client.send(&args).expect(line);
             }
             client.flush().expect(line);
+
             let id = id.clone();
             let listed = || text(&ask(port, &["CLIENT", "LIST", "ID", &id]));
             match expected {
@@ -65,6 +67,7 @@ impl Players {
                     self.clients.remove(name);
                 }
                 "leaves" | "is closed" => {
+                    // For "is closed", keep this end open, so that only the server can close it.
                     let _open = self.clients.remove(name).filter(|_| expected != "leaves");
                     until(line, || listed().is_empty().then_some(()));
                 }
@@ -304,6 +307,7 @@ fn check_notifications(ports: [u16; 2]) {
 fn check_workers(ports: [u16; 2]) {
     const WORKERS: usize = 8;
     const JOBS_EACH: usize = 4;
+
     let mut jobs = std::thread::scope(|scope| {
         let work = |number: usize| {
             let mut client = connect(ports[number % 2]);
@@ -311,6 +315,7 @@ fn check_workers(ports: [u16; 2]) {
             Vec::from_iter((0..JOBS_EACH).map(take))
         };
         let workers = Vec::from_iter((0..WORKERS).map(|it| scope.spawn(move || work(it))));
+
         let mut producers = ports.map(connect);
         for job in 0..WORKERS * JOBS_EACH {
             call(
@@ -324,6 +329,7 @@ fn check_workers(ports: [u16; 2]) {
                 .flat_map(|it| it.join().expect("a worker")),
         )
     });
+
     jobs.sort();
     jobs.dedup();
     assert_eq!(jobs.len(), WORKERS * JOBS_EACH);

@@ -23,10 +23,10 @@ use tikv_client::{
 };
 
 /// Initial balance of each account.
-const OPENING: u64 = 100;
+const OPENING_BALANCE: u64 = 100;
 /// Maximum time until an acknowledged commit can be read. The reader may have to wait until the
 /// lock of an optimistic transaction expires, so this is longer than the lock's time to live.
-const READING: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two attempts to read an acknowledged commit.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -88,13 +88,13 @@ fn options(rng: &mut SmallRng) -> (TransactionOptions, bool) {
 }
 
 /// Returns whether the error means that the transaction has no effect and never will have one.
-fn says_no(error: &Error) -> bool {
+fn is_definite_refusal(error: &Error) -> bool {
     match error {
         Error::KeyError(error) => error.conflict.is_some() || error.deadlock.is_some(),
         Error::ExtractedErrors(errors) | Error::MultipleKeyErrors(errors) => {
-            !errors.is_empty() && errors.iter().all(says_no)
+            !errors.is_empty() && errors.iter().all(is_definite_refusal)
         }
-        Error::PessimisticLockError { inner, .. } => says_no(inner),
+        Error::PessimisticLockError { inner, .. } => is_definite_refusal(inner),
         _ => false,
     }
 }
@@ -115,13 +115,15 @@ impl Bank {
             history: Mutex::default(),
             counts: Counts::default(),
         };
+
         let writer = bank.begin();
         let mut transaction = bank.client.begin_optimistic().await?;
         for number in 0..accounts {
-            let value = format!("{OPENING}:{writer}");
+            let value = format!("{OPENING_BALANCE}:{writer}");
             transaction.put(account(number), value).await?;
         }
         transaction.commit().await?;
+
         let writes = (0..accounts).map(|number| (number, None)).collect();
         bank.end(writer, Fate::Committed(bank.now()), Vec::new(), writes);
         Ok(bank)
@@ -151,7 +153,9 @@ impl Bank {
     fn end(&self, writer: Writer, fate: Fate, reads: Vec<Seen>, writes: Vec<Seen>) {
         let mut history = self.history();
         let transaction = &mut history[writer];
-        (transaction.fate, transaction.reads, transaction.writes) = (fate, reads, writes);
+        transaction.fate = fate;
+        transaction.reads = reads;
+        transaction.writes = writes;
     }
 
     /// Transfers money between two accounts. Returns whether the transfer was committed.
@@ -159,12 +163,14 @@ impl Bank {
         let from = rng.random_range(0..self.accounts);
         let to = (from + rng.random_range(1..self.accounts)) % self.accounts;
         let (options, two_phases) = options(rng);
+
         let writer = self.begin();
         let Ok(mut transaction) = self.client.begin_with_options(options.clone()).await else {
             self.end(writer, Fate::Aborted, Vec::new(), Vec::new());
             count(&self.counts.aborted);
             return false;
         };
+
         let lock = options.is_pessimistic();
         let mut seen = Vec::new();
         let written = self
@@ -179,6 +185,7 @@ impl Bank {
             count(&self.counts.aborted);
             return false;
         }
+
         // Record the writes before the commit, because other transactions may read them at once.
         self.end(writer, Fate::Unknown, Vec::new(), seen.clone());
         let unsent = unsent::count();
@@ -189,13 +196,14 @@ impl Bank {
             match &ended {
                 // Roll back only if the commit was certainly refused. If the primary key may be
                 // committed, a rollback could delete the write to the other key.
-                Err(error) if two_phases && says_no(error) => abort(transaction).await,
+                Err(error) if two_phases && is_definite_refusal(error) => abort(transaction).await,
                 _ => {}
             }
             ended
         });
         let ended = committing.await;
         let all_sent = unsent::count() == unsent;
+
         let (fate, counter) = match ended {
             Ok(Ok(at)) => {
                 let at = at.expect("a transaction with writes has a commit timestamp");
@@ -203,12 +211,13 @@ impl Bank {
             }
             // The error is final only with two-phase commit. With other kinds of commit, an earlier
             // attempt may have succeeded.
-            Ok(Err(error)) if two_phases && says_no(&error) => {
+            Ok(Err(error)) if two_phases && is_definite_refusal(&error) => {
                 (Fate::Aborted, &self.counts.aborted)
             }
             Ok(Err(_)) | Err(_) => (Fate::Unknown, &self.counts.unknown),
         };
         count(counter);
+
         match fate {
             Fate::Committed(_) => {}
             Fate::Aborted if lock => seen.clear(),
@@ -252,7 +261,7 @@ impl Bank {
     /// `None` if the account could not be read in time.
     async fn writer_at(&self, number: u64, at: &Timestamp) -> Option<Option<Writer>> {
         let began = Instant::now();
-        while began.elapsed() < READING {
+        while began.elapsed() < READ_TIMEOUT {
             let options = TransactionOptions::new_optimistic().drop_check(CheckLevel::None);
             // Use a new snapshot for each attempt, because a snapshot caches the values that it has
             // read.
@@ -288,6 +297,7 @@ impl Bank {
             seen.push((number, Some(before)));
             *balance = found;
         }
+
         let moved = balances[0].min(1 + balances[0] / 10);
         let balances = [balances[0] - moved, balances[1] + moved];
         for (balance, number) in balances.iter().zip(numbers) {
@@ -315,6 +325,7 @@ impl Bank {
                 return Err(error);
             }
         };
+
         let values = pairs.iter().map(|value| parse(value));
         let found: Option<Vec<_>> = values.collect();
         let found = found.expect("every account has a valid balance");
@@ -322,9 +333,10 @@ impl Bank {
         let sum: u64 = found.iter().map(|(balance, _)| balance).sum();
         assert_eq!(
             sum,
-            self.accounts * OPENING,
+            self.accounts * OPENING_BALANCE,
             "the sum of all accounts has changed: {found:?}"
         );
+
         let seen = (0..).zip(found);
         let seen = seen.map(|(number, (_, writer))| (number, Some(writer)));
         let seen = seen.collect();
@@ -346,6 +358,7 @@ impl Bank {
             transaction.scan(range, limit).await?.collect()
         };
         abort(transaction).await;
+
         let values = pairs.into_iter().map(tikv_client::KvPair::into_value);
         let mut values: Vec<_> = values.collect();
         if backwards {

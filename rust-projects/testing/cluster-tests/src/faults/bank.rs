@@ -81,6 +81,7 @@ impl Bank {
         let (Some(input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
             return Err(failed("standard input or output is missing"));
         };
+
         let figures = Arc::default();
         let reading = tokio::spawn(read(output, Arc::clone(&figures)));
         Ok(Self {
@@ -98,9 +99,11 @@ impl Bank {
 
     /// Stops the run if the program `bank` has ended by itself, because this means that it has
     /// found an error.
-    pub(crate) fn watch(&self, shared: &Shared) {
+    pub(crate) fn check_for_exit(&self, shared: &Shared) {
         if self.reading.is_finished() && shared.violations().is_empty() {
-            shared.violated("the bank program exited too early; its output is in bank.log".into());
+            shared.report_violation(
+                "the bank program exited too early; its output is in bank.log".into(),
+            );
         }
     }
 
@@ -113,15 +116,18 @@ impl Bank {
             figures,
             reading,
         } = self;
+
+        // The end of its input tells the program to stop.
         drop(input);
         let status = tokio::time::timeout(TIMEOUT, child.wait()).await;
         let status = status.map_err(|_| failed("the check of the history takes too long"))?;
         let status = status.map_err(doing("wait for the bank program"))?;
         if !status.success() && shared.violations().is_empty() {
-            shared.violated(format!(
+            shared.report_violation(format!(
                 "the bank program failed: {status}; its output is in bank.log"
             ));
         }
+
         // Wait for the task that reads the program's output, so that no result is missing.
         let _ = reading.await;
         Ok(*locked(&figures))
@@ -138,8 +144,8 @@ fn failed(reason: &str) -> Error {
 async fn read(output: ChildStdout, figures: Arc<Mutex<Figures>>) {
     let mut lines = BufReader::new(output).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        if let Ok(told) = serde_json::from_str(&line) {
-            *locked(&figures) = told;
+        if let Ok(latest) = serde_json::from_str(&line) {
+            *locked(&figures) = latest;
         }
     }
 }

@@ -23,7 +23,7 @@ use test_support::{Info, Process, Result, Signal, doing};
 /// fault.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two checks whether a node has exited.
-const WATCH: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Paths of the programs that the run starts.
 pub(crate) struct Programs {
@@ -65,16 +65,19 @@ impl Director {
         let ids = || 1..=addrs.len();
         for (from, to) in ids().flat_map(|from| ids().map(move |to| (from, to))) {
             if from != to {
-                let link = Link::to(addrs[to - 1][1]).await;
+                let [_, peer_addr] = addrs[to - 1];
+                let link = Link::to(peer_addr).await;
                 links.insert((from, to), link.map_err(doing("listen on loopback"))?);
             }
         }
+
         let proxies = links.iter().map(|(&link, proxy)| (link, proxy.addr));
         let members = Members::new(programs, dir, addrs, proxies.collect());
         let mut nodes = BTreeMap::new();
         for place in members.places() {
             nodes.insert(place, Process::start(members.command(place)?)?);
         }
+
         let mut director = Self {
             members,
             nodes,
@@ -102,13 +105,14 @@ impl Director {
         for step in steps {
             while began.elapsed() < step.at {
                 let rest = step.at.saturating_sub(began.elapsed());
-                tokio::time::sleep(rest.min(WATCH)).await;
-                self.watch()?;
+                tokio::time::sleep(rest.min(POLL_INTERVAL)).await;
+                self.check_for_exit()?;
                 progress(self.active.len());
                 if self.shared.is_stopped() {
                     return Ok(());
                 }
             }
+
             let due = began.elapsed();
             match step.change {
                 Change::Begin { fault, on_leader } => {
@@ -116,6 +120,7 @@ impl Director {
                 }
                 Change::End => self.end(step.number).await?,
             }
+
             // Some steps wait for nodes. Shift the start time, so that the following faults are not
             // shortened.
             began += began.elapsed() - due;
@@ -131,10 +136,10 @@ impl Director {
 
     /// Waits until all nodes have applied the same entries and have the same state. Returns a
     /// description of the differences if this takes too long.
-    pub(crate) async fn agreement(&mut self) -> Result<Option<String>> {
+    pub(crate) async fn wait_for_agreement(&mut self) -> Result<Option<String>> {
         let began = Instant::now();
         loop {
-            self.watch()?;
+            self.check_for_exit()?;
             let mut infos = Vec::new();
             for &addr in &self.shared.addrs {
                 infos.push(Info::of(addr).await.map(|info| (info.applied, info.hash)));
@@ -147,7 +152,7 @@ impl Director {
                     "the nodes have different states after all faults have ended: {infos:?}"
                 )));
             }
-            tokio::time::sleep(WATCH).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -156,6 +161,8 @@ impl Director {
             (Some(node), Some(leader)) => fault.swapped(node, leader),
             _ => fault,
         };
+
+        // Carry out what happens only once. `reconcile` applies the lasting effects.
         let happens = match &fault {
             Fault::Kill(node) | Fault::Pause(node) => self.nodes[node].is_running(),
             Fault::KillAll => {
@@ -190,13 +197,14 @@ impl Director {
         if happens {
             *self.injected.entry(fault.kind()).or_default() += 1;
         }
+
         self.active.insert(number, fault);
         self.reconcile()
     }
 
     /// Kills these nodes, and cuts the power of their disks. Returns false if none was running.
     fn cut_power(&mut self, places: RangeInclusive<Node>) -> Result<bool> {
-        self.watch()?;
+        self.check_for_exit()?;
         // Signal all nodes first, so that they stop at the same time.
         let nodes = self.nodes.range(places.clone());
         let killed = nodes.filter(|(_, node)| node.signal(Signal::KILL)).count();
@@ -232,13 +240,13 @@ impl Director {
         for place in self.members.places() {
             let addr = self.shared.addrs[place - 1];
             while !self.shared.is_stopped() && send(addr, &["SET recovered x"]).await.is_none() {
-                self.watch()?;
+                self.check_for_exit()?;
                 if began.elapsed() > TIMEOUT {
-                    self.shared.violated(format!(
+                    self.shared.report_violation(format!(
                         "node {place} refuses writes although all disks have space again"
                     ));
                 }
-                tokio::time::sleep(WATCH).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
@@ -269,12 +277,14 @@ impl Director {
             return Ok(false);
         };
         process.kill();
-        self.members.forget_data(place)?;
+        self.members.delete_data(place)?;
+
         let old = self.members.id(place).to_string();
         if !self.admin_command(place, &["remove", &old]).await? {
             return Ok(false);
         }
-        let new = self.members.renew(place).to_string();
+
+        let new = self.members.assign_new_id(place).to_string();
         if let Some(process) = self.nodes.get_mut(&place) {
             process.set_command(self.members.joining_command(place)?);
             process.restart()?;
@@ -282,6 +292,7 @@ impl Director {
         if !self.admin_command(place, &["promote", &new]).await? {
             return Ok(false);
         }
+
         // The new node and the other nodes know each other's real addresses. Restart them, so that
         // they use the proxies again.
         for (&place, process) in &mut self.nodes {
@@ -303,17 +314,18 @@ impl Director {
             let Err(refusal) = outcome else {
                 return Ok(true);
             };
-            self.watch()?;
+
+            self.check_for_exit()?;
             if self.shared.is_stopped() {
                 return Ok(false);
             }
             if began.elapsed() > TIMEOUT {
                 let admin_command = admin_command.join(" ");
                 self.shared
-                    .violated(format!("`{admin_command}` was refused: {refusal}"));
+                    .report_violation(format!("`{admin_command}` was refused: {refusal}"));
                 return Ok(false);
             }
-            tokio::time::sleep(WATCH).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -328,18 +340,19 @@ impl Director {
                 node.terminate()?;
             }
             node.restart()?;
+
             let began = Instant::now();
             while Info::of(self.shared.addrs[id - 1])
                 .await
                 .is_none_or(|info| info.leader.is_none())
             {
-                self.watch()?;
+                self.check_for_exit()?;
                 if self.shared.is_stopped() {
                     return Ok(false);
                 }
                 if began.elapsed() > TIMEOUT {
                     self.shared
-                        .violated(format!("node {id} does not respond after a restart"));
+                        .report_violation(format!("node {id} does not respond after a restart"));
                     return Ok(false);
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -349,11 +362,11 @@ impl Director {
     }
 
     /// Records a violation if a node has exited unexpectedly.
-    fn watch(&mut self) -> Result<()> {
+    fn check_for_exit(&mut self) -> Result<()> {
         for (&id, node) in &mut self.nodes {
             if let Some(status) = node.ended() {
                 self.shared
-                    .violated(format!("node {id} exited unexpectedly: {status}"));
+                    .report_violation(format!("node {id} exited unexpectedly: {status}"));
             }
         }
         Ok(())
@@ -361,11 +374,13 @@ impl Director {
 
     /// Changes processes, links, disks and clocks to the state that the active faults require.
     fn reconcile(&mut self) -> Result<()> {
-        self.watch()?;
+        self.check_for_exit()?;
         let wanted: Desired = desired(self.nodes.len(), self.active.values());
+
         for (link, state) in &wanted.links {
             self.links[link].set(state.delay, state.cut);
         }
+
         for place in wanted.full_disks.difference(&self.full_disks) {
             self.disks[place - 1].fill().map_err(doing("fill a disk"))?;
         }
@@ -373,15 +388,18 @@ impl Director {
             self.disks[place - 1].free().map_err(doing("free a disk"))?;
         }
         self.full_disks = wanted.full_disks;
+
         for (place, clock) in &self.members.clocks {
             clock.set_offset(wanted.clocks[place])?;
         }
+
         if !wanted.has_expensive_requests {
             self.expensive = JoinSet::new();
         } else if self.expensive.is_empty() {
             self.expensive
                 .spawn(send_expensive(Arc::clone(&self.shared)));
         }
+
         for (id, node) in &mut self.nodes {
             match wanted.nodes[id] {
                 NodeState::Dead => {
@@ -400,6 +418,7 @@ impl Director {
                 }
             }
         }
+
         self.shared.recorder.set_majority(wanted.majority);
         Ok(())
     }

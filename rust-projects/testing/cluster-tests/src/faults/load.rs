@@ -24,6 +24,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const TIME_LIMITS: [Duration; 2] = [Duration::from_millis(1500), Duration::from_secs(8)];
 /// Pause of a client after a request that failed or was refused.
 const PAUSE: Duration = Duration::from_millis(50);
+/// Probability that a client drops a working connection before a request.
+const RECONNECT_PROBABILITY: f64 = 0.002;
 /// Maximum number of states that the check of one history stores. They take about 50 MB.
 const MAX_STATES: usize = 200_000;
 
@@ -55,7 +57,7 @@ impl Shared {
     }
 
     /// Records a violation of the guarantees, and stops the run.
-    pub(crate) fn violated(&self, what: String) {
+    pub(crate) fn report_violation(&self, what: String) {
         eprintln!("faults: VIOLATION: {what}");
         locked(&self.violations).push(what);
         self.stop.store(true, Ordering::Relaxed);
@@ -72,11 +74,11 @@ impl Shared {
     /// Checks whether the history of a key is linearizable, and records the result. A later result
     /// for the same key replaces an earlier one. `when` is a text for the description of a
     /// violation, such as "during the run".
-    pub(crate) fn judge(&self, key: usize, calls: &[Call], when: &str) {
+    pub(crate) fn check_history(&self, key: usize, calls: &[Call], when: &str) {
         let verdict = history::search(calls, MAX_STATES);
         let is_violated = locked(&self.verdicts).add(key, verdict);
         if is_violated {
-            self.violated(format!(
+            self.report_violation(format!(
                 "the history of key {} is not linearizable {when}",
                 name(key)
             ));
@@ -92,23 +94,32 @@ pub(crate) async fn run(shared: Arc<Shared>, clients: usize, per_s: u32, seed: u
     collections::spawn(&mut tasks, &shared, seed);
     for client in 0..clients {
         let rng = SmallRng::seed_from_u64(seed ^ (client as u64 + 1) << 32);
-        tasks.spawn(one(Arc::clone(&shared), rng, pace, TIME_LIMITS[client % 2]));
+        tasks.spawn(run_client(
+            Arc::clone(&shared),
+            rng,
+            pace,
+            TIME_LIMITS[client % 2],
+        ));
     }
+
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {
-            shared.violated(format!("a client task failed: {error}"));
+            shared.report_violation(format!("a client task failed: {error}"));
         }
     }
 }
 
-async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, time_limit: Duration) {
+/// Sends one request in each interval of `pace`, and records it, until the run is stopped.
+async fn run_client(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, time_limit: Duration) {
     let mut connection = None;
     let mut ticks = interval(pace);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // Start at a random offset, so that the clients do not send at the same moment.
     ticks.reset_after(pace.mul_f64(rng.random_range(0.0..1.0)));
+
     while !shared.is_stopped() {
         ticks.tick().await;
-        if rng.random_bool(0.002) {
+        if rng.random_bool(RECONNECT_PROBABILITY) {
             connection = None;
         }
         let node = match connection.take() {
@@ -124,13 +135,16 @@ async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, time_limit:
                 }
             }
         };
+
         let ticket = shared.recorder.begin(&mut rng);
-        let (outcome, node) = ask(&shared, node, &ticket, time_limit).await;
+        let (outcome, node) = send_request(&shared, node, &ticket, time_limit).await;
         connection = node;
         let is_good = matches!(outcome, Outcome::Response(_));
         if let Some((key, calls)) = shared.recorder.end(&ticket, outcome) {
             let shared = Arc::clone(&shared);
-            tokio::task::spawn_blocking(move || shared.judge(key, &calls, "during the run"));
+            tokio::task::spawn_blocking(move || {
+                shared.check_history(key, &calls, "during the run");
+            });
         }
         if !is_good {
             tokio::time::sleep(PAUSE).await;
@@ -140,7 +154,7 @@ async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, time_limit:
 
 /// Sends a request to a node. Returns the outcome, and the connection if the client can use it
 /// again.
-async fn ask(
+async fn send_request(
     shared: &Shared,
     mut node: Resp,
     ticket: &Ticket,
@@ -153,13 +167,14 @@ async fn ask(
     if matches!(&reply, resp::Reply::Error(error) if error.contains("disk full")) {
         shared.refused_by_full_disk.fetch_add(1, Ordering::Relaxed);
     }
+
     match outcome(ticket.operation, &reply) {
         // Keep the connection only if the node has executed the request. Otherwise the client
         // connects to another node.
         Ok(outcome @ Outcome::Response(_)) => (outcome, Some(node)),
         Ok(outcome) => (outcome, None),
         Err(what) => {
-            shared.violated(what);
+            shared.report_violation(what);
             (Outcome::Unknown, None)
         }
     }
@@ -169,7 +184,8 @@ async fn ask(
 /// violation if a key cannot be read within `time_limit`. All nodes must serve requests, and no
 /// other client may be active.
 pub(crate) async fn read_all(shared: &Arc<Shared>, time_limit: Duration) {
-    judge_all(shared, "during the run").await;
+    check_all_histories(shared, "during the run").await;
+
     let deadline = Instant::now() + time_limit;
     for key in 0..shared.recorder.keys() {
         if shared.recorder.history(key).is_empty() {
@@ -178,7 +194,7 @@ pub(crate) async fn read_all(shared: &Arc<Shared>, time_limit: Duration) {
         let addr = shared.addrs[key % shared.addrs.len()];
         while !read_once(shared, addr, key).await {
             if Instant::now() > deadline {
-                shared.violated(format!(
+                shared.report_violation(format!(
                     "{} cannot be read although all faults have ended",
                     name(key)
                 ));
@@ -187,7 +203,8 @@ pub(crate) async fn read_all(shared: &Arc<Shared>, time_limit: Duration) {
             tokio::time::sleep(PAUSE).await;
         }
     }
-    judge_all(shared, "with a read at the end").await;
+
+    check_all_histories(shared, "with a read at the end").await;
 }
 
 async fn read_once(shared: &Shared, addr: SocketAddr, key: usize) -> bool {
@@ -195,13 +212,13 @@ async fn read_once(shared: &Shared, addr: SocketAddr, key: usize) -> bool {
         return false;
     };
     let ticket = shared.recorder.begin_last_read(key);
-    let (outcome, _) = ask(shared, node, &ticket, TIME_LIMITS[1]).await;
+    let (outcome, _) = send_request(shared, node, &ticket, TIME_LIMITS[1]).await;
     shared.recorder.end(&ticket, outcome);
     matches!(outcome, Outcome::Response(_))
 }
 
 /// Checks the histories of all keys, on all processor cores.
-async fn judge_all(shared: &Arc<Shared>, when: &'static str) {
+async fn check_all_histories(shared: &Arc<Shared>, when: &'static str) {
     let cores = std::thread::available_parallelism().map_or(1, Into::into);
     let mut tasks = JoinSet::new();
     for core in 0..cores {
@@ -210,14 +227,14 @@ async fn judge_all(shared: &Arc<Shared>, when: &'static str) {
             for key in (core..shared.recorder.keys()).step_by(cores) {
                 let calls = shared.recorder.history(key);
                 if !calls.is_empty() {
-                    shared.judge(key, &calls, when);
+                    shared.check_history(key, &calls, when);
                 }
             }
         });
     }
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {
-            shared.violated(format!("a task that checks a history failed: {error}"));
+            shared.report_violation(format!("a task that checks a history failed: {error}"));
         }
     }
 }

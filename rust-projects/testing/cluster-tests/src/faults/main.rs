@@ -60,6 +60,9 @@ use self::plan::{Kind, plan};
 use self::summary::Summary;
 use test_support::{Error, build, build_example, doing, free_addrs};
 
+/// Size of a node's disk: enough for its log and its data, as long as nothing else is on the disk.
+const DISK_MIB: u32 = 768;
+
 const EXAMPLES: &str = "\
 Examples:
   cargo run --release -p cluster-tests --bin faults -- --minutes 5
@@ -154,6 +157,7 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
         (Load::Transactions, Some(dir)) => Some(dir.join("examples/bank")),
         (Load::Transactions, None) => Some(build_example("bank")?),
     };
+
     let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
     keep_if_failed(data_dir(arguments.dir.as_deref())?, |dir| {
         let summary = runtime.block_on(inject(arguments, programs, bank.as_deref(), dir))?;
@@ -199,32 +203,35 @@ fn data_dir(given: Option<&Path>) -> Result<TempDir, Error> {
 
 /// Mounts a disk for each node if possible. Returns the disks, the kinds of faults that can be
 /// injected, and descriptions of those that cannot.
-fn possible(dir: &Path, nodes: usize) -> (Vec<SmallDisk>, Vec<Kind>, Vec<String>) {
+fn prepare_faults(dir: &Path, nodes: usize) -> (Vec<SmallDisk>, Vec<Kind>, Vec<String>) {
     let mut kinds = Kind::ALL.to_vec();
     let mut skipped = vec![
         "network namespaces (TCP proxies cut the links instead)".to_owned(),
         "netem (TCP proxies delay the messages instead)".to_owned(),
     ];
-    // 768 MiB are enough for the log and the data of a node, as long as nothing else is on the
-    // disk.
+
     let dirs = || (1..=nodes).map(|place| members::disk_dir(dir, place));
-    let disks: Result<_, _> = dirs().map(|dir| SmallDisk::mount_ext4(&dir, 768)).collect();
+    let disks: Result<_, _> = dirs()
+        .map(|dir| SmallDisk::mount_ext4(&dir, DISK_MIB))
+        .collect();
     let disks = disks.or_else(|why| {
         kinds.retain(|kind| !matches!(kind, Kind::PowerCut | Kind::PowerCutAll));
         skipped.push(format!(
             "power cuts (cannot mount ext4 on a loop device: {why})"
         ));
-        dirs().map(|dir| SmallDisk::mount(&dir, 768)).collect()
+        dirs().map(|dir| SmallDisk::mount(&dir, DISK_MIB)).collect()
     });
     let disks = disks.unwrap_or_else(|why| {
         kinds.retain(|kind| !matches!(kind, Kind::FullDisk | Kind::AllDisksFull));
         skipped.push(format!("full disks (cannot mount a small disk: {why})"));
         Vec::new()
     });
+
     if members::node_clock(dir, 1).is_none() {
         kinds.retain(|kind| !matches!(kind, Kind::ClockJump | Kind::AllClocksJump));
         skipped.push("clock jumps (libfaketime is not installed)".to_owned());
     }
+
     for what in &skipped {
         eprintln!("faults: SKIPPED {what}");
     }
@@ -248,7 +255,7 @@ impl Clients {
                 )
             }
             Self::Transactions(bank) => {
-                bank.watch(shared);
+                bank.check_for_exit(shared);
                 let figures = bank.figures();
                 format!(
                     "{} transfers, {} reads of all accounts, {} transfers with unknown outcome, {} without effect",
@@ -259,6 +266,7 @@ impl Clients {
     }
 }
 
+/// Starts the cluster and the clients, carries out a plan of faults, and checks the results.
 async fn inject(
     arguments: &Arguments,
     programs: Programs,
@@ -268,18 +276,22 @@ async fn inject(
     let seed = arguments.seed.unwrap_or_else(rand::random);
     let length = Duration::from_secs_f64(arguments.minutes * 60.0);
     let addrs = free_addrs(arguments.nodes);
-    let endpoints: Vec<_> = addrs.iter().map(|addr| addr[1].to_string()).collect();
-    let shared = Arc::new(Shared::new(addrs.iter().map(|addr| addr[0]).collect()));
-    let (disks, kinds, skipped) = possible(dir, arguments.nodes);
+    let endpoints: Vec<_> = addrs.iter().map(|[_, peer]| peer.to_string()).collect();
+    let shared = Arc::new(Shared::new(
+        addrs.iter().map(|&[client, _]| client).collect(),
+    ));
+    let (disks, kinds, skipped) = prepare_faults(dir, arguments.nodes);
     eprintln!(
         "faults: seed {seed}, {} nodes, {} minutes",
         arguments.nodes, arguments.minutes
     );
+
     let steps = plan(seed, arguments.nodes, length, &kinds);
     let mut director = Director::start(programs, dir, addrs, disks, Arc::clone(&shared)).await?;
     let clients = match bank {
         None => {
-            let (clients, rate) = (usize::from(arguments.clients()), arguments.rate);
+            let clients = usize::from(arguments.clients());
+            let rate = arguments.rate;
             Clients::Keys(tokio::spawn(load::run(
                 Arc::clone(&shared),
                 clients,
@@ -292,6 +304,7 @@ async fn inject(
             Clients::Transactions(Box::new(bank))
         }
     };
+
     let began = Instant::now();
     let interrupted = tokio::select! {
         done = director.inject(steps, |active| {
@@ -302,12 +315,14 @@ async fn inject(
         }
         _ = tokio::signal::ctrl_c() => true,
     };
+
     director.heal()?;
     let lasted = began.elapsed();
     if std::io::stderr().is_terminal() {
         eprintln!();
     }
-    let transactions = judge(clients, &mut director, &shared).await?;
+
+    let transactions = stop_and_check(clients, &mut director, &shared).await?;
     let summary = Summary::of(
         &shared,
         &director,
@@ -321,7 +336,7 @@ async fn inject(
 }
 
 /// Stops the clients after the last fault, and checks their results.
-async fn judge(
+async fn stop_and_check(
     clients: Clients,
     director: &mut Director,
     shared: &Arc<Shared>,
@@ -330,7 +345,7 @@ async fn judge(
         Clients::Keys(load) => {
             shared.stop.store(true, Ordering::Relaxed);
             if let Err(error) = load.await {
-                shared.violated(format!("the task that runs the clients failed: {error}"));
+                shared.report_violation(format!("the task that runs the clients failed: {error}"));
             }
             None
         }
@@ -340,8 +355,9 @@ async fn judge(
             Some(figures)
         }
     };
-    if let Some(what) = director.agreement().await? {
-        shared.violated(what);
+
+    if let Some(what) = director.wait_for_agreement().await? {
+        shared.report_violation(what);
     }
     if figures.is_none() {
         let before = shared.violations().len();

@@ -55,14 +55,14 @@ impl Members {
     }
 
     /// Returns the id of a new node, which replaces the node at `place` and gets its addresses.
-    pub(crate) fn renew(&mut self, place: Node) -> usize {
+    pub(crate) fn assign_new_id(&mut self, place: Node) -> usize {
         let new = self.ids.values().max().map_or(1, |id| id + 1);
         self.ids.insert(place, new);
         new
     }
 
     /// Deletes the data of the node at `place`. The node must not be running.
-    pub(crate) fn forget_data(&self, place: Node) -> Result<()> {
+    pub(crate) fn delete_data(&self, place: Node) -> Result<()> {
         match std::fs::remove_dir_all(node_dir(&self.dir, place)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(doing(format!("delete the data of node {place}"))(error))
@@ -97,7 +97,8 @@ impl Members {
     fn common_command(&self, place: Node) -> Result<Command> {
         let data_dir = node_dir(&self.dir, place);
         let log = self.dir.join(format!("node-{place}.log"));
-        let (program, addrs) = (&self.programs.node, self.addrs[place - 1]);
+        let program = &self.programs.node;
+        let addrs = self.addrs[place - 1];
         let mut command = node_command(program, self.id(place), &data_dir, addrs, &log)?;
         // Use small log files. A full disk is then noticed soon, and a node that was down for a few
         // seconds needs a snapshot.

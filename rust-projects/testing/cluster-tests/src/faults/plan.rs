@@ -82,7 +82,7 @@ impl Kind {
 
     /// Returns true if a fault of this kind must not overlap with other faults. Such a fault ends
     /// only when nodes serve requests, and another fault could prevent that.
-    fn is_alone(self) -> bool {
+    fn is_exclusive(self) -> bool {
         matches!(
             self,
             Self::RollingRestart | Self::Replace | Self::AllDisksFull
@@ -242,39 +242,43 @@ pub(crate) fn plan(seed: u64, nodes: Node, length: Duration, kinds: &[Kind]) -> 
     let mut at = WARM_UP;
     let mut number = 0;
     loop {
-        let first = draw(&mut rng, &mut deck, kinds);
-        let hold = millis(&mut rng, 500, first.longest_ms());
+        let first = draw_kind(&mut rng, &mut deck, kinds);
+        let hold = random_millis(&mut rng, 500, first.longest_ms());
         if at + hold > length {
             break;
         }
         let mut end = at + hold;
-        add(&mut steps, &mut rng, nodes, (first, number), (at, end));
+        add_fault(&mut steps, &mut rng, nodes, (first, number), (at, end));
         number += 1;
+
         // With a probability of 30 %, add a second fault that overlaps with this one.
-        if rng.random_bool(0.3) && !first.is_alone() {
+        if rng.random_bool(0.3) && !first.is_exclusive() {
             let others = kinds.iter().copied();
-            let others = others.filter(|&kind| kind != first && !kind.is_alone());
+            let others = others.filter(|&kind| kind != first && !kind.is_exclusive());
             let others: Vec<_> = others.collect();
             let begin = at + hold.mul_f64(rng.random_range(0.0..1.0));
-            let until = (begin + millis(&mut rng, 300, 4000)).min(length);
+            let until = (begin + random_millis(&mut rng, 300, 4000)).min(length);
             if !others.is_empty() {
                 let kind = others[rng.random_range(0..others.len())];
-                add(&mut steps, &mut rng, nodes, (kind, number), (begin, until));
+                add_fault(&mut steps, &mut rng, nodes, (kind, number), (begin, until));
                 number += 1;
                 end = end.max(until);
             }
         }
-        at = end + millis(&mut rng, 300, 3000);
+
+        at = end + random_millis(&mut rng, 300, 3000);
     }
+
     steps.sort_by_key(|step| step.at);
     steps
 }
 
-fn millis(rng: &mut SmallRng, from: u64, to: u64) -> Duration {
+fn random_millis(rng: &mut SmallRng, from: u64, to: u64) -> Duration {
     Duration::from_millis(rng.random_range(from..to))
 }
 
-fn draw(rng: &mut SmallRng, deck: &mut Vec<Kind>, kinds: &[Kind]) -> Kind {
+/// Takes the next kind from a shuffled deck, which is refilled from `kinds` when it is empty.
+fn draw_kind(rng: &mut SmallRng, deck: &mut Vec<Kind>, kinds: &[Kind]) -> Kind {
     if deck.is_empty() {
         deck.extend(kinds);
         deck.shuffle(rng);
@@ -282,7 +286,8 @@ fn draw(rng: &mut SmallRng, deck: &mut Vec<Kind>, kinds: &[Kind]) -> Kind {
     deck.pop().expect("a plan has kinds of faults")
 }
 
-fn add(
+/// Appends the steps that begin and end a fault on a random node.
+fn add_fault(
     steps: &mut Vec<Step>,
     rng: &mut SmallRng,
     nodes: Node,
@@ -290,7 +295,7 @@ fn add(
     (begin, end): (Duration, Duration),
 ) {
     let node = rng.random_range(1..=nodes);
-    let fault = fault(rng, kind, node, nodes);
+    let fault = random_fault(rng, kind, node, nodes);
     let on_leader = rng.random_bool(0.5).then_some(node);
     let change = Change::Begin { fault, on_leader };
     steps.push(Step {
@@ -307,7 +312,7 @@ fn add(
 
 /// Returns a random fault of this kind in a cluster with `nodes` nodes. `node` is the affected
 /// node, unless the fault affects all nodes.
-fn fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Fault {
+fn random_fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Fault {
     let others: Vec<_> = (1..=nodes).filter(|&other| other != node).collect();
     let other = others[rng.random_range(0..others.len())];
     let cut = if rng.random_bool(0.5) {
@@ -317,13 +322,14 @@ fn fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Fault {
     };
     let out = || others.iter().map(|&other| (node, other));
     let back = || others.iter().map(|&other| (other, node));
+
     match kind {
         Kind::Kill => Fault::Kill(node),
         Kind::KillAll => Fault::KillAll,
         Kind::PowerCut => Fault::PowerCut(node),
         Kind::PowerCutAll => Fault::PowerCutAll,
         Kind::Pause => Fault::Pause(node),
-        Kind::Delay => Fault::Delay(node, millis(rng, 5, 200)),
+        Kind::Delay => Fault::Delay(node, random_millis(rng, 5, 200)),
         Kind::CutBothWays => Fault::Cut(kind, vec![(node, other), (other, node)], cut),
         Kind::CutOneWay => {
             let links = match rng.random_range(0..3) {
@@ -393,6 +399,7 @@ pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) 
         has_expensive_requests: false,
         majority: true,
     };
+
     let mut disturbed = BTreeSet::new();
     for fault in faults {
         disturbed.extend(fault.disturbed(nodes));
@@ -433,6 +440,7 @@ pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) 
             Fault::Break(_) | Fault::RollingRestart | Fault::Replace(_) => {}
         }
     }
+
     desired.majority = disturbed.len() * 2 < nodes;
     desired
 }
@@ -515,8 +523,11 @@ mod tests {
                         active.remove(&step.number);
                     }
                 }
-                let is_alone = active.values().any(|kind| kind.is_alone());
-                assert!(!is_alone || active.len() == 1, "seed {seed}: {active:?}");
+                let is_exclusive = active.values().any(|kind| kind.is_exclusive());
+                assert!(
+                    !is_exclusive || active.len() == 1,
+                    "seed {seed}: {active:?}"
+                );
             }
         }
     }
@@ -574,7 +585,7 @@ mod tests {
     #[test]
     fn isolation_cuts_exactly_the_links_of_one_node() {
         let mut rng = SmallRng::seed_from_u64(1);
-        let fault = fault(&mut rng, Kind::Isolate, 2, 3);
+        let fault = random_fault(&mut rng, Kind::Isolate, 2, 3);
         let desired = desired(3, [&fault].into_iter());
         for ((from, to), state) in desired.links {
             assert_eq!(state.cut.is_some(), from == 2 || to == 2, "{from} to {to}");

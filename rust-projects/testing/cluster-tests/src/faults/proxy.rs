@@ -19,8 +19,8 @@ use tokio::time::Instant;
 
 /// Maximum number of data blocks in transit per direction of a connection. If it is reached, the
 /// sender has to wait, as with full socket buffers.
-const PIECES: usize = 1024;
-const PIECE_BYTES: usize = 64 << 10;
+const MAX_BLOCKS: usize = 1024;
+const BLOCK_BYTES: usize = 64 << 10;
 
 /// The way in which a link is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ async fn accept(listener: TcpListener, target: SocketAddr, mut rules: watch::Rec
                 let rules = rules.clone();
                 tokio::spawn(async move {
                     // Ignore the error: both ends notice that the connection is closed.
-                    let _ = carry(stream, target, rules).await;
+                    let _ = forward(stream, target, rules).await;
                 });
             }
         }
@@ -95,12 +95,12 @@ async fn closed(rules: &mut watch::Receiver<Rule>) {
 
 /// Forwards data in both directions until one end closes the connection, or until a change of the
 /// settings closes it.
-async fn carry(
+async fn forward(
     stream: TcpStream,
     target: SocketAddr,
     rules: watch::Receiver<Rule>,
 ) -> io::Result<()> {
-    let made_under = rules.borrow().break_number;
+    let first_break_number = rules.borrow().break_number;
     let mut ends = rules.clone();
     let pass = async {
         let other = TcpStream::connect(target).await?;
@@ -113,7 +113,9 @@ async fn carry(
             back = pipe(from_other, to_stream, rules) => back,
         }
     };
-    let must_end = |rule: &Rule| rule.cut == Some(Cut::Refused) || rule.break_number != made_under;
+
+    let must_end =
+        |rule: &Rule| rule.cut == Some(Cut::Refused) || rule.break_number != first_break_number;
     tokio::select! {
         // Check the settings first, so that no data of a refused connection reaches the target.
         biased;
@@ -128,12 +130,13 @@ async fn pipe(
     mut to: OwnedWriteHalf,
     mut rules: watch::Receiver<Rule>,
 ) -> io::Result<()> {
-    let (sender, mut receiver) = mpsc::channel(PIECES);
+    // Reading continues while earlier blocks wait, so that their delays do not add up.
+    let (sender, mut receiver) = mpsc::channel(MAX_BLOCKS);
     let delays = rules.clone();
     let read = async move {
         let mut buffer = BytesMut::new();
         loop {
-            buffer.reserve(PIECE_BYTES);
+            buffer.reserve(BLOCK_BYTES);
             if from.read_buf(&mut buffer).await? == 0 {
                 return io::Result::Ok(());
             }
@@ -143,6 +146,7 @@ async fn pipe(
             }
         }
     };
+
     let write = async move {
         while let Some((due, piece)) = receiver.recv().await {
             if due > Instant::now() {
@@ -155,6 +159,7 @@ async fn pipe(
         }
         io::Result::Ok(())
     };
+
     tokio::try_join!(read, write).map(|_| ())
 }
 

@@ -58,7 +58,7 @@ pub(crate) struct Counts {
 #[derive(Debug, Default)]
 struct Key {
     calls: Vec<Call>,
-    under_way: usize,
+    in_flight: usize,
     is_retired: bool,
 }
 
@@ -80,6 +80,7 @@ struct Inner {
     last_acknowledged: Duration,
     unavailable: Unavailable,
     has_majority: bool,
+    /// True if `has_majority` has been true ever since the last acknowledged write.
     had_majority_since: bool,
 }
 
@@ -177,17 +178,19 @@ impl Recorder {
             Outcome::Unknown => inner.counts.unknown += 1,
             Outcome::NotDone => inner.counts.not_done += 1,
         }
+
         let key = &mut inner.keys[ticket.key];
-        key.under_way -= 1;
+        key.in_flight -= 1;
         let call = &mut key.calls[ticket.call];
         match outcome {
-            Outcome::Response(told) => call.returned = Some((nanos(now), told)),
+            Outcome::Response(response) => call.returned = Some((nanos(now), response)),
             Outcome::Unknown => {}
             // Replace an operation without effect by a read without a result. Such a read fits into
             // every history.
             Outcome::NotDone => call.operation = Operation::Get,
         }
-        let is_done = key.is_retired && key.under_way == 0;
+
+        let is_done = key.is_retired && key.in_flight == 0;
         let history = is_done.then(|| (ticket.key, key.calls.clone()));
         if !is_read && matches!(outcome, Outcome::Response(_)) {
             inner.acknowledged(now);
@@ -224,13 +227,14 @@ impl Recorder {
 impl Inner {
     fn call(&mut self, key: usize, operation: Operation, now: Duration) -> Ticket {
         let known = &mut self.keys[key];
-        known.under_way += 1;
+        known.in_flight += 1;
         known.calls.push(Call {
             operation,
             called: nanos(now),
             returned: None,
         });
         let call = known.calls.len() - 1;
+
         if known.calls.len() == MAX_OPERATIONS {
             known.is_retired = true;
             let slot = key % KEYS;
@@ -241,6 +245,7 @@ impl Inner {
                 .resize_with(self.keys.len().max(next + 1), Key::default);
             self.in_use[slot] = next;
         }
+
         Ticket {
             key,
             call,
@@ -273,7 +278,7 @@ fn nanos(time: Duration) -> u64 {
 /// sends this reply.
 pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, String> {
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
-    let told = match (operation, reply) {
+    let response = match (operation, reply) {
         (_, Reply::Error(error)) if error.starts_with("UNKNOWN") => return Ok(Outcome::Unknown),
         (_, Reply::Error(error))
             if error.contains("nothing was done") || error.starts_with("LOADING") =>
@@ -293,7 +298,8 @@ pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, St
         }
         _ => None,
     };
-    told.map(Outcome::Response)
+    response
+        .map(Outcome::Response)
         .ok_or_else(|| format!("unexpected reply to {operation:?}: {reply:?}"))
 }
 
@@ -390,13 +396,17 @@ mod tests {
 
     #[test]
     fn error_reply_decides_which_outcome_is_recorded() {
-        let said = |text: &'static str| outcome(Operation::Increment, &Reply::error(text));
-        assert_eq!(said("UNKNOWN outcome: read first"), Ok(Outcome::Unknown));
+        let outcome_of_error =
+            |text: &'static str| outcome(Operation::Increment, &Reply::error(text));
         assert_eq!(
-            said("BUSY too much; nothing was done, try again"),
+            outcome_of_error("UNKNOWN outcome: read first"),
+            Ok(Outcome::Unknown)
+        );
+        assert_eq!(
+            outcome_of_error("BUSY too much; nothing was done, try again"),
             Ok(Outcome::NotDone)
         );
-        assert!(said("ERR syntax error").is_err());
+        assert!(outcome_of_error("ERR syntax error").is_err());
         assert!(outcome(Operation::Set(1), &Reply::Null).is_err());
         assert!(outcome(Operation::Get, &Reply::bulk("not a number")).is_err());
     }

@@ -49,6 +49,7 @@ pub(crate) async fn send_expensive(shared: Arc<Shared>) {
         &[&many_keys, "SCAN 0 COUNT 1000000"],
         &["EVAL while(true)do\nend 0"],
     ];
+
     // Rotate the nodes after each round, so that each node gets each request.
     for round in 0_usize.. {
         for (number, request) in requests.iter().enumerate() {
@@ -69,7 +70,8 @@ impl ExpiringKey {
     /// Writes the key `expiring:{fault}` with a TTL. Returns `None` if the node does not execute
     /// the request.
     pub(crate) async fn set(addr: SocketAddr, fault: usize) -> Option<Self> {
-        let (name, sent) = (format!("expiring:{fault}"), Instant::now());
+        let name = format!("expiring:{fault}");
+        let sent = Instant::now();
         send(addr, &[&format!("SET {name} x EX {}", TTL.as_secs())]).await?;
         let answered = Instant::now();
         Some(Self {
@@ -82,13 +84,15 @@ impl ExpiringKey {
     /// Records a violation unless the TTL has decreased by the time that has passed. Returns false
     /// if the node does not answer.
     pub(crate) async fn check(&self, addr: SocketAddr, shared: &Shared) -> bool {
+        // The node executes SET and PTTL at some time between request and reply, which gives two
+        // bounds.
         let most = TTL.saturating_sub(self.answered.elapsed()) + TTL_TOLERANCE;
         let Some(Reply::Integer(ms)) = send(addr, &[&format!("PTTL {}", self.name)]).await else {
             return false;
         };
         let least = TTL.saturating_sub(self.sent.elapsed() + TTL_TOLERANCE);
         if !(least..=most).contains(&Duration::from_millis(ms.try_into().unwrap_or(0))) {
-            shared.violated(format!(
+            shared.report_violation(format!(
                 "after a clock jump, PTTL {} returns {ms}; expected {least:?} to {most:?}",
                 self.name
             ));

@@ -47,7 +47,8 @@ async fn bank_total_is_constant_while_nodes_are_killed() {
     let bank = open(&cluster).await;
     let over = Arc::new(AtomicBool::new(false));
     let transferrers = (0..TRANSFERRERS).map(|worker| {
-        let (bank, over) = (Arc::clone(&bank), Arc::clone(&over));
+        let bank = Arc::clone(&bank);
+        let over = Arc::clone(&over);
         tokio::spawn(async move {
             let mut rng = SmallRng::seed_from_u64(worker);
             while !over.load(Ordering::Relaxed) {
@@ -57,7 +58,8 @@ async fn bank_total_is_constant_while_nodes_are_killed() {
     });
     let transferrers: Vec<_> = transferrers.collect();
     let looks = tokio::spawn({
-        let (bank, over) = (Arc::clone(&bank), Arc::clone(&over));
+        let bank = Arc::clone(&bank);
+        let over = Arc::clone(&over);
         async move {
             let mut backwards = false;
             while !over.load(Ordering::Relaxed) {

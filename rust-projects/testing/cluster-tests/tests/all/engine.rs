@@ -61,6 +61,7 @@ fn numbered(count: u32) -> Batch {
     batch
 }
 
+/// Returns a batch that writes `left/NAME` and `right/NAME`, so that a partial write is visible.
 fn pair_of(name: &[u8], value: &[u8]) -> Batch {
     let mut batch = Batch::new();
     for side in [&b"left/"[..], b"right/"] {
@@ -80,7 +81,7 @@ fn write_to_a_key_that_stays_locked_fails_with_contended() {
         timeout: Duration::from_secs(3),
         ..Options::default()
     };
-    let engine = cluster.patient_engine("held", &options);
+    let engine = cluster.engine_with("held", &options);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let mut holder = runtime.block_on(async {
         let client = cluster.transactions().await;
@@ -90,11 +91,13 @@ fn write_to_a_key_that_stays_locked_fails_with_contended() {
         holder.lock_keys([key]).await.unwrap();
         holder
     });
+
     let error = engine.put(b"k", b"v").unwrap_err();
     assert!(
         matches!(error, Error::Contended { attempts, .. } if attempts > 1),
         "{error}"
     );
+
     runtime.block_on(holder.rollback()).unwrap();
     engine.put(b"k", b"v").unwrap();
 }
@@ -109,17 +112,20 @@ fn reads_of_a_snapshot_below_the_safe_point_fail() {
         batch.put(number.to_be_bytes().to_vec(), "old");
     }
     engine.write(&batch).unwrap();
+
     let snapshot = engine.snapshot().unwrap();
     let all = KeyRange::all();
     let mut scan = engine.scan(&all, Direction::Forward);
     scan.next().unwrap().unwrap();
     put(&engine, b"k", b"new");
+
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let client = cluster.transactions().await;
         let now = client.current_timestamp().await.unwrap();
         client.gc(now).await.unwrap();
     });
+
     let refused = |error: Option<Error>| {
         let error = error.unwrap();
         let is_ours = matches!(
@@ -142,6 +148,7 @@ fn reads_of_a_snapshot_below_the_safe_point_fail() {
     }
     refused(snapshot.approximate_size(&all).err());
     refused(scan.find_map(Result::err));
+
     assert_eq!(get(&engine, b"k").unwrap(), b"new");
 }
 
@@ -161,10 +168,10 @@ fn unreachable_address_is_reported_quickly() {
         let error = TikvEngine::connect_with(&address, &options).unwrap_err();
         assert!(began.elapsed() < Duration::from_secs(5), "{error}");
         assert!(matches!(error, Error::Unreachable { .. }), "{error}");
-        let said = error.to_string();
+        let message = error.to_string();
         assert!(
-            said.contains(&text) && said.contains("kvs-node dev"),
-            "{said}"
+            message.contains(&text) && message.contains("kvs-node dev"),
+            "{message}"
         );
     }
 }
@@ -205,12 +212,15 @@ fn other_cluster_at_a_known_address_is_not_used() {
         timeout: Duration::from_secs(1),
         ..Options::default()
     };
-    let engine = cluster.patient_engine("shop", &options);
+    let engine = cluster.engine_with("shop", &options);
     let view = until("the engine gets a timestamp", || engine.view().ok());
+
+    // Without its data, the node creates a new cluster at the same address.
     cluster.nodes.kill(1);
     std::fs::remove_dir_all(cluster.nodes.data_dir(1)).unwrap();
     cluster.run(1);
     let other = cluster.engine("shop");
+
     // The first read uses the known route, without the placement driver.
     assert!(view.get(b"k").is_err());
     wait_until("the error names the cause", || {
@@ -232,6 +242,7 @@ async fn engine_learns_members_that_join_later() {
         .parse()
         .unwrap();
     let engine = until("the engine connects", || TikvEngine::connect(&first).ok());
+
     for id in [2, 3] {
         cluster.nodes.join(id as usize, "1/TOKEN", "");
         let promote = async || {
@@ -243,12 +254,14 @@ async fn engine_learns_members_that_join_later() {
         };
         crate::support::until("the node gets a vote", promote).await;
     }
+
     // The engine asks for the members with its first request after one second.
     let promoted = Instant::now();
     wait_until("a request begins a second later", || {
         let is_later = promoted.elapsed() > Duration::from_secs(1);
         engine.put(b"k", b"v").is_ok() && is_later
     });
+
     cluster.nodes.kill(1);
     wait_until("another node answers", || engine.get(b"k").is_ok());
 }
@@ -268,15 +281,19 @@ fn locks_count_towards_the_size_of_a_transaction() {
 fn acknowledged_batches_survive_killed_nodes() {
     let mut cluster = TikvCluster::start(3);
     let engine = cluster.engine("killed");
-    let (over, written) = (AtomicBool::new(false), AtomicU32::new(0));
+    let stop = AtomicBool::new(false);
+    let written = AtomicU32::new(0);
     let acknowledged = Mutex::new(Vec::new());
+
     std::thread::scope(|scope| {
         for writer in 0..3_u8 {
-            let (engine, over, written) = (&engine, &over, &written);
+            let engine = &engine;
+            let stop = &stop;
+            let written = &written;
             let acknowledged = &acknowledged;
             scope.spawn(move || {
                 for number in 0_u32.. {
-                    if over.load(Ordering::Relaxed) {
+                    if stop.load(Ordering::Relaxed) {
                         return;
                     }
                     let name = [&[writer][..], &number.to_be_bytes()].concat();
@@ -293,6 +310,7 @@ fn acknowledged_batches_survive_killed_nodes() {
                 }
             });
         }
+
         for id in [1, 2, 3] {
             let more = || {
                 let before = written.load(Ordering::Relaxed);
@@ -305,14 +323,16 @@ fn acknowledged_batches_survive_killed_nodes() {
             cluster.run(id);
             more();
         }
-        over.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
     });
+
     for name in acknowledged.into_inner().unwrap() {
         for side in [&b"left/"[..], b"right/"] {
             let found = get(&engine, &[side, &name].concat());
             assert_eq!(found.as_ref(), Some(&name), "acknowledged");
         }
     }
+
     let sides = ["left/", "right/"].map(|side| {
         let pairs = pairs(
             &engine,
@@ -330,6 +350,7 @@ fn acknowledged_batches_survive_killed_nodes() {
     );
 }
 
+/// Kills the node under load, again and again, until the outcome of some commit is unknown.
 #[test]
 fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
     let mut cluster = TikvCluster::start(1);
@@ -344,11 +365,15 @@ fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
             began.elapsed() < DEADLINE,
             "no node was killed during a commit"
         );
-        let engine = cluster.patient_engine("doubtful", &options);
-        let (errors, started) = (Mutex::new(Vec::new()), AtomicU32::new(0));
+
+        let engine = cluster.engine_with("doubtful", &options);
+        let errors = Mutex::new(Vec::new());
+        let started = AtomicU32::new(0);
         std::thread::scope(|scope| {
             for writer in 0..8_u8 {
-                let (engine, errors, started) = (&engine, &errors, &started);
+                let engine = &engine;
+                let errors = &errors;
+                let started = &started;
                 scope.spawn(move || {
                     for number in 0_u32.. {
                         let name = [&[round, writer][..], &number.to_be_bytes()].concat();
@@ -362,6 +387,7 @@ fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
             wait_until("writes go on", || started.load(Ordering::Relaxed) > 16);
             cluster.nodes.kill(1);
         });
+
         cluster.run(1);
         for (name, error) in errors.into_inner().unwrap() {
             match error {
@@ -377,6 +403,7 @@ fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
             break;
         }
     }
+
     let engine = cluster.engine("doubtful");
     for name in doubtful {
         let sides = [&b"left/"[..], b"right/"].map(|side| get(&engine, &[side, &name].concat()));
@@ -394,7 +421,8 @@ fn batch_with_a_long_primary_key_is_written() {
         timeout: DEADLINE,
         ..Options::default()
     };
-    let (engine, mut batch) = (cluster.patient_engine("long", &options), Batch::new());
+    let engine = cluster.engine_with("long", &options);
+    let mut batch = Batch::new();
     batch.put(vec![b'!'; storage_tikv::MAX_KEY_BYTES], "");
     for number in 0..14_000 {
         batch.put(number.to_string(), "");

@@ -58,14 +58,17 @@ async fn large_transaction_is_atomic() {
         reader.rollback().await.unwrap();
         count
     };
+
     large(1).await.rollback().await.unwrap();
     assert_eq!(count().await, 0);
+
     let mut first = large(1).await;
     let mut second = large(2).await;
     first.commit().await.unwrap();
     assert_eq!(count().await, KEYS);
     assert!(second.commit().await.is_err(), "write conflict");
     second.rollback().await.unwrap();
+
     let mut reader = client.begin_optimistic().await.unwrap();
     let first_page = reader.scan(range(), 1000).await.unwrap();
     assert!(
@@ -116,11 +119,13 @@ async fn raw_client_can_put_scan_swap_and_delete() {
         .await
         .unwrap();
     assert_eq!(pairs.len(), 2);
+
     let swaps = client.with_atomic_for_cas();
     let swap = swaps.compare_and_swap("a".to_owned(), Some(b"of a".to_vec()), "new".to_owned());
     assert_eq!(swap.await.unwrap(), (Some(b"of a".to_vec()), true));
     let swap = swaps.compare_and_swap("a".to_owned(), None, "no".to_owned());
     assert_eq!(swap.await.unwrap(), (Some(b"new".to_vec()), false));
+
     client
         .delete_range("a".to_owned().."c".to_owned())
         .await
@@ -136,7 +141,8 @@ async fn raw_client_can_put_scan_swap_and_delete() {
 async fn other_column_family_is_refused() {
     let cluster = TikvCluster::start(1);
     let client = cluster.raw().await.with_cf(ColumnFamily::Default);
-    let (other, key) = (client.with_cf(ColumnFamily::Write), || "k".to_owned());
+    let other = client.with_cf(ColumnFamily::Write);
+    let key = || "k".to_owned();
     client.put(key(), "kept").await.unwrap();
     let error = other.put(key(), "other").await.unwrap_err();
     assert!(error.to_string().contains("column family"), "{error}");

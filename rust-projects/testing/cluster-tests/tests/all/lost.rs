@@ -77,7 +77,8 @@ async fn resolving_expired_locks_keeps_a_committed_transaction() {
 #[tokio::test(flavor = "multi_thread")]
 async fn too_long_keys_and_values_are_refused() {
     let mut cluster = TikvCluster::start(3);
-    let (client, raw) = (cluster.transactions().await, cluster.raw().await);
+    let client = cluster.transactions().await;
+    let raw = cluster.raw().await;
     for key_len in [9 << 10, 70 << 10] {
         let long = "k".repeat(key_len);
         let error = raw.put(long.clone(), "v").await.unwrap_err();
@@ -91,15 +92,18 @@ async fn too_long_keys_and_values_are_refused() {
             "{error:?}"
         );
     }
+
     let error = raw.put("k".to_owned(), vec![0; 5 << 20]).await.unwrap_err();
     assert!(
         format!("{error:?}").contains("split the value"),
         "{error:?}"
     );
+
     // A value with the maximum length must still be readable.
     let longest = vec![7; (4 << 20) - (80 << 10)];
     raw.put("k".to_owned(), longest.clone()).await.unwrap();
     assert!(raw.get("k".to_owned()).await.unwrap() == Some(longest));
+
     (1..=3).for_each(|id| cluster.nodes.kill(id));
     (1..=3).for_each(|id| cluster.run(id));
     until("they serve again", async || put(&client, "k").await.ok()).await;

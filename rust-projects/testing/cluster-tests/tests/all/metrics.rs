@@ -5,13 +5,14 @@ use std::time::Duration;
 use proto::tikv::kvrpcpb::GetRequest;
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 
-use crate::support::requests::{ManualTransaction, channel, context, whole};
+use crate::support::requests::{ManualTransaction, channel, context, keyspace_key};
 use crate::support::{TikvCluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tikv_requests_are_counted_and_timed() {
     let cluster = TikvCluster::start(1);
-    let (raw, client) = (cluster.raw().await, cluster.transactions().await);
+    let raw = cluster.raw().await;
+    let client = cluster.transactions().await;
     raw.put("warm".to_owned(), "up").await.unwrap();
     let before = cluster.nodes.metrics(1);
 
@@ -63,7 +64,7 @@ async fn request_for_another_node_is_counted_as_region_error() {
     let mut store = TikvClient::new(channel(&cluster, 1).await);
     let get = store.kv_get(GetRequest {
         context: Some(context),
-        key: whole("k"),
+        key: keyspace_key("k"),
         version: u64::MAX,
     });
     assert!(get.await.unwrap().into_inner().region_error.is_some());

@@ -15,7 +15,7 @@ use tikv_client::{TimestampExt, TransactionClient};
 use tonic::Code;
 
 use crate::support::requests::{
-    ManualTransaction, channel, context, driver, leader, now, timestamp, whole,
+    ManualTransaction, channel, context, driver, keyspace_key, leader, now, timestamp,
 };
 use crate::support::{TikvCluster, until};
 
@@ -28,6 +28,7 @@ async fn placement_driver_fails_if_no_leader_is_elected_in_time() {
     let alone = driver.get_members(GetMembersRequest::default()).await;
     assert_eq!(alone.unwrap_err().code(), Code::Unavailable);
     assert!(began.elapsed() >= Duration::from_millis(1400), "it waits");
+
     cluster.run(2);
     cluster.run(3);
     // Wait until all three nodes are known. A node is known only after it has sent its address to
@@ -80,7 +81,7 @@ async fn timestamps_increase_across_a_leader_change() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_returns_the_region_of_a_key_and_all_stores() {
     let cluster = TikvCluster::start(3);
-    let leads = leader(&cluster, 1).await as u64;
+    let leader_id = leader(&cluster, 1).await as u64;
     for id in 1..=3 {
         let mut driver = driver(&cluster, id).await;
         let by_key = driver.get_region(GetRegionRequest {
@@ -88,18 +89,20 @@ async fn every_node_returns_the_region_of_a_key_and_all_stores() {
             ..GetRegionRequest::default()
         });
         let by_key = by_key.await.unwrap().into_inner();
-        assert_eq!(by_key.leader.as_ref().unwrap().store_id, leads);
+        assert_eq!(by_key.leader.as_ref().unwrap().store_id, leader_id);
         let region = by_key.region.clone().unwrap();
         assert_eq!(region.peers.len(), 3);
         assert!(
             !region.end_key.is_empty(),
             "an empty end would mean that more regions follow"
         );
+
         let by_id = driver.get_region_by_id(GetRegionByIdRequest {
             region_id: region.id,
             ..GetRegionByIdRequest::default()
         });
         assert_eq!(by_id.await.unwrap().into_inner().region, by_key.region);
+
         let scanned = driver.scan_regions(ScanRegionsRequest {
             limit: 10,
             ..ScanRegionsRequest::default()
@@ -107,12 +110,14 @@ async fn every_node_returns_the_region_of_a_key_and_all_stores() {
         let scanned = scanned.await.unwrap().into_inner();
         assert_eq!(scanned.region_metas[0], region);
         assert!(scanned.region_metas[1].end_key.is_empty());
+
         let unknown = driver.get_region_by_id(GetRegionByIdRequest {
             region_id: 77,
             ..GetRegionByIdRequest::default()
         });
         let header = unknown.await.unwrap().into_inner().header.unwrap();
         assert!(header.error.unwrap().message.contains("77"));
+
         let stores = driver.get_all_stores(GetAllStoresRequest::default()).await;
         let stores = stores.unwrap().into_inner().stores;
         assert_eq!(stores.len(), 3);
@@ -133,6 +138,8 @@ async fn safe_point_only_rises_and_respects_service_safe_points() {
         let updated = updated.await.unwrap().into_inner();
         assert_eq!(updated.new_safe_point, expected, "by node {id}");
     }
+
+    // A service holds the safe point at 250, so a request for 300 gets only that far.
     let mut second = driver(&cluster, 2).await;
     let held = second.update_service_gc_safe_point(UpdateServiceGcSafePointRequest {
         service_id: "backup".into(),
@@ -146,6 +153,7 @@ async fn safe_point_only_rises_and_respects_service_safe_points() {
         ..UpdateGcSafePointRequest::default()
     });
     assert_eq!(updated.await.unwrap().into_inner().new_safe_point, 250);
+
     let mut third = driver(&cluster, 3).await;
     let seen = third.get_gc_safe_point(GetGcSafePointRequest::default());
     assert_eq!(seen.await.unwrap().into_inner().safe_point, 250);
@@ -154,9 +162,9 @@ async fn safe_point_only_rises_and_respects_service_safe_points() {
 #[tokio::test(flavor = "multi_thread")]
 async fn request_to_the_wrong_region_or_node_gets_a_specific_error() {
     let cluster = TikvCluster::start(3);
-    let leads = leader(&cluster, 1).await;
-    let context = context(&cluster, leads).await;
-    let mut store = TikvClient::new(channel(&cluster, leads).await);
+    let leader_id = leader(&cluster, 1).await;
+    let context = context(&cluster, leader_id).await;
+    let mut store = TikvClient::new(channel(&cluster, leader_id).await);
     let mut get = async |context: Context, key: &'static str| {
         let get = store.kv_get(kvrpcpb::GetRequest {
             context: Some(context),
@@ -193,7 +201,7 @@ async fn request_to_the_wrong_region_or_node_gets_a_specific_error() {
     let beyond = get(context.clone(), "z").await;
     assert!(beyond.error.is_some() || beyond.region_error.is_some());
 
-    let follower = leads % 3 + 1;
+    let follower = leader_id % 3 + 1;
     let mut other = context;
     other.peer.as_mut().unwrap().store_id = follower as u64;
     let mut store = TikvClient::new(channel(&cluster, follower).await);
@@ -204,7 +212,7 @@ async fn request_to_the_wrong_region_or_node_gets_a_specific_error() {
     });
     let error = get.await.unwrap().into_inner().region_error.unwrap();
     let named = error.not_leader.unwrap().leader.unwrap();
-    assert_eq!(named.store_id, leads as u64);
+    assert_eq!(named.store_id, leader_id as u64);
     let unknown = store
         .kv_delete_range(kvrpcpb::DeleteRangeRequest::default())
         .await;
@@ -227,6 +235,7 @@ async fn read_below_the_safe_point_is_refused() {
             old = committed.version();
         }
     }
+
     let context = context(&cluster, 1).await;
     let mut store = TikvClient::new(channel(&cluster, 1).await);
     let mut get = async |version: u64| {
@@ -238,6 +247,7 @@ async fn read_below_the_safe_point_is_refused() {
         get.await.unwrap().into_inner()
     };
     assert_eq!(get(old).await.value, "1");
+
     let now = client.current_timestamp().await.unwrap();
     assert!(client.gc(now).await.unwrap());
     let refused = get(old).await.error.unwrap();
@@ -265,7 +275,7 @@ async fn asynchronous_commit_of_a_crashed_client_is_completed() {
         let reply = lost.prewrite_with(keys[0], keys, |request| {
             request.lock_ttl = 100;
             request.use_async_commit = true;
-            request.secondaries = secondaries.iter().copied().map(whole).collect();
+            request.secondaries = secondaries.iter().copied().map(keyspace_key).collect();
             if keys.ends_with(&["absent"]) {
                 request.mutations[1].set_op(Op::CheckNotExists);
             }
@@ -320,6 +330,7 @@ async fn exactly_one_transaction_of_a_deadlock_fails() {
     let mut right = client.begin_pessimistic().await.unwrap();
     left.lock_keys(["a".to_owned()]).await.unwrap();
     right.lock_keys(["b".to_owned()]).await.unwrap();
+
     let crosswise = tokio::spawn(async move {
         let locked = left.lock_keys(["b".to_owned()]).await;
         left.rollback().await.unwrap();
@@ -327,6 +338,7 @@ async fn exactly_one_transaction_of_a_deadlock_fails() {
     });
     let locked = right.lock_keys(["a".to_owned()]).await;
     right.rollback().await.unwrap();
+
     let outcomes = [locked, crosswise.await.unwrap()];
     let refused: Vec<_> = outcomes.iter().filter_map(|it| it.as_ref().err()).collect();
     assert_eq!(refused.len(), 1, "{outcomes:?}");
@@ -372,6 +384,7 @@ async fn raw_value_expires_after_its_ttl() {
         left.is_some_and(|left| (990..=1000).contains(&left)),
         "{left:?}"
     );
+
     until("the key has expired", async || {
         client
             .get("k".to_owned())

@@ -76,7 +76,8 @@ async fn unsupported_method_returns_unimplemented() {
 #[tokio::test(flavor = "multi_thread")]
 async fn redis_keys_raw_keys_and_transactional_keys_are_separate() {
     let cluster = TikvCluster::start(1);
-    let (raw, client) = (cluster.raw().await, cluster.transactions().await);
+    let raw = cluster.raw().await;
+    let client = cluster.transactions().await;
     let key = || "k".to_owned();
     let all = || "a".to_owned().."z".to_owned();
     let read = async || {

@@ -54,6 +54,7 @@ fn server_with(cluster: &TikvCluster, options: &[&str]) -> (Process, u16) {
     (process, port)
 }
 
+/// Sends all requests, and returns the last reply, or `None` if the connection fails.
 fn pipeline(client: &mut Client<TcpStream>, requests: &[&str]) -> Option<Reply> {
     for request in requests {
         client
@@ -72,7 +73,7 @@ fn sum(reply: &Reply) -> i64 {
     }
 }
 
-const ACCOUNTS: &str =
+const READ_ACCOUNTS: &str =
     "MGET account0 account1 account2 account3 account4 account5 account6 account7";
 
 /// The numbers of changes that clients have sent.
@@ -85,18 +86,17 @@ struct Counts {
 
 /// Increments counters and moves money, until the test stops or the server is killed. Each change
 /// adds 1 to one counter.
-fn work(number: usize, port: u16, counts: &Counts) {
+fn run_client(number: usize, port: u16, counts: &Counts) {
     let mut client = Client::connect(("127.0.0.1", port), DEADLINE).unwrap();
     for round in (number..).take_while(|_| !counts.stop.load(SeqCst)) {
         let count = format!("INCR counter{}", number % 4);
-        let (take, give) = (
-            format!("DECRBY account{} 7", round % 8),
-            format!("INCRBY account{} 7", round * 3 % 7),
-        );
+        let take = format!("DECRBY account{} 7", round % 8);
+        let give = format!("INCRBY account{} 7", round * 3 % 7);
         let reply = match number % 2 {
             0 => pipeline(&mut client, &[&count]),
             _ => pipeline(&mut client, &["MULTI", &take, &give, &count, "EXEC"]),
         };
+
         match reply {
             Some(Reply::Error(text))
                 if text.starts_with("BUSY") || text.starts_with("CLUSTERDOWN") =>
@@ -107,7 +107,7 @@ fn work(number: usize, port: u16, counts: &Counts) {
             Some(_) => {
                 counts.acknowledged.fetch_add(1, SeqCst);
                 if let Some(balances @ Reply::Array(_)) = (round % 8 == 0)
-                    .then(|| pipeline(&mut client, &[ACCOUNTS]))
+                    .then(|| pipeline(&mut client, &[READ_ACCOUNTS]))
                     .flatten()
                 {
                     assert_eq!(sum(&balances), 0);
@@ -138,11 +138,13 @@ fn assert_changes_count_once(mut cluster: TikvCluster, fault: impl FnOnce(&mut T
             (counts.acknowledged.load(SeqCst) >= goal).then_some(())
         });
     };
+
     std::thread::scope(|scope| {
         for number in 0..64 {
             let port = servers[number % 3].1;
-            scope.spawn(move || work(number, port, counts));
+            scope.spawn(move || run_client(number, port, counts));
         }
+        // Stop the clients after a panic too: otherwise the scope would wait for them forever.
         let faults = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             progress();
             fault(&mut cluster);
@@ -153,6 +155,8 @@ fn assert_changes_count_once(mut cluster: TikvCluster, fault: impl FnOnce(&mut T
         counts.stop.store(true, SeqCst);
         faults.unwrap();
     });
+
+    // Each acknowledged change counts once, and each with an unknown outcome at most once.
     let read = |request: &str| {
         sum(&test_support::ask(
             servers[0].1,
@@ -164,7 +168,7 @@ fn assert_changes_count_once(mut cluster: TikvCluster, fault: impl FnOnce(&mut T
         (0..=counts.unknown.load(SeqCst)).contains(&extra),
         "{extra}"
     );
-    assert_eq!(read(ACCOUNTS), 0);
+    assert_eq!(read(READ_ACCOUNTS), 0);
 }
 
 #[test]
@@ -197,18 +201,21 @@ fn peak_mib(prepare: &[String], command: &str, further_keys: &[&str]) -> u64 {
     let (server, port) = server_with(&cluster, &["--max-client-memory-mib=64"]);
     let prepare = Vec::from_iter(prepare.iter().map(String::as_str));
     pipeline(&mut connect(port), &prepare).unwrap();
+
     let keys = regions().chain(regions());
     let mut clients = Vec::from_iter(keys.map(|key| (key, connect(port))));
     // A task gets the queue of its region only if the server knows this region.
     for (key, client) in &mut clients {
         call(client, &["GET", key]);
     }
+
     for (key, client) in &mut clients {
         let request = [&[command, key], further_keys].concat();
         let request = Vec::from_iter(request.into_iter().map(str::as_bytes));
         client.send(&request).unwrap();
         client.flush().unwrap();
     }
+
     // The server closes connections that exceed the budget.
     for (_, client) in &mut clients {
         drop(client.receive());
@@ -228,6 +235,8 @@ fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
     assert!(peak < 400, "{peak}");
 }
 
+/// The node starts with a clock that is an hour ahead. By that clock, a key that expires in half an
+/// hour would be gone at once.
 #[test]
 fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
     let cluster = TikvCluster::reserve(1);
@@ -266,6 +275,7 @@ fn garbage_collection_keeps_what_a_view_needs() {
         engine.collect_garbage(std::time::Duration::ZERO).unwrap();
         view.get(b"k")
     };
+
     assert!(view.keep("test", 600).unwrap());
     assert_eq!(collect().unwrap(), None);
     view.keep("test", 0).unwrap();
@@ -295,6 +305,7 @@ async fn locked_key_fails_no_command_for_other_keys() {
     let lost = ManualTransaction::begin(&cluster).await;
     let key = "keyproof/shop\0rlocked";
     lost.prewrite(key, &[key], 600_000).await;
+
     let mut clients = Vec::new();
     for key in ["locked", "a", "d", "locked", "b", "e", "locked", "c", "f"] {
         for name in ["GET", "INCR"] {
@@ -304,6 +315,7 @@ async fn locked_key_fails_no_command_for_other_keys() {
             clients.push((key, client));
         }
     }
+
     for (key, mut client) in clients {
         let reply = client.receive().unwrap();
         assert_eq!(
@@ -333,17 +345,21 @@ async fn scan_that_times_out_fails_no_other_command() {
 #[tokio::test(flavor = "multi_thread")]
 async fn expired_keys_that_are_locked_are_skipped() {
     let cluster = TikvCluster::start(1);
-    let (engine, mut batch) = (cluster.engine("shop"), storage::Batch::new());
+    let engine = cluster.engine("shop");
+    let mut batch = storage::Batch::new();
     commands::keyspace::set(&mut batch, b"used", b"", Some(1));
     commands::keyspace::set(&mut batch, b"written", b"", Some(1));
     commands::keyspace::set(&mut batch, b"later", b"", Some(2));
     storage::Engine::write(&engine, &batch).unwrap();
+
+    // Lock the two keys that expire first: one pessimistically, the other with a prewrite.
     let lost = ManualTransaction::begin(&cluster).await;
     let key = "keyproof/shop\0rused";
     assert_eq!(lost.lock(key, &[key], 600_000).await, []);
     let lost = ManualTransaction::begin(&cluster).await;
     let key = "keyproof/shop\0rwritten";
     lost.prewrite(key, &[key], 600_000).await;
+
     let _server = server(&cluster);
     until("the other key is removed", || {
         (!engine.contains(b"rlater").unwrap()).then_some(())

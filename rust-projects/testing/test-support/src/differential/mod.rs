@@ -46,10 +46,12 @@ pub fn play_round(port: u16, seed: u64, commands: usize) {
         compared: 0,
         differences: Vec::new(),
     };
+
     let templates = Templates::read();
     let played = round.play(&templates, commands);
     // `None` only says that the round ended early. The differences have the reason.
     let _ = played.and_then(|()| round.compare_keys(&templates));
+
     assert!(
         round.differences.is_empty(),
         "replies differ from Redis; repeat with KEYPROOF_SEEDS={seed}..{}\n{}",
@@ -87,8 +89,9 @@ impl Round {
         while self.compared < commands {
             if self.random.u8(..20) == 0 {
                 self.protocol = if self.random.bool() { "2" } else { "3" };
-                self.tell_both(&["HELLO", self.protocol]);
+                self.send_to_both(&["HELLO", self.protocol]);
             }
+
             let lines = 0..self.random.usize(1..8);
             let requests: Vec<_> = lines.flat_map(|_| self.next_line(templates)).collect();
             let is_transaction = self.random.u8(..5) == 0;
@@ -104,6 +107,7 @@ impl Round {
         let [request] = &mut requests[..] else {
             return requests;
         };
+
         let is_spoiled = !request.has("intact") && self.random.u8(..10) == 0;
         if is_spoiled {
             spoil(&mut request.words, &mut self.random);
@@ -121,7 +125,7 @@ impl Round {
 
     fn compare_keys(&mut self, templates: &Templates) -> Option<()> {
         for database in ["0", "1"] {
-            self.tell_both(&["SELECT", database]);
+            self.send_to_both(&["SELECT", database]);
             let Reply::Array(keys) = call(&mut self.redis, &["KEYS", "*"]) else {
                 panic!("KEYS returns an array");
             };
@@ -146,22 +150,25 @@ impl Round {
         let (requests, ours): (Vec<_>, Vec<_>) =
             executed.filter(|(_, reply)| !is_over_time(reply)).unzip();
         let redis = exchange(&mut self.redis, &requests, is_transaction);
+
         for ((request, mut ours), mut redis) in requests.iter().zip(ours).zip(redis) {
             self.compared += 1;
             normalize(request, &mut ours, &mut redis);
             if ours != redis {
                 let place = if is_transaction { " in MULTI" } else { "" };
-                let (number, protocol) = (self.compared, self.protocol);
+                let number = self.compared;
+                let protocol = self.protocol;
                 let shown = show_difference(request, &ours, &redis);
                 let difference = format!("command {number}, RESP{protocol}{place}: {shown}");
                 self.differences.push(difference);
+                // Continue only if both servers have refused the command.
                 matches!((ours, redis), (Reply::Error(_), Reply::Error(_))).then_some(())?;
             }
         }
         Some(())
     }
 
-    fn tell_both(&mut self, request: &[&str]) {
+    fn send_to_both(&mut self, request: &[&str]) {
         call(&mut self.ours, request);
         call(&mut self.redis, request);
     }
@@ -192,11 +199,13 @@ fn exchange(
         let words = Vec::from_iter(request.words.iter().map(String::as_bytes));
         client.send(&words).expect("the connection is open");
     }
+
     let receive = |request| {
         let reply = client.receive();
         reply.unwrap_or_else(|error| panic!("no reply to {request}: {error}"))
     };
     let replies = Vec::from_iter(requests.iter().map(receive));
+
     match is_transaction.then(|| call(client, &["EXEC"])) {
         None => replies,
         Some(Reply::Array(executed)) => {

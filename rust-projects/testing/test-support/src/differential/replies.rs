@@ -25,6 +25,7 @@ pub(super) fn normalize(request: &Request, ours: &mut Reply, redis: &mut Reply) 
     {
         ours.clone_from(redis);
     }
+
     for reply in [ours, redis] {
         visit(reply, &|item| normalize_item(request, item));
     }
@@ -38,6 +39,7 @@ fn normalize_item(request: &Request, item: &mut Reply) {
         Reply::Double(number) if is_random => *number = 0.0,
         Reply::Bulk(text) if request.has("scores") => {
             if let Ok(score) = String::from_utf8_lossy(text).parse::<f64>() {
+                // Adding zero turns -0 into 0.
                 *item = Reply::bulk((score + 0.0).to_string());
             }
         }
@@ -86,6 +88,7 @@ pub(super) fn show_difference(request: &Request, ours: &Reply, redis: &Reply) ->
     if texts[0] == texts[1] {
         texts = [ours, redis].map(|reply| show_reply(reply, Protocol::Resp2));
     }
+
     let lines = texts[0].lines().zip(texts[1].lines());
     let equal = lines.take_while(|(one, other)| one == other).count();
     let [ours, redis] = texts.each_ref().map(|text| {

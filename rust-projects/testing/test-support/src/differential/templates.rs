@@ -58,7 +58,8 @@ impl Templates {
     pub(super) fn read() -> Self {
         let path = crate::root().join("rust-projects/testing/test-support/templates.txt");
         let text = std::fs::read_to_string(path).expect("the templates are readable");
-        let (mut templates, mut reworded) = (Self::default(), Vec::new());
+        let mut templates = Self::default();
+        let mut reworded = Vec::new();
         for line in text.lines() {
             match line.split_once(' ').unwrap_or((line, "")) {
                 ("" | "#", _) => {}
@@ -72,6 +73,7 @@ impl Templates {
                 _ => templates.lines.push(line.into()),
             }
         }
+
         templates.reworded = reworded.into();
         templates
     }
@@ -89,9 +91,11 @@ impl Templates {
     fn requests(&self, line: &str, random: &mut Rng) -> Vec<Request> {
         let mut text = String::new();
         self.expand(line, random, &mut text);
+
         let parse = |command: &str| {
             let (command, marks) = command.split_once(" -- ").unwrap_or((command, ""));
             let mut words = Vec::new();
+            // Every second part stands between quotes, and is one word.
             for (index, part) in unescape(command).split('\'').enumerate() {
                 if index % 2 == 1 {
                     words.push(part.to_owned());
@@ -114,6 +118,8 @@ impl Templates {
             out.push_str(&template[..start]);
             let (choices, rest) = split_placeholder(&template[start + 1..]);
             let choice = choices[random.usize(..choices.len())];
+
+            // The cases are `{count:text}`, `<a|b>`, `<low..high>` and `<name>`.
             if template[start..].starts_with('{') {
                 let (count, text) = choice.split_once(':').expect("{count:text}");
                 let count = number_in(count, random).or(count.parse().ok());
@@ -138,7 +144,9 @@ impl Templates {
 /// Splits the text after an opening bracket. Returns the alternatives up to the closing bracket,
 /// and the text after it.
 fn split_placeholder(text: &str) -> (Vec<&str>, &str) {
-    let (mut choices, mut start, mut depth) = (Vec::new(), 0, 0);
+    let mut choices = Vec::new();
+    let mut start = 0;
+    let mut depth = 0;
     for (at, byte) in text.bytes().enumerate() {
         match byte {
             b'|' | b'>' | b'}' if depth == 0 => {

@@ -111,7 +111,8 @@ mod tests {
         for text in ["1.5", "100", "0.000000000000000001"] {
             assert_eq!(text.parse::<Amount>().unwrap().to_string(), text);
         }
-        let (too_exact, too_large) = ("1.0000000000000000001", &"9".repeat(30));
+        let too_exact = "1.0000000000000000001";
+        let too_large = &"9".repeat(30);
         for text in ["", "0", "-1", "1.5_", "1e3", "1.2.3", too_exact, too_large] {
             assert!(text.parse::<Amount>().is_err(), "{text}");
         }

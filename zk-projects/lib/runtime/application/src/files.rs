@@ -396,7 +396,8 @@ mod tests {
     #[test]
     fn secret_is_not_saved_under_a_dangerous_name() {
         let top = tempfile::tempdir().unwrap();
-        let (digits, address) = ("a1".repeat(36), format!("keyproof-{}", "a1".repeat(36)));
+        let digits = "a1".repeat(36);
+        let address = format!("keyproof-{}", "a1".repeat(36));
         for name in [
             "chain.json.new",
             "node.json.unfinished",

@@ -19,7 +19,7 @@ fn append(engine: &impl Engine, leaves: &[Fr]) -> (u64, Fr) {
     appended
 }
 
-fn numbers(range: std::ops::Range<u64>) -> Vec<Fr> {
+fn scalars(range: std::ops::Range<u64>) -> Vec<Fr> {
     range.map(Fr::from).collect()
 }
 
@@ -30,10 +30,11 @@ fn stored_merkle_tree_matches_a_tree_in_memory() {
     let mut roots = vec![(memory.root(), 0)];
     for piece in [1..2, 2..8, 8..9, 9..40] {
         let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
-        let leaves = numbers(piece);
+        let leaves = scalars(piece);
         let first = memory.append(&leaves).unwrap();
         assert_eq!(append(&engine, &leaves), (first, memory.root()));
         assert_eq!(TREE.root(&engine).unwrap(), memory.root());
+
         roots.push((memory.root(), memory.leaves()));
         for position in 0..memory.leaves() {
             assert_eq!(
@@ -62,24 +63,27 @@ fn root_of(leaves: &[Fr]) -> Fr {
 fn transaction_reads_its_own_changes_and_stores_them_together() {
     let engine = MemoryEngine::new();
     let mut transaction = Transaction::new(&engine);
-    let (_, early) = TREE.append(&mut transaction, &numbers(1..4)).unwrap();
-    let (_, root) = TREE.append(&mut transaction, &numbers(4..20)).unwrap();
-    let expected = numbers(1..20);
+    let (_, early) = TREE.append(&mut transaction, &scalars(1..4)).unwrap();
+    let (_, root) = TREE.append(&mut transaction, &scalars(4..20)).unwrap();
+    let expected = scalars(1..20);
     assert_eq!(root, root_of(&expected));
     assert_eq!(TREE.leaves(&engine).unwrap(), 0);
+
     transaction.commit().unwrap();
     assert_eq!(TREE.path(&engine, 2).unwrap().root(expected[2]), root);
     let known = [early, root].map(|root| TREE.leaf_count_at_root(&engine, root).unwrap());
     assert_eq!(known, [Some(3), Some(19)]);
 }
 
+/// Each case keeps the first `kept` of 20 leaves, and appends `added` different ones.
 #[test]
 fn tree_follows_a_list_whose_last_leaves_were_replaced() {
     for (kept, added) in [(0, 0), (0, 3), (1, 0), (4, 1), (16, 0), (17, 9), (20, 2)] {
         let engine = MemoryEngine::new();
-        let (_, old) = append(&engine, &numbers(1..21));
-        let leaves = [numbers(1..kept + 1), numbers(100..100 + added)].concat();
+        let (_, old) = append(&engine, &scalars(1..21));
+        let leaves = [scalars(1..kept + 1), scalars(100..100 + added)].concat();
         let root = root_of(&leaves);
+
         TREE.follow(&engine, &leaves, root).unwrap();
         for (position, leaf) in (0..).zip(&leaves) {
             assert_eq!(TREE.path(&engine, position).unwrap().root(*leaf), root);
@@ -93,7 +97,7 @@ fn tree_follows_a_list_whose_last_leaves_were_replaced() {
 #[test]
 fn tree_follows_a_list_that_begins_with_0() {
     let engine = MemoryEngine::new();
-    for leaves in [numbers(0..1), numbers(0..1), numbers(0..2)] {
+    for leaves in [scalars(0..1), scalars(0..1), scalars(0..2)] {
         TREE.follow(&engine, &leaves, root_of(&leaves)).unwrap();
         assert_eq!(TREE.leaves(&engine).unwrap(), leaves.len() as u64);
     }
@@ -101,16 +105,18 @@ fn tree_follows_a_list_that_begins_with_0() {
 
 #[test]
 fn changed_records_are_detected_and_repaired() {
-    let leaves = numbers(1..7);
+    let leaves = scalars(1..7);
     let node = |level: u8| [b"tree/node/", &[level][..], &[0; 8]].concat();
     for key in [node(0), node(1), node(3), b"tree/leaves".to_vec()] {
         let engine = MemoryEngine::new();
         let (_, root) = append(&engine, &leaves[..5]);
         engine.put(&key, &number_bytes(Fr::from(77))).unwrap();
         assert_eq!(TREE.load(&engine, root).is_err(), key == node(0));
+
         TREE.follow(&engine, &leaves, root_of(&leaves)).unwrap();
         let local = TREE.load(&engine, root_of(&leaves)).unwrap();
         assert_eq!(local.path_of(leaves[5]).unwrap().position, 5);
+
         let wrong = TREE.follow(&engine, &leaves, root);
         assert!(matches!(wrong, Err(StoreError::WrongRoot { .. })));
     }
@@ -119,9 +125,9 @@ fn changed_records_are_detected_and_repaired() {
 #[test]
 fn full_tree_and_damaged_node_return_errors() {
     let engine = MemoryEngine::new();
-    append(&engine, &numbers(1..65));
+    append(&engine, &scalars(1..65));
     let error = TREE
-        .append(&mut Transaction::new(&engine), &numbers(1..2))
+        .append(&mut Transaction::new(&engine), &scalars(1..2))
         .unwrap_err();
     assert_eq!(error.to_string(), "the tree is full: it holds 64 leaves");
     let error = TREE.path(&engine, 64).unwrap_err();
@@ -129,6 +135,7 @@ fn full_tree_and_damaged_node_return_errors() {
         error.to_string(),
         "there is no leaf 64: the tree has 64 leaves"
     );
+
     engine
         .put(
             b"tree/node/\x00\x00\x00\x00\x00\x00\x00\x00\x01",
@@ -144,7 +151,8 @@ fn full_tree_and_damaged_node_return_errors() {
 
 #[test]
 fn inserted_number_is_found_after_the_commit() {
-    let (engine, set) = (MemoryEngine::new(), NumberSet::new("spent"));
+    let engine = MemoryEngine::new();
+    let set = NumberSet::new("spent");
     let mut transaction = Transaction::new(&engine);
     set.insert(&mut transaction, Fr::from(3));
     assert_eq!(set.all(&transaction).unwrap(), [Fr::from(3)]);

@@ -83,7 +83,7 @@ pub(crate) fn spawn(tasks: &mut JoinSet<()>, shared: &Arc<Shared>, seed: u64) {
             if let Err(what) = client.run().await {
                 let Client { model, changes, .. } = &client;
                 let what = format!("{}, after {changes} changes: {what}", model.key);
-                client.shared.violated(what);
+                client.shared.report_violation(what);
             }
         });
     }

@@ -84,7 +84,8 @@ fn batch_with_too_many_keys_is_refused() {
     };
     too_many(&numbered(16_385));
     assert!(all(&engine).is_empty());
-    let (low, high) = (KeyRange::half_open("", "a"), KeyRange::half_open("a", "b"));
+    let low = KeyRange::half_open("", "a");
+    let high = KeyRange::half_open("a", "b");
     for prefix in ["", "a"] {
         let mut batch = Batch::new();
         for number in 0..9000_u32 {

@@ -58,24 +58,32 @@ fn watch_sees_changes_through_another_server() {
 fn pipeline_of_slow_scripts_lets_other_clients_write() {
     let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
-    let (mut slow, mut other) = (connect(port), connect(port));
+    let mut slow = connect(port);
+    let mut other = connect(port);
     let short_time = ["CONFIG", "SET", "max-script-time-ms", "1000"];
     assert_eq!(call(&mut slow, &short_time), Reply::OK);
+
     let script = ["EVAL", "while true do end", "2", "x", "y"].map(str::as_bytes);
     (0..200).for_each(|_| slow.send(&script).unwrap());
     slow.send(&["MSET", "last", "1", "y", "1"].map(str::as_bytes))
         .unwrap();
     assert!(matches!(slow.receive().unwrap(), Reply::Error(_)));
+
+    // The other client is served before the pipeline has reached its last command.
     assert_eq!(pipeline(&mut other, &["MSET a 1 b 2"]), Some(Reply::OK));
     assert_eq!(call(&mut other, &["GET", "last"]), Reply::Null);
 }
 
+/// The slow script reads `hot`, which a client of another server changes all the time.
 #[test]
 fn script_that_keeps_conflicting_lets_other_clients_write() {
     let cluster = TikvCluster::any_tikv(changing_regions());
     let [(_server, port), (_second, second_port)] = [(); 2].map(|()| server(&cluster));
-    let (mut slow, mut other, stop) = (connect(port), connect(port), AtomicBool::new(false));
+    let mut slow = connect(port);
+    let mut other = connect(port);
+    let stop = AtomicBool::new(false);
     let script = "redis.call('get', 'hot') for i = 1, 1e6 do end return redis.call('incr', 'x')";
+
     let replies = std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut hot = connect(second_port);
@@ -93,6 +101,7 @@ fn script_that_keeps_conflicting_lets_other_clients_write() {
         stop.store(true, SeqCst);
         replies
     });
+
     assert_eq!(replies, [const { Some(Reply::OK) }; 5]);
     // The others have not waited until the script failed.
     assert_eq!(slow.receive().unwrap(), Reply::Integer(1));
@@ -121,6 +130,7 @@ fn flushall_deletes_more_keys_than_one_transaction_holds() {
         );
         assert_eq!(reply, Some(Reply::OK));
     }
+
     assert_eq!(call(&mut client, &["DBSIZE"]), Reply::Integer(17_000));
     assert_eq!(
         pipeline(&mut client, &["FLUSHALL", "SET z 1", "DBSIZE"]),
@@ -165,7 +175,8 @@ fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
 fn expired_key_is_removed_while_another_one_is_rewritten() {
     let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
-    let (engine, head) = (cluster.engine("shop"), b"rcold");
+    let engine = cluster.engine("shop");
+    let head = b"rcold";
     while_repeating(port, &["SET hot 1 PX 1"], || {
         pipeline(&mut connect(port), &["SET cold 1"]).unwrap();
         assert!(engine.contains(head).unwrap());

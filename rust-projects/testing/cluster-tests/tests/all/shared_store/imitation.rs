@@ -1,4 +1,7 @@
 //! Tests of the ways in which TiKV differs from `kvs-node`, with `kvs-node --imitate-tikv`.
+//!
+//! `cluster.inject` takes lines of the form `METHOD[@REGION] FAULT [ARGUMENT]`, where `METHOD` may
+//! be a prefix. `docs/testing.md` lists the faults. The server stores the Redis key `a` as `ra`.
 
 use std::time::Duration;
 
@@ -12,9 +15,16 @@ use test_support::certificates::{Authority, CertificateFiles};
 use super::*;
 use crate::support::requests::{channel, context, driver};
 
+/// One millisecond in a timestamp, whose low 18 bits are a logical counter.
+const MILLISECOND: u64 = 1 << 18;
+/// Lifetime of a lock that has expired when the test meets it.
+const SHORT_TTL_MS: u64 = 1;
+/// Lifetime of a lock that outlasts the test.
+const LONG_TTL_MS: u64 = 100_000;
+
 /// Starts a node with a region for each of `starts`, and opens the namespace `shop`. The first of
 /// these regions has the id 2.
-fn start(starts: &[String]) -> (TikvCluster, TikvEngine) {
+fn start_with_regions(starts: &[String]) -> (TikvCluster, TikvEngine) {
     let splits = starts
         .iter()
         .map(|key| format!("--split-at=keyproof/shop%00{key}"));
@@ -24,9 +34,9 @@ fn start(starts: &[String]) -> (TikvCluster, TikvEngine) {
 }
 
 /// Returns an engine for operations that must fail.
-fn impatient(cluster: &TikvCluster, ms: u64) -> TikvEngine {
+fn engine_with_timeout(cluster: &TikvCluster, ms: u64) -> TikvEngine {
     let timeout = Duration::from_millis(ms);
-    cluster.patient_engine(
+    cluster.engine_with(
         "shop",
         &Options {
             timeout,
@@ -40,8 +50,8 @@ fn now(engine: &TikvEngine) -> u64 {
 }
 
 /// Returns a timestamp of one minute ago.
-fn earlier(engine: &TikvEngine) -> u64 {
-    now(engine) - (60_000 << 18)
+fn minute_ago(engine: &TikvEngine) -> u64 {
+    now(engine) - 60_000 * MILLISECOND
 }
 
 fn batch_of(keys: &[String]) -> Batch {
@@ -52,7 +62,7 @@ fn batch_of(keys: &[String]) -> Batch {
     keys.iter().map(put).collect()
 }
 
-fn requests(cluster: &TikvCluster, kind: &str, outcome: &str) -> u64 {
+fn request_count(cluster: &TikvCluster, kind: &str, outcome: &str) -> u64 {
     cluster.nodes.metrics(1).tikv_requests(kind, outcome) as u64
 }
 
@@ -70,7 +80,7 @@ macro_rules! send {
     }};
 }
 
-fn key(name: &str) -> bytes::Bytes {
+fn stored_key(name: &str) -> bytes::Bytes {
     format!("keyproof/shop\0{name}").into()
 }
 
@@ -87,14 +97,14 @@ fn mutation(op: Op, key: bytes::Bytes) -> kv::Mutation {
 async fn prewrite(cluster: &TikvCluster, names: &[&str], start_version: u64, lock_ttl: u64) {
     let mutations = names
         .iter()
-        .map(|name| mutation(Op::Put, key(name)))
+        .map(|name| mutation(Op::Put, stored_key(name)))
         .collect();
     let reply = send!(
         cluster,
         kv_prewrite,
         PrewriteRequest {
             mutations,
-            primary_lock: key(names[0]),
+            primary_lock: stored_key(names[0]),
             start_version,
             lock_ttl
         }
@@ -102,7 +112,7 @@ async fn prewrite(cluster: &TikvCluster, names: &[&str], start_version: u64, loc
     assert_eq!(reply.errors, []);
 }
 
-async fn locks(cluster: &TikvCluster) -> usize {
+async fn lock_count(cluster: &TikvCluster) -> usize {
     send!(
         cluster,
         kv_scan_lock,
@@ -115,12 +125,15 @@ async fn locks(cluster: &TikvCluster) -> usize {
     .len()
 }
 
+/// Another collector moves the safe point past a view, although the view holds it back. TiKV still
+/// answers such reads, so the engine itself must notice that versions may be missing.
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_fail_after_a_collector_has_ignored_their_hold() {
-    let (cluster, engine) = start(&[]);
+    let (cluster, engine) = start_with_regions(&[]);
     engine
         .write(&batch_of(&Vec::from_iter((0..100).map(|n| n.to_string()))))
         .unwrap();
+
     // This is how `kvs-admin copy` reads.
     let view = engine.view_at(engine.view().unwrap().timestamp());
     assert!(view.keep("copy", 3600).unwrap());
@@ -130,6 +143,7 @@ async fn reads_fail_after_a_collector_has_ignored_their_hold() {
         storage_tikv::Fetch::Pairs,
     );
     scan.next().unwrap().unwrap();
+
     let update = UpdateGcSafePointRequest {
         header: None,
         safe_point: now(&engine),
@@ -145,7 +159,7 @@ async fn reads_fail_after_a_collector_has_ignored_their_hold() {
         cluster,
         kv_get,
         GetRequest {
-            key: key("7"),
+            key: stored_key("7"),
             version: view.timestamp().0
         }
     );
@@ -156,54 +170,62 @@ async fn reads_fail_after_a_collector_has_ignored_their_hold() {
     assert!(!view.keep("copy", 3600).unwrap());
 }
 
+/// The pessimistic lock on `a` still names `b` as its primary, but the transaction has committed
+/// through `c`. Resolving `a` must not roll back `b`.
 #[tokio::test(flavor = "multi_thread")]
 async fn collection_keeps_a_transaction_that_has_changed_its_primary_key() {
-    let (cluster, engine) = start(&[]);
-    let start_version = earlier(&engine);
+    let (cluster, engine) = start_with_regions(&[]);
+    let start_version = minute_ago(&engine);
     send!(
         cluster,
         kv_pessimistic_lock,
         PessimisticLockRequest {
-            mutations: vec![mutation(Op::PessimisticLock, key("a"))],
-            primary_lock: key("b"),
+            mutations: vec![mutation(Op::PessimisticLock, stored_key("a"))],
+            primary_lock: stored_key("b"),
             start_version,
             for_update_ts: start_version
         }
     );
-    prewrite(&cluster, &["c", "b"], start_version, 1).await;
+    prewrite(&cluster, &["c", "b"], start_version, SHORT_TTL_MS).await;
     send!(
         cluster,
         kv_commit,
         CommitRequest {
-            keys: vec![key("c")],
+            keys: vec![stored_key("c")],
             start_version,
             commit_version: now(&engine)
         }
     );
-    assert_eq!(locks(&cluster).await, 2);
+
+    assert_eq!(lock_count(&cluster).await, 2);
     engine.collect_garbage(Duration::ZERO).unwrap();
-    assert_eq!(locks(&cluster).await, 0);
+    assert_eq!(lock_count(&cluster).await, 0);
     assert_eq!(
         engine.multi_get(&[b"a", b"b", b"c"]).unwrap(),
         [None, Some("v".into()), Some("v".into())]
     );
 }
 
+/// The store reports an old lock as a shared lock, which the engine cannot resolve. The lock and
+/// the safe point must both stay.
 #[tokio::test(flavor = "multi_thread")]
 async fn collection_stops_at_a_lock_of_an_unknown_type() {
-    let (cluster, engine) = start(&[]);
-    let view = engine.view_at(storage_tikv::Timestamp(earlier(&engine)));
-    prewrite(&cluster, &["a"], view.timestamp().0, 1).await;
+    let (cluster, engine) = start_with_regions(&[]);
+    let view = engine.view_at(storage_tikv::Timestamp(minute_ago(&engine)));
+    prewrite(&cluster, &["a"], view.timestamp().0, SHORT_TTL_MS).await;
+
     cluster.inject("kv_scan_lock shared_locks");
     let error = engine.collect_garbage(Duration::ZERO).unwrap_err();
     assert!(error.to_string().contains("unknown type"), "{error}");
-    assert_eq!(locks(&cluster).await, 1);
+    assert_eq!(lock_count(&cluster).await, 1);
     view.get(b"b").expect("the safe point has not moved");
 }
 
+/// Only TiDB knows which versions its transactions need. The engine recognises TiDB by the key of
+/// its counter `NextGlobalID`, which this test writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn collection_is_refused_beside_tidb() {
-    let (cluster, engine) = start(&[]);
+    let (cluster, engine) = start_with_regions(&[]);
     let key = bytes::Bytes::from_static(b"mNextGlob\xffalID\0\0\0\0\xfb\0\0\0\0\0\0\0s");
     send!(
         cluster,
@@ -219,9 +241,11 @@ async fn collection_is_refused_beside_tidb() {
     assert!(error.to_string().contains("without --store-gc"), "{error}");
 }
 
+/// The store executes a commit, but answers with a region error. The server must find out that the
+/// increment took effect, and must not repeat it.
 #[test]
 fn commit_with_a_region_error_is_never_reported_as_undone() {
-    let (cluster, _) = start(&[]);
+    let (cluster, _) = start_with_regions(&[]);
     let (_server, port) = server(&cluster);
     let errors = [
         "region_not_found",
@@ -236,6 +260,8 @@ fn commit_with_a_region_error_is_never_reported_as_undone() {
             Reply::Integer(count)
         );
     }
+
+    // If the status of the transaction cannot be checked either, the outcome is unknown.
     let (_hasty, hasty_port) = server_with(&cluster, &["--store-timeout=2"]);
     cluster.inject("kv_prewrite execute_and_refuse region_not_found\nkv_check refuse not_leader");
     let reply = call(&mut connect(hasty_port), &["INCR", "k"]);
@@ -246,26 +272,37 @@ fn commit_with_a_region_error_is_never_reported_as_undone() {
     assert_eq!(sum(&call(&mut connect(port), &["GET", "k"])), 5);
 }
 
+/// A lock that is a millisecond older than the read will probably go away by itself. So the engine
+/// repeats the read six times before it asks for the status of the transaction.
 #[tokio::test(flavor = "multi_thread")]
 async fn young_lock_is_read_again_before_its_status_is_checked() {
-    let (cluster, engine) = start(&[]);
+    let (cluster, engine) = start_with_regions(&[]);
     let view = engine.view().unwrap().with_max_lock_age(Duration::ZERO);
-    prewrite(&cluster, &["hot"], view.timestamp().0 - (1 << 18), 100_000).await;
+    prewrite(
+        &cluster,
+        &["hot"],
+        view.timestamp().0 - MILLISECOND,
+        LONG_TTL_MS,
+    )
+    .await;
     assert!(matches!(view.get(b"hot"), Err(Error::KeyLocked { .. })));
-    assert!(requests(&cluster, "batch_get", "key_error") > 6);
-    assert_eq!(requests(&cluster, "check_txn_status", "answered"), 1);
+    assert!(request_count(&cluster, "batch_get", "key_error") > 6);
+    assert_eq!(request_count(&cluster, "check_txn_status", "answered"), 1);
 }
 
+/// `MSET a 1 n 1` locks `a`, and then waits, because the region of `n` has no leader. Heartbeats
+/// must keep the lock alive, and writes to the other regions must continue.
 #[test]
 fn commit_outlasts_an_election_and_the_first_lifetime_of_its_locks() {
-    let (cluster, engine) = start(&["rm".into(), "rz".into()]);
+    let (cluster, engine) = start_with_regions(&["rm".into(), "rz".into()]);
     let (_server, port) = server(&cluster);
     cluster.inject("kv_prewrite@2 refuse not_leader");
     let wait_for_heartbeats = |count| {
         until("the transaction sends heartbeats", || {
-            (requests(&cluster, "txn_heart_beat", "answered") >= count).then_some(())
+            (request_count(&cluster, "txn_heart_beat", "answered") >= count).then_some(())
         });
     };
+
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| pipeline(&mut connect(port), &["MSET a 1 n 1"]));
         wait_for_heartbeats(1);
@@ -275,22 +312,25 @@ fn commit_outlasts_an_election_and_the_first_lifetime_of_its_locks() {
             pipeline(&mut connect(port), &["MSET b 1 z 1"]),
             Some(Reply::OK)
         );
+
         wait_for_heartbeats(6);
         cluster.inject("");
         assert_eq!(writer.join().unwrap(), Some(Reply::OK));
     });
 }
 
+/// Each of 96 keys has its own region, and each request to the store takes 450 ms.
 #[test]
 fn slow_regions_are_visited_in_parallel() {
     let keys = Vec::from_iter((1904..2000).map(|number| number.to_string()));
-    let (cluster, engine) = start(&keys);
+    let (cluster, engine) = start_with_regions(&keys);
     // One region after the other, each phase would exceed the time limit of 40 s.
     cluster.inject("kv_ delay 450");
     engine.write(&batch_of(&keys)).unwrap();
     let values = engine.multi_get(&Vec::from_iter(keys.iter().map(String::as_bytes)));
     assert!(values.unwrap().iter().all(Option::is_some));
 
+    // A new engine looks up only the regions near the keys that a short scan returns.
     let engine = cluster.engine("shop");
     let last = engine
         .scan_keys(&KeyRange::all(), Direction::Reverse)
@@ -302,6 +342,7 @@ fn slow_regions_are_visited_in_parallel() {
     assert_eq!(engine.known_region(b"1950"), None);
 }
 
+/// The placement driver names the wrong leader, so the engine must follow the stores' replies.
 #[test]
 fn stores_lead_to_a_leader_that_the_placement_driver_does_not_know() {
     let cluster = TikvCluster::imitation(3, Vec::new());
@@ -309,9 +350,11 @@ fn stores_lead_to_a_leader_that_the_placement_driver_does_not_know() {
     cluster.engine("shop").put(b"k", b"v").unwrap();
 }
 
+/// The store refuses every scan. The final error must name the cause, and the cached route must
+/// survive the errors that only ask the client to wait.
 #[test]
 fn region_errors_are_named_and_keep_routes_that_are_right() {
-    let (cluster, _) = start(&[]);
+    let (cluster, _) = start_with_regions(&[]);
     for (fault, name, keeps_route) in [
         ("refuse server_is_busy", "server_is_busy", true),
         // The store knows the deadline, and drops the request.
@@ -330,7 +373,7 @@ fn region_errors_are_named_and_keep_routes_that_are_right() {
         ("refuse disk_full", "disk_full", false),
     ] {
         cluster.inject(&format!("kv_scan {fault}"));
-        let engine = impatient(&cluster, 100);
+        let engine = engine_with_timeout(&cluster, 100);
         // If the time limit ends an attempt, the error says only that.
         until(name, || {
             let error = engine.approximate_size(&KeyRange::all()).unwrap_err();
@@ -340,18 +383,21 @@ fn region_errors_are_named_and_keep_routes_that_are_right() {
     }
 }
 
+/// The keys have 5 MiB together. TiKV limits the size of a Raft entry, and a commit request that it
+/// refuses would leave locks behind.
 #[tokio::test(flavor = "multi_thread")]
 async fn commit_of_long_keys_leaves_no_locks() {
-    let (cluster, engine) = start(&[]);
+    let (cluster, engine) = start_with_regions(&[]);
     let keys = Vec::from_iter((0..1300).map(|number| format!("{number:04096}")));
     engine.write(&batch_of(&keys)).unwrap();
-    assert_eq!(locks(&cluster).await, 0);
+    assert_eq!(lock_count(&cluster).await, 0);
 }
 
+/// The gRPC call succeeds, and only the header of the reply contains the error.
 #[test]
 fn errors_in_the_headers_of_the_placement_driver_are_reported() {
-    let (cluster, _) = start(&["m".into()]);
-    let engine = impatient(&cluster, 300);
+    let (cluster, _) = start_with_regions(&["m".into()]);
+    let engine = engine_with_timeout(&cluster, 300);
     for method in ["get_region", "update_gc_safe_point"] {
         cluster.inject(&format!("{method} not_bootstrapped"));
         until("the error is named", || {
@@ -361,9 +407,11 @@ fn errors_in_the_headers_of_the_placement_driver_are_reported() {
     }
 }
 
+/// The server starts before the node, and answers `LOADING` in the meantime.
 #[test]
 fn server_waits_for_a_cluster_that_is_starting() {
-    let (mut cluster, port) = (TikvCluster::reserve(1), free_ports(1).start);
+    let mut cluster = TikvCluster::reserve(1);
+    let port = free_ports(1).start;
     let _server = Process::start(server_command(&cluster, port)).unwrap();
     until("the server listens", || {
         TcpStream::connect(("127.0.0.1", port)).ok()
@@ -384,13 +432,18 @@ fn cluster_with_tls_needs_certificates_in_the_address() {
         let address = format!("{}?ca={ca}&cert={cert}&key={key}", cluster.address("shop"));
         TikvEngine::connect(&address.parse().unwrap())
     };
+
     let files = trusted.issue(cluster.nodes.path(), "client");
     until("the engine connects", || open(&files).ok())
         .put(b"k", b"v")
         .unwrap();
+
+    // The client no longer trusts the authority that has signed the node's certificate.
     files.trust(&[&other]);
     let error = open(&files).unwrap_err();
     assert!(error.to_string().contains("certificate"), "{error}");
+
+    // This address names no certificates.
     let error = TikvEngine::connect(&cluster.address("shop")).unwrap_err();
     assert!(error.to_string().contains("?ca=FILE"), "{error}");
 }

@@ -42,7 +42,7 @@ enum Backend {
 impl Backend {
     /// Only `--store` lets a test set small limits and decide when expired keys are removed. A
     /// cluster has more servers to list, and would need a restart for a password.
-    fn skips(&self) -> &[&str] {
+    fn skipped_files(&self) -> &[&str] {
         match self {
             Self::Local => &["limits.txt", "sweep.txt"],
             Self::Raft => &["limits.txt", "sweep.txt", "failover.txt", "password.txt"],
@@ -83,6 +83,7 @@ impl<'a> Player<'a> {
                 .write(Batch::new().delete_range(KeyRange::all()))
                 .unwrap(),
         }
+
         let mut player = Self {
             cluster,
             backend,
@@ -92,11 +93,11 @@ impl<'a> Player<'a> {
             now_ms: 0,
             cursor: String::new(),
         };
-        player.advance(START_MS);
+        player.advance_clock(START_MS);
         player
     }
 
-    fn advance(&mut self, ms: u64) {
+    fn advance_clock(&mut self, ms: u64) {
         self.now_ms += ms;
         if let Backend::Tikv(engine) = self.backend {
             let from = engine.view().unwrap().timestamp();
@@ -113,7 +114,8 @@ impl<'a> Player<'a> {
             return nodes.port(leader(nodes.port(1)) % 3 + 1);
         }
         let start = || {
-            let (port, dir) = (free_ports(1).start, nodes.path());
+            let port = free_ports(1).start;
+            let dir = nodes.path();
             let limit = |name| self.settings.get(name).copied().unwrap_or("8000000");
             let mut command = Command::new(env!("CARGO_BIN_EXE_test-server"));
             command
@@ -131,12 +133,14 @@ impl<'a> Player<'a> {
                     .env("TEST_BATCH_BYTES", limit("batch-limit"))
                     .env("TEST_REPLY_BYTES", limit("reply-limit"));
             }
+
             if let Some(password) = self.settings.get("password") {
                 let path = dir.join("password");
                 std::fs::write(&path, password).unwrap();
                 std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).unwrap();
                 command.arg("--password-file").arg(path);
             }
+
             let process = Process::start(command).unwrap();
             let mut client = connect(port);
             if let Some(password) = self.settings.get("password") {
@@ -160,11 +164,12 @@ impl<'a> Player<'a> {
     }
 
     /// Executes a directive. Returns its output, if it has any on this backend.
-    fn direct(&mut self, directive: &'a str) -> Option<String> {
+    fn run_directive(&mut self, directive: &'a str) -> Option<String> {
         let (name, value) = directive.split_once(' ').unwrap_or((directive, ""));
         match (name, self.backend) {
             ("sweep", Backend::Tikv(engine)) => {
-                let (now, mut batch) = (StoreTime::at(self.now_ms), Batch::new());
+                let now = StoreTime::at(self.now_ms);
+                let mut batch = Batch::new();
                 let swept =
                     keyspace::expire_due(engine, now, 1000, usize::MAX, &mut batch).unwrap();
                 engine.write(&batch).unwrap();
@@ -181,9 +186,10 @@ impl<'a> Player<'a> {
             ("close", _) => drop(self.connections.remove(&value.parse().unwrap())),
             ("password" | "limit" | "batch-limit" | "reply-limit", _) => {
                 self.settings.insert(name, value);
-                (self.server, self.connections) = (None, BTreeMap::new());
+                self.server = None;
+                self.connections.clear();
             }
-            (ms, _) => self.advance(ms.strip_prefix('+').unwrap().parse().unwrap()),
+            (ms, _) => self.advance_clock(ms.strip_prefix('+').unwrap().parse().unwrap()),
         }
         None
     }
@@ -191,14 +197,18 @@ impl<'a> Player<'a> {
     /// Sends a request, and returns as many replies as `expected` contains.
     fn request(&mut self, number: usize, request: &str, expected: &str) -> String {
         let line = format!("{}\r\n", request.replace("$cursor", &self.cursor));
-        let (connection, mut text) = (self.connection(number), String::new());
+        let connection = self.connection(number);
+        let mut text = String::new();
         connection.get_mut().write_all(line.as_bytes()).unwrap();
+
+        // Each reply has one line with an indent of two spaces. Deeper lines are its items.
         for _ in expected.lines().filter(|line| !line.starts_with("    ")) {
             text += &match connection.fill_buf().unwrap() {
                 [] => "  (closed)\n".into(),
                 _ => show_next_reply(connection),
             };
         }
+
         if text.ends_with("(closed)\n") {
             self.connections.remove(&number);
         }
@@ -213,7 +223,9 @@ impl<'a> Player<'a> {
     /// Plays one line of a scenario. Returns the output if it differs from `expected`.
     fn play(&mut self, line: &'a str, expected: &str) -> Option<String> {
         if let Some(directive) = line.strip_prefix("@ ") {
-            return self.direct(directive).filter(|output| output != expected);
+            return self
+                .run_directive(directive)
+                .filter(|output| output != expected);
         }
         let (number, request) = line.split_once("> ").filter(|_| !line.starts_with('#'))?;
         let reply = self.request(number.parse().unwrap_or(1), request, expected);
@@ -251,10 +263,15 @@ fn play_all(cluster: &TikvCluster, backend: &Backend) {
     let mut wrong = String::new();
     let package = test_support::root().join("rust-projects/lib/redis/commands");
     for (path, text) in test_support::scenarios(package.to_str().unwrap()) {
-        if backend.skips().iter().any(|name| path.ends_with(name)) {
+        if backend
+            .skipped_files()
+            .iter()
+            .any(|name| path.ends_with(name))
+        {
             continue;
         }
-        let (mut player, mut lines) = (Player::new(cluster, backend), text.lines().peekable());
+        let mut player = Player::new(cluster, backend);
+        let mut lines = text.lines().peekable();
         while let Some(line) = lines.next() {
             let indented = std::iter::from_fn(|| lines.next_if(|line| line.starts_with("  ")));
             let expected: String = indented.flat_map(|line| [line, "\n"]).collect();
@@ -266,6 +283,7 @@ fn play_all(cluster: &TikvCluster, backend: &Backend) {
             }
         }
     }
+
     assert!(wrong.is_empty(), "{wrong}");
     transfer_above_the_budget_changes_nothing(Player::new(cluster, backend).port());
 }

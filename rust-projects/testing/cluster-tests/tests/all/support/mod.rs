@@ -117,12 +117,12 @@ impl TikvCluster {
 
     /// Opens a namespace with the storage engine `tikv`. Waits until the cluster has a leader.
     pub(crate) fn engine(&self, namespace: &str) -> TikvEngine {
-        self.patient_engine(namespace, &Options::default())
+        self.engine_with(namespace, &Options::default())
     }
 
     /// Opens a namespace with the storage engine `tikv` and these options. Waits until the cluster
     /// has a leader.
-    pub(crate) fn patient_engine(&self, namespace: &str, options: &Options) -> TikvEngine {
+    pub(crate) fn engine_with(&self, namespace: &str, options: &Options) -> TikvEngine {
         let address = self.address(namespace);
         test_support::until("an engine connects", || {
             TikvEngine::connect_with(&address, options).ok()

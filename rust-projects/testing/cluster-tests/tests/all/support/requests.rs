@@ -45,7 +45,7 @@ impl ManualTransaction {
         let mut request = kvrpcpb::PessimisticLockRequest {
             context: Some(self.context.clone()),
             mutations: mutations(keys, Op::PessimisticLock),
-            primary_lock: whole(primary),
+            primary_lock: keyspace_key(primary),
             start_version: self.start_version,
             for_update_ts: self.start_version,
             ..Default::default()
@@ -72,7 +72,7 @@ impl ManualTransaction {
             context: Some(self.context.clone()),
             start_version: self.start_version,
             for_update_ts: self.start_version,
-            keys: vec![whole(key)],
+            keys: vec![keyspace_key(key)],
         };
         let reply = self.store.clone().kv_pessimistic_rollback(request).await;
         assert_eq!(reply.unwrap().into_inner().errors, []);
@@ -94,7 +94,7 @@ impl ManualTransaction {
         let mut request = kvrpcpb::PrewriteRequest {
             context: Some(self.context.clone()),
             mutations: mutations(keys, Op::Put),
-            primary_lock: whole(primary),
+            primary_lock: keyspace_key(primary),
             start_version: self.start_version,
             ..Default::default()
         };
@@ -108,7 +108,7 @@ impl ManualTransaction {
     pub(crate) async fn commit(&self, key: &str, commit_version: u64) -> Option<KeyError> {
         let request = kvrpcpb::CommitRequest {
             context: Some(self.context.clone()),
-            keys: vec![whole(key)],
+            keys: vec![keyspace_key(key)],
             start_version: self.start_version,
             commit_version,
         };
@@ -120,7 +120,7 @@ impl ManualTransaction {
 fn mutations(keys: &[&str], op: Op) -> Vec<kvrpcpb::Mutation> {
     let mutation = |key: &&str| kvrpcpb::Mutation {
         op: op.into(),
-        key: whole(key),
+        key: keyspace_key(key),
         value: "manual".into(),
         ..Default::default()
     };
@@ -190,6 +190,6 @@ pub(crate) async fn timestamp(driver: &mut PdClient<Channel>) -> Result<u64, ton
 }
 
 /// Returns a transactional key as the store expects it, with the prefix of its keyspace.
-pub(crate) fn whole(key: &str) -> Bytes {
+pub(crate) fn keyspace_key(key: &str) -> Bytes {
     format!("x\0\0\0{key}").into()
 }

@@ -18,6 +18,9 @@ use smart_contracts::abi::Mint;
 use smart_contracts::contracts::MINT;
 use test_support::{Anvil, RpcProxy};
 
+/// Number of later blocks after which anvil calls a block final.
+const FINALITY_DEPTH: u64 = 64;
+
 const WITHOUT_CODE: Address = Address::repeat_byte(7);
 
 fn submit(chain: &dyn Chain, signer: &Signer, transaction: Transaction) -> Result<Receipt> {
@@ -97,7 +100,7 @@ impl Scene {
     }
 
     /// Begins a new command that never waits.
-    fn impatient(&self) -> Node {
+    fn node_with_timeout(&self) -> Node {
         self.node_in(
             "ann",
             NodeOptions {

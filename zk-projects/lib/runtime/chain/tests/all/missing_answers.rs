@@ -7,7 +7,7 @@ use chain::{Chain, Error, Finality, NodeOptions, Transaction};
 use serde_json::{Value, json};
 use test_support::{Fault, until};
 
-use crate::{Scene, mint, submit};
+use crate::{FINALITY_DEPTH, Scene, mint, submit};
 
 /// A public test network with short blocks.
 const PUBLIC: &[&str] = &["--chain-id", "84532"];
@@ -20,7 +20,7 @@ impl Scene {
         }
     }
 
-    fn sent(&self) -> u64 {
+    fn sent_count(&self) -> u64 {
         self.anvil.nonce(&self.anvil.account("ann"))
     }
 }
@@ -34,7 +34,7 @@ fn incomplete_events_are_neither_returned_nor_cached() {
     scene.anvil.mine(70);
     let read = || {
         scene
-            .impatient()
+            .node_with_timeout()
             .snapshot(Finality::Latest)?
             .events(scene.token)
     };
@@ -99,7 +99,7 @@ fn next_command_does_not_accept_an_older_block() {
             "eth_blockNumber" => Some(Fault::Result(old["number"].clone())),
             _ => (request["params"][0] == "latest").then(|| Fault::Result(old.clone())),
         });
-    let latest = scene.impatient().snapshot(Finality::Latest);
+    let latest = scene.node_with_timeout().snapshot(Finality::Latest);
     assert!(matches!(latest, Err(Error::NotKnown(_))));
 }
 
@@ -122,6 +122,7 @@ fn missing_final_block_is_not_block_zero() {
     assert_eq!(finalized.block().number, 200 - 64);
 }
 
+/// The proxy passes the transaction on, but answers with an error and then denies knowing it.
 #[test]
 fn refusal_of_an_accepted_transaction_does_not_pay_twice() {
     let Some(scene) = Scene::start(PUBLIC).map(Arc::new) else {
@@ -161,7 +162,9 @@ fn old_transaction_is_found_without_its_receipt_and_state() {
     let node = scene.node();
     let prepared = node.prepare(&scene.signer, scene.payment()).unwrap();
     drop(node.send(prepared).unwrap());
-    until("the payment is mined", || (scene.sent() == 1).then_some(()));
+    until("the payment is mined", || {
+        (scene.sent_count() == 1).then_some(())
+    });
     scene.anvil.mine(200);
 
     // Some pruned nodes show an old account as empty, and an old block without transactions.
@@ -193,7 +196,7 @@ fn nonce_that_was_used_on_a_replaced_branch_proves_nothing() {
     let Some(scene) = Scene::start(PUBLIC).map(Arc::new) else {
         return;
     };
-    let node = scene.impatient();
+    let node = scene.node_with_timeout();
     let prepared = node.prepare(&scene.signer, mint(scene.token, 1)).unwrap();
     let pending = node.send(prepared).unwrap();
     let receipt = || {
@@ -209,7 +212,7 @@ fn nonce_that_was_used_on_a_replaced_branch_proves_nothing() {
         let scene = shared.upgrade()?;
         if request["method"] == "eth_getTransactionReceipt" {
             scene.anvil.reorg(1);
-            scene.anvil.mine(64);
+            scene.anvil.mine(FINALITY_DEPTH);
         }
         None
     });
@@ -224,14 +227,14 @@ fn ether_waits_until_its_contract_is_final() {
         return;
     };
 
-    let error = submit(&scene.impatient(), &scene.signer, scene.payment()).unwrap_err();
+    let error = submit(&scene.node_with_timeout(), &scene.signer, scene.payment()).unwrap_err();
     assert!(
         error.to_string().contains("block 1 is not final"),
         "{error}"
     );
-    assert_eq!(scene.sent(), 0);
+    assert_eq!(scene.sent_count(), 0);
 
-    scene.anvil.mine(64);
+    scene.anvil.mine(FINALITY_DEPTH);
     submit(&scene.node(), &scene.signer, scene.payment()).unwrap();
 }
 
@@ -240,7 +243,7 @@ fn failed_payment_is_repeated_only_when_its_failure_is_final() {
     let Some(scene) = Scene::start(PUBLIC) else {
         return;
     };
-    scene.anvil.mine(64);
+    scene.anvil.mine(FINALITY_DEPTH);
 
     // The payment overflows the total.
     let set_total = |total: U256| {
@@ -254,11 +257,11 @@ fn failed_payment_is_repeated_only_when_its_failure_is_final() {
     node.mark_reported();
     set_total(U256::ZERO);
 
-    let error = submit(&scene.impatient(), &scene.signer, scene.payment()).unwrap_err();
+    let error = submit(&scene.node_with_timeout(), &scene.signer, scene.payment()).unwrap_err();
     assert!(error.to_string().contains("is not final"), "{error}");
-    assert_eq!(scene.sent(), 1);
+    assert_eq!(scene.sent_count(), 1);
 
-    scene.anvil.mine(64);
+    scene.anvil.mine(FINALITY_DEPTH);
     submit(&scene.node(), &scene.signer, scene.payment()).unwrap();
 }
 

@@ -149,8 +149,8 @@ fn waiting_for_finality_on_an_idle_node_ends_with_advice() {
     let Some(scene) = Scene::start(&[]) else {
         return;
     };
-    let error = scene.impatient().wait_until_final(1).unwrap_err();
+    let error = scene.node_with_timeout().wait_until_final(1).unwrap_err();
     assert!(error.to_string().contains("anvil_mine 64"), "{error}");
     scene.anvil.mine(64);
-    scene.impatient().wait_until_final(1).unwrap();
+    scene.node_with_timeout().wait_until_final(1).unwrap();
 }

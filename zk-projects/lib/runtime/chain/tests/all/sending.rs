@@ -11,7 +11,7 @@ use serde_json::json;
 use smart_contracts::abi::Mint;
 use test_support::{Fault, until};
 
-use crate::{Scene, deploy, mint, submit};
+use crate::{FINALITY_DEPTH, Scene, deploy, mint, submit};
 
 impl Scene {
     fn send(&self, node: &Node, signer: &Signer) -> PendingTransaction {
@@ -82,6 +82,7 @@ fn repetition_is_refused_until_the_outcome_was_reported() {
             scene.hit_next_broadcast(fault);
             drop(scene.send(&scene.node(), &signer));
             scene.anvil.mine(11);
+
             // The first repetition is killed before it prints its error.
             let unseen = submit(&scene.node(), &signer, mint(scene.token, 1));
             assert!(
@@ -102,7 +103,7 @@ fn open_transaction_is_unknown_and_is_not_repeated() {
     };
     scene.stop_mining();
     for _ in 0..3 {
-        let node = scene.impatient();
+        let node = scene.node_with_timeout();
         let outcome = submit(&node, &scene.signer, mint(scene.token, 1));
         assert!(matches!(outcome, Err(Error::Unknown { .. })), "{outcome:?}");
         node.mark_reported();
@@ -118,17 +119,21 @@ fn transactions_are_sent_again_until_they_are_final() {
     };
     scene.mint(1).unwrap();
     scene.mint(2).unwrap();
+
+    // Leave half a record in the journal, as a crash would.
     let mut torn = fs::File::options()
         .append(true)
         .open(&scene.journal()[0])
         .unwrap();
     torn.write_all(b"\n{\"transaction\":").unwrap();
+
     scene.anvil.reorg(2);
     assert_eq!(scene.minted(), 0);
     assert!(matches!(scene.mint(2), Err(Error::AlreadyDone { .. })));
     scene.mint(4).unwrap();
     assert_eq!((scene.minted(), scene.journal().len()), (7, 3));
-    scene.anvil.mine(64);
+
+    scene.anvil.mine(FINALITY_DEPTH);
     scene.node();
     assert!(scene.journal().is_empty());
 }
@@ -140,16 +145,18 @@ fn nothing_is_sent_again_to_a_lost_contract_or_a_new_chain() {
     };
     let sends_nothing = |scene: &Scene| {
         scene.proxy.inject(|_| None);
-        scene.impatient();
+        scene.node_with_timeout();
         assert!(
             !json!(scene.proxy.requests())
                 .to_string()
                 .contains("eth_send")
         );
     };
+
     scene.mint(1).unwrap();
     scene.anvil.reorg(2);
     sends_nothing(&scene);
+
     scene.anvil.restart();
     let again = deploy(
         &scene.node_in("other", NodeOptions::default()),
@@ -173,10 +180,11 @@ fn on_a_public_chain_a_race_is_lost_only_in_a_final_block() {
     let Some(scene) = Scene::start(&["--chain-id", "11155111"]) else {
         return;
     };
-    let outcome = scene.lose_race(&scene.impatient()).wait();
+    let outcome = scene.lose_race(&scene.node_with_timeout()).wait();
     assert!(matches!(outcome, Err(Error::Unknown { .. })), "{outcome:?}");
     assert_eq!(scene.minted(), 10);
-    scene.anvil.mine(64);
+
+    scene.anvil.mine(FINALITY_DEPTH);
     scene.mint(1).unwrap();
     assert_eq!(scene.minted(), 11);
 }
@@ -217,6 +225,8 @@ fn stuck_transactions_get_a_higher_fee_and_keep_their_nonces() {
     let [abandoned, pending] = [(); 2].map(|()| scene.send(&node, &scene.signer));
     drop(abandoned);
     let first_hash = pending.hash;
+
+    // Raise the base fee above what both transactions offer.
     scene
         .anvil
         .rpc("anvil_setNextBlockBaseFeePerGas", json!(["0x10000000000"]));
@@ -229,6 +239,7 @@ fn stuck_transactions_get_a_higher_fee_and_keep_their_nonces() {
     until("the transaction is replaced", || {
         first().is_null().then_some(())
     });
+
     scene.anvil.rpc("evm_setIntervalMining", json!([1]));
     assert_ne!(waiting.join().unwrap().unwrap().hash, first_hash);
     assert_eq!(scene.minted(), 2);
@@ -264,12 +275,14 @@ fn receipt_needs_the_chosen_confirmations() {
     };
     let node = scene.node_in("ann", options);
     let [early, late] = [(); 2].map(|()| scene.send(&node, &scene.signer));
+
     scene.anvil.mine(2);
     let error = early.wait().unwrap_err();
     assert!(
         error.to_string().contains("2 of 3 confirmations"),
         "{error}"
     );
+
     scene.anvil.mine(1);
     late.wait().unwrap();
 }
@@ -279,9 +292,11 @@ fn gas_is_estimated_although_hardhat_refuses_to() {
     let Some(scene) = Scene::start(&[]) else {
         return;
     };
-    let (node, transaction) = (scene.node(), mint(scene.token, 1));
+    let node = scene.node();
+    let transaction = mint(scene.token, 1);
     let estimate = || node.estimate(scene.signer.address(), &transaction).unwrap();
     let exact = estimate().gas;
+
     scene.proxy.inject(|request| {
         let message = "transaction gas limit (18052587) is greater than the cap (16777216)";
         (request["method"] == "eth_estimateGas").then(|| Fault::Error(message.into()))
