@@ -15,10 +15,10 @@ use rustix::process::{
 
 /// An environment variable of all processes of the learner's program. Its value is the id of this
 /// process, a colon, and a directory.
-const MARK: &str = "KEYPROOF_LESSON_TRIAL";
+const MARK_VARIABLE: &str = "KEYPROOF_LESSON_TRIAL";
 /// An environment variable that makes this tool a cleaner: see [`start_cleaner`]. Its value is the
 /// id of the process that it cleans up after.
-const CLEANER: &str = "KEYPROOF_LESSON_CLEANER";
+const CLEANER_VARIABLE: &str = "KEYPROOF_LESSON_CLEANER";
 /// The largest file that a process may write, in bytes. Without a limit, an endless loop that
 /// prints would fill the disk.
 const LARGEST_FILE: u64 = 1 << 30;
@@ -30,7 +30,7 @@ pub struct Program {
     words: Vec<String>,
     /// The file that is started for the first word.
     executable: PathBuf,
-    /// The value of the environment variable [`MARK`] for all processes of the program.
+    /// The value of the environment variable [`MARK_VARIABLE`] for all processes of the program.
     mark: String,
 }
 
@@ -101,7 +101,9 @@ impl Program {
     pub(crate) fn with_environment(&self, mut command: Command) -> Command {
         // A failure shows the end of standard error, where a backtrace would hide the message of a
         // panic.
-        command.env(MARK, &self.mark).env("RUST_BACKTRACE", "0");
+        command
+            .env(MARK_VARIABLE, &self.mark)
+            .env("RUST_BACKTRACE", "0");
         command
     }
 }
@@ -114,13 +116,13 @@ impl fmt::Display for Program {
     }
 }
 
-/// Kills the processes whose [`MARK`] has a value that `is_wanted` accepts.
+/// Kills the processes whose [`MARK_VARIABLE`] has a value that `is_wanted` accepts.
 fn kill_marked(is_wanted: impl Fn(&str) -> bool) {
     for process in all_processes() {
         let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
         let environment = String::from_utf8_lossy(&environment);
         let mut variables = environment.split('\0').filter_map(|it| it.split_once('='));
-        if variables.any(|(name, value)| name == MARK && is_wanted(value)) {
+        if variables.any(|(name, value)| name == MARK_VARIABLE && is_wanted(value)) {
             // The process may have ended in the meantime.
             let _ = kill_process(process, Signal::KILL);
         }
@@ -133,7 +135,7 @@ fn kill_marked(is_wanted: impl Fn(&str) -> bool) {
 ///
 /// `main` must call this first. In the second process, the function does not return.
 pub fn start_cleaner() -> io::Result<Child> {
-    if let Ok(parent) = std::env::var(CLEANER) {
+    if let Ok(parent) = std::env::var(CLEANER_VARIABLE) {
         // The input ends when the parent ends.
         let _ = io::stdin().read_to_end(&mut Vec::new());
         // Look several times: a process has no environment during `exec`, and may start a child
@@ -146,7 +148,7 @@ pub fn start_cleaner() -> io::Result<Child> {
     }
 
     Command::new(std::env::current_exe()?)
-        .env(CLEANER, std::process::id().to_string())
+        .env(CLEANER_VARIABLE, std::process::id().to_string())
         // Ctrl-C reaches only the process group of the parent.
         .process_group(0)
         .stdin(Stdio::piped())

@@ -305,7 +305,8 @@ mod tests {
     #[test]
     fn settings_of_another_user_are_not_run() {
         let shared = tempfile::tempdir().unwrap();
-        let (file, below) = (shared.path().join(FILE), shared.path().join("below"));
+        let file = shared.path().join(FILE);
+        let below = shared.path().join("below");
         let owner = File::create(&file).unwrap().metadata().unwrap().uid();
         assert!(check_owner(&file, &below, owner).is_ok());
         assert!(check_owner(&file, &below, owner + 1).is_err());

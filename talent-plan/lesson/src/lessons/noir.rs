@@ -53,7 +53,7 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
     ],
 }];
 
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const INSTALL: &str = "this lesson needs zk-prove with Noir; install it with `cargo xtask install` in a clone of keyproof";
 
 /// The private inputs, and their commitment.
@@ -378,7 +378,7 @@ impl<'a> Prover<'a> {
 
         let output = Process::run(
             command.args(arguments).current_dir(&self.trial.directory),
-            LIMIT,
+            TIMEOUT,
         )?;
         match output.status {
             _ if output.stderr.contains("without Noir") => {

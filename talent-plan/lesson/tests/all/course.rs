@@ -33,24 +33,27 @@ fn plan(directory: &Path, arguments: &[&str]) -> Vec<Value> {
 
 /// Returns the items of the plan, read in the repository of keyproof, whose starters are not
 /// progress.
-fn items(arguments: &[&str]) -> Vec<Value> {
+fn plan_items(arguments: &[&str]) -> Vec<Value> {
     plan(&course::path("").expect("the course"), arguments)
 }
 
-fn read(name: &str) -> String {
+fn read_page(name: &str) -> String {
     fs::read_to_string(course::path(name).expect("the course")).expect(name)
 }
 
 #[test]
 fn pages_and_headings_of_the_plan_exist() {
-    for item in items(&[]) {
+    for item in plan_items(&[]) {
         let link = item["page"].as_str().unwrap();
         if let Some((page, anchor)) = link.split_once('#') {
-            let text = read(page).to_lowercase().replace(' ', "-").replace('?', "");
+            let text = read_page(page)
+                .to_lowercase()
+                .replace(' ', "-")
+                .replace('?', "");
             assert!(text.contains(&format!("#-{anchor}\n")), "{link}");
         } else if !link.starts_with("https://") {
             // If the page states its hours, the plan must not have other ones.
-            let hours = course::hours(&read(link));
+            let hours = course::hours(&read_page(link));
             assert!(hours.is_none_or(|hours| item["hours"] == hours), "{link}");
         }
     }
@@ -58,7 +61,7 @@ fn pages_and_headings_of_the_plan_exist() {
 
 #[test]
 fn prerequisites_come_first_and_names_are_unique() {
-    let items = items(&[]);
+    let items = plan_items(&[]);
     assert!(items.is_sorted_by_key(|item| item["month"].as_u64()));
     let mut earlier = Vec::new();
     for item in &items {
@@ -72,7 +75,7 @@ fn prerequisites_come_first_and_names_are_unique() {
 
 #[test]
 fn each_lesson_is_in_the_plan() {
-    let items = items(&[]);
+    let items = plan_items(&[]);
     for lesson in lessons::all() {
         let is_it = |item: &Value| item["name"] == lesson.name && item["page"] == lesson.page;
         assert!(items.iter().any(is_it), "add {} to plan.toml", lesson.name);
@@ -81,7 +84,7 @@ fn each_lesson_is_in_the_plan() {
 
 #[test]
 fn each_page_is_in_the_book() {
-    let summary = read("SUMMARY.md");
+    let summary = read_page("SUMMARY.md");
     for entry in fs::read_dir(course::path("").unwrap()).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         if name.ends_with(".md") && name != "SUMMARY.md" {
@@ -96,7 +99,7 @@ fn each_page_is_in_the_book() {
 #[test]
 fn pace_and_tracks_change_the_calendar() {
     // With 3 hours per week, a month has 13 hours.
-    let items = items(&["--track", "go", "--hours", "3"]);
+    let items = plan_items(&["--track", "go", "--hours", "3"]);
     assert!(items.len() > 3);
     let mut hours = 0;
     for item in items {
@@ -116,6 +119,8 @@ fn progress_comes_from_the_repositories() {
         .save_progress("2", second.stages[2].name)
         .unwrap();
     Repository::create(&home.path().join("again"), first, &[], "empty").unwrap();
+
+    // `counts` holds the passed stages of lessons 1 and 2.
     let assert_passed = |directory: &Path, arguments: &[&str], counts: [usize; 2]| {
         let items = plan(directory, arguments);
         for (lesson, passed) in [first, second].into_iter().zip(counts) {
@@ -124,27 +129,35 @@ fn progress_comes_from_the_repositories() {
             assert_eq!(item.unwrap()["progress"], expected);
         }
     };
+
+    // Of several repositories, the most advanced one counts.
     let all = first.stages.len();
     assert_passed(home.path(), &[], [all, 2]);
     assert_passed(home.path(), &["again"], [0, 0]);
     assert_passed(home.path(), &["course", "again"], [all, 2]);
+
+    // A subdirectory belongs to the repository around it.
     repository.save_progress("2", DONE).unwrap();
     fs::create_dir(store.join("src")).unwrap();
     assert_passed(&store.join("src"), &[], [all, second.stages.len()]);
+
     let (code, printed) = run(&course::root().unwrap(), home.path(), &["plan", "typo"]);
     assert!(code == 2 && printed.contains("typo is not a directory"));
 }
 
 #[test]
 fn list_shows_ticks_and_the_current_lesson() {
-    let (root, home) = (course::root().unwrap(), tempfile::tempdir().unwrap());
+    let root = course::root().unwrap();
+    let home = tempfile::tempdir().unwrap();
     let lesson = |line: &str| run(&root, home.path(), &Vec::from_iter(line.split(' ')));
     let third = lessons::find("3").unwrap();
     Repository::create(&home.path().join("store"), third, &[], "empty").unwrap();
+
     for line in ["done raft-paper", "done txn-paper", "done txn-paper --undo"] {
         assert_eq!(lesson(line).0, 0, "{line}");
     }
     assert_eq!([lesson("done 3").0, lesson("done typo").0], [2, 2]);
+
     let (_, list) = lesson("list");
     for part in [
         "[x] raft-paper",
@@ -159,7 +172,8 @@ fn list_shows_ticks_and_the_current_lesson() {
 
 #[test]
 fn bugs_to_repair_have_a_patch_and_a_lesson() {
-    let (root, items) = (course::root().unwrap(), items(&[]));
+    let root = course::root().unwrap();
+    let items = plan_items(&[]);
     let (_, list) = run(&root, &root, &["repair"]);
     let rows = list.lines().skip(1).take_while(|line| !line.is_empty());
     assert!(rows.clone().count() > 0, "{list}");
@@ -204,28 +218,38 @@ fn planted_bug_is_hidden_and_fails_until_it_is_fixed() {
         return lesson::run::skip("`lesson repair` needs git");
     }
     let home = tempfile::tempdir().unwrap();
-    let (root, copy) = (home.path().join("course"), home.path().join("repair-sum-1"));
+    let root = home.path().join("course");
+    let copy = home.path().join("repair-sum-1");
     for (file, text) in SMALL_COURSE {
         fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
         fs::write(root.join(file), text).unwrap();
     }
+
     let shell = |directory: &Path, script: &str| {
         let mut command = Command::new("sh");
         let output = command.args(["-c", script]).current_dir(directory).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };
     let expect = |directory: &Path, arguments: &[&str], code: i32, text: &str| {
-        let got = run(&root, directory, arguments);
-        assert!(got.0 == code && got.1.contains(text), "{got:?}");
+        let (status, printed) = run(&root, directory, arguments);
+        assert!(
+            status == code && printed.contains(text),
+            "{status}: {printed}"
+        );
     };
+
     shell(&root, "git init && git add --all");
     expect(home.path(), &["repair", "sum-2"], 2, "no bug `sum-2`");
     expect(home.path(), &["repair", "sum-1"], 0, "It is wrong.");
     expect(home.path(), &["repair", "sum-1"], 2, "is not empty");
+
+    // Neither the files nor the history of the copy may give the bug away.
     let traces = "grep -r secret . --exclude-dir=hooks; git diff; git log -p --all";
     assert_eq!(shell(&copy, traces), "");
     expect(&copy, &[], 1, "NOT FIXED");
     expect(&copy, &["hint"], 0, "src/lib.rs");
+
+    // Deleting the test or breaking the build is no repair.
     for (source, code, text) in [
         ("", 2, "no longer exists"),
         ("fn", 2, "was not built"),
@@ -252,16 +276,22 @@ fn story_of_percolator_depends_on_the_moment_of_the_crash() {
 #[test]
 fn lessons_work_without_the_clone() {
     let home = tempfile::tempdir().unwrap();
-    let (missing, store) = (home.path().join("deleted"), home.path().join("store"));
+    let missing = home.path().join("deleted");
+    let store = home.path().join("store");
     let expect = |directory: &Path, line: &str, code: i32, text: &str| {
-        let got = run(&missing, directory, &Vec::from_iter(line.split(' ')));
-        assert!(got.0 == code && got.1.contains(text), "{line}: {got:?}");
-        got.1
+        let (status, printed) = run(&missing, directory, &Vec::from_iter(line.split(' ')));
+        assert!(
+            status == code && printed.contains(text),
+            "{line}: {status}: {printed}"
+        );
+        printed
     };
+
     let created = expect(home.path(), "new store --rust", 0, ".state/keyproof/");
     let page = created.split_whitespace().find(|it| it.ends_with(".md"));
     let page = fs::read_to_string(page.unwrap()).unwrap();
-    assert_eq!(page, read("project-1.md"));
+    assert_eq!(page, read_page("project-1.md"));
+
     expect(&store, "--lesson 1", 1, "FAILED");
     expect(&store, "hint 3", 0, "kvs 0.1.0");
     expect(&store, "list", 0, "next lesson is 1:");
@@ -270,10 +300,10 @@ fn lessons_work_without_the_clone() {
 
 #[test]
 fn each_lesson_has_a_page_that_teaches() {
-    let readme = read("README.md");
+    let readme = read_page("README.md");
     let mut missing = Vec::new();
     for lesson in lessons::all() {
-        let page = read(lesson.page);
+        let page = read_page(lesson.page);
         let has = |parts: &[&str]| parts.iter().any(|part| page.contains(part));
         let parts = [
             ("a figure", has(&["```mermaid", "```text", "!["])),
@@ -290,13 +320,13 @@ fn each_lesson_has_a_page_that_teaches() {
 
 #[test]
 fn pages_check_the_program_of_the_learner() {
-    for item in items(&[]) {
+    for item in plan_items(&[]) {
         let name = item["page"].as_str().unwrap();
         // The page of the zkVM puts the learner's guest under our tests.
         if name.contains(['#', '/']) || name == "zk-zkvm.md" {
             continue;
         }
-        if let Some((_, rest)) = read(name).split_once("## Check your solution") {
+        if let Some((_, rest)) = read_page(name).split_once("## Check your solution") {
             let section = rest.split("\n## ").next().unwrap();
             let has_stages = lessons::all().any(|lesson| lesson.page == name);
             assert!(has_stages && section.contains("lesson"), "{name}");

@@ -17,7 +17,7 @@ fn lesson(directory: &Path) -> Command {
     command
 }
 
-fn errors(command: &mut Command) -> String {
+fn run_for_stderr(command: &mut Command) -> String {
     String::from_utf8(command.output().expect("lesson").stderr).expect("text")
 }
 
@@ -35,7 +35,7 @@ fn repository(build: &str, script: &str) -> TempDir {
 #[test]
 fn new_refuses_a_used_directory_under_any_name() {
     let used = repository("", "");
-    let error = errors(lesson(used.path()).args(["new", "missing/..", "--python"]));
+    let error = run_for_stderr(lesson(used.path()).args(["new", "missing/..", "--python"]));
     assert!(error.contains("is not empty"), "{error}");
 }
 
@@ -45,8 +45,9 @@ fn nothing_is_created_or_deleted_from_the_directory_of_a_failure() {
     let failure = directory.path().join(".lesson/1-version");
     fs::create_dir_all(&failure).unwrap();
     fs::write(failure.join("store.py"), "text").unwrap();
+
     for arguments in [&[][..], &["new", "my-raft", "--python"]] {
-        let error = errors(lesson(&failure).args(arguments));
+        let error = run_for_stderr(lesson(&failure).args(arguments));
         assert!(error.contains("go back with `cd "), "{error}");
     }
     assert_eq!(fs::read_dir(&failure).unwrap().count(), 1);
@@ -63,11 +64,10 @@ fn file_in_the_current_directory_does_not_replace_a_command() {
 
 #[test]
 fn symbolic_links_among_the_files_of_failures_are_not_followed() {
-    let (directory, other) = (repository("", ""), tempfile::tempdir().unwrap());
-    let (failures, thesis) = (
-        directory.path().join(".lesson"),
-        other.path().join("thesis"),
-    );
+    let directory = repository("", "");
+    let other = tempfile::tempdir().unwrap();
+    let failures = directory.path().join(".lesson");
+    let thesis = other.path().join("thesis");
     fs::write(&thesis, "text").unwrap();
     fs::create_dir(&failures).unwrap();
     symlink(other.path(), failures.join("1-version")).unwrap();
@@ -90,6 +90,7 @@ fn progress_does_not_change_the_build_command() {
 #[test]
 fn second_run_waits_for_the_first_but_not_for_a_store() {
     let directory = repository("", "");
+    // A learner's store may lock the directory itself. That must not block `lesson`.
     let store = fs::File::open(directory.path()).unwrap();
     store.lock().unwrap();
     let first = Repository::open(directory.path()).unwrap().lock().unwrap();
@@ -98,12 +99,14 @@ fn second_run_waits_for_the_first_but_not_for_a_store() {
     let mut second = piped.spawn().unwrap();
     let mut errors = BufReader::new(second.stderr.take().unwrap()).lines();
     assert!(errors.next().unwrap().unwrap().starts_with("Waiting"));
+
     drop(first);
     assert_eq!(second.wait().unwrap().code(), Some(1));
 }
 
 #[test]
 fn program_ends_when_the_tool_is_killed() {
+    // The program reports its process id through a named pipe, and then hangs.
     let script = "echo $$ > \"$(dirname \"$0\")/id\"; exec sleep 600";
     let directory = repository("", script);
     let pipe = directory.path().join("id");
@@ -118,8 +121,11 @@ fn program_ends_when_the_tool_is_killed() {
     let mut tool = command.stdout(Stdio::null()).spawn().unwrap();
     let id = fs::read_to_string(pipe).unwrap().trim().parse().unwrap();
     let program = pidfd_open(Pid::from_raw(id).unwrap(), PidfdFlags::empty()).unwrap();
+
     tool.kill().unwrap();
     tool.wait().unwrap();
+
+    // A pidfd becomes readable when its process ends.
     let limit = Timespec {
         tv_sec: 60,
         tv_nsec: 0,

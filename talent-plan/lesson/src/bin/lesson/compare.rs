@@ -62,7 +62,7 @@ const MEASURES: [(&str, &str); 5] = [
 ];
 
 /// The length of the longer bar, in characters.
-const BAR: f64 = 40.0;
+const BAR_WIDTH: f64 = 40.0;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let repository = Repository::current()?.lock()?;
@@ -122,7 +122,7 @@ fn plot(results: &Results<'_>) -> String {
         let longest = your_values[index].max(other_values[index]);
         for (name, values) in results {
             let value = values[index];
-            let bar = "█".repeat((value / longest * BAR).ceil() as usize);
+            let bar = "█".repeat((value / longest * BAR_WIDTH).ceil() as usize);
             text += &format!("\n  {name:width$} {value:9.0} {bar}");
         }
     }

@@ -159,7 +159,7 @@ pub(crate) fn done(DoneArguments { name, undo }: &DoneArguments) -> Result<ExitC
     }
 
     let path = ticks_file()?;
-    let mut ticks = ticks()?;
+    let mut ticks = ticked_items()?;
     ticks.retain(|tick| tick != name);
     if !undo {
         ticks.insert(name.clone());
@@ -179,7 +179,7 @@ fn ticks_file() -> Result<PathBuf, Error> {
     Ok(course::state_directory()?.join("lessons-done.txt"))
 }
 
-fn ticks() -> Result<BTreeSet<String>, Error> {
+fn ticked_items() -> Result<BTreeSet<String>, Error> {
     let Some(path) = ticks_file().ok().filter(|path| path.exists()) else {
         return Ok(BTreeSet::new());
     };
@@ -191,7 +191,7 @@ fn ticks() -> Result<BTreeSet<String>, Error> {
 fn load_with_progress(repositories: &[Repository]) -> Result<Vec<Item>, Error> {
     let mut items = load()?;
     let passed = passed_stages(repositories)?;
-    let ticks = ticks()?;
+    let ticks = ticked_items()?;
 
     for item in &mut items {
         item.progress = lessons::find(&item.name).ok().map(|lesson| Progress {

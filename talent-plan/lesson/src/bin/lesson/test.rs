@@ -60,13 +60,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let directory = Repository::current()?.directory;
     let mut changes = Changes::default();
     loop {
-        let before = texts(&sources(&directory));
+        let before = read_texts(&sources(&directory));
         if let Err(error) = build().and_then(test) {
             writeln!(io::stderr(), "error: {error}")?;
         }
 
         let after = sources(&directory);
-        if changes.need_another_run(&before, &texts(&after)) {
+        if changes.need_another_run(&before, &read_texts(&after)) {
             continue;
         }
 
@@ -81,7 +81,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
 }
 
 /// Extensions of source code. JavaScript is missing, because compilers write it.
-const CODE: &[&str] = &["c", "circom", "cpp", "go", "java", "nr", "py", "rs", "ts"];
+const CODE_EXTENSIONS: &[&str] = &["c", "circom", "cpp", "go", "java", "nr", "py", "rs", "ts"];
 
 /// Files with the times of their last changes.
 type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
@@ -102,7 +102,7 @@ impl Changes {
     fn need_another_run(&mut self, before: &Texts, after: &Texts) -> bool {
         let is_code = |path: &Path| {
             path.extension()
-                .is_some_and(|extension| CODE.iter().any(|code| extension == *code))
+                .is_some_and(|extension| CODE_EXTENSIONS.iter().any(|code| extension == *code))
         };
         let has_changed = |path: &&PathBuf| match (before.get(*path), after.get(*path)) {
             // This tool writes lesson.toml.
@@ -269,7 +269,7 @@ fn sources(directory: &Path) -> Sources {
 }
 
 /// Reads the files that the learner may have written: text of less than 1 MiB.
-fn texts(sources: &Sources) -> Texts {
+fn read_texts(sources: &Sources) -> Texts {
     let is_small = |path: &&PathBuf| {
         path.metadata()
             .is_ok_and(|metadata| metadata.is_file() && metadata.len() < 1 << 20)
@@ -285,7 +285,8 @@ mod tests {
     #[test]
     fn created_or_deleted_file_starts_another_run_only_if_it_is_code() {
         for (name, is_code) in [("store.py", true), ("build-1.log", false)] {
-            let (without, with) = (Texts::new(), Texts::from([(name.into(), String::new())]));
+            let without = Texts::new();
+            let with = Texts::from([(name.into(), String::new())]);
             assert_eq!(
                 Changes::default().need_another_run(&without, &with),
                 is_code

@@ -228,7 +228,7 @@ fn any_text(trial: &Trial) -> StageResult {
 }
 
 fn compaction(trial: &Trial) -> StageResult {
-    const LIMIT: usize = 5_000_000;
+    const SIZE_LIMIT: usize = 5_000_000;
     let why =
         "compaction must keep the newest value of each key, and must not restore a removed key.";
     let mut store = Store::empty(trial, why, hints::COMPACTION_KEEPS)?;
@@ -247,7 +247,7 @@ fn compaction(trial: &Trial) -> StageResult {
     store.get("a", &[Some(&store::large(store::OVERWRITES))])?;
 
     let size = size(&store.files()?);
-    if size > LIMIT {
+    if size > SIZE_LIMIT {
         store.why =
             "one key was set 100 times to a value of 100 kB. Only the last value is still needed."
                 .into();

@@ -78,14 +78,14 @@ impl fmt::Display for Reply {
         write!(
             formatter,
             "{}, exit code {}",
-            shown(&self.stdout),
+            quote_output(&self.stdout),
             self.code
         )
     }
 }
 
 /// Returns `stdout` in quotes. Of a long text, it shows only the end.
-fn shown(stdout: &str) -> String {
+fn quote_output(stdout: &str) -> String {
     let line = stdout.strip_suffix('\n').unwrap_or(stdout);
     let text = match line.char_indices().rev().nth(60) {
         Some((start, _)) => format!(
@@ -245,7 +245,11 @@ impl<'a> Store<'a> {
     /// Returns the failure for the `output` of the last command.
     pub(super) fn wrong_output(&mut self, expected: &str, output: &Output) -> Stop {
         let errors = last_lines(&output.stderr, 5, "standard error: ");
-        let got = format!("{}, {}{errors}", shown(&output.stdout), output.status);
+        let got = format!(
+            "{}, {}{errors}",
+            quote_output(&output.stdout),
+            output.status
+        );
 
         match output.status {
             Status::Code(_) => {}

@@ -18,9 +18,9 @@ const OPENING_BALANCE: i64 = 100;
 const CLIENTS: usize = 3;
 const SEEDS: u64 = 3;
 /// The time with faults, in milliseconds.
-const DURATION: u64 = 15_000;
+const DURATION_MS: u64 = 15_000;
 /// The time between the deaths of two clients, in milliseconds.
-const LIFETIME: u64 = 3000;
+const KILL_INTERVAL_MS: u64 = 3000;
 
 /// The work of a new transaction.
 #[derive(Clone, Copy, PartialEq)]
@@ -101,7 +101,7 @@ impl<'a> Bank<'a> {
             running.push(self.begin(format!("client-{client}"), Workload::TransferOrAudit)?);
         }
 
-        while self.cluster.now() < DURATION {
+        while self.cluster.now() < DURATION_MS {
             let has_result = |cluster: &Cluster<'_>| {
                 running
                     .iter()
@@ -114,7 +114,7 @@ impl<'a> Bank<'a> {
                         *txn = self.begin(txn.client.clone(), Workload::TransferOrAudit)?;
                     }
                 } else if txn.is_committing()
-                    && self.cluster.now() > LIFETIME * (self.cluster.killed() as u64 + 1)
+                    && self.cluster.now() > KILL_INTERVAL_MS * (self.cluster.killed() as u64 + 1)
                     && self.cluster.random.chance(200)
                 {
                     self.cluster.kill(&txn.client);

@@ -57,7 +57,7 @@ impl Cluster<'_> {
 
     /// Checks the outcome of a commit. Then it leaves time for messages that the client does not
     /// wait for.
-    fn ends(&mut self, client: &str, expected: &str, why: &str) -> StageResult<()> {
+    fn expect_outcome(&mut self, client: &str, expected: &str, why: &str) -> StageResult<()> {
         let got = self.commit(client)?;
         if got != expected {
             return Err(self.failure(client, &format!("{expected:?}"), &got.to_string(), why));
@@ -69,7 +69,7 @@ impl Cluster<'_> {
     pub(super) fn write(&mut self, client: &str, keys: &[&str], value: &str) -> StageResult<()> {
         self.begin(client)?;
         self.set(client, keys, value)?;
-        self.ends(client, "committed", NO_CONFLICT)
+        self.expect_outcome(client, "committed", NO_CONFLICT)
     }
 
     /// Begins a scenario in which `bob` and `sue` are "old", and both clients have begun a
@@ -102,12 +102,12 @@ pub(super) fn client(trial: &Trial) -> StageResult {
         "second",
         "A transaction reads its own last write.",
     )?;
-    cluster.ends(ONE, "committed", NO_CONFLICT)?;
+    cluster.expect_outcome(ONE, "committed", NO_CONFLICT)?;
 
     let why = "A transaction sees all transactions that were committed before it began.";
     cluster.begin(TWO)?;
     cluster.reads(TWO, &["bob", "sue", "joe"], "second", why)?;
-    cluster.ends(
+    cluster.expect_outcome(
         TWO,
         "committed",
         "A transaction without writes always commits.",
@@ -121,7 +121,7 @@ pub(super) fn client(trial: &Trial) -> StageResult {
         cluster.write(TWO, &[key], "third")?;
         cluster.begin(ONE)?;
         cluster.reads(ONE, &[key], "third", why)?;
-        cluster.ends(ONE, "committed", NO_CONFLICT)?;
+        cluster.expect_outcome(ONE, "committed", NO_CONFLICT)?;
         cluster.repair();
     }
     Ok(None)
@@ -133,9 +133,9 @@ pub(super) fn snapshot(trial: &Trial) -> StageResult {
     cluster.two_transactions("This scenario tests for a dirty read, and for read skew.")?;
     cluster.set(TWO, &["bob", "sue"], "new")?;
     cluster.reads(ONE, &["bob"], "old", why)?;
-    cluster.ends(TWO, "committed", NO_CONFLICT)?;
+    cluster.expect_outcome(TWO, "committed", NO_CONFLICT)?;
     cluster.reads(ONE, &["sue", "bob"], "old", why)?;
-    cluster.ends(
+    cluster.expect_outcome(
         ONE,
         "committed",
         "A transaction without writes always commits.",
@@ -145,9 +145,9 @@ pub(super) fn snapshot(trial: &Trial) -> StageResult {
         "This scenario tests for a phantom: a key that appears during a transaction.",
     )?;
     cluster.set(TWO, &["joe"], "new")?;
-    cluster.ends(TWO, "committed", NO_CONFLICT)?;
+    cluster.expect_outcome(TWO, "committed", NO_CONFLICT)?;
     cluster.reads(ONE, &["joe"], Value::Null, why)?;
-    cluster.ends(
+    cluster.expect_outcome(
         ONE,
         "committed",
         "A transaction without writes always commits.",
@@ -158,8 +158,8 @@ pub(super) fn snapshot(trial: &Trial) -> StageResult {
     cluster.set(TWO, &["sue"], "two")?;
     cluster.reads(ONE, &["sue"], "old", why)?;
     cluster.reads(TWO, &["bob"], "old", why)?;
-    cluster.ends(ONE, "committed", NO_CONFLICT)?;
-    cluster.ends(TWO, "committed", NO_CONFLICT)?;
+    cluster.expect_outcome(ONE, "committed", NO_CONFLICT)?;
+    cluster.expect_outcome(TWO, "committed", NO_CONFLICT)?;
     Ok(None)
 }
 
@@ -171,8 +171,8 @@ pub(super) fn conflicts(trial: &Trial) -> StageResult {
         ))?;
         cluster.set(ONE, &[shared], "one")?;
         cluster.set(TWO, &["bob", "sue"], "two")?;
-        cluster.ends(ONE, "committed", NO_CONFLICT)?;
-        cluster.ends(
+        cluster.expect_outcome(ONE, "committed", NO_CONFLICT)?;
+        cluster.expect_outcome(
             TWO,
             "aborted",
             "If two concurrent transactions write the same key, only the first one commits.",
@@ -194,7 +194,7 @@ pub(super) fn conflicts(trial: &Trial) -> StageResult {
         }
 
         cluster.set(ONE, &["bob", "sue"], "three")?;
-        cluster.ends(ONE, "committed", NO_CONFLICT)?;
+        cluster.expect_outcome(ONE, "committed", NO_CONFLICT)?;
     }
     Ok(None)
 }

@@ -69,7 +69,7 @@ const ENVIRONMENT: &str = "PROPTEST_RNG_SEED=1 PROPTEST_DISABLE_FAILURE_PERSISTE
 const BUILD_LIMIT: Duration = Duration::from_secs(1200);
 const RUN_LIMIT: Duration = Duration::from_secs(120);
 /// The most operations that a counterexample may have after shrinking.
-const SHORT: usize = 10;
+const MAX_LENGTH: usize = 10;
 
 /// Checks that the property of `stage` accepts the correct component, and fails for each bug.
 fn find_bugs(trial: &Trial, stage: &str, bugs: &[Bug]) -> StageResult {
@@ -110,11 +110,12 @@ fn shrinking(trial: &Trial) -> StageResult {
     let run = Run::new(trial, &build(trial)?, "shrinking", &SHRINKING)?;
     let found = run.line("counterexample: ");
     let length = found.and_then(|text| text.split(' ').next()?.parse().ok());
-    if length.is_some_and(|length: usize| length <= SHORT) {
+    if length.is_some_and(|length: usize| length <= MAX_LENGTH) {
         return Ok(found.map(String::from));
     }
 
-    let expected = format!("`counterexample` returns at most {SHORT} operations that show the bug");
+    let expected =
+        format!("`counterexample` returns at most {MAX_LENGTH} operations that show the bug");
     let got = found.or(run.line("failed: "));
     let got = got.unwrap_or("no operations that show the bug");
     Err(run.failure(&expected, &format!("{got:.300}"), &SHRINKING))

@@ -210,7 +210,7 @@ fn repair(trial: &Trial) -> StageResult {
     learner.expect(json!({"challenge": start}), x, &REPEATABLE)?;
 
     let error = |claim: &Evaluation| {
-        let [left, right] = sides(claim, x);
+        let [left, right] = equation_sides(claim, x);
         left - right
     };
     for index in 0..numbers(&mut start.clone()).len() {
@@ -295,7 +295,7 @@ fn false_claim(learner: &mut Learner, length: usize) -> Evaluation {
 }
 
 /// Returns both sides of the verifier's equation.
-fn sides(claim: &Evaluation, x: F) -> [F; 2] {
+fn equation_sides(claim: &Evaluation, x: F) -> [F; 2] {
     [
         claim.polynomial.evaluate(x) - claim.value,
         claim.quotient.evaluate(x) * (x - claim.point),
@@ -308,7 +308,7 @@ fn check_forgery(learner: &Learner, claim: &Evaluation, x: F, rule: &Rule) -> St
     } else if claim.passes(x) {
         return Ok(());
     } else {
-        let [left, right] = sides(claim, x);
+        let [left, right] = equation_sides(claim, x);
         format!("with x = {x:?}, the left side is {left:?} and the right side is {right:?}")
     };
     let expected = "a wrong value with polynomial(x) - value = quotient(x) * (x - point)";

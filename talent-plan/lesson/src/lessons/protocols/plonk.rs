@@ -99,7 +99,7 @@ fn product(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for rows in ROWS {
         let honest = table(&mut learner, rows);
-        for table in [honest.clone(), changed(&honest, 0)] {
+        for table in [honest.clone(), with_changed_cell(&honest, 0)] {
             let expected = ours::grand_product(&table);
             learner.expect(json!({"grand_product": table}), expected, &PRODUCT)?;
         }
@@ -138,7 +138,7 @@ fn wiring(trial: &Trial) -> StageResult {
         learner.accepts(proof(&honest, &z(&honest), x), &STEP)?;
 
         for column in 0..3 {
-            let broken = changed(&honest, column);
+            let broken = with_changed_cell(&honest, column);
             let x = learner.element();
             let forgery = format!("the prover changed row 0 of column {column}, but not its copy");
             learner.refuses(proof(&broken, &z(&broken), x), &forgery, &STEP)?;
@@ -156,7 +156,7 @@ fn zeros(trial: &Trial) -> StageResult {
         let x = learner.element();
         learner.accepts(proof(&honest, &z(&honest), x), &START)?;
 
-        let request = proof(&changed(&honest, 1), &Polynomial::default(), x);
+        let request = proof(&with_changed_cell(&honest, 1), &Polynomial::default(), x);
         learner.refuses(request, "a copy is broken, and Z is 0 in all rows", &START)?;
         let request = proof(&honest, &(z(&honest) * F::new(2).into()), x);
         learner.refuses(request, "Z begins with 2 instead of 1", &START)?;
@@ -211,7 +211,7 @@ fn table(learner: &mut Learner, rows: usize) -> Wiring {
 }
 
 /// Returns the table with another value in the first cell of a column.
-fn changed(table: &Wiring, column: usize) -> Wiring {
+fn with_changed_cell(table: &Wiring, column: usize) -> Wiring {
     let mut table = table.clone();
     table.values[column][0] = table.values[column][0] + F::ONE;
     table

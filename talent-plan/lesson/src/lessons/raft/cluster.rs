@@ -12,7 +12,7 @@ use super::clients::Clients;
 use super::rules;
 use super::state_machine::Committed;
 use super::timeline::Timeline;
-use super::{LIMIT, Lab};
+use super::{Lab, SNAPSHOT_THRESHOLD};
 use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial, diagram};
 
 /// The number of lines of the timeline that a failure shows.
@@ -176,7 +176,7 @@ impl<'a> Cluster<'a> {
             let seed = self.random.below(1 << 31);
             let mut event = json!({"event": "start", "id": id, "servers": self.ids(), "seed": seed, "disk": self.server(id).disk});
             if self.lab == Lab::StoreWithSnapshots {
-                event["limit"] = LIMIT.into();
+                event["limit"] = SNAPSHOT_THRESHOLD.into();
             }
             self.deliver(id, event)?;
         }

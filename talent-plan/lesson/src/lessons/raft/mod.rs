@@ -17,9 +17,9 @@ mod timeline;
 use crate::{Lesson, Stage, StageResult, Trial};
 
 /// The field `limit` of lab 3B in bytes.
-const LIMIT: usize = 1000;
+const SNAPSHOT_THRESHOLD: usize = 1000;
 /// The size in bytes that a log must not exceed in lab 3B.
-const LARGEST_LOG: usize = 8 * LIMIT;
+const LARGEST_LOG: usize = 8 * SNAPSHOT_THRESHOLD;
 
 /// The labs 2A to 3B. Each lab needs all that the earlier ones need.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,7 @@ use super::answer::{Outgoing, Role, log_size, long_command};
 use super::rules;
 use super::script::Vote::{Granted, Refused};
 use super::script::{Script, acknowledgement, append, last_index, vote};
-use super::{LARGEST_LOG, LIMIT};
+use super::{LARGEST_LOG, SNAPSHOT_THRESHOLD};
 use crate::{Rule, StageResult, Trial};
 
 /// The index and the term of the last entry of an empty log.
@@ -603,7 +603,10 @@ pub(super) fn repeated(trial: &Trial) -> StageResult {
 /// Starts a leader with a limit for its log. Client 2 increments `x` once, and then client 1 does
 /// so 250 times.
 fn after_many_requests(trial: &Trial) -> StageResult<Script<'_>> {
-    let mut server = Script::start_with(trial, json!({"servers": [1, 2, 3], "limit": LIMIT}))?;
+    let mut server = Script::start_with(
+        trial,
+        json!({"servers": [1, 2, 3], "limit": SNAPSHOT_THRESHOLD}),
+    )?;
     server.elect()?;
     let increment = json!(["increment", "x"]);
     expect_result(&mut server, (2, 1), &increment, &json!(1), &rules::REPLY)?;

@@ -17,7 +17,7 @@ use crate::process::{end_of_file, last_lines, with_descendants};
 use crate::{Process, Status};
 
 /// The longest wait for a server that is working.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time between two checks whether a silent server is working.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -131,7 +131,8 @@ impl Server {
         let processes = with_descendants(self.id());
         let start = Instant::now();
         drop(self);
-        while thread_states(&processes).iter().any(|state| *state != 'Z') && start.elapsed() < LIMIT
+        while thread_states(&processes).iter().any(|state| *state != 'Z')
+            && start.elapsed() < TIMEOUT
         {
             sleep(Duration::from_millis(2));
         }
@@ -217,7 +218,7 @@ impl WaitLimit {
                 self.asleep = Duration::ZERO;
             }
         }
-        self.asleep >= SLEEP_LIMIT || self.start.elapsed() >= LIMIT
+        self.asleep >= SLEEP_LIMIT || self.start.elapsed() >= TIMEOUT
     }
 }
 
@@ -250,7 +251,7 @@ impl Connection {
     fn new(stream: TcpStream, server: Pid) -> io::Result<Self> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(CHECK_INTERVAL))?;
-        stream.set_write_timeout(Some(LIMIT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         let stream = BufReader::new(stream);
         Ok(Self { stream, server })
     }

@@ -159,7 +159,7 @@ impl Target {
 }
 
 /// Returns a random element of the field.
-fn any(random: &mut Random) -> Element {
+fn random_element(random: &mut Random) -> Element {
     large(random.number() as usize)
 }
 
@@ -168,7 +168,12 @@ fn small(number: u64) -> Element {
 }
 
 const ASSIGNED: Target = Target {
-    given: |random| vec![("x", any(random)), ("power", any(random))],
+    given: |random| {
+        vec![
+            ("x", random_element(random)),
+            ("power", random_element(random)),
+        ]
+    },
     chosen: &["square", "fourth"],
     bits: 0,
     constraints: |witness| {
@@ -189,7 +194,7 @@ const ASSIGNED: Target = Target {
 const SELECTOR: Target = Target {
     given: |random| {
         ["node", "left", "right"]
-            .map(|name| (name, any(random)))
+            .map(|name| (name, random_element(random)))
             .into()
     },
     chosen: &["sibling", "bit"],
@@ -219,7 +224,12 @@ const SELECTOR: Target = Target {
 };
 
 const DIVISION: Target = Target {
-    given: |random| vec![("x1", any(random)), ("slope", any(random))],
+    given: |random| {
+        vec![
+            ("x1", random_element(random)),
+            ("slope", random_element(random)),
+        ]
+    },
     chosen: &["x2", "y1", "y2"],
     bits: 0,
     constraints: |witness| {

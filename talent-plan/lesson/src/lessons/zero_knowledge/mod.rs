@@ -72,10 +72,9 @@ mod tests {
             let rules = statement.ordinary().rules;
             let all = rules.iter().map(|rule| rule.code).chain([statement.code]);
             for solution in all.flat_map(|code| [code.circom, code.rust]) {
-                let (question, idea) = ("", "");
                 Hint {
-                    question,
-                    idea,
+                    question: "",
+                    idea: "",
                     solution,
                 }
                 .code()

@@ -57,6 +57,7 @@ impl Store {
         }
     }
 
+    /// Executes `[operation, key]` or `["put", key, value]`, and returns the result.
     fn execute(&mut self, command: &Value) -> Value {
         let key = text(&command[1]);
         match text(&command[0]) {

@@ -5,6 +5,9 @@ use crate::types::*;
 
 /// Returns two points with left = tau * right exactly if the opening is valid. `right` is the
 /// proof.
+///
+/// KZG checks commitment - value * G = (tau - point) * proof. Adding point * proof to both sides
+/// leaves only tau as a factor, so the equations of different points can be added.
 pub fn defer(opening: &Opening) -> Accumulator {
     let difference = opening.commitment - G1::generator() * opening.value;
     Accumulator {
@@ -24,6 +27,8 @@ pub fn challenge(accumulator: &Accumulator, openings: &[Opening]) -> Fr {
 }
 
 /// Adds the openings to the accumulator, with the weights r, r^2, and so on. r is the challenge.
+///
+/// Without unpredictable weights, the errors of two false openings could cancel.
 pub fn fold(accumulator: &Accumulator, openings: &[Opening]) -> Accumulator {
     let r = challenge(accumulator, openings);
     let mut sum = *accumulator;

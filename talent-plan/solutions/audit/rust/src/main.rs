@@ -37,6 +37,8 @@ fn payment(balance: &Number, amount: &Number, remaining: &Number) -> Result<()> 
 }
 
 /// Requires that `digit` is the last decimal digit of a number of 16 bits.
+///
+/// The range checks keep `digit` within 0 to 9, and 10 * quotient + digit from wrapping around.
 fn last_digit(number: &Number, digit: &Number) -> Result<()> {
     to_bits(number, 16)?;
     to_bits(digit, 4)?;
@@ -49,6 +51,8 @@ fn last_digit(number: &Number, digit: &Number) -> Result<()> {
 }
 
 /// Requires that `parity` is the lowest bit of `secret`, which can be any number.
+///
+/// 254 bits could also spell secret + r, where r is the modulus. So the bits must not exceed r - 1.
 fn parity(secret: &Number, parity: &Number) -> Result<()> {
     let bits = to_bits(secret, 254)?;
 

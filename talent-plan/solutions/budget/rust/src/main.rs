@@ -18,6 +18,8 @@ fn round(inputs: &mut Inputs) -> Result<()> {
 
     // If a and b differ, c decides the majority.
     let majority = choose(&xor(a, b), c, a);
+
+    // `shared` is T1 of the standard. `state[7]` is h, and `state[3]` is d.
     let shared = &state[7] + sigma(e, [6, 11, 25]) + choose(e, f, g) + word;
     low_word(&(&shared + &state[3]))?.enforce_equal(&new_e)?;
     low_word(&(shared + sigma(a, [2, 13, 22]) + majority))?.enforce_equal(&new_a)?;
@@ -45,6 +47,7 @@ fn sigma(bits: &[Number], rotations: [usize; 3]) -> Number {
 
 /// Returns a sum of at most eight words, modulo 2^32.
 fn low_word(sum: &Number) -> Result<Number> {
+    // Eight words carry into at most 3 more bits.
     Ok(from_bits(&to_bits(sum, 35)?[..32]))
 }
 

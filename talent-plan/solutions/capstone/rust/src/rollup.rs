@@ -9,6 +9,9 @@ pub fn commit_accounts(setup: &Setup, accounts: &[Account]) -> Option<G1> {
 }
 
 /// Returns true if the owner of `sender` has signed the transfer with the account's current nonce.
+///
+/// (r, s) is a Schnorr signature. The challenge includes the nonce, so a transfer cannot be
+/// replayed.
 pub fn is_signed(sender: &Account, transfer: &Transfer) -> bool {
     let Account { owner, nonce, .. } = sender;
     let Transfer {
@@ -65,6 +68,7 @@ pub fn propose(setup: &Setup, accounts: &[Account], transfers: &[Transfer]) -> O
 /// Returns the verifier's state after the batch, or `None` if the batch is malformed or breaks a
 /// rule. The openings are folded, but not yet checked.
 pub fn submit(lagrange: &[G1], state: &State, batch: &Batch) -> Option<State> {
+    // The strict order excludes duplicates of an account.
     let is_sorted = batch.accounts.is_sorted_by(|a, b| a.number < b.number);
     if !is_sorted || batch.proofs.len() != batch.accounts.len() {
         return None;

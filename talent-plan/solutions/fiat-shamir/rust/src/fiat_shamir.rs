@@ -60,6 +60,8 @@ pub fn forge_digits() -> Square {
         };
 
         let challenge = proof.challenge_from_digits();
+        // The response must be a square root of the commitment for the bit 0, and of commitment * y
+        // for the bit 1. With y = 11 t², the root of 11 y is 11 t.
         let round = |index| match bit(challenge, index) {
             false => (F::ONE, F::ONE),
             true => (eleven, eleven * t),

@@ -13,6 +13,9 @@ pub fn fold(layer: &[F], beta: F) -> Vec<F> {
 }
 
 /// Folds the values at x = ω^index and at -x, of a layer with `size` values.
+///
+/// Write f(x) = even(x²) + x * odd(x²). The sum of f(x) and f(-x) gives `even`, and their
+/// difference gives `odd`. The result is even + beta * odd, which has half the degree.
 fn fold_pair([low, high]: [F; 2], index: usize, size: usize, beta: F) -> F {
     let x = F::root_of_unity(size).pow(index as u64);
     let two = F::new(2);
@@ -32,6 +35,8 @@ pub fn root(layer: &[F]) -> F {
 /// again.
 pub fn open(layer: &[F], index: usize) -> Opening {
     let sibling = |level: u32| {
+        // `index >> level` is the ancestor at this level, `^ 1` its sibling, and `<< level` the
+        // first leaf below that sibling.
         let first = ((index >> level) ^ 1) << level;
         root(&layer[first..][..1 << level])
     };
@@ -78,6 +83,8 @@ pub fn answer(layers: &[Vec<F>], positions: &[usize]) -> Proof {
 }
 
 /// Returns whether the proof is valid. The verifier's own numbers decide each length.
+///
+/// Each round halves the degree, so the last layer of an honest prover is constant.
 pub fn verify(challenges: &Challenges, proof: &Proof) -> bool {
     let rounds = challenges.betas.len();
     proof.roots.len() == rounds

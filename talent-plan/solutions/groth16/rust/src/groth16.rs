@@ -5,6 +5,10 @@ use crate::qap;
 use crate::types::*;
 
 /// Returns the proof with the blinding numbers r and s, or `None` if a constraint is broken.
+///
+/// The key holds the powers of a secret tau as points, so `combine` evaluates a polynomial at tau
+/// without knowing tau. r and s hide the witness in the points a and b. They add terms to the
+/// pairing of a and b, which `blinding` in c balances.
 pub fn prove(key: &ProvingKey, witness: &[Fr], r: Fr, s: Fr) -> Option<Proof> {
     let [a, b, c] = qap::polynomials(&key.constraints, witness);
     let q = qap::quotient(&a, &b, &c, key.constraints.len())?;
@@ -19,6 +23,9 @@ pub fn prove(key: &ProvingKey, witness: &[Fr], r: Fr, s: Fr) -> Option<Proof> {
 }
 
 /// Returns true if the proof is valid for these public inputs. They do not include the constant 1.
+///
+/// The equation is e(a, b) = e(alpha, beta) + e(public, gamma) + e(c, delta). Its exponents say
+/// that A B - C at tau is the quotient times the vanishing polynomial.
 pub fn verify_proof(key: &VerifyingKey, inputs: &[Fr], proof: &Proof) -> bool {
     if inputs.len() + 1 != key.public.len() {
         return false;

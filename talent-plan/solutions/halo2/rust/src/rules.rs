@@ -1,4 +1,11 @@
 //! The rules of a bill: the public prices, secret quantities and a secret tip give the paid amount.
+//!
+//! | Region | Column 0 | Column 1 | Column 2 |
+//! |---|---|---|---|
+//! | items | price | quantity | sum of the earlier rows |
+//! | payment | total | tip | paid |
+//!
+//! The sum starts at 0. The extra row `ITEMS` holds the total, which is copied to the payment.
 
 use halo2_proofs::circuit::{Layouter, Region, Value};
 use halo2_proofs::pasta::Fp;

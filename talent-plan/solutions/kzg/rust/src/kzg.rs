@@ -8,6 +8,8 @@ pub fn evaluate(f: &[Fr], point: Fr) -> Fr {
 }
 
 /// Divides f by X - point, and returns the quotient without the remainder.
+///
+/// The intermediate sums of Horner's rule for f(point) are the coefficients of the quotient.
 pub fn divide(f: &[Fr], point: Fr) -> Polynomial {
     let mut quotient = vec![Fr::ZERO; f.len().saturating_sub(1)];
     let mut carry = Fr::ZERO;
@@ -39,6 +41,9 @@ pub fn open(setup: &Setup, f: &[Fr], point: Fr) -> Option<Opening> {
 }
 
 /// Returns true if the proof shows the claim of the opening.
+///
+/// f(point) = value exactly if f(X) - value = q(X) (X - point) for a polynomial q. The proof is
+/// q(tau) G, and the pairings check this equation at the secret X = tau.
 pub fn verify(setup: &Setup, opening: &Opening) -> bool {
     let difference = opening.commitment - G1::generator() * opening.value;
     let divisor = setup.tau_g2 - G2::generator() * opening.point;
@@ -46,6 +51,8 @@ pub fn verify(setup: &Setup, opening: &Opening) -> bool {
 }
 
 /// Returns a proof that `verify` accepts for any value. `point` is not tau.
+///
+/// With tau known, the verifier's equation can be solved for the proof.
 pub fn forge(tau: Fr, commitment: G1, point: Fr, value: Fr) -> G1 {
     (commitment - G1::generator() * value) * (Fr::ONE / (tau - point))
 }

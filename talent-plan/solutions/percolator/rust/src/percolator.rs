@@ -238,6 +238,9 @@ fn ask(node: &mut Node, key: &str, mut request: Value) -> Value {
 }
 
 /// Removes an expired lock. The primary key decides whether its transaction is committed.
+///
+/// Rolling the primary back asks and decides in one step: it either finds the commit, or makes a
+/// later commit impossible.
 fn resolve(node: &mut Node, key: &str, lock: &Value) {
     let start_ts = number(&lock["start_ts"]);
     match roll_back_key(node, text(&lock["primary"]), start_ts) {

@@ -22,6 +22,8 @@ pub fn permutation(cells: usize, copies: &[[usize; 2]]) -> Vec<usize> {
 }
 
 /// Returns the label of `sigma[cell]` for each cell.
+///
+/// Cells are numbered column by column. The label of a cell is `SHIFTS[column]` * ω^row.
 pub fn targets(sigma: &[usize]) -> Columns {
     let rows = sigma.len() / 3;
     let omega = F::root_of_unity(rows);
@@ -30,6 +32,9 @@ pub fn targets(sigma: &[usize]) -> Columns {
 }
 
 /// Returns the running product before each row, and after the last row.
+///
+/// Each value enters the numerator with its own label, and the denominator with that of its target.
+/// If all copies hold, both have the same factors in another order, so the last product is 1.
 pub fn grand_product(wiring: &Wiring) -> Vec<F> {
     let rows = wiring.values[0].len();
     let omega = F::root_of_unity(rows);
@@ -49,6 +54,9 @@ pub fn grand_product(wiring: &Wiring) -> Vec<F> {
 }
 
 /// Returns the quotients for the polynomial `z` of the grand product.
+///
+/// `start` shows that z(1) = 1. `step` shows that z(X) * numerator = z(ωX) * denominator in each
+/// row. The last row wraps around to the first, so the whole product must be 1.
 pub fn quotients(wiring: &Wiring, z: &Polynomial) -> Quotients {
     let rows = wiring.values[0].len();
     let mut left = z.clone();

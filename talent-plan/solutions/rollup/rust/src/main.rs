@@ -21,10 +21,13 @@ fn transfer(inputs: &mut Inputs) -> Result<()> {
     let amount = inputs.public("amount")?;
     let receiver = account(inputs, "receiver", "receiver_owner")?;
     let mut sender = account(inputs, "sender", "secret")?;
+    // The sender's input is the secret. Its hash is the owner in the leaf.
     sender.owner = poseidon(&[&sender.owner])?;
 
     // A negative amount would take money from the receiver.
     to_bits(&amount, 32)?;
+
+    // The nonce of the sender grows by 1, that of the receiver by 0.
     let middle_root = update(&sender, &old_root, &amount.negate()?, 1)?;
     update(&receiver, &middle_root, &amount, 0)?.enforce_equal(&new_root)?;
     Ok(())

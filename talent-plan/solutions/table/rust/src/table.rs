@@ -48,6 +48,7 @@ impl Table {
         let mut transaction = Transaction::begin();
         let mut rows = Vec::new();
         for (key, value) in transaction.scan(&start, &end) {
+            // An index entry gives only the id. In a key, its sign bit is flipped: see `integer`.
             let row = match between {
                 Between::Id(..) => Some(Row::from_bytes(&value)),
                 Between::Email(..) => self.get(&mut transaction, last_number(&value)),
@@ -85,6 +86,9 @@ impl Table {
     }
 
     /// Returns the keys and values of a row and of its two index entries.
+    ///
+    /// A unique index has the id in its value, so equal emails collide on one key. Ages and missing
+    /// emails may repeat, so their keys end with the id, and their value is a placeholder.
     fn pairs(&self, row: &Row) -> [(Vec<u8>, Vec<u8>); 3] {
         let with_id = |mut key: Vec<u8>| {
             key.push(INTEGER);

@@ -14,10 +14,12 @@ fn transfer(inputs: &mut Inputs) -> Result<()> {
     let paid = inputs.private("paid")?;
     let kept = inputs.private("kept")?;
     let recipient = inputs.private("recipient")?;
+    // One blinding each for the spent note, the payment and the change.
     let blindings = inputs.private_array("blindings", 3)?;
     let siblings = inputs.private_array("siblings", 3)?;
     let bits = inputs.private_array("bits", 3)?;
 
+    // The spent note is in the tree, belongs to the secret, and has only this nullifier.
     let owner = poseidon(&[&secret])?;
     let spent = note(&amount, &owner, &blindings[0])?;
     poseidon(&[&secret, &spent])?.enforce_equal(&nullifier)?;

@@ -4,6 +4,9 @@ mod merkle;
 use circuit::*;
 
 /// Proves that a member has encrypted 0 or 1, without showing the member or the vote.
+///
+/// The encryption is ElGamal with the generator 5: ephemeral = 5^randomness, and
+/// masked = key^randomness * 5^vote. So multiplying ballots adds their votes.
 fn ballot(inputs: &mut Inputs) -> Result<()> {
     let root = inputs.public("root")?;
     let nullifier = inputs.public("nullifier")?;
@@ -25,6 +28,8 @@ fn ballot(inputs: &mut Inputs) -> Result<()> {
     // Both powers use the same bits. Otherwise the mask would not cancel in the total.
     let exponent = bits::to_bits(&randomness, 32)?;
     power(&constant(5), &exponent).enforce_equal(&ephemeral)?;
+
+    // For a vote of 0 or 1, this is 5^vote.
     let message = constant(1) + constant(4) * vote;
     power(&key, &exponent).mul_equals(&message, &masked)?;
     Ok(())
@@ -33,6 +38,7 @@ fn ballot(inputs: &mut Inputs) -> Result<()> {
 /// Computes a power from the bits of its exponent, by squaring and multiplying.
 fn power(base: &Number, exponent: &[Number]) -> Number {
     exponent.iter().rfold(constant(1), |result, bit| {
+        // The factor is `base` if the bit is set, and 1 otherwise.
         let factor = constant(1) + bit * (base - constant(1));
         &result * &result * factor
     })

@@ -6,6 +6,7 @@ use ark_relations::gr1cs::Matrix;
 
 use crate::{BigInteger, Fr, Inputs, PrimeField, Result};
 
+/// Writes the matrices A, B and C to `circuit.r1cs`, and the names of the inputs to `circuit.sym`.
 pub fn write_constraints(inputs: &Inputs, matrices: &[Matrix<Fr>]) -> Result<()> {
     let wires = inputs.system.num_variables();
     let count = matrices[0].len();
@@ -47,6 +48,8 @@ pub fn write_witness(witness: &[Fr]) -> Result<()> {
     write("witness.wtns", b"wtns\x02\0\0\0", &[header, values])
 }
 
+/// Writes `format` (four letters and a version), the number of sections, and each section after its
+/// kind and length.
 fn write(path: &str, format: &[u8], sections: &[Vec<u8>]) -> Result<()> {
     let mut file = [format, &integer(sections.len())].concat();
     for (kind, section) in (1..).zip(sections) {
@@ -57,6 +60,7 @@ fn write(path: &str, format: &[u8], sections: &[Vec<u8>]) -> Result<()> {
     Ok(fs::write(path, file)?)
 }
 
+/// Encodes the size of a field element in bytes, and the prime.
 fn field() -> Vec<u8> {
     [integer(32).into(), Fr::MODULUS.to_bytes_le()].concat()
 }

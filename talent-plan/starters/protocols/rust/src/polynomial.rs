@@ -34,6 +34,7 @@ impl Polynomial {
 
     /// Divides by X^n - 1, and drops the remainder.
     pub fn divide_by_vanishing(&self, n: usize) -> Polynomial {
+        // p = q X^n - q + remainder, so q[i - n] = p[i] + q[i], from the highest term down.
         let mut quotient: Vec<F> = self.0.iter().copied().skip(n).collect();
         for i in (n..quotient.len()).rev() {
             quotient[i - n] = quotient[i - n] + quotient[i];

@@ -19,6 +19,7 @@ impl Default for Log {
 }
 
 impl Log {
+    /// Returns the index of the last entry.
     pub fn last(&self) -> u64 {
         *self.entries.keys().next_back().expect("an entry exists")
     }
@@ -27,6 +28,7 @@ impl Log {
         number(&self.entries[&index]["term"])
     }
 
+    /// Returns whether the entry at `index` exists and has this term.
     pub fn has(&self, index: u64, term: u64) -> bool {
         self.entries.contains_key(&index) && self.term(index) == term
     }

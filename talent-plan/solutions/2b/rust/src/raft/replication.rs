@@ -7,6 +7,7 @@ use crate::fields::{list, number, push};
 
 /// The leader's knowledge of the log of one follower (figure 2).
 pub struct Progress {
+    /// The index of the next entry to send: a guess, which a refusal lowers.
     pub next_index: u64,
     match_index: u64,
 }
@@ -89,10 +90,13 @@ impl Raft {
             }
         }
 
+        // Entries after `index` may still differ from those of the leader.
         self.commit(number(&message["leaderCommit"]).min(index));
         self.send_append_reply(leader, true, index);
     }
 
+    /// Answers the leader. On success, the logs match up to `index`. On a refusal, `index` is the
+    /// `prevLogIndex` that the leader should try next.
     pub fn send_append_reply(&mut self, leader: u64, success: bool, index: u64) {
         let reply = json!({"success": success, "matchIndex": index});
         self.node.send(leader, "AppendEntriesReply", reply);
@@ -118,6 +122,7 @@ impl Raft {
 
     /// Commits the last entry that a majority has, if it is of the current term (section 5.4.2).
     fn count_copies(&mut self) {
+        // With a majority of m servers, at least m logs reach the m-th highest index.
         let mut indexes = vec![self.log.last()];
         indexes.extend(self.progress.values().map(|peer| peer.match_index));
         indexes.sort_unstable();

@@ -10,6 +10,10 @@ pub struct Log {
     /// The entries by index. Entry 0 has no command: it only gives entry 1 a predecessor.
     pub entries: BTreeMap<u64, Value>,
     /// The changes during the current event, for the field `write` of the answer.
+    ///
+    /// This is a JSON object from disk keys to new values, where the value `null` deletes its key.
+    /// Before the first change, the whole field is `null`, which means "write nothing". Assigning
+    /// to a key turns it into an object.
     pub writes: Value,
 }
 
@@ -22,6 +26,7 @@ impl Default for Log {
 }
 
 impl Log {
+    /// Returns the index of the last entry.
     pub fn last(&self) -> u64 {
         *self.entries.keys().next_back().expect("an entry exists")
     }
@@ -30,6 +35,7 @@ impl Log {
         number(&self.entries[&index]["term"])
     }
 
+    /// Returns whether the entry at `index` exists and has this term.
     pub fn has(&self, index: u64, term: u64) -> bool {
         self.entries.contains_key(&index) && self.term(index) == term
     }
@@ -41,6 +47,7 @@ impl Log {
     }
 
     pub fn remove(&mut self, index: u64) {
+        // `null` as the value of a key deletes the key from the disk.
         self.writes[key(index)] = Value::Null;
         self.entries.remove(&index);
     }

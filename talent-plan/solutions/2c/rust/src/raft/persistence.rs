@@ -7,8 +7,10 @@ use super::log::key;
 use crate::fields::number;
 
 impl Raft {
+    /// Restores the term, the vote and the log after a restart.
     pub fn load(&mut self, disk: &Value) {
         if let Some(saved) = disk.get("term and vote") {
+            // `save` stores the list [term, voted_for].
             self.saved_vote = (number(&saved[0]), saved[1].as_u64());
             (self.node.term, self.node.voted_for) = self.saved_vote;
         }

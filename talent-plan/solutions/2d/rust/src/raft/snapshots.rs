@@ -64,6 +64,7 @@ impl Raft {
         let term = number(&message["lastIncludedTerm"]);
 
         if index > self.commit_index {
+            // Later entries may stay only if the log agrees with the end of the snapshot.
             if !self.log.has(index, term) {
                 self.log.truncate(self.commit_index);
             }
