@@ -44,7 +44,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 /// Runs a check, and fails if a single allocation is much larger than the input.
-fn modest(check: Check, bytes: &[u8]) {
+fn assert_bounded_allocation(check: Check, bytes: &[u8]) {
     LARGEST.set(0);
     check(bytes);
     let limit = (1 << 16) + 32 * bytes.len();
@@ -99,7 +99,7 @@ fn huge_numbers_in_files_do_not_cause_a_panic() {
         for at in 0..bytes.len().min(1024) - 4 {
             let mut claimed = bytes.clone();
             claimed[at..at + 4].fill(0xff);
-            modest(check, &claimed);
+            assert_bounded_allocation(check, &claimed);
         }
     }
 }
@@ -171,7 +171,7 @@ proptest! {
             for change in &changes {
                 apply(&mut bytes, change);
             }
-            modest(check, &bytes);
+            assert_bounded_allocation(check, &bytes);
         }
     }
 
@@ -179,7 +179,7 @@ proptest! {
     fn random_bytes_cause_no_panic(bytes in prop::collection::vec(any::<u8>(), 0..400), known in any::<bool>()) {
         for (check, seed) in readers() {
             let head = if known { &seed[..seed.len().min(12)] } else { &[] };
-            modest(check, &[head, &bytes[..]].concat());
+            assert_bounded_allocation(check, &[head, &bytes[..]].concat());
         }
     }
 }

@@ -47,9 +47,9 @@ const H: u32 = 9;
 const CEREMONY: u32 = 10;
 
 /// The order in which snarkjs writes the sections of a key without contributions.
-const FRESH: [u32; 10] = [1, 2, 4, 3, 9, 8, 5, 6, 7, 10];
+const FRESH_SECTIONS: [u32; 10] = [1, 2, 4, 3, 9, 8, 5, 6, 7, 10];
 /// The order in which snarkjs writes the sections of a key with contributions.
-const CONTRIBUTED: [u32; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
+const CONTRIBUTED_SECTIONS: [u32; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 
 /// Size of a coefficient in bytes: matrix, constraint, wire, value.
 const COEFFICIENT_BYTES: usize = 3 * 4 + NUMBER_BYTES;
@@ -98,7 +98,7 @@ impl<'a> KeyFile<'a> {
     pub fn parse(bytes: &'a [u8]) -> Result<Self, FormatError> {
         let sections = Sections::parse(MAGIC, VERSION, bytes)?;
         read_protocol(sections.section(PROTOCOL)?)?;
-        sections.expect_only(&CONTRIBUTED)?;
+        sections.expect_only(&CONTRIBUTED_SECTIONS)?;
 
         let mut header = read_header(sections.section(HEADER)?)?;
         let wires = header.wires as usize;
@@ -522,9 +522,9 @@ fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
 pub fn write(key: &ProvingKey, out: &mut dyn Write) -> io::Result<()> {
     let ceremony = ceremony(&key.ceremony)?;
     let order = if key.ceremony.contributions.is_empty() {
-        FRESH
+        FRESH_SECTIONS
     } else {
-        CONTRIBUTED
+        CONTRIBUTED_SECTIONS
     };
 
     let mut writer = Writer::new(out, MAGIC, VERSION, order.len() as u32)?;

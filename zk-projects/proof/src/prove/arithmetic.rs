@@ -14,7 +14,7 @@ use ark_ff::{FftField, Field};
 use bn254::field::Arithmetic;
 
 /// Smallest number of values for which a transform starts another thread.
-const PARALLEL: usize = 1 << 10;
+const MIN_PARALLEL_SIZE: usize = 1 << 10;
 
 /// A domain of n-th roots of unity and its coset: the 2n-th roots that are not n-th roots.
 #[derive(Debug, Clone)]
@@ -85,7 +85,7 @@ impl CosetDomain {
 
         let mut first = || self.transform(even, factor, shifts);
         let mut second = || self.transform(odd, factor.times(shift), shifts);
-        if half < PARALLEL {
+        if half < MIN_PARALLEL_SIZE {
             first();
             second();
         } else {

@@ -27,7 +27,7 @@ fn assert_refused(key: &ProvingKey, error: &KeyError) {
 
 /// Changes the verification key of a valid proving key, and checks that the result is refused
 /// everywhere.
-fn refused(error: &KeyError, change: impl FnOnce(&mut VerifyingKey)) {
+fn assert_change_refused(error: &KeyError, change: impl FnOnce(&mut VerifyingKey)) {
     let mut key = key("ranges");
     change(&mut key.verifying);
     assert_refused(&key, error);
@@ -81,7 +81,7 @@ fn key_without_contribution_allows_forgeries_and_is_refused() {
 
 #[test]
 fn key_with_gamma_equal_to_delta_is_refused() {
-    refused(&KeyError::GammaEqualsDelta, |key| {
+    assert_change_refused(&KeyError::GammaEqualsDelta, |key| {
         key.gamma_g2 = key.delta_g2;
     });
 }
@@ -90,27 +90,27 @@ fn key_with_gamma_equal_to_delta_is_refused() {
 fn key_with_related_secrets_is_refused() {
     use KeyError::{KnownSecret, RelatedSecrets};
     let twice = |point: G2Affine| (point + point).into_affine();
-    refused(&KnownSecret(Delta), |key| key.delta_g2 = -key.gamma_g2);
-    refused(&RelatedSecrets(Delta, Gamma), |key| {
+    assert_change_refused(&KnownSecret(Delta), |key| key.delta_g2 = -key.gamma_g2);
+    assert_change_refused(&RelatedSecrets(Delta, Gamma), |key| {
         key.gamma_g2 = -key.delta_g2;
     });
-    refused(&RelatedSecrets(Delta, Gamma), |key| {
+    assert_change_refused(&RelatedSecrets(Delta, Gamma), |key| {
         key.gamma_g2 = twice(key.delta_g2);
     });
-    refused(&RelatedSecrets(Beta, Gamma), |key| {
+    assert_change_refused(&RelatedSecrets(Beta, Gamma), |key| {
         key.gamma_g2 = key.beta_g2;
     });
-    refused(&RelatedSecrets(Beta, Delta), |key| {
+    assert_change_refused(&RelatedSecrets(Beta, Delta), |key| {
         key.beta_g2 = -twice(key.delta_g2);
     });
 }
 
 #[test]
 fn key_with_a_point_at_infinity_is_refused() {
-    refused(&Identity(Alpha), |key| key.alpha_g1 = G1Affine::zero());
-    refused(&Identity(Beta), |key| key.beta_g2 = G2Affine::zero());
-    refused(&Identity(Gamma), |key| key.gamma_g2 = G2Affine::zero());
-    refused(&Identity(Delta), |key| key.delta_g2 = G2Affine::zero());
+    assert_change_refused(&Identity(Alpha), |key| key.alpha_g1 = G1Affine::zero());
+    assert_change_refused(&Identity(Beta), |key| key.beta_g2 = G2Affine::zero());
+    assert_change_refused(&Identity(Gamma), |key| key.gamma_g2 = G2Affine::zero());
+    assert_change_refused(&Identity(Delta), |key| key.delta_g2 = G2Affine::zero());
 }
 
 /// If the point of an input were the identity, the input could have any value (bug class Z11 in
@@ -119,9 +119,9 @@ fn key_with_a_point_at_infinity_is_refused() {
 fn key_with_the_identity_as_an_input_point_is_refused() {
     for index in 0..3 {
         let error = Identity(Element::Input(index));
-        refused(&error, |key| key.ic[index] = G1Affine::zero());
+        assert_change_refused(&error, |key| key.ic[index] = G1Affine::zero());
     }
-    refused(&Shape(ShapeError::NoConstant), |key| key.ic.clear());
+    assert_change_refused(&Shape(ShapeError::NoConstant), |key| key.ic.clear());
 }
 
 /// The setup adds a row for each input. Without this row, an unused input could have any value (bug
@@ -144,11 +144,11 @@ fn prover_refuses_a_key_without_rows_for_its_public_inputs() {
 #[test]
 fn key_with_a_secret_equal_to_one_is_refused() {
     let one = G2Affine::generator();
-    refused(&KnownSecret(Alpha), |key| {
+    assert_change_refused(&KnownSecret(Alpha), |key| {
         key.alpha_g1 = G1Affine::generator();
     });
-    refused(&KnownSecret(Beta), |key| key.beta_g2 = one);
-    refused(&KnownSecret(Delta), |key| {
+    assert_change_refused(&KnownSecret(Beta), |key| key.beta_g2 = one);
+    assert_change_refused(&KnownSecret(Delta), |key| {
         key.gamma_g2 = (one * Fr::from(2)).into_affine();
         key.delta_g2 = one;
     });
@@ -184,18 +184,18 @@ fn key_with_invalid_points_is_refused() {
         let error = EncodingError::NotOnCurve;
         KeyError::Point { element, error }
     };
-    refused(&off_curve(Alpha), |key| key.alpha_g1.x = key.alpha_g1.y);
-    refused(&off_curve(Beta), |key| key.beta_g2.x = key.beta_g2.y);
-    refused(&off_curve(Element::Input(1)), |key| {
+    assert_change_refused(&off_curve(Alpha), |key| key.alpha_g1.x = key.alpha_g1.y);
+    assert_change_refused(&off_curve(Beta), |key| key.beta_g2.x = key.beta_g2.y);
+    assert_change_refused(&off_curve(Element::Input(1)), |key| {
         key.ic[1].x = key.ic[1].y;
     });
     let outside = |element| {
         let error = EncodingError::NotInSubgroup;
         KeyError::Point { element, error }
     };
-    refused(&outside(Beta), |key| key.beta_g2 = outside_of_subgroup());
-    refused(&outside(Gamma), |key| key.gamma_g2 = outside_of_subgroup());
-    refused(&outside(Delta), |key| key.delta_g2 = outside_of_subgroup());
+    assert_change_refused(&outside(Beta), |key| key.beta_g2 = outside_of_subgroup());
+    assert_change_refused(&outside(Gamma), |key| key.gamma_g2 = outside_of_subgroup());
+    assert_change_refused(&outside(Delta), |key| key.delta_g2 = outside_of_subgroup());
     let wire = outside(Element::WireInG2(7));
     cannot_prove(&wire, |key| key.b_g2[7] = outside_of_subgroup());
 }

@@ -33,7 +33,8 @@ fn long_key() -> (ProvingKey, Vec<Fr>) {
     fn pad<T: Clone>(list: &mut Vec<T>, at: usize, unused: T) {
         list.splice(at..at, vec![unused; PIECE - 10]);
     }
-    let (mut key, mut wires) = (key("ranges"), witness("ranges"));
+    let mut key = key("ranges");
+    let mut wires = witness("ranges");
     let private = key.public() + 1;
     for term in &mut key.coefficients {
         term.wire += (PIECE as u32 - 10) * u32::from(term.wire as usize >= private);
@@ -65,14 +66,16 @@ fn invalid_point_in_a_later_piece_is_found() {
     let valid = digest(&key);
     key.b_g2[PIECE + 3] = outside_of_subgroup();
     assert_ne!(digest(&key), valid);
-    let (element, error) = (Element::WireInG2(PIECE + 3), EncodingError::NotInSubgroup);
+    let element = Element::WireInG2(PIECE + 3);
+    let error = EncodingError::NotInSubgroup;
     let expected = ProveError::Key(KeyError::Point { element, error }.into());
     assert_eq!(prove_from_bytes(&bytes_of(&key), &wires), Err(expected));
 }
 
 #[test]
 fn damaged_key_file_is_refused_with_the_error_of_its_reader() {
-    let (bytes, wires) = (golden("multiplier", "final.zkey"), witness("multiplier"));
+    let bytes = golden("multiplier", "final.zkey");
+    let wires = witness("multiplier");
     let mut refused = 0;
     // The step is shorter than any point or coefficient.
     for at in (0..bytes.len()).step_by(37) {
@@ -220,7 +223,8 @@ fn proof_with_invalid_points_is_refused_before_pairing() {
 fn proof_can_be_rerandomised_without_the_witness() {
     let (proof, public) = proof_of_snarkjs("ranges");
     let key = key("ranges").verifying;
-    let (t, u) = (Fr::rand(&mut seeded(1)), Fr::rand(&mut seeded(2)));
+    let t = Fr::rand(&mut seeded(1));
+    let u = Fr::rand(&mut seeded(2));
     let scaled = Proof {
         a: (proof.a * t.inverse().unwrap()).into_affine(),
         b: (proof.b * t).into_affine(),
@@ -240,12 +244,14 @@ fn proof_can_be_rerandomised_without_the_witness() {
 
 #[test]
 fn each_proof_is_blinded_by_two_fresh_independent_numbers() {
-    let (key, wires) = (key("multiplier"), witness("multiplier"));
+    let key = key("multiplier");
+    let wires = witness("multiplier");
     let plain_a = msm(&key.a_g1, &wires) + key.verifying.alpha_g1;
     let plain_b = msm(&key.b_g2, &wires) + key.verifying.beta_g2;
     let delta = key.verifying.delta_g2;
     let prover = Prover::new(key).unwrap();
-    let (mut random, mut same_random) = (seeded(1), seeded(1));
+    let mut random = seeded(1);
+    let mut same_random = seeded(1);
     for _ in 0..2 {
         let proof = prover.prove(&wires, &mut random).unwrap();
         let [r, s] = [(); 2].map(|()| *ptau::ceremony::secret(&mut same_random));

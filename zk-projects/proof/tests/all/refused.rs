@@ -16,7 +16,7 @@ const WTNS: &str = "witness.wtns";
 const ZKEY: &str = "final.zkey";
 
 /// Returns the offset of a section's content.
-fn section(bytes: &[u8], number: u32) -> usize {
+fn section_offset(bytes: &[u8], number: u32) -> usize {
     let magic = match &bytes[..4] {
         b"r1cs" => "r1cs",
         b"wtns" => "wtns",
@@ -26,7 +26,7 @@ fn section(bytes: &[u8], number: u32) -> usize {
     usize::try_from(sections.section(number).unwrap().offset()).unwrap()
 }
 
-fn with(bytes: &[u8], at: usize, change: &[u8]) -> Vec<u8> {
+fn patched(bytes: &[u8], at: usize, change: &[u8]) -> Vec<u8> {
     let mut changed = bytes.to_vec();
     changed[at..at + change.len()].copy_from_slice(change);
     changed
@@ -55,8 +55,8 @@ fn files_for_another_curve_are_refused() {
         .to_bytes_le();
     for (file, number, skipped) in [(R1CS, 1, 4), (WTNS, 1, 4), (ZKEY, 2, 4 + 32 + 4)] {
         let bytes = golden("multiplier", file);
-        let at = section(&bytes, number) + skipped;
-        assert_refused(&with(&bytes, at, &modulus), at, "another curve");
+        let at = section_offset(&bytes, number) + skipped;
+        assert_refused(&patched(&bytes, at, &modulus), at, "another curve");
     }
 }
 
@@ -73,8 +73,8 @@ fn numbers_not_below_the_modulus_are_refused() {
         (ZKEY, 5, 0, 0, &q),
     ] {
         let bytes = golden("multiplier", file);
-        let at = section(&bytes, number) + start;
-        let changed = with(&bytes, at + skipped, modulus);
+        let at = section_offset(&bytes, number) + start;
+        let changed = patched(&bytes, at + skipped, modulus);
         assert_refused(&changed, at, "not below the field's modulus");
     }
 }
@@ -83,28 +83,28 @@ fn numbers_not_below_the_modulus_are_refused() {
 #[test]
 fn points_off_the_curve_are_refused_in_every_section() {
     let bytes = golden("multiplier", ZKEY);
-    let header = section(&bytes, 2) + 2 * 36 + 12;
+    let header = section_offset(&bytes, 2) + 2 * 36 + 12;
     let mut places = [0, 64, 128, 256, 384, 448].map(|at| header + at).to_vec();
-    places.extend([3, 5, 8, 9].map(|number| section(&bytes, number)));
+    places.extend([3, 5, 8, 9].map(|number| section_offset(&bytes, number)));
     // Skip the first three wires: the matrix B does not contain them, so their points are the
     // identity.
-    places.push(section(&bytes, 6) + 3 * 64);
-    places.push(section(&bytes, 7) + 3 * 128);
-    places.push(section(&bytes, 10) + 64 + 4);
+    places.push(section_offset(&bytes, 6) + 3 * 64);
+    places.push(section_offset(&bytes, 7) + 3 * 128);
+    places.push(section_offset(&bytes, 10) + 64 + 4);
     for at in places {
         let identity = bytes[at..at + 64].iter().all(|byte| *byte == 0);
         assert!(!identity, "{at}");
         // Exchange the point's coordinates (in G2: the halves of x), so that the point is no longer
         // on the curve.
         let exchanged = [&bytes[at + 32..at + 64], &bytes[at..at + 32]].concat();
-        assert_refused(&with(&bytes, at, &exchanged), at, "not on the curve");
+        assert_refused(&patched(&bytes, at, &exchanged), at, "not on the curve");
     }
 }
 
 #[test]
 fn error_has_the_offset_of_the_first_invalid_point() {
     let mut wrong = golden("ranges", ZKEY);
-    let at = section(&wrong, 9);
+    let at = section_offset(&wrong, 9);
     for index in [30, 11, 7] {
         wrong[at + index * 64..at + index * 64 + 64].fill(1);
     }
@@ -114,42 +114,42 @@ fn error_has_the_offset_of_the_first_invalid_point() {
 #[test]
 fn witness_that_does_not_begin_with_one_is_refused() {
     let bytes = golden("multiplier", WTNS);
-    let at = section(&bytes, 2);
-    assert_refused(&with(&bytes, at, &[2]), at, "the first wire");
+    let at = section_offset(&bytes, 2);
+    assert_refused(&patched(&bytes, at, &[2]), at, "the first wire");
 }
 
 #[test]
 fn header_counts_that_contradict_the_file_are_refused() {
     let bytes = golden("multiplier", R1CS);
-    let at = section(&bytes, 1) + 4 + 32;
+    let at = section_offset(&bytes, 1) + 4 + 32;
     // 2^32 - 1 wires: the file does not have so many labels.
-    let labels = section(&bytes, 3);
-    assert_refused(&with(&bytes, at, &[0xff; 4]), labels, "labels");
+    let labels = section_offset(&bytes, 3);
+    assert_refused(&patched(&bytes, at, &[0xff; 4]), labels, "labels");
     // More public inputs than wires.
     let too_few = "wires are too few";
-    assert_refused(&with(&bytes, at + 8, &[0xff; 4]), at, too_few);
+    assert_refused(&patched(&bytes, at + 8, &[0xff; 4]), at, too_few);
     let bytes = golden("multiplier", ZKEY);
-    let at = section(&bytes, 2) + 2 * 36;
-    let a = section(&bytes, 5);
-    assert_refused(&with(&bytes, at, &[5]), a, "points");
-    assert_refused(&with(&bytes, at + 4, &[4]), at, too_few);
-    assert_refused(&with(&bytes, at + 8, &[3]), at + 8, "not a power of two");
+    let at = section_offset(&bytes, 2) + 2 * 36;
+    let a = section_offset(&bytes, 5);
+    assert_refused(&patched(&bytes, at, &[5]), a, "points");
+    assert_refused(&patched(&bytes, at + 4, &[4]), at, too_few);
+    assert_refused(&patched(&bytes, at + 8, &[3]), at + 8, "not a power of two");
 }
 
 #[test]
 fn references_to_missing_wires_and_rows_are_refused() {
     let bytes = golden("multiplier", R1CS);
-    let at = section(&bytes, 2) + 4;
+    let at = section_offset(&bytes, 2) + 4;
     assert_refused(
-        &with(&bytes, at, &[4]),
+        &patched(&bytes, at, &[4]),
         at,
         "there is no wire 4: the circuit has only 4",
     );
     let bytes = golden("multiplier", ZKEY);
-    let at = section(&bytes, 4) + 4;
-    assert_refused(&with(&bytes, at, &[2]), at, "matrix 2");
-    assert_refused(&with(&bytes, at + 4, &[4]), at, "constraint 4");
-    assert_refused(&with(&bytes, at + 8, &[4]), at, "wire 4");
+    let at = section_offset(&bytes, 4) + 4;
+    assert_refused(&patched(&bytes, at, &[2]), at, "matrix 2");
+    assert_refused(&patched(&bytes, at + 4, &[4]), at, "constraint 4");
+    assert_refused(&patched(&bytes, at + 8, &[4]), at, "wire 4");
 }
 
 #[test]
@@ -162,17 +162,17 @@ fn matrix_row_that_contains_a_wire_twice_is_refused() {
         let rows = matrix.rows().take(row);
         rows.map(|terms| 4 + 36 * terms.len()).sum::<usize>()
     });
-    let at = section(&bytes, 2) + before.into_iter().sum::<usize>();
+    let at = section_offset(&bytes, 2) + before.into_iter().sum::<usize>();
     let wire = system.a.row(row)[1].wire.to_le_bytes();
-    assert_refused(&with(&bytes, at + 4, &wire), at, "occurs twice");
+    assert_refused(&patched(&bytes, at + 4, &wire), at, "occurs twice");
 }
 
 #[test]
 fn file_with_a_wrong_type_protocol_or_version_is_refused() {
     let bytes = golden("multiplier", ZKEY);
-    let at = section(&bytes, 1);
-    assert_refused(&with(&bytes, at, &[2]), at, "PlonK");
-    assert_refused(&with(&bytes, 4, &[3]), 4, "version 3");
+    let at = section_offset(&bytes, 1);
+    assert_refused(&patched(&bytes, at, &[2]), at, "PlonK");
+    assert_refused(&patched(&bytes, 4, &[3]), 4, "version 3");
     assert_says(wtns::read(&bytes), 0, "instead of \"wtns\"");
     let mut custom = golden("multiplier", R1CS);
     custom[8] = 4;
@@ -206,7 +206,7 @@ fn text(file: &str) -> String {
 }
 
 /// Returns a document in which one text is replaced by another.
-fn exchanged(file: &str, from: &str, to: &str) -> Vec<u8> {
+fn with_replaced(file: &str, from: &str, to: &str) -> Vec<u8> {
     let text = text(file);
     let other = text.replacen(from, to, 1);
     assert_ne!(other, text, "{from}");
@@ -250,20 +250,20 @@ fn public_input_must_be_below_the_scalar_field_modulus() {
     assert!(json::read_public(format!("[\"{between}\"]").as_bytes()).is_err());
     let proof = text("proof.json");
     let x = proof.split('"').nth(3).unwrap();
-    let (field, problem) = json_problem(json::read_proof(&exchanged("proof.json", x, between)));
+    let (field, problem) = json_problem(json::read_proof(&with_replaced("proof.json", x, between)));
     assert_eq!(field, "pi_a");
     assert!(
         problem.contains("not on the curve"),
         "below q it is a coordinate: {problem}"
     );
-    let (field, problem) = json_problem(json::read_proof(&exchanged("proof.json", x, Q)));
+    let (field, problem) = json_problem(json::read_proof(&with_replaced("proof.json", x, Q)));
     assert_eq!(field, "pi_a[0]");
     assert!(problem.contains("not below"), "{problem}");
 }
 
 #[test]
 fn json_with_unknown_missing_or_wrong_fields_is_refused() {
-    let proof = |from, to| json_problem(json::read_proof(&exchanged("proof.json", from, to)));
+    let proof = |from, to| json_problem(json::read_proof(&with_replaced("proof.json", from, to)));
     assert_eq!(proof("\"groth16\"", "\"plonk\"").0, "protocol");
     assert_eq!(proof("\"bn128\"", "\"bls12381\"").0, "curve");
     assert_eq!(proof("\"pi_c\"", "\"pi_d\"").0, "pi_d");
@@ -276,7 +276,7 @@ fn json_with_unknown_missing_or_wrong_fields_is_refused() {
 #[test]
 fn verification_keys_that_contradict_themselves_are_refused() {
     let key = |from, to| {
-        let changed = exchanged("verification_key.json", from, to);
+        let changed = with_replaced("verification_key.json", from, to);
         json_problem(json::read_verifying_key(&changed))
     };
     assert_eq!(key("\"nPublic\": 1", "\"nPublic\": 2").0, "IC");

@@ -85,6 +85,7 @@ fn a_key_of_another_circuit_or_of_other_powers_is_refused() {
     let mut multiplier = Multiplier::new();
     let sizes = Differs("a size in the header");
     assert_eq!(multiplier.verify(&key("ranges")), Err(sizes));
+
     let mut powers = powers::new(6).unwrap();
     powers::contribute(&mut powers, None, &mut seeded(4), &Quiet).unwrap();
     let plain = file_of(&powers);
@@ -92,6 +93,7 @@ fn a_key_of_another_circuit_or_of_other_powers_is_refused() {
     multiplier.ptau = plain;
     let not_prepared = InvalidKey::Start(SetupError::NotPrepared);
     assert_eq!(multiplier.verify(&multiplier.key), Err(not_prepared));
+
     multiplier.ptau = prepared;
     let alpha = Differs("alpha in G1");
     assert_eq!(multiplier.verify(&multiplier.key), Err(alpha));
@@ -127,6 +129,7 @@ fn a_key_with_any_of_its_points_or_sizes_changed_is_refused() {
     for (part, change) in changes {
         assert_eq!(multiplier.changed(change), Err(Differs(part)));
     }
+
     let delta_g1 = multiplier.changed(|it| double(&mut it.delta_g1));
     assert_eq!(delta_g1, Err(InvalidKey::DeltaG1));
     for delta in [multiplier.key.verifying.gamma_g2, outside_of_subgroup()] {
@@ -155,11 +158,13 @@ fn key_is_refused_if_any_listed_point_changes() {
             assert_eq!(result, Err(error.clone()), "{index}");
         }
     }
+
     for index in 0..multiplier.key.b_g2.len() {
         let other = multiplier.key.verifying.beta_g2;
         let result = multiplier.changed(|key| key.b_g2[index] = other);
         assert_eq!(result, Err(Differs("B in G2")), "{index}");
     }
+
     for index in 0..multiplier.key.coefficients.len() {
         let result = multiplier.changed(|key| key.coefficients[index].value += Fr::ONE);
         assert_eq!(result, Err(Differs("a coefficient")), "{index}");
@@ -180,6 +185,7 @@ fn contribution_cannot_be_moved_to_another_ceremony() {
     let outside = first(|it| it.g2_spx = outside_of_subgroup());
     assert_eq!(outside, (1, Problem::Subgroup));
     assert_eq!(first(|it| double(&mut it.delta_after)), (1, Problem::Delta));
+
     // Without the first contribution, the transcript of the second contribution is wrong.
     let histories: [fn(&mut Ceremony); 3] = [
         |ceremony| ceremony.circuit_hash[63] ^= 1,
@@ -187,10 +193,12 @@ fn contribution_cannot_be_moved_to_another_ceremony() {
         |ceremony| ceremony.contributions.swap(0, 1),
     ];
     for change in histories {
-        let (number, problem) = (1, Problem::Transcript);
+        let number = 1;
+        let problem = Problem::Transcript;
         let result = multiplier.changed(|key| change(&mut key.ceremony));
         assert_eq!(result, Err(InvalidKey::Contribution { number, problem }));
     }
+
     let cut = multiplier.changed(|key| drop(key.ceremony.contributions.pop()));
     assert_eq!(cut, Err(InvalidKey::DeltaG1));
 }
@@ -211,11 +219,13 @@ fn contribution_to_a_key_must_match_its_beacon_value() {
     let second = |change: fn(&mut Contribution)| multiplier.contribution_changed(1, change);
     assert_eq!(second(|it| *beacon(it).0 += 1), (2, Problem::Beacon));
     assert_eq!(second(|it| beacon(it).1[0] ^= 1), (2, Problem::Beacon));
+
     let iterations_log2 = 63;
     let refused = Problem::BeaconParameters(CeremonyError::BeaconIterations { iterations_log2 });
     assert_eq!(second(|it| *beacon(it).0 = 63), (2, refused));
     let refused = Problem::BeaconParameters(CeremonyError::BeaconValue);
     assert_eq!(second(|it| beacon(it).1.clear()), (2, refused));
+
     // Mark a person's contribution as a beacon.
     let first = multiplier.contribution_changed(0, |it| {
         it.source = multiplier.key.ceremony.contributions[1].source.clone();
@@ -232,6 +242,7 @@ fn contribution_with_oversized_name_or_beacon_is_refused() {
     assert_eq!(refused, Err(CeremonyError::Name));
     let refused = contribute::beacon(&mut changed, Some(&long), &[1], 10, &Quiet);
     assert_eq!(refused, Err(CeremonyError::Name));
+
     for value in [vec![], vec![1; 256]] {
         let refused = contribute::beacon(&mut changed, None, &value, 10, &Quiet);
         assert_eq!(refused, Err(CeremonyError::BeaconValue));
@@ -241,5 +252,6 @@ fn contribution_with_oversized_name_or_beacon_is_refused() {
         let error = CeremonyError::BeaconIterations { iterations_log2 };
         assert_eq!(refused, Err(error));
     }
+
     assert_eq!(changed, key);
 }

@@ -5,9 +5,9 @@ use ptau::ceremony::Quiet;
 use ptau::{Powers, Ptau, powers};
 
 use crate::ceremony::snarkjs::Snarkjs;
-use crate::ceremony::{prepared, seeded, verified};
+use crate::ceremony::{prepared, seeded, verify_file};
 
-const VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];
+const BEACON_VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];
 
 /// Reads powers of tau from the file `from`, changes them, and writes them to the file `to`.
 fn change_powers(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&mut Powers)) {
@@ -28,14 +28,14 @@ fn snarkjs_and_keyproof_can_contribute_to_the_same_powers() {
     snarkjs.succeeds("powersoftau contribute 1.ptau 2.ptau -n=theirs -e=of-a-test");
     let mut response = [0; 64];
     change_powers(&snarkjs, "2.ptau", "3.ptau", |powers| {
-        response = powers::beacon(powers, Some("ours"), &VALUE, 10, &Quiet).unwrap();
+        response = powers::beacon(powers, Some("ours"), &BEACON_VALUE, 10, &Quiet).unwrap();
     });
     snarkjs.succeeds("powersoftau beacon 3.ptau 4.ptau cafebabe 10 -n=theirs");
 
     snarkjs.succeeds("powersoftau prepare phase2 4.ptau 5.ptau");
     let ours = prepared(&snarkjs.read("4.ptau"));
     assert!(ours == snarkjs.read("5.ptau"));
-    assert_eq!(verified(&ours), Ok(()));
+    assert_eq!(verify_file(&ours), Ok(()));
     let command = "powersoftau verify 5.ptau";
     snarkjs.accepts(command, "Powers of Tau Ok!", &response);
 }

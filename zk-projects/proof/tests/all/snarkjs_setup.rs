@@ -12,7 +12,7 @@ use crate::ceremony::snarkjs::Snarkjs;
 use crate::common::{constraints, golden, powers_of_tau};
 
 const CIRCUIT: &str = "ranges";
-const VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];
+const BEACON_VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];
 
 fn read_key(snarkjs: &Snarkjs, file: &str) -> ProvingKey {
     zkey::read(&snarkjs.read(file)).unwrap()
@@ -30,7 +30,8 @@ fn snarkjs_and_keyproof_can_contribute_to_the_same_key() {
     let Some(snarkjs) = Snarkjs::installed() else {
         return;
     };
-    let (r1cs, ptau) = (constraints(CIRCUIT), powers_of_tau());
+    let r1cs = constraints(CIRCUIT);
+    let ptau = powers_of_tau();
     snarkjs.write("c.r1cs", golden(CIRCUIT, "circuit.r1cs"));
     snarkjs.write("p.ptau", &ptau);
     let ptau = Ptau::parse(&ptau).unwrap();
@@ -44,7 +45,7 @@ fn snarkjs_and_keyproof_can_contribute_to_the_same_key() {
     });
     snarkjs.succeeds("zkey contribute 1.zkey 2.zkey -n=theirs -e=of-a-test");
     change_key(&snarkjs, "2.zkey", "3.zkey", |key| {
-        contribute::beacon(key, Some("ours"), &VALUE, 10, &Quiet).unwrap();
+        contribute::beacon(key, Some("ours"), &BEACON_VALUE, 10, &Quiet).unwrap();
     });
     snarkjs.succeeds("zkey beacon 3.zkey 4.zkey cafebabe 10 -n=theirs");
 

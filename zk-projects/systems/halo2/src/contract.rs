@@ -28,7 +28,7 @@ use crate::snark::{self, Protocol, Verifier, WORD};
 /// Maximum size of a contract's code in bytes (EIP-170).
 pub const SIZE_LIMIT: usize = 24_576;
 
-const SELECTOR: usize = 4;
+const SELECTOR_BYTES: usize = 4;
 const NOT_IN_FIELD: &str = "NotInField()";
 const PROOF_REJECTED: &str = "ProofRejected()";
 const SENDER: Address = Address::repeat_byte(1);
@@ -43,7 +43,7 @@ const COMPILERS: [&str; 3] = [
     "solcjs",
 ];
 
-fn selector(signature: &str) -> [u8; SELECTOR] {
+fn selector(signature: &str) -> [u8; SELECTOR_BYTES] {
     std::array::from_fn(|i| keccak256(signature)[i])
 }
 

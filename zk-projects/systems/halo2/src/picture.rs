@@ -3,16 +3,16 @@
 use crate::circuit::WIDTHS;
 use crate::layout::{Hash, Layout, rounds};
 
-const NAMES: [&str; 16] = [
+const COLUMN_NAMES: [&str; 16] = [
     "s0", "s1", "s2", "s3", "s4", "c0", "c1", "c2", "c3", "c4", "full", "w2", "w3", "w5", "link",
     "public",
 ];
-/// Indices in [`NAMES`].
-const CONSTANTS: usize = 5;
-const FULL: usize = 10;
-const SELECTORS: usize = 11;
-const LINK: usize = 14;
-const PUBLIC: usize = 15;
+/// Indices in [`COLUMN_NAMES`].
+const FIRST_CONSTANT: usize = 5;
+const FULL_COLUMN: usize = 10;
+const FIRST_SELECTOR: usize = 11;
+const LINK_COLUMN: usize = 14;
+const PUBLIC_COLUMN: usize = 15;
 
 /// Sizes in pixels.
 const LEFT: usize = 190;
@@ -20,18 +20,18 @@ const TOP: usize = 56;
 const CELL_WIDTH: usize = 42;
 const CELL_HEIGHT: usize = 2;
 
-const ADVICE: &str = "#7fb2e5";
-const FIXED: &str = "#b8b8b8";
-const SELECTOR: &str = "#63b179";
-const RESULT: &str = "#d6342c";
-const INSTANCE: &str = "#e8a317";
+const ADVICE_COLOR: &str = "#7fb2e5";
+const FIXED_COLOR: &str = "#b8b8b8";
+const SELECTOR_COLOR: &str = "#63b179";
+const RESULT_COLOR: &str = "#d6342c";
+const INSTANCE_COLOR: &str = "#e8a317";
 
 const LEGEND: [(&str, &str); 5] = [
-    (ADVICE, "advice: state"),
-    (RESULT, "advice: hash"),
-    (FIXED, "fixed: constants"),
-    (SELECTOR, "fixed: selectors"),
-    (INSTANCE, "instance"),
+    (ADVICE_COLOR, "advice: state"),
+    (RESULT_COLOR, "advice: hash"),
+    (FIXED_COLOR, "fixed: constants"),
+    (SELECTOR_COLOR, "fixed: selectors"),
+    (INSTANCE_COLOR, "instance"),
 ];
 
 fn rectangle(x: usize, y: usize, width: usize, height: usize, color: &str) -> String {
@@ -52,16 +52,21 @@ fn cells(column: usize, first: usize, rows: usize, color: &str) -> String {
 /// Draws the cells of one hash that can be different from 0.
 fn draw_hash(shapes: &mut Vec<String>, hash: &Hash, name: &str) {
     let count = hash.result - hash.first;
-    shapes.extend((0..hash.width).map(|i| cells(i, hash.first, count + 1, ADVICE)));
-    shapes.push(cells(0, hash.result, 1, RESULT));
+    shapes.extend((0..hash.width).map(|i| cells(i, hash.first, count + 1, ADVICE_COLOR)));
+    shapes.push(cells(0, hash.result, 1, RESULT_COLOR));
 
-    shapes.push(cells(CONSTANTS, hash.first, count, FIXED));
+    shapes.push(cells(FIRST_CONSTANT, hash.first, count, FIXED_COLOR));
     let selector = WIDTHS.iter().take_while(|w| **w != hash.width).count();
-    shapes.push(cells(SELECTORS + selector, hash.first, count, SELECTOR));
+    shapes.push(cells(
+        FIRST_SELECTOR + selector,
+        hash.first,
+        count,
+        SELECTOR_COLOR,
+    ));
     let rounds = (hash.first..).zip(rounds(hash.width));
     for (row, _) in rounds.filter(|(_, round)| round.full) {
-        shapes.push(cells(FULL, row, 1, SELECTOR));
-        shapes.extend((1..hash.width).map(|i| cells(CONSTANTS + i, row, 1, FIXED)));
+        shapes.push(cells(FULL_COLUMN, row, 1, SELECTOR_COLOR));
+        shapes.extend((1..hash.width).map(|i| cells(FIRST_CONSTANT + i, row, 1, FIXED_COLOR)));
     }
 
     let middle = TOP + (hash.first + count / 2) * CELL_HEIGHT;
@@ -73,7 +78,7 @@ fn draw_hash(shapes: &mut Vec<String>, hash: &Hash, name: &str) {
 /// Returns the image of a layout: one stripe for each column, with the cells that are used.
 #[must_use]
 pub fn svg(layout: &Layout) -> String {
-    let width = LEFT + NAMES.len() * CELL_WIDTH + 10;
+    let width = LEFT + COLUMN_NAMES.len() * CELL_WIDTH + 10;
     let height = TOP + layout.rows() * CELL_HEIGHT + 10;
     let mut shapes = vec![rectangle(0, 0, width, height, "white")];
 
@@ -83,7 +88,7 @@ pub fn svg(layout: &Layout) -> String {
         shapes.push(text(x + 17, 19, "start", meaning));
     }
 
-    for (column, name) in NAMES.into_iter().enumerate() {
+    for (column, name) in COLUMN_NAMES.into_iter().enumerate() {
         let middle = LEFT + column * CELL_WIDTH + CELL_WIDTH / 2 - 1;
         shapes.push(text(middle, TOP - 8, "middle", name));
         shapes.push(cells(column, 0, layout.rows(), "#f5f5f5"));
@@ -96,14 +101,14 @@ pub fn svg(layout: &Layout) -> String {
             level,
             &format!("level {number} = P4(children)"),
         );
-        shapes.push(cells(LINK, level.first - 1, 1, SELECTOR));
+        shapes.push(cells(LINK_COLUMN, level.first - 1, 1, SELECTOR_COLOR));
     }
     draw_hash(
         &mut shapes,
         &layout.nullifier,
         "nullifier = P2(secret, scope)",
     );
-    shapes.push(cells(PUBLIC, 0, 4, INSTANCE));
+    shapes.push(cells(PUBLIC_COLUMN, 0, 4, INSTANCE_COLOR));
 
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" font-family="sans-serif" font-size="12">

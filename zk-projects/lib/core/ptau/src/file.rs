@@ -31,10 +31,10 @@ const HEADER: u32 = 1;
 const BETA_G2: u32 = 6;
 const CONTRIBUTIONS: u32 = 7;
 /// Numbers of the sections of a file that is not prepared for phase 2.
-const PLAIN: [u32; 7] = [1, 2, 3, 4, 5, BETA_G2, CONTRIBUTIONS];
+const PLAIN_SECTIONS: [u32; 7] = [1, 2, 3, 4, 5, BETA_G2, CONTRIBUTIONS];
 /// Numbers of the sections of a file that is prepared for phase 2, in the order in which the
 /// sections are written.
-const PREPARED: [u32; 11] = [1, 2, 3, 4, 5, BETA_G2, CONTRIBUTIONS, 12, 13, 14, 15];
+const PREPARED_SECTIONS: [u32; 11] = [1, 2, 3, 4, 5, BETA_G2, CONTRIBUTIONS, 12, 13, 14, 15];
 
 /// log2 of the smallest supported ceremony size.
 pub const MIN_POWER: u32 = 1;
@@ -185,7 +185,7 @@ impl<'a> Ptau<'a> {
     /// is invalid.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, FormatError> {
         let sections = Sections::parse(MAGIC, VERSION, bytes)?;
-        sections.expect_only(&PREPARED)?;
+        sections.expect_only(&PREPARED_SECTIONS)?;
         let (power, ceremony_power) = read_header(sections.section(HEADER)?)?;
         let mut ptau = Self {
             sections,
@@ -306,8 +306,8 @@ impl<'a> Ptau<'a> {
         out: W,
         mut lagrange: impl FnMut(List, &mut W) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut writer = Writer::new(out, MAGIC, VERSION, PREPARED.len() as u32)?;
-        for number in PLAIN {
+        let mut writer = Writer::new(out, MAGIC, VERSION, PREPARED_SECTIONS.len() as u32)?;
+        for number in PLAIN_SECTIONS {
             let mut section = self.sections.section(number)?;
             writer.section(number, section.take(section.left())?)?;
         }
@@ -419,7 +419,7 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
 /// If there are 2^32 contributions.
 pub fn write(powers: &Powers, out: &mut dyn Write) -> io::Result<()> {
     let contributions = contributions(&powers.contributions)?;
-    let mut writer = Writer::new(out, MAGIC, VERSION, PLAIN.len() as u32)?;
+    let mut writer = Writer::new(out, MAGIC, VERSION, PLAIN_SECTIONS.len() as u32)?;
 
     let mut header = Vec::new();
     write_modulus::<Fq>(&mut header);

@@ -19,7 +19,7 @@ pub fn same_ratio((a, b): (G1Affine, G1Affine), (c, d): (G2Affine, G2Affine)) ->
 }
 
 /// Largest numerator and denominator that [`have_small_ratio`] tries.
-const SMALL: usize = 16;
+const MAX_FACTOR: usize = 16;
 
 /// Returns whether `a p = b q` or `a p = -b q` for integers a and b from 1 to 16. Then the ratio of
 /// two secrets is publicly known.
@@ -28,11 +28,12 @@ const SMALL: usize = 16;
 #[must_use]
 pub fn have_small_ratio<P: AffineRepr>(p: P, q: P) -> bool {
     let multiples = |point: P| {
-        std::iter::successors(Some(point.into_group()), move |sum| Some(*sum + point)).take(SMALL)
+        std::iter::successors(Some(point.into_group()), move |sum| Some(*sum + point))
+            .take(MAX_FACTOR)
     };
     let all: Vec<P::Group> = multiples(p).chain(multiples(q)).collect();
     let all = P::Group::normalize_batch(&all);
-    let (of_p, of_q) = all.split_at(SMALL);
+    let (of_p, of_q) = all.split_at(MAX_FACTOR);
     of_p.iter()
         .any(|one| of_q.iter().any(|other| one.x() == other.x()))
 }

@@ -269,10 +269,10 @@ fn program(body: &[u8], import: bool, pages: u32) -> Vec<u8> {
     wasm(&sections)
 }
 
-const TWO: &[u8] = &[0x41, 2, 0x0b];
-const FOREVER: &[u8] = &[0x03, 0x40, 0x0c, 0, 0x0b, 0x00, 0x0b];
+const RETURN_TWO: &[u8] = &[0x41, 2, 0x0b];
+const LOOP_FOREVER: &[u8] = &[0x03, 0x40, 0x0c, 0, 0x0b, 0x00, 0x0b];
 
-fn run(wasm: &[u8]) -> CircomError {
+fn witness_error(wasm: &[u8]) -> CircomError {
     let limits = Limits {
         memory_bytes: 1 << 20,
         steps: 1_000_000,
@@ -285,7 +285,7 @@ fn run(wasm: &[u8]) -> CircomError {
 
 #[test]
 fn endless_witness_program_is_stopped() {
-    let error = run(&program(FOREVER, false, 1));
+    let error = witness_error(&program(LOOP_FOREVER, false, 1));
     assert!(matches!(error, CircomError::TooLong(1_000_000)), "{error}");
 }
 
@@ -299,22 +299,22 @@ fn endless_recursion_is_stopped() {
 
 #[test]
 fn witness_program_that_needs_too_much_memory_is_refused() {
-    let error = run(&program(TWO, false, 17));
+    let error = witness_error(&program(RETURN_TWO, false, 17));
     assert!(matches!(error, CircomError::TooLarge(_)), "{error}");
     // With less memory the program starts, but is refused because it lacks circom's functions.
-    let error = run(&program(TWO, false, 16));
+    let error = witness_error(&program(RETURN_TWO, false, 16));
     assert!(matches!(error, CircomError::Program(_)), "{error}");
 }
 
 #[test]
 fn witness_program_of_another_circom_version_is_refused() {
-    let error = run(&program(&[0x41, 1, 0x0b], false, 1));
+    let error = witness_error(&program(&[0x41, 1, 0x0b], false, 1));
     assert!(matches!(error, CircomError::Version(1)), "{error}");
 }
 
 #[test]
 fn witness_program_with_unknown_imports_is_refused() {
-    let error = run(&program(TWO, true, 1));
+    let error = witness_error(&program(RETURN_TWO, true, 1));
     assert!(matches!(error, CircomError::Program(_)), "{error}");
     assert!(error.to_string().contains("exec"), "{error}");
 }
@@ -323,14 +323,14 @@ fn witness_program_with_unknown_imports_is_refused() {
 fn import_of_circom_2_2_0_is_accepted() {
     let types = b"\x01\x60\x01\x7f\0".to_vec();
     let imports = b"\x01\x07runtime\x0aprintDebug\0\0".to_vec();
-    let error = run(&wasm(&[(1, types), (2, imports)])).to_string();
+    let error = witness_error(&wasm(&[(1, types), (2, imports)])).to_string();
     assert!(error.contains("function getVersion"), "{error}");
 }
 
 #[test]
 fn message_within_a_message_is_an_error() {
     // One function is both exports. It prints a message, for which the host calls it again.
-    let error = run(&wasm(&[
+    let error = witness_error(&wasm(&[
         (1, b"\x02\x60\0\x01\x7f\x60\0\0".to_vec()),
         (2, b"\x01\x07runtime\x11printErrorMessage\0\x01".to_vec()),
         (3, vec![1, 0]),
@@ -345,13 +345,13 @@ fn message_within_a_message_is_an_error() {
 
 #[test]
 fn crash_of_the_witness_program_is_an_error() {
-    let error = run(&program(&[0x00, 0x0b], false, 1));
+    let error = witness_error(&program(&[0x00, 0x0b], false, 1));
     assert!(matches!(error, CircomError::Failed(_)), "{error}");
 }
 
 /// Returns a program whose `getVersion` prints ten messages and then fails with an assertion. Each
 /// message repeats `character` without end.
-fn chatty(character: u8) -> Vec<u8> {
+fn printing_program(character: u8) -> Vec<u8> {
     // A loop prints ten messages. Then the function throws the exception. Without the exception it
     // would return the version 2.
     let body = [
@@ -377,7 +377,7 @@ fn chatty(character: u8) -> Vec<u8> {
 }
 
 fn message_of(wasm: &[u8]) -> String {
-    match run(wasm) {
+    match witness_error(wasm) {
         CircomError::Refused { message, .. } => message,
         error => panic!("{error}"),
     }
@@ -385,16 +385,16 @@ fn message_of(wasm: &[u8]) -> String {
 
 #[test]
 fn messages_of_a_witness_program_are_cut_to_1000_characters() {
-    let message = message_of(&chatty(b'a'));
+    let message = message_of(&printing_program(b'a'));
     assert_eq!(message.len(), 1000, "{message}");
 }
 
 #[test]
 fn control_characters_are_removed_from_witness_program_messages() {
     for character in [0x1b, b'\r', 0x7f] {
-        assert_eq!(message_of(&chatty(character)), "");
+        assert_eq!(message_of(&printing_program(character)), "");
     }
-    assert!(message_of(&chatty(b'~')).starts_with("~~"));
+    assert!(message_of(&printing_program(b'~')).starts_with("~~"));
 }
 
 #[test]

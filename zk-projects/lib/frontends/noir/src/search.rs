@@ -22,7 +22,7 @@ use crate::source::OpcodeId;
 use crate::translate::hint_witnesses;
 
 /// Maximum work of a search, in the steps of [`Machine`]. It takes a few seconds.
-const STEPS: u64 = 30_000_000;
+const MAX_SEARCH_STEPS: u64 = 30_000_000;
 /// Maximum number of results of one call that the search changes.
 const MAX_RESULTS: usize = 16;
 
@@ -70,7 +70,7 @@ pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAns
         noir,
         machine: Machine {
             program: &noir.artifact.program,
-            steps: STEPS,
+            steps: MAX_SEARCH_STEPS,
         },
         given: &honest.run,
         inputs: witnesses(&noir.elements, &[Role::Public, Role::Private]),

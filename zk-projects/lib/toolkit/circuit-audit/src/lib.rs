@@ -398,7 +398,13 @@ fn mentioned_names(
     wires.extend(gaps.iter().filter_map(|gap| gap.wire));
     for finding in findings {
         wires.extend(finding.wires.iter().chain(finding.inputs.keys()));
-        wires.extend(finding.changes.iter().take(report::LISTED).map(|c| c.wire));
+        wires.extend(
+            finding
+                .changes
+                .iter()
+                .take(report::MAX_LISTED)
+                .map(|c| c.wire),
+        );
     }
 
     let named = |wire| Some((wire, names.get(&wire)?.clone()));

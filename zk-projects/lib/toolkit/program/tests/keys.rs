@@ -125,7 +125,7 @@ fn write(folder: &KeyDirectory, seed: u64) -> Result<Manifest, KeyDirectoryError
     folder.write(&circuit::<Ours>(), &key, Origin::Insecure)
 }
 
-fn written(path: &Path) -> KeyDirectory {
+fn directory_with_keys(path: &Path) -> KeyDirectory {
     let folder = KeyDirectory::new(path.join("keys"));
     write(&folder, 2).unwrap();
     folder
@@ -134,10 +134,8 @@ fn written(path: &Path) -> KeyDirectory {
 /// Loads the proving key of a statement, without a cache. Checks that a proof from the file has the
 /// same result.
 fn load<S: R1csCircuit>(folder: &KeyDirectory) -> Result<(Prover, Manifest), KeyDirectoryError> {
-    let (program, cache) = (
-        StatementProgram::<S>::new().unwrap(),
-        CheckedKeyCache::disabled(),
-    );
+    let program = StatementProgram::<S>::new().unwrap();
+    let cache = CheckedKeyCache::disabled();
     let (public, private) = S::example(&mut seeded(1));
     let text = input::write::<S>(&public, &private, true);
     let loaded = folder.load_prover(Some(&circuit::<S>()), &cache);
@@ -154,7 +152,8 @@ fn load<S: R1csCircuit>(folder: &KeyDirectory) -> Result<(Prover, Manifest), Key
 /// Changes the proving key in a directory, and writes the new digest to the manifest.
 fn change_key(folder: &KeyDirectory, change: impl FnOnce(&mut ProvingKey)) {
     let path = folder.zkey_path(Ours::NAME);
-    let (before, mut after) = (fs::read(&path).unwrap(), Vec::new());
+    let before = fs::read(&path).unwrap();
+    let mut after = Vec::new();
     let mut key = zkey::read(&before).unwrap();
     change(&mut key);
     zkey::write(&key, &mut after).unwrap();
@@ -187,7 +186,7 @@ fn refused_key<T: std::fmt::Debug>(result: Result<T, KeyDirectoryError>) -> KeyE
 #[test]
 fn loaded_keys_accept_a_proof_only_with_inputs_in_range() {
     let place = tempfile::tempdir().unwrap();
-    let folder = written(place.path());
+    let folder = directory_with_keys(place.path());
     let (prover, manifest) = load::<Ours>(&folder).unwrap();
     assert_eq!(manifest.origin, Origin::Insecure);
     assert_eq!(manifest.contributions, 1);
@@ -200,7 +199,8 @@ fn loaded_keys_accept_a_proof_only_with_inputs_in_range() {
     };
     assert_eq!(verdict(&public), Ok(()));
     public.small = Fr::from(256);
-    let (name, bits) = ("small".to_owned(), 8);
+    let name = "small".to_owned();
+    let bits = 8;
     assert_eq!(
         verdict(&public),
         Err(VerifyError::OutOfRange { name, bits })
@@ -211,7 +211,7 @@ fn loaded_keys_accept_a_proof_only_with_inputs_in_range() {
 #[test]
 fn format_of_the_key_manifest_does_not_change() {
     let place = tempfile::tempdir().unwrap();
-    let text = fs::read_to_string(written(place.path()).manifest_path()).unwrap();
+    let text = fs::read_to_string(directory_with_keys(place.path()).manifest_path()).unwrap();
     assert_eq!(
         text,
         r#"{
@@ -270,7 +270,7 @@ fn key_with_another_number_of_public_inputs_is_refused() {
 #[test]
 fn keys_are_never_overwritten() {
     let place = tempfile::tempdir().unwrap();
-    let folder = written(place.path());
+    let folder = directory_with_keys(place.path());
     let before = fs::read(folder.zkey_path(Ours::NAME)).unwrap();
     let again = write(&folder, 4);
     assert!(
@@ -283,7 +283,7 @@ fn keys_are_never_overwritten() {
 #[test]
 fn key_of_an_earlier_version_of_the_circuit_is_refused() {
     let place = tempfile::tempdir().unwrap();
-    let folder = written(place.path());
+    let folder = directory_with_keys(place.path());
     let changed = circuit::<Factors<2>>();
     assert_eq!(difference(load::<Factors<2>>(&folder)), "circuit");
     let verifying = folder.load_verifier(Some(&changed));
@@ -303,7 +303,7 @@ fn key_of_an_earlier_version_of_the_circuit_is_refused() {
 #[test]
 fn key_files_must_match_their_manifest() {
     let place = tempfile::tempdir().unwrap();
-    let folder = written(place.path());
+    let folder = directory_with_keys(place.path());
     let manifest = fs::read_to_string(folder.manifest_path()).unwrap();
     for (from, to, what) in [
         ("\"format\": 1", "\"format\": 2", "format"),
@@ -336,7 +336,8 @@ fn key_files_must_match_their_manifest() {
 #[test]
 fn subgroup_check_runs_only_once_for_the_same_points() {
     let place = tempfile::tempdir().unwrap();
-    let (folder, cache) = (written(place.path()), place.path().join("cache/checked"));
+    let folder = directory_with_keys(place.path());
+    let cache = place.path().join("cache/checked");
     let remembered = CheckedKeyCache::in_directory(cache.clone());
     let entry = || {
         let bytes = fs::read(folder.zkey_path(Ours::NAME)).unwrap();
@@ -366,7 +367,8 @@ fn subgroup_check_runs_only_once_for_the_same_points() {
 #[test]
 fn key_that_changes_after_its_first_reading_is_refused() {
     let place = tempfile::tempdir().unwrap();
-    let (folder, cache) = (written(place.path()), place.path().join("cache"));
+    let folder = directory_with_keys(place.path());
+    let cache = place.path().join("cache");
     let path = folder.zkey_path(Ours::NAME);
     let good = fs::read(&path).unwrap();
     change_key(&folder, |key| key.b_g2[0] = outside_of_subgroup());
@@ -404,7 +406,7 @@ fn key_that_changes_after_its_first_reading_is_refused() {
 fn key_must_have_the_matrices_of_the_circuit_in_any_order() {
     let changed = |change: fn(&mut Vec<Coefficient>)| {
         let place = tempfile::tempdir().unwrap();
-        let folder = written(place.path());
+        let folder = directory_with_keys(place.path());
         change_key(&folder, |key| change(&mut key.coefficients));
         load::<Ours>(&folder)
     };
@@ -425,7 +427,7 @@ fn key_must_have_the_matrices_of_the_circuit_in_any_order() {
 #[test]
 fn unsafe_key_is_refused_although_it_matches_its_manifest() {
     let place = tempfile::tempdir().unwrap();
-    let folder = written(place.path());
+    let folder = directory_with_keys(place.path());
     change_key(&folder, |key| {
         key.verifying.gamma_g2 = key.verifying.delta_g2;
     });
@@ -449,7 +451,7 @@ fn key_that_allows_forged_proofs_is_not_written() {
 #[test]
 fn program_is_proved_from_its_input_document() {
     let place = tempfile::tempdir().unwrap();
-    let folder = written(place.path());
+    let folder = directory_with_keys(place.path());
     let program = StatementProgram::<Ours>::new().unwrap();
     let (public, private) = Ours::example(&mut seeded(1));
     let text = input::write::<Ours>(&public, &private, true);
@@ -479,7 +481,7 @@ fn key_is_loaded_without_its_circuit() {
     assert_eq!(loaded, manifest);
 }
 
-fn problem(text: &str) -> (String, String) {
+fn input_error(text: &str) -> (String, String) {
     let InputError { field, problem } = input::read::<Ours>(text.as_bytes()).unwrap_err();
     (field, problem)
 }
@@ -505,7 +507,7 @@ fn input_errors_contain_the_field_name_but_never_the_value() {
     let with = |from: &str, to: &str| {
         let changed = text.replace(from, to);
         assert_ne!(changed, *text, "{from}");
-        problem(&changed)
+        input_error(&changed)
     };
     assert_eq!(with("\"factors\",", "\"mixer\",").0, "statement");
     let (field, problem) = with("\"15\"", "\"16\"");

@@ -20,7 +20,7 @@ use zk_prove_halo2::contract::{self, Deployed};
 
 use crate::PROVED;
 
-const SELECTOR: usize = 4;
+const SELECTOR_BYTES: usize = 4;
 
 static CODE: LazyLock<Option<Vec<u8>>> = LazyLock::new(|| {
     // The test runner would hide the output of `eprintln!`.
@@ -47,7 +47,10 @@ fn errors_after_adding(contract: &mut Deployed, calldata: &[u8], amount: U256) -
         word.copy_from_slice(&(U256::from_be_slice(word) + amount).to_be_bytes::<32>());
         contract.call(&changed).unwrap_err().to_string()
     };
-    (SELECTOR..calldata.len()).step_by(32).map(call).collect()
+    (SELECTOR_BYTES..calldata.len())
+        .step_by(32)
+        .map(call)
+        .collect()
 }
 
 #[test]

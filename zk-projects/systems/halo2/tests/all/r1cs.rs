@@ -18,7 +18,7 @@ use zk_prove_halo2::{inner, reference, scalar};
 const WIRES: [u64; 6] = [1, 49, 2, 3, 1, 6];
 
 /// Returns a circuit with each form of constraint that the layout distinguishes.
-fn small() -> R1cs {
+fn small_circuit() -> R1cs {
     let [one, p, x, y, b, z] = [0, 1, 2, 3, 4, 5];
     let constraints: [[&[(i64, u32)]; 3]; 5] = [
         [&[(3, one), (2, x)], &[(3, one), (2, x)], &[(1, p)]],
@@ -56,13 +56,19 @@ fn is_satisfied(table: &Builder, public: &[Fr]) -> bool {
 #[test]
 fn each_constraint_and_public_input_is_enforced() {
     let wires = WIRES.map(Fr::from);
-    assert!(is_satisfied(&circuit(&small(), &wires), &wires[1..2]));
-    assert!(!is_satisfied(&circuit(&small(), &wires), &[50.into()]));
+    assert!(is_satisfied(
+        &circuit(&small_circuit(), &wires),
+        &wires[1..2]
+    ));
+    assert!(!is_satisfied(
+        &circuit(&small_circuit(), &wires),
+        &[50.into()]
+    ));
     for (wire, value) in [(1, 50), (2, -5), (3, 4), (4, 0), (4, -1)] {
         let mut changed = wires;
         changed[wire] = value.into();
         assert!(
-            !is_satisfied(&circuit(&small(), &changed), &changed[1..2]),
+            !is_satisfied(&circuit(&small_circuit(), &changed), &changed[1..2]),
             "wire {wire} is {value}"
         );
     }
@@ -71,8 +77,8 @@ fn each_constraint_and_public_input_is_enforced() {
 #[test]
 fn prover_cannot_change_any_cell() {
     let wires = WIRES.map(Fr::from);
-    for cell in 0..blank(&small()).main(0).advice.len() {
-        let mut table = circuit(&small(), &wires);
+    for cell in 0..blank(&small_circuit()).main(0).advice.len() {
+        let mut table = circuit(&small_circuit(), &wires);
         table.main(0).advice[cell] = scalar(1_000.into()).into();
         assert!(!is_satisfied(&table, &wires[1..2]), "cell {cell}");
     }
@@ -80,11 +86,17 @@ fn prover_cannot_change_any_cell() {
 
 #[test]
 fn keys_of_the_blank_table_prove_a_witness() {
-    let table = blank(&small());
+    let table = blank(&small_circuit());
     let wires = WIRES.map(Fr::from);
     let params = &reference::insecure(&[table.config_params.k as u32])[0];
     let key = keygen_pk2(params, &table, false).unwrap();
-    inner::prove(params, &key, circuit(&small(), &wires), &wires[1..2]).unwrap();
+    inner::prove(
+        params,
+        &key,
+        circuit(&small_circuit(), &wires),
+        &wires[1..2],
+    )
+    .unwrap();
 }
 
 /// The crate `rollup` tests many more attacks on the same R1CS.

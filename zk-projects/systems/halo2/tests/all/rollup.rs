@@ -25,7 +25,7 @@ use zk_prove_halo2::contract::{self, Deployed};
 use zk_prove_halo2::outer::Key;
 
 const OPERATOR: Address = Address::repeat_byte(7);
-const ANVIL: u64 = 31_337;
+const ANVIL_CHAIN_ID: u64 = 31_337;
 
 /// A rollup whose deposits wait for the stored call.
 #[derive(Clone)]
@@ -50,7 +50,7 @@ static SCENE: LazyLock<Option<Scene>> = LazyLock::new(|| {
 
 impl Scene {
     fn deploy(verifier: Deployed, honest: settleCall) -> Self {
-        let mut chain = verifier.chain.with_chain_id(ANVIL);
+        let mut chain = verifier.chain.with_chain_id(ANVIL_CHAIN_ID);
         let arguments = (verifier.address, OPERATOR, honest.calls.len() as u64).abi_encode();
         let created = chain.deploy(OPERATOR, &AGGREGATOR.creation_code(), &arguments);
         let aggregator = created.unwrap().created;

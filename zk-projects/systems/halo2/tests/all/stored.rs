@@ -34,7 +34,7 @@ fn read(kind: &str, name: &str) -> (Key, Proof) {
 }
 
 /// Adds `amount` to the big-endian word that begins at the byte `at`.
-fn add(bytes: &[u8], at: usize, amount: U256) -> Vec<u8> {
+fn add_to_word(bytes: &[u8], at: usize, amount: U256) -> Vec<u8> {
     let sum = U256::from_be_slice(&bytes[at..at + 32]) + amount;
     [&bytes[..at], &sum.to_be_bytes::<32>(), &bytes[at + 32..]].concat()
 }
@@ -94,7 +94,7 @@ fn changed_inputs_proofs_and_keys_are_refused() {
         for byte in (31..proof.bytes.len()).step_by(250) {
             refuse(&|_, proof| proof.bytes[byte] ^= 1);
         }
-        refuse(&|_, proof| proof.bytes = add(&proof.bytes, 0, R));
+        refuse(&|_, proof| proof.bytes = add_to_word(&proof.bytes, 0, R));
         refuse(&|_, proof| *proof.bytes.last_mut().unwrap() ^= 0x80);
         refuse(&|_, proof| proof.bytes.fill(0));
         refuse(&|_, proof| proof.bytes.push(0));
@@ -162,10 +162,10 @@ fn contract_accepts_only_the_valid_aggregate() {
     let input = valid.len() - 32;
     let wrong = [
         (forged, "ProofRejected"),
-        (add(&valid, input, U256::ONE), "ProofRejected"),
-        (add(&valid, limb, U256::ONE), "ProofRejected"),
-        (add(&valid, input, R), "NotInField"),
-        (add(&valid, limb, R), "NotInField"),
+        (add_to_word(&valid, input, U256::ONE), "ProofRejected"),
+        (add_to_word(&valid, limb, U256::ONE), "ProofRejected"),
+        (add_to_word(&valid, input, R), "NotInField"),
+        (add_to_word(&valid, limb, R), "NotInField"),
     ];
 
     let mut local = Deployed::new(&code).unwrap();

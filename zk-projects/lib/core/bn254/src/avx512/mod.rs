@@ -45,15 +45,15 @@ impl Ifma {
 /// Number of blocks of eight pairs that share one inversion. An inversion takes as long as several
 /// hundred multiplications. With 512 blocks this time is small, and the intermediate results still
 /// fit into the processor's cache.
-const TOGETHER: usize = 512;
+const BLOCKS_PER_CHUNK: usize = 512;
 
 /// Adds pairs of neighbouring points, eight pairs at once. Writes each sum to the pair's index in
 /// `sums`.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 unsafe fn add_pairs<K: Packed>(points: &[K], pairs: &[Pair], sums: &mut [K]) {
     let blocks = pairs.len().div_ceil(LANES);
-    let mut steps = vec![Step::<K::Lanes>::new(); TOGETHER.min(blocks)];
-    for pairs in pairs.chunks(TOGETHER * LANES) {
+    let mut steps = vec![Step::<K::Lanes>::new(); BLOCKS_PER_CHUNK.min(blocks)];
+    for pairs in pairs.chunks(BLOCKS_PER_CHUNK * LANES) {
         let mut neighbours = Neighbours {
             points,
             pairs,

@@ -28,10 +28,10 @@ use crate::multiply::{Factor, Split};
 /// Number of points that share their inversions. An inversion takes as long as two hundred
 /// multiplications in lanes. With 2048 points this time is small, and the multiples of the points
 /// still fit into the processor's cache.
-pub(crate) const TOGETHER: usize = 2048;
+pub(crate) const CHUNK_SIZE: usize = 2048;
 /// Smallest number of products for which this code is faster than computing the products one by
 /// one.
-pub(crate) const FEWEST: usize = 32;
+pub(crate) const MIN_PRODUCTS: usize = 32;
 
 /// Number of bits of a digit.
 const WINDOW: usize = 4;

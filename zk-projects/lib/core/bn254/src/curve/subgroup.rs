@@ -187,7 +187,8 @@ mod tests {
         let mut random = ark_std::test_rng();
         let small = of_small_order();
         let points = vec![small; 2];
-        let (window, windows) = (4, 3200);
+        let window = 4;
+        let windows = 3200;
         let digits = SignedDigits::random(points.len(), window, windows, &mut random);
         let missed = window_sums(&points, &digits)
             .iter()

@@ -16,12 +16,12 @@ use crate::field::Arithmetic;
 /// Number of pairs that share one inversion. An inversion takes as long as three hundred
 /// multiplications. With 2048 pairs this time is small, and the intermediate results still fit into
 /// the processor's cache.
-const TOGETHER: usize = 2048;
+const CHUNK_SIZE: usize = 2048;
 
 /// Adds the two points of each pair, and writes the sum to the pair's index in `sums`.
 pub(super) fn add_pairs<P: Curve>(points: &[Affine<P>], pairs: &[Pair], sums: &mut [Affine<P>]) {
-    let mut slopes = Vec::with_capacity(TOGETHER.min(pairs.len()));
-    for pairs in pairs.chunks(TOGETHER) {
+    let mut slopes = Vec::with_capacity(CHUNK_SIZE.min(pairs.len()));
+    for pairs in pairs.chunks(CHUNK_SIZE) {
         add_together(points, pairs, sums, &mut slopes);
     }
 }

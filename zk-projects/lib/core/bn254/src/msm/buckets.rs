@@ -140,6 +140,7 @@ pub(super) struct Groups<F> {
     pub(super) sizes: Vec<u32>,
 }
 
+/// Returns the index of the bucket for a non-zero digit: 0 for 1 and -1, 1 for 2 and -2, and so on.
 pub(super) fn bucket(digit: i16) -> usize {
     usize::from(digit.unsigned_abs()) - 1
 }

@@ -12,49 +12,55 @@ use super::digits::max_windows;
 use super::{Backend, Curve, SignedDigits, best_window};
 
 /// Number of products that are added up together.
-const TOGETHER: usize = 256;
+const CHUNK_SIZE: usize = 256;
 /// Largest window in bits. The table for a larger one would not fit into the processor's cache.
 const MAX_WINDOW: usize = 12;
 
 /// Multiplies `point` by each of the scalars.
 #[must_use]
-pub fn multiples<P: Curve>(point: Affine<P>, numbers: &[Fr]) -> Vec<Affine<P>> {
+pub fn multiples<P: Curve>(point: Affine<P>, scalars: &[Fr]) -> Vec<Affine<P>> {
     match Backend::best() {
-        Backend::Portable => multiples_in::<Affine<P>, P>((), point, numbers),
+        Backend::Portable => multiples_in::<Affine<P>, P>((), point, scalars),
         #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) => multiples_in::<P::Wide, P>(ifma, point, numbers),
+        Backend::Ifma(ifma) => multiples_in::<P::Wide, P>(ifma, point, scalars),
     }
 }
 
 fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
     processor: F::Processor,
     point: Affine<P>,
-    numbers: &[Fr],
+    scalars: &[Fr],
 ) -> Vec<Affine<P>> {
-    // An entry of the table takes about twice as long as the weighting of a bucket.
-    let window = best_window(numbers.len() / 2).min(MAX_WINDOW);
+    // A wider window means fewer additions for each scalar, but a larger table. `best_window` makes
+    // the same trade between points and buckets. A table entry costs about twice as much as a
+    // bucket, which has the same effect as half as many scalars.
+    let window = best_window(scalars.len() / 2).min(MAX_WINDOW);
     let table = table::<F, P>(point, window);
 
-    let products = |numbers: &[Fr]| {
-        let digits = SignedDigits::new(numbers, window);
-        let mut points = Vec::with_capacity(numbers.len() * table.len());
-        let mut sizes = vec![0; numbers.len()];
-        for (at, size) in sizes.iter_mut().enumerate() {
-            for (index, row) in table.iter().enumerate().take(digits.windows()) {
-                let digit = digits.row(index)[at];
+    let products = |scalars: &[Fr]| {
+        // Collect one group of points for each scalar: a table entry for each non-zero digit.
+        let digits = SignedDigits::new(scalars, window);
+        let mut points = Vec::with_capacity(scalars.len() * table.len());
+        let mut sizes = vec![0; scalars.len()];
+        for (scalar_index, size) in sizes.iter_mut().enumerate() {
+            for (window_index, row) in table.iter().enumerate().take(digits.windows()) {
+                let digit = digits.row(window_index)[scalar_index];
                 if digit != 0 {
-                    points.push(row[bucket(digit)][usize::from(digit < 0)]);
+                    // An entry is `[multiple, -multiple]`. The sign selects one without a branch.
+                    let entry = &row[bucket(digit)];
+                    points.push(entry[usize::from(digit < 0)]);
                     *size += 1;
                 }
             }
         }
 
-        let mut sums = vec![F::infinity(); numbers.len()];
+        // The sum of a group is the product for its scalar.
+        let mut sums = vec![F::infinity(); scalars.len()];
         Groups { points, sizes }.write_sums(processor, &mut sums);
         sums.into_iter().map(F::to_affine)
     };
-    numbers
-        .par_chunks(TOGETHER)
+    scalars
+        .par_chunks(CHUNK_SIZE)
         .flat_map_iter(products)
         .collect()
 }
@@ -62,10 +68,12 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
 /// Returns one row for each window. A row contains the multiple for each positive digit, and its
 /// negative.
 fn table<F: PointRepr<Curve = P>, P: Curve>(point: Affine<P>, window: usize) -> Vec<Vec<[F; 2]>> {
+    // The base of row i is `2^(window * i) * point`.
     let doubled = std::iter::successors(Some(point.into_group()), |point| Some(point.double()));
     let windows = max_windows(window);
     let bases: Vec<_> = doubled.step_by(window).take(windows).collect();
 
+    // The absolute value of a signed digit is at most `2^(window - 1)`.
     let row = |base: Affine<P>| {
         let multiples = std::iter::successors(Some(base.into_group()), |sum| Some(*sum + base));
         let multiples: Vec<_> = multiples.take(1 << (window - 1)).collect();
@@ -86,20 +94,20 @@ mod tests {
 
     use super::*;
 
-    fn agrees_with_single_products<P: Curve>(point: Affine<P>, numbers: &[Fr]) {
-        let expected: Vec<_> = numbers.iter().map(|number| point * number).collect();
-        assert_eq!(multiples(point, numbers), expected);
-        assert_eq!(multiples_in::<Affine<P>, P>((), point, numbers), expected);
+    fn agrees_with_single_products<P: Curve>(point: Affine<P>, scalars: &[Fr]) {
+        let expected: Vec<_> = scalars.iter().map(|scalar| point * scalar).collect();
+        assert_eq!(multiples(point, scalars), expected);
+        assert_eq!(multiples_in::<Affine<P>, P>((), point, scalars), expected);
     }
 
     #[test]
     fn multiples_match_single_products() {
         let mut random = ark_std::test_rng();
-        let mut numbers = vec![-Fr::ONE, Fr::ZERO, Fr::ONE];
-        numbers.extend((0..TOGETHER).map(|_| Fr::rand(&mut random)));
-        for count in [0, 1, numbers.len()] {
-            agrees_with_single_products(G1Affine::generator(), &numbers[..count]);
-            agrees_with_single_products(G2Affine::generator(), &numbers[..count]);
+        let mut scalars = vec![-Fr::ONE, Fr::ZERO, Fr::ONE];
+        scalars.extend((0..CHUNK_SIZE).map(|_| Fr::rand(&mut random)));
+        for count in [0, 1, scalars.len()] {
+            agrees_with_single_products(G1Affine::generator(), &scalars[..count]);
+            agrees_with_single_products(G2Affine::generator(), &scalars[..count]);
         }
     }
 }

@@ -79,10 +79,12 @@ fn products_with<C: Split>(backend: Backend, pairs: &[(Factor, Affine<C>)]) -> V
     let rest: Vec<&(Factor, Affine<C>)> = pairs.iter().filter(needs_work).collect();
     let products = match backend {
         #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) if rest.len() >= avx512::FEWEST => {
-            in_parts(&rest, avx512::TOGETHER, |rest| avx512::products(ifma, rest))
+        Backend::Ifma(ifma) if rest.len() >= avx512::MIN_PRODUCTS => {
+            in_parts(&rest, avx512::CHUNK_SIZE, |rest| {
+                avx512::products(ifma, rest)
+            })
         }
-        _ => in_parts(&rest, portable::TOGETHER, portable::products),
+        _ => in_parts(&rest, portable::CHUNK_SIZE, portable::products),
     };
 
     let mut products = products.into_iter();
@@ -112,9 +114,9 @@ fn sums_and_differences_with<C: Split>(
     pairs: &[(Affine<C>, Affine<C>)],
 ) -> Vec<(Affine<C>, Affine<C>)> {
     match backend {
-        Backend::Portable => in_parts(pairs, portable::TOGETHER, portable::sums_and_differences),
+        Backend::Portable => in_parts(pairs, portable::CHUNK_SIZE, portable::sums_and_differences),
         #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) => in_parts(pairs, avx512::TOGETHER, |pairs| {
+        Backend::Ifma(ifma) => in_parts(pairs, avx512::CHUNK_SIZE, |pairs| {
             avx512::sums_and_differences(ifma, pairs)
         }),
     }

@@ -13,7 +13,7 @@ use super::{Factor, Split};
 
 /// Number of points whose multiples share one inversion. The inversion converts the multiples to
 /// affine coordinates, which makes adding them a third faster.
-pub(super) const TOGETHER: usize = 128;
+pub(super) const CHUNK_SIZE: usize = 128;
 
 /// Width of a digit's window in bits. A digit is zero, or odd and below 2^(WINDOW - 1) in absolute
 /// value.

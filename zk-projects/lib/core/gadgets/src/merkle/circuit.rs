@@ -176,7 +176,11 @@ mod tests {
         let honest: Vec<Vec<Fr>> = [0, 1, 0].map(|bit| vec![Fr::from(bit)]).to_vec();
         assert!(accepts(Fr::from(3), &honest, &children, tree.root()));
         assert!(!accepts(foreign, &honest, &children, tree.root()));
-        let (left, right) = (children[0][0], children[0][1]);
+
+        // A selector that need not be a bit could select any value: solve `left + selector * (right
+        // - left) = foreign`.
+        let left = children[0][0];
+        let right = children[0][1];
         let mut forged = honest;
         forged[0][0] = (foreign - left) / (right - left);
         assert!(!accepts(foreign, &forged, &children, tree.root()));

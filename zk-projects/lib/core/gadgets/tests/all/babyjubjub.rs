@@ -97,10 +97,8 @@ fn multiples_of_the_base_point_are_correct() {
 
 pub(crate) fn solved_signature(key: [Fr; 2], message: Fr, signature: &Signature) -> Solved<()> {
     solve(|cs| {
-        let (key, message) = (
-            PointVariable::private_input(cs, "key", || Ok(key))?,
-            private_input(cs, "message", || Ok(message))?,
-        );
+        let key = PointVariable::private_input(cs, "key", || Ok(key))?;
+        let message = private_input(cs, "message", || Ok(message))?;
         SignatureVariables::private_input(cs, "signature", || Ok(*signature))?
             .enforce_valid(&key, &message)
     })
@@ -134,13 +132,12 @@ fn signature_of_circomlibjs_is_accepted() {
 
 #[test]
 fn changed_signatures_are_refused() {
-    let (secret, other) = (
-        SigningKey::from_seed(&[1; 32]),
-        SigningKey::from_seed(&[2; 32]),
-    );
+    let secret = SigningKey::from_seed(&[1; 32]);
+    let other = SigningKey::from_seed(&[2; 32]);
     let has_second_spelling = |message: &Fr| secret.sign(*message).s + L < Fr::from(2).pow([251]);
     let message = (0..100).map(Fr::from).find(has_second_spelling).unwrap();
-    let (key, signature) = (secret.public_key(), secret.sign(message));
+    let key = secret.public_key();
+    let signature = secret.sign(message);
     assert!(accepts(key, message, signature));
     assert!(!accepts(key, message + Fr::ONE, signature));
     assert!(!accepts(other.public_key(), message, signature));
@@ -180,7 +177,8 @@ fn keys_of_small_order_or_off_the_curve_sign_nothing() {
 fn sum_of_ciphertexts_decrypts_to_the_sum_of_messages() {
     let secret = Scalar::from(12_345);
     let key = (G * secret).into_affine();
-    let ([a1, b1], [a2, b2]) = (encrypt(key, 1 << 20, 77.into()), encrypt(key, 5, 99.into()));
+    let [a1, b1] = encrypt(key, 1 << 20, 77.into());
+    let [a2, b2] = encrypt(key, 5, 99.into());
     let decrypted = (b1 + b2 - (a1 + a2) * secret).into_affine();
     assert_eq!(logarithms([decrypted], 1 << 24), Some([(1 << 20) + 5]));
 }

@@ -31,17 +31,17 @@ fn inputs(cs: &ConstraintSystemRef<Fr>, count: u64) -> Vec<FpVar<Fr>> {
         .collect()
 }
 
-fn poseidon(count: u64) -> usize {
+fn poseidon_cost(count: u64) -> usize {
     let solved = solve(|cs| hash_variables(&inputs(cs, count)));
     solved.constraints.len()
 }
 
-fn strict() -> usize {
+fn strict_bits_cost() -> usize {
     let solved = solve(|cs| strict_bits(&inputs(cs, 1)[0]));
     solved.constraints.len()
 }
 
-fn path<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>) -> usize {
+fn path_cost<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>) -> usize {
     let mut tree = Tree::new(shape);
     tree.append(&[Fr::from(1)]).unwrap();
     let path = tree.path(0).unwrap();
@@ -55,7 +55,7 @@ fn path<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>) -> usize {
     solved.constraints.len()
 }
 
-fn update() -> usize {
+fn update_cost() -> usize {
     let mut tree = Tree::new(Quaternary::new(8));
     tree.append(&[Fr::from(1)]).unwrap();
     let solved = solve(|cs| {
@@ -68,22 +68,20 @@ fn update() -> usize {
     solved.constraints.len()
 }
 
-fn payload(count: u64) -> usize {
+fn payload_cost(count: u64) -> usize {
     let words: Vec<Fr> = (0..count).map(Fr::from).collect();
     crate::payload::solved(&words, [Fr::from(0); 3])
         .constraints
         .len()
 }
 
-fn curve() -> [(&'static str, usize); 3] {
+fn curve_costs() -> [(&'static str, usize); 3] {
     let scalar =
         |cs: &_| Vec::from_iter((0..SCALAR_BITS).map(|_| unchecked_bit(cs, || Ok(true)).unwrap()));
     let base = solve(|cs| multiply_base(&scalar(cs)));
     let any = solve(|cs| {
-        let (point, bits) = (
-            PointVariable::private_input(cs, "coordinates", || Ok(coordinates(G)))?,
-            scalar(cs),
-        );
+        let point = PointVariable::private_input(cs, "coordinates", || Ok(coordinates(G)))?;
+        let bits = scalar(cs);
         Multiples::new(&point, SCALAR_BITS)?.multiply(&bits)
     });
     let key = SigningKey::from_seed(&[1; 32]);
@@ -101,11 +99,11 @@ fn circuits_have_the_recorded_number_of_constraints() {
     let mut text = String::new();
     let mut line = |name: &str, count: usize| writeln!(text, "{name:<28}{count:>6}").unwrap();
     for count in 1..=16 {
-        line(&format!("poseidon, {count} inputs"), poseidon(count));
+        line(&format!("poseidon, {count} inputs"), poseidon_cost(count));
     }
-    line("merkle, arity 2, depth 20", path(Binary::new(20)));
-    line("merkle, arity 4, depth 10", path(Quaternary::new(10)));
-    line("merkle, arity 4, depth 16", path(Quaternary::new(16)));
+    line("merkle, arity 2, depth 20", path_cost(Binary::new(20)));
+    line("merkle, arity 4, depth 10", path_cost(Quaternary::new(10)));
+    line("merkle, arity 4, depth 16", path_cost(Quaternary::new(16)));
     let count = |build: &dyn Fn(&[FpVar<Fr>])| {
         let solved = solve(|cs| {
             build(&inputs(cs, 3));
@@ -125,15 +123,15 @@ fn circuits_have_the_recorded_number_of_constraints() {
         "range, 128 bits",
         count(&|w| drop(bits(&w[0], 128).unwrap())),
     );
-    line("range, strict", strict());
+    line("range, strict", strict_bits_cost());
     line(
         "context",
         count(&|w| context::constrain_unused_input(&w[0]).unwrap()),
     );
-    line("merkle update, depth 8", update());
-    line("payload, 15 words", payload(15));
-    line("payload, 51 words", payload(51));
-    for (name, count) in curve() {
+    line("merkle update, depth 8", update_cost());
+    line("payload, 15 words", payload_cost(15));
+    line("payload, 51 words", payload_cost(51));
+    for (name, count) in curve_costs() {
         line(name, count);
     }
     if std::env::var_os("BLESS").is_some() {

@@ -22,13 +22,13 @@ fn whole_root(leaves: &[Fr], arity: usize, depth: u32) -> Fr {
     level[0]
 }
 
-fn numbers(count: u64) -> Vec<Fr> {
+fn distinct_leaves(count: u64) -> Vec<Fr> {
     (1..=count).map(|n| Fr::from(n * n + 1)).collect()
 }
 
 /// Appends leaves in pieces of the given sizes. Checks the root and the paths after each piece.
-fn grows<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>, pieces: &[usize]) {
-    let leaves = numbers(shape.capacity());
+fn check_appends<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>, pieces: &[usize]) {
+    let leaves = distinct_leaves(shape.capacity());
     let mut tree = Tree::new(shape);
     let mut count = 0;
     for piece in pieces {
@@ -73,16 +73,16 @@ fn path_must_have_the_depth_of_the_tree_and_a_valid_position() {
 fn full_tree_refuses_more_leaves() {
     let mut tree = Tree::new(Quaternary::new(1));
     let full = MerkleError::Full { capacity: 4 };
-    assert_eq!(tree.append(&numbers(5)), Err(full.clone()));
-    tree.append(&numbers(4)).unwrap();
-    assert_eq!(tree.append(&numbers(1)), Err(full));
-    assert_eq!(tree.root(), whole_root(&numbers(4), 4, 1));
+    assert_eq!(tree.append(&distinct_leaves(5)), Err(full.clone()));
+    tree.append(&distinct_leaves(4)).unwrap();
+    assert_eq!(tree.append(&distinct_leaves(1)), Err(full));
+    assert_eq!(tree.root(), whole_root(&distinct_leaves(4), 4, 1));
 }
 
 #[test]
 fn position_without_a_leaf_has_no_merkle_path() {
     let mut tree = Tree::new(Quaternary::new(2));
-    tree.append(&numbers(2)).unwrap();
+    tree.append(&distinct_leaves(2)).unwrap();
     let error = MerkleError::NoLeaf {
         position: 2,
         leaves: 2,
@@ -99,7 +99,7 @@ fn error_says_which_merkle_tree_node_is_missing() {
         position: 2,
     };
     assert_eq!(
-        Quaternary::new(2).append(3, &numbers(1), node),
+        Quaternary::new(2).append(3, &distinct_leaves(1), node),
         Err(missing.clone())
     );
     assert_eq!(Quaternary::new(2).path(3, 1, node), Err(missing));
@@ -111,9 +111,10 @@ fn error_says_which_merkle_tree_node_is_missing() {
 fn inner_node_is_not_accepted_as_leaf() {
     let shape = Quaternary::new(3);
     let mut tree = Tree::new(shape);
-    tree.append(&numbers(16)).unwrap();
-    let inner = hash(&numbers(4));
+    tree.append(&distinct_leaves(16)).unwrap();
+    let inner = hash(&distinct_leaves(4));
     let mut path = tree.path(0).unwrap();
+
     let mut shorter = path.clone();
     shorter.siblings.remove(0);
     assert_eq!(
@@ -121,6 +122,7 @@ fn inner_node_is_not_accepted_as_leaf() {
         tree.root(),
         "without a fixed path length, an inner node would be accepted as a leaf"
     );
+
     path.siblings[0] = path.siblings[1];
     assert_ne!(path.root(inner), tree.root());
 }
@@ -131,11 +133,11 @@ fn quaternary_tree_of_depth_16_can_be_filled_to_its_last_leaf() {
     let node = |_, _| Ok::<_, Infallible>(Some(Fr::from(7)));
     assert_eq!(shape.capacity(), 1 << 32);
     let last = shape
-        .append(shape.capacity() - 1, &numbers(1), node)
+        .append(shape.capacity() - 1, &distinct_leaves(1), node)
         .unwrap();
     assert_eq!(last.len(), 17);
     assert_eq!(last[0].position, (1 << 32) - 1);
-    let full = shape.append(shape.capacity(), &numbers(1), node);
+    let full = shape.append(shape.capacity(), &distinct_leaves(1), node);
     assert_eq!(full, Err(MerkleError::Full { capacity: 1 << 32 }));
 }
 
@@ -144,19 +146,19 @@ proptest! {
 
     #[test]
     fn leaves_appended_in_batches_or_at_once_give_the_same_tree(pieces in prop::collection::vec(0_usize..9, 1..8)) {
-        grows(Quaternary::new(2), &pieces);
-        grows(Binary::new(4), &pieces);
+        check_appends(Quaternary::new(2), &pieces);
+        check_appends(Binary::new(4), &pieces);
     }
 
     #[test]
     fn merkle_root_in_the_circuit_matches_native_code(leaves in prop::collection::vec(number(), 1..16), at in any::<prop::sample::Index>()) {
         let position = at.index(leaves.len()) as u64;
-        agree(Quaternary::new(2), &leaves, position)?;
-        agree(Binary::new(4), &leaves, position)?;
+        check_circuit_root(Quaternary::new(2), &leaves, position)?;
+        check_circuit_root(Binary::new(4), &leaves, position)?;
     }
 }
 
-fn agree<const SIBLINGS: usize>(
+fn check_circuit_root<const SIBLINGS: usize>(
     shape: MerkleParams<SIBLINGS>,
     leaves: &[Fr],
     position: u64,
@@ -173,6 +175,7 @@ fn agree<const SIBLINGS: usize>(
         let root = path_root(&wire, &path)?;
         Ok([root, path.position()])
     });
+
     prop_assert_eq!(solved.result.value(), Ok([tree.root(), Fr::from(position)]));
     prop_assert_eq!(solved.unsatisfied(), None);
     Ok(())
@@ -187,20 +190,17 @@ fn changed_leaves_give_the_root_of_a_new_tree() {
         tree
     };
     let mut tree = tree_of(&leaves);
+
     for position in [0, 1, 6, 11, 20, 20] {
-        let (old_root, old, new) = (
-            tree.root(),
-            leaves[position],
-            leaves[position] + Fr::from(100),
-        );
+        let old_root = tree.root();
+        let old = leaves[position];
+        let new = leaves[position] + Fr::from(100);
         leaves[position] = new;
         let path = tree.set(position as u64, new).unwrap();
         assert_eq!(tree.to_bytes(), tree_of(&leaves).to_bytes());
         let solved = solve(|cs| {
-            let (before, after) = (
-                private_input(cs, "old", || Ok(old))?,
-                private_input(cs, "new", || Ok(new))?,
-            );
+            let before = private_input(cs, "old", || Ok(old))?;
+            let after = private_input(cs, "new", || Ok(new))?;
             let path = PathVariables::private_input(cs, "path", path.siblings.len(), || {
                 Ok((path.clone(), old))
             })?;
@@ -212,6 +212,7 @@ fn changed_leaves_give_the_root_of_a_new_tree() {
             [old_root, tree.root()]
         );
     }
+
     assert!(tree.set(21, Fr::from(1)).is_err());
 }
 

@@ -34,7 +34,8 @@ fn circuit_accepts_the_inputs_of_its_words() {
 /// stays the same.
 #[test]
 fn words_with_the_same_evaluation_are_refused() {
-    let (honest, mut forged) = (words(20), words(20));
+    let honest = words(20);
+    let mut forged = words(20);
     let [commitment, challenge, evaluation] = inputs(&honest);
     forged[18] += Fr::from(1);
     forged[19] -= challenge;
@@ -53,7 +54,8 @@ fn words_with_the_same_evaluation_are_refused() {
 
 #[test]
 fn zeros_at_either_end_change_the_commitment() {
-    let (list, zero) = (words(15), [Fr::from(0)]);
+    let list = words(15);
+    let zero = [Fr::from(0)];
     for longer in [[&zero[..], &list].concat(), [&list[..], &zero].concat()] {
         assert_ne!(inputs(&longer)[0], inputs(&list)[0]);
     }

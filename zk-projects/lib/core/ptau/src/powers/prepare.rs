@@ -132,6 +132,7 @@ impl<C: Split> Transform<C> {
 
     /// Returns the Lagrange points of the domain of size 2^`log2`.
     fn lagrange(&self, log2: u32) -> Vec<Affine<C>> {
+        // The powers were divided by the largest size. Each doubling halves that divisor.
         let divided = (0..1 << log2).into_par_iter().map(|index| {
             let power = self.divided.get(index).copied().unwrap_or_default();
             let mut point = power.into_group();

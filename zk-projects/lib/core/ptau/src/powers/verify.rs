@@ -1,4 +1,20 @@
-//! Verifies powers of tau.
+//! Verifies powers of tau without knowing their secrets tau, alpha and beta.
+//!
+//! The secrets start at 1, and each contributor multiplies them by secret factors. The file holds
+//! them only as multiples of the generators of G1 and G2. The main tool is [`same_ratio`]: a
+//! pairing shows that two points of G1 differ by the same factor as two points of G2.
+//!
+//! [`verify`] checks, in this order:
+//!
+//! 1. Each contributor knew its factors, and multiplied the previous secrets by them. So a
+//!    contributor cannot cancel the factors of earlier ones.
+//! 2. The hashes of the last contribution match the file's points, unless the file is truncated.
+//! 3. Each list begins with the final secrets, and each point is tau times the point before it.
+//! 4. The secrets are not easy to guess ([`check_secrets`]).
+//! 5. The Lagrange points, if the file has any, follow from the powers.
+//!
+//! A check for each point would be too slow, so steps 3 and 5 check a random linear combination of
+//! each list. A wrong point almost certainly makes the combination wrong.
 
 use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::short_weierstrass::Affine;
@@ -155,6 +171,8 @@ pub fn verify(
     let last = ptau.contributions().last();
     let last = last.ok_or(InvalidPowers::NoContribution)?;
 
+    // Replay the ceremony. Keep the challenge that the last contribution answered, because its
+    // response hash includes that challenge.
     let mut before = CeremonyState::first(ptau.ceremony_power());
     let count = ptau.contributions().len() as u64;
     let mut last_challenge = before.challenge;
@@ -303,6 +321,8 @@ fn verify_contribution(
     }
     verify_beacon(after, progress)?;
 
+    // For each factor x, the contributor publishes (s, s*x) in G1 and p*x in G2, where p is hashed
+    // from the challenge, s and s*x. Check the knowledge of x, then after = before * x.
     let follows = [
         (Secret::Tau, before.tau_g1, after.tau_g1),
         (Secret::Alpha, before.alpha_g1, after.alpha_g1),
@@ -320,6 +340,7 @@ fn verify_contribution(
         }
     }
 
+    // tau and beta are also recorded in G2, where they must have changed by the same factors.
     for (secret, g2_before, g2_after) in [
         (Secret::Tau, before.tau_g2, after.tau_g2),
         (Secret::Beta, before.beta_g2, after.beta_g2),
@@ -413,10 +434,10 @@ fn verify_list(
     let by_tau_g1 = (one_g1, last.tau_g1);
     let by_tau_g2 = (one_g2, last.tau_g2);
     let are_powers = match list {
-        List::TauG1 => same_ratio(shifted(&powers.tau_g1, random), by_tau_g2),
-        List::TauG2 => same_ratio(by_tau_g1, shifted(&powers.tau_g2, random)),
-        List::AlphaTauG1 => same_ratio(shifted(&powers.alpha_tau_g1, random), by_tau_g2),
-        List::BetaTauG1 => same_ratio(shifted(&powers.beta_tau_g1, random), by_tau_g2),
+        List::TauG1 => same_ratio(shifted_sums(&powers.tau_g1, random), by_tau_g2),
+        List::TauG2 => same_ratio(by_tau_g1, shifted_sums(&powers.tau_g2, random)),
+        List::AlphaTauG1 => same_ratio(shifted_sums(&powers.alpha_tau_g1, random), by_tau_g2),
+        List::BetaTauG1 => same_ratio(shifted_sums(&powers.beta_tau_g1, random), by_tau_g2),
     };
     if !are_powers {
         return Err(InvalidPowers::NotPowers { list });
@@ -426,7 +447,7 @@ fn verify_list(
 
 /// Returns two sums with the same random factors: one over all points except the last, one over all
 /// points except the first. In a list of powers of tau, the ratio of the two sums is tau.
-fn shifted<C: Split>(
+fn shifted_sums<C: Split>(
     points: &[Affine<C>],
     random: &mut dyn CryptoRngCore,
 ) -> (Affine<C>, Affine<C>) {
@@ -447,6 +468,9 @@ fn next_power(
     let list = List::TauG1;
     let points = ptau.lagrange::<G1Affine>(list, list.largest_domain(ptau.power()))?;
     let domain = Radix2EvaluationDomain::<Fr>::new(points.len()).expect("domains are at most 2^28");
+
+    // Interpolate X^(n-1) at tau. On a domain of size n with generator w, its value at w^i is w^-i,
+    // so tau^(n-1) is the sum of w^-i * L_i(tau).
     let values: Vec<Fr> =
         std::iter::successors(Some(Fr::ONE), |value| Some(*value * domain.group_gen_inv))
             .take(points.len())
@@ -472,25 +496,28 @@ fn verify_lagrange<C: Split>(
 where
     Affine<C>: Point,
 {
-    let mut of_powers = vec![Fr::ZERO; powers.len()];
-    let mut of_lagrange = Vec::with_capacity(list.lagrange(ptau.power()));
-    let mut points: Vec<Affine<C>> = Vec::with_capacity(of_lagrange.capacity());
+    // For a polynomial f with coefficients c_j, f(tau) is both the sum of c_j * tau^j and the sum
+    // of f(w^i) * L_i(tau). The FFT gives the values f(w^i). Each domain gets its own f, and the
+    // equations of all domains are added up.
+    let mut power_weights = vec![Fr::ZERO; powers.len()];
+    let mut lagrange_weights = Vec::with_capacity(list.lagrange(ptau.power()));
+    let mut points: Vec<Affine<C>> = Vec::with_capacity(lagrange_weights.capacity());
     for domain_log2 in 0..=list.largest_domain(ptau.power()) {
         let size = 1 << domain_log2;
         let coefficients = weights(size, random);
-        for (sum, coefficient) in of_powers.iter_mut().zip(&coefficients) {
+        for (sum, coefficient) in power_weights.iter_mut().zip(&coefficients) {
             *sum += coefficient;
         }
 
         let domain = Radix2EvaluationDomain::<Fr>::new(size).expect("domains are at most 2^28");
-        of_lagrange.extend(domain.fft(&coefficients));
+        lagrange_weights.extend(domain.fft(&coefficients));
         points.extend(ptau.lagrange::<Affine<C>>(list, domain_log2)?);
     }
 
     if Point::find_non_subgroup_point(&points).is_some() {
         return Err(InvalidPowers::Subgroup { list });
     }
-    if msm(powers, &of_powers) != msm(&points, &of_lagrange) {
+    if msm(powers, &power_weights) != msm(&points, &lagrange_weights) {
         return Err(InvalidPowers::Lagrange { list });
     }
     Ok(())

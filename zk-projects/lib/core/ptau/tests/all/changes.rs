@@ -10,8 +10,13 @@ use ptau::powers::{self, InvalidPowers, PowersProblem, Secret};
 use ptau::source::Source;
 use ptau::{List, Powers, PowersContribution, Ptau};
 
-use crate::common::{double, file_of, outside_of_subgroup, prepared, seeded, verified};
+use crate::common::{double, file_of, outside_of_subgroup, prepared, seeded, verify_file};
 use crate::golden::golden;
+
+/// Size of all Lagrange points in a file of size 2^2: 15 for tau in G1, and 7 each for tau in G2,
+/// alpha and beta.
+const LAGRANGE_BYTES: usize = 15 * 64 + 7 * (128 + 64 + 64);
+const SECTION_HEADER_BYTES: usize = 12;
 
 /// Returns powers with contributions of two persons and then a beacon.
 fn three_contributions() -> Powers {
@@ -24,16 +29,16 @@ fn three_contributions() -> Powers {
 
 /// Changes a copy of `powers`, and returns the error with which `verify` refuses the changed
 /// powers.
-fn changed(powers: &Powers, change: impl FnOnce(&mut Powers)) -> InvalidPowers {
+fn error_after(powers: &Powers, change: impl FnOnce(&mut Powers)) -> InvalidPowers {
     let mut other = powers.clone();
     change(&mut other);
     assert_ne!(other, *powers);
-    verified(&file_of(&other)).unwrap_err()
+    verify_file(&file_of(&other)).unwrap_err()
 }
 
 #[test]
 fn powers_of_tau_with_three_contributions_are_accepted() {
-    assert_eq!(verified(&file_of(&three_contributions())), Ok(()));
+    assert_eq!(verify_file(&file_of(&three_contributions())), Ok(()));
 }
 
 #[test]
@@ -45,17 +50,19 @@ fn powers_of_tau_with_any_changed_point_are_refused() {
         |powers| &mut powers.alpha_tau_g1,
         |powers| &mut powers.beta_tau_g1,
     ];
+
     for list in lists {
         for index in 0..list(&mut powers.clone()).len() {
-            let error = changed(&powers, |powers| double(&mut list(powers)[index]));
+            let error = error_after(&powers, |powers| double(&mut list(powers)[index]));
             assert_eq!(error, InvalidPowers::Response, "{index}");
         }
     }
+
     for index in 0..powers.tau_g2.len() {
-        let error = changed(&powers, |powers| double(&mut powers.tau_g2[index]));
+        let error = error_after(&powers, |powers| double(&mut powers.tau_g2[index]));
         assert_eq!(error, InvalidPowers::Response, "{index}");
     }
-    let error = changed(&powers, |powers| double(&mut powers.beta_g2));
+    let error = error_after(&powers, |powers| double(&mut powers.beta_g2));
     assert_eq!(error, InvalidPowers::Response);
 }
 
@@ -64,7 +71,7 @@ fn powers_of_tau_with_any_changed_point_are_refused() {
 #[test]
 fn powers_file_with_a_false_original_size_is_refused() {
     let powers = three_contributions();
-    let claimed = changed(&powers, |powers| powers.ceremony_power += 1);
+    let claimed = error_after(&powers, |powers| powers.ceremony_power += 1);
     let problem = PowersProblem::Proof(Secret::Tau);
     assert_eq!(claimed, InvalidPowers::Contribution { number: 1, problem });
 }
@@ -72,17 +79,18 @@ fn powers_file_with_a_false_original_size_is_refused() {
 #[test]
 fn any_changed_lagrange_point_is_refused() {
     let file = golden("prepared.ptau");
-    assert_eq!(verified(&file), Ok(()));
+    assert_eq!(verify_file(&file), Ok(()));
+
     // The file ends with the four lists of Lagrange points, each after the twelve bytes of its
     // section's header.
-    let mut at = file.len() - (15 * 64 + 7 * (128 + 64 + 64)) - 4 * 12;
+    let mut at = file.len() - LAGRANGE_BYTES - 4 * SECTION_HEADER_BYTES;
     for list in List::ALL {
-        at += 12;
+        at += SECTION_HEADER_BYTES;
         // Replace the Lagrange point by the first point of the list of powers, which is a valid
         // point.
         let other = match list {
-            List::TauG2 => montgomery(G2Affine::generator()),
-            _ => montgomery(G1Affine::generator()),
+            List::TauG2 => montgomery_bytes(G2Affine::generator()),
+            _ => montgomery_bytes(G1Affine::generator()),
         };
         let bytes = other.len();
         for _ in 0..list.lagrange(2) {
@@ -92,7 +100,7 @@ fn any_changed_lagrange_point_is_refused() {
             place.copy_from_slice(&other);
             let expected = Err(InvalidPowers::Lagrange { list });
             assert!(
-                was_other || verified(&changed) == expected,
+                was_other || verify_file(&changed) == expected,
                 "{list:?} at {at}"
             );
             at += bytes;
@@ -109,7 +117,9 @@ fn lagrange_points_with_a_changed_top_coefficient_are_refused() {
     let file = golden("prepared.ptau");
     let root = Fr::get_root_of_unity(8).unwrap();
     let other = G1Affine::generator() * Fr::from(7);
-    let largest = file.len() - (15 * 64 + 7 * (128 + 64 + 64)) - 3 * 12 + 7 * 64;
+
+    // In the first list, the domain of size 8 follows the 1 + 2 + 4 points of smaller domains.
+    let largest = file.len() - LAGRANGE_BYTES - 3 * SECTION_HEADER_BYTES + 7 * 64;
     let mut changed = file.clone();
     for (index, place) in changed[largest..largest + 8 * 64]
         .chunks_mut(64)
@@ -117,10 +127,11 @@ fn lagrange_points_with_a_changed_top_coefficient_are_refused() {
     {
         let point = G1Affine::read_montgomery(place).unwrap();
         let moved = (point + other * root.pow([index as u64])).into_affine();
-        place.copy_from_slice(&montgomery(moved));
+        place.copy_from_slice(&montgomery_bytes(moved));
     }
+
     let list = List::TauG1;
-    assert_eq!(verified(&changed), Err(InvalidPowers::Lagrange { list }));
+    assert_eq!(verify_file(&changed), Err(InvalidPowers::Lagrange { list }));
 }
 
 /// In a truncated file, the Lagrange points of the largest domain were computed with the true last
@@ -136,9 +147,13 @@ fn powers_file_truncated_from_a_larger_file_is_accepted() {
         let bytes = bytes.unwrap_or(cursor.left());
         cursor.take(bytes).unwrap().to_vec()
     };
+
+    // Write a file of size 2^2. Shorten the powers (sections 2 to 5) and the Lagrange points (12 to
+    // 15). Copy beta in G2 and the contributions (6 and 7).
     let mut cut = Writer::new(Vec::new(), "ptau", 1, 11).unwrap();
     let mut header = content(1, None);
-    header[36] = 2;
+    let power_offset = 4 + 32; // After the length of q, and q.
+    header[power_offset] = 2;
     cut.section(1, &header).unwrap();
     for (number, points, bytes) in [(2, 7, 64), (3, 4, 128), (4, 4, 64), (5, 4, 64)] {
         let section = content(number, Some(points * bytes));
@@ -151,10 +166,11 @@ fn powers_file_truncated_from_a_larger_file_is_accepted() {
         let section = content(number, Some(points * bytes));
         cut.section(number, &section).unwrap();
     }
-    assert_eq!(verified(&cut.into_inner()), Ok(()));
+
+    assert_eq!(verify_file(&cut.into_inner()), Ok(()));
 }
 
-fn montgomery<P: Point>(point: P) -> Vec<u8> {
+fn montgomery_bytes<P: Point>(point: P) -> Vec<u8> {
     let mut out = Vec::new();
     point.write_montgomery(&mut out);
     out
@@ -188,9 +204,10 @@ fn powers_with_any_changed_contribution_field_are_refused() {
         (Proof(Beta), |it| double(&mut it.beta.g2_spx)),
     ];
     for (problem, change) in changes {
-        let error = changed(&powers, |powers| change(&mut powers.contributions[1]));
+        let error = error_after(&powers, |powers| change(&mut powers.contributions[1]));
         assert_eq!(error, InvalidPowers::Contribution { number: 2, problem });
     }
+
     // The proofs of each contribution depend on the challenge of the previous contribution.
     let histories: [(usize, ChangeAll); 3] = [
         (3, |contributions| contributions[1].next_challenge[0] ^= 1),
@@ -198,11 +215,12 @@ fn powers_with_any_changed_contribution_field_are_refused() {
         (1, |contributions| drop(contributions.drain(..2))),
     ];
     for (number, change) in histories {
-        let error = changed(&powers, |powers| change(&mut powers.contributions));
+        let error = error_after(&powers, |powers| change(&mut powers.contributions));
         let problem = Proof(Tau);
         assert_eq!(error, InvalidPowers::Contribution { number, problem });
     }
-    let cut = changed(&powers, |powers| drop(powers.contributions.pop()));
+
+    let cut = error_after(&powers, |powers| drop(powers.contributions.pop()));
     assert_eq!(cut, InvalidPowers::Response);
 }
 
@@ -224,7 +242,8 @@ fn ptau_file_without_exactly_one_beta_point_is_refused() {
         }
         other.into_inner()
     };
-    let beta = montgomery(three_contributions().beta_g2);
+
+    let beta = montgomery_bytes(three_contributions().beta_g2);
     assert!(Ptau::parse(&with_beta(Some(&beta))).is_ok());
     for wrong in [None, Some(&[][..]), Some(&[&beta[..], &beta].concat())] {
         assert!(Ptau::parse(&with_beta(wrong)).is_err(), "{wrong:?}");
@@ -235,16 +254,18 @@ fn ptau_file_without_exactly_one_beta_point_is_refused() {
 fn changed_hashes_of_the_last_contribution_are_refused() {
     let powers = three_contributions();
     let last = |change: &dyn Fn(&mut PowersContribution)| {
-        changed(&powers, |powers| change(&mut powers.contributions[2]))
+        error_after(&powers, |powers| change(&mut powers.contributions[2]))
     };
     let challenge = last(&|it| it.next_challenge[63] ^= 1);
     assert_eq!(challenge, InvalidPowers::Challenge);
+
     // Change each part of the hash state: the block, the chain value, the number of compressed
     // bytes, the number of bytes in the block.
     for at in [0, 128, 192, 200] {
         let state = last(&|it| it.response_state[at] ^= 1);
         assert_eq!(state, InvalidPowers::Response, "{at}");
     }
+
     let problem = PowersProblem::State;
     let refused = InvalidPowers::Contribution { number: 3, problem };
     assert_eq!(last(&|it| it.response_state[201] ^= 1), refused);
@@ -254,7 +275,7 @@ fn changed_hashes_of_the_last_contribution_are_refused() {
 fn contribution_to_powers_must_match_its_beacon_value() {
     let powers = three_contributions();
     let beacon = |change: fn(&mut u32, &mut Vec<u8>)| {
-        let error = changed(&powers, |powers| {
+        let error = error_after(&powers, |powers| {
             match &mut powers.contributions[2].source {
                 Source::Beacon {
                     iterations_log2,
@@ -269,9 +290,11 @@ fn contribution_to_powers_must_match_its_beacon_value() {
             other => panic!("{other}"),
         }
     };
+
     let refused = PowersProblem::Beacon(Secret::Tau);
     assert_eq!(beacon(|iterations, _| *iterations += 1), refused);
     assert_eq!(beacon(|_, value| value[0] ^= 1), refused);
+
     let iterations_log2 = 63;
     let refused = CeremonyError::BeaconIterations { iterations_log2 };
     let refused = PowersProblem::BeaconParameters(refused);
@@ -284,6 +307,7 @@ fn incomplete_ptau_files_and_wrong_sizes_are_refused() {
     for length in 0..file.len() {
         assert!(Ptau::parse(&file[..length]).is_err(), "{length}");
     }
+
     // The file's header and the section's header have 24 bytes. The section contains the length of
     // q (4 bytes), q (32 bytes), log2 of the file's size, and log2 of the ceremony's size.
     let power = 24 + 4 + 32;
@@ -318,5 +342,8 @@ fn contribution_to_truncated_powers_of_tau_is_refused() {
 fn powers_with_only_a_beacon_are_refused() {
     let mut powers = powers::new(2).unwrap();
     powers::beacon(&mut powers, None, &[7], 10, &Quiet).unwrap();
-    assert_eq!(verified(&file_of(&powers)), Err(InvalidPowers::OnlyBeacons));
+    assert_eq!(
+        verify_file(&file_of(&powers)),
+        Err(InvalidPowers::OnlyBeacons)
+    );
 }

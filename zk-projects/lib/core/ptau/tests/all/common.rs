@@ -43,6 +43,6 @@ pub(crate) fn prepared(file: &[u8]) -> Vec<u8> {
     out
 }
 
-pub(crate) fn verified(file: &[u8]) -> Result<(), InvalidPowers> {
+pub(crate) fn verify_file(file: &[u8]) -> Result<(), InvalidPowers> {
     powers::verify(&Ptau::parse(file)?, &mut seeded(1), &Quiet)
 }

@@ -8,7 +8,7 @@ use ptau::Ptau;
 use ptau::ceremony::Quiet;
 use ptau::powers::{self, InvalidPowers};
 
-use crate::common::{file_of, prepared, seeded, verified};
+use crate::common::{file_of, prepared, seeded, verify_file};
 
 /// Reads a golden file.
 pub(crate) fn golden(file: &str) -> Vec<u8> {
@@ -46,11 +46,11 @@ fn prepared_powers_match_snarkjs_byte_for_byte() {
 #[test]
 fn powers_of_tau_created_by_snarkjs_are_accepted() {
     for file in ["contributed.ptau", "beacon.ptau", "prepared.ptau"] {
-        assert_eq!(verified(&golden(file)), Ok(()), "{file}");
+        assert_eq!(verify_file(&golden(file)), Ok(()), "{file}");
     }
-    assert_eq!(verified(&golden("final.ptau")), Ok(()));
+    assert_eq!(verify_file(&golden("final.ptau")), Ok(()));
     assert_eq!(
-        verified(&golden("new.ptau")),
+        verify_file(&golden("new.ptau")),
         Err(InvalidPowers::NoContribution)
     );
 }
@@ -63,6 +63,6 @@ fn our_contribution_to_powers_created_by_snarkjs_is_accepted() {
         powers::contribute(&mut powers, Some("Ärmel 🔑"), &mut seeded(2), &Quiet).unwrap();
         powers::contribute(&mut powers, None, &mut seeded(3), &Quiet).unwrap();
         powers::beacon(&mut powers, None, &[7], 11, &Quiet).unwrap();
-        assert_eq!(verified(&prepared(&file_of(&powers))), Ok(()));
+        assert_eq!(verify_file(&prepared(&file_of(&powers))), Ok(()));
     }
 }

@@ -88,7 +88,7 @@ fn random_programs_agree_with_acvm() {
     let mut random = ChaCha8Rng::seed_from_u64(2);
     let mut verdicts = [0; 2];
     for _ in 0..1500 {
-        let cells = list(5..5 + random.gen_range(0..6));
+        let cells = witness_list(5..5 + random.gen_range(0..6));
         let count = random.gen_range(1..5);
         let opcodes: Vec<_> = (0..count).map(|_| random_opcode(&mut random)).collect();
         let program = program(&format!("INIT b0 = {cells}\n{}", opcodes.join("\n")));

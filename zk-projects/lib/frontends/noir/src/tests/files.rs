@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::abi::Type;
 
-fn edited(name: &str, edit: impl FnOnce(&mut Value)) -> Result<NoirProgram, NoirError> {
+fn load_edited(name: &str, edit: impl FnOnce(&mut Value)) -> Result<NoirProgram, NoirError> {
     let mut artifact = serde_json::from_slice(&file(&format!("{name}.json"))).unwrap();
     edit(&mut artifact);
     NoirProgram::from_artifact("sample", artifact.to_string().as_bytes())
@@ -23,14 +23,14 @@ fn edited(name: &str, edit: impl FnOnce(&mut Value)) -> Result<NoirProgram, Noir
 #[test]
 fn other_compilers_are_refused_by_version() {
     for version in ["0.34.0+abc", "1.0.0-beta.3", "1.0.0-beta.25", "1.0.1", ""] {
-        let result = edited("age", |artifact| {
+        let result = load_edited("age", |artifact| {
             artifact["noir_version"] = json!(version);
             artifact["bytecode"] = json!("another format");
         });
         assert!(matches!(result, Err(NoirError::Version(_))), "{version}");
     }
     for version in ["1.0.0-beta.100+abc", "1.0.0-rc.1", "1.0.0"] {
-        assert!(edited("age", |artifact| artifact["noir_version"] = json!(version)).is_ok());
+        assert!(load_edited("age", |artifact| artifact["noir_version"] = json!(version)).is_ok());
     }
     for text in [
         "",
@@ -62,12 +62,12 @@ fn abi_must_match_the_bytecode() {
         ),
     ];
     for (pointer, value) in edits {
-        let result = edited("age", |artifact| {
+        let result = load_edited("age", |artifact| {
             *artifact["abi"].pointer_mut(pointer).unwrap() = value;
         });
         assert!(matches!(result, Err(NoirError::Malformed(_))), "{pointer}");
     }
-    let result = edited("age", |artifact| {
+    let result = load_edited("age", |artifact| {
         artifact["abi"]["parameters"][0]["visibility"] = json!("databus");
     });
     assert!(matches!(result, Err(NoirError::Unsupported { .. })));
@@ -75,7 +75,7 @@ fn abi_must_match_the_bytecode() {
 
 #[test]
 fn opcode_numbers_replace_missing_debug_symbols() {
-    let error = edited("ecdsa", |artifact| {
+    let error = load_edited("ecdsa", |artifact| {
         artifact["debug_symbols"] = json!("AAAA");
     });
     assert!(
@@ -110,7 +110,7 @@ fn damaged_bytecode_does_not_panic() {
     let mut loaded = 0;
     // The unconstrained functions of these samples have no loops that damage could make endless.
     for name in ["echo", "folded", "lookup"].repeat(200) {
-        let result = edited(name, |artifact| {
+        let result = load_edited(name, |artifact| {
             let gzip = STANDARD
                 .decode(artifact["bytecode"].as_str().unwrap())
                 .unwrap();
@@ -130,7 +130,7 @@ fn damaged_bytecode_does_not_panic() {
 #[test]
 fn panic_in_the_vm_becomes_an_error() {
     // The VM expects words of 32 bits.
-    let [block, state, outputs] = [0..16, 0..8, 16..24].map(list);
+    let [block, state, outputs] = [0..16, 0..8, 16..24].map(witness_list);
     let program = program(&format!(
         "BLACKBOX::SHA256_COMPRESSION inputs: {block}, hash_values: {state}, outputs: {outputs}"
     ));
@@ -144,10 +144,8 @@ fn panic_in_the_vm_becomes_an_error() {
 #[test]
 fn numbers_must_fit_their_type() {
     let encode = |kind: &Value, value: Value| {
-        let (kind, mut out) = (
-            serde_json::from_value::<Type>(kind.clone()).unwrap(),
-            Vec::new(),
-        );
+        let kind = serde_json::from_value::<Type>(kind.clone()).unwrap();
+        let mut out = Vec::new();
         kind.encode(Some(&value), "x", &mut out)
             .ok()
             .map(|()| out[0])

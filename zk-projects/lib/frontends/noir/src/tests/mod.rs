@@ -48,7 +48,7 @@ fn program(opcodes: &str) -> Program {
 }
 
 /// Returns a list such as `[w2, w3, w4]`.
-fn list(witnesses: std::ops::Range<usize>) -> String {
+fn witness_list(witnesses: std::ops::Range<usize>) -> String {
     let names: Vec<_> = witnesses.map(|i| format!("w{i}")).collect();
     format!("[{}]", names.join(", "))
 }

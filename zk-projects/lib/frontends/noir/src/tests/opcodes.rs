@@ -47,7 +47,7 @@ fn bitwise_operands_need_no_separate_range() {
 #[test]
 fn memory_refuses_indexes_past_the_end() {
     for (length, index) in (0..=17).flat_map(|length| (0..40).map(move |index| (length, index))) {
-        let init = format!("INIT b0 = {}", list(3..3 + length));
+        let init = format!("INIT b0 = {}", witness_list(3..3 + length));
         let with = |read: usize, written: usize| -> Vec<u64> {
             let numbers = [index, read, written].into_iter().chain(100..100 + length);
             numbers.map(|number| number as u64).collect()
@@ -144,20 +144,20 @@ fn check_hash(opcode: &str, inputs: usize, width: u32) {
 fn poseidon2_matches_noir() {
     let opcode = format!(
         "BLACKBOX::POSEIDON2_PERMUTATION inputs: {}, outputs: {}",
-        list(0..4),
-        list(4..8)
+        witness_list(0..4),
+        witness_list(4..8)
     );
     check_hash(&opcode, 4, 64);
 }
 
 #[test]
 fn sha256_matches_noir() {
-    let [block, state, outputs] = [0..16, 16..24, 24..32].map(list);
+    let [block, state, outputs] = [0..16, 16..24, 24..32].map(witness_list);
     let opcode = format!(
         "BLACKBOX::SHA256_COMPRESSION inputs: {block}, hash_values: {state}, outputs: {outputs}"
     );
     check_hash(&opcode, 24, 32);
-    let [block, outputs] = [0..16, 16..24].map(list);
+    let [block, outputs] = [0..16, 16..24].map(witness_list);
     let state = gadgets::sha256::initial_state();
     let opcode = format!(
         "BLACKBOX::SHA256_COMPRESSION inputs: {block}, hash_values: {state:?}, outputs: {outputs}"
@@ -169,8 +169,8 @@ fn sha256_matches_noir() {
 fn keccak_matches_noir() {
     let opcode = format!(
         "BLACKBOX::KECCAKF1600 inputs: {}, outputs: {}",
-        list(0..25),
-        list(25..50)
+        witness_list(0..25),
+        witness_list(25..50)
     );
     check_hash(&opcode, 25, 64);
 }
@@ -179,7 +179,7 @@ fn keccak_matches_noir() {
 fn blake_matches_noir_at_the_ends_of_blocks() {
     for name in ["BLAKE2S", "BLAKE3"] {
         for length in [0, 3, 64, 65] {
-            let [inputs, outputs] = [0..length, length..length + 32].map(list);
+            let [inputs, outputs] = [0..length, length..length + 32].map(witness_list);
             check_hash(
                 &format!("BLACKBOX::{name} inputs: {inputs}, outputs: {outputs}"),
                 length,
@@ -196,7 +196,7 @@ fn blake3_matches_noir_for_several_chunks() {
         let bytes = Vec::from_iter((0..length).map(|i| i % 251));
         let program = program(&format!(
             "BLACKBOX::BLAKE3 inputs: {bytes:?}, outputs: {}",
-            list(0..32)
+            witness_list(0..32)
         ));
         assert!(is_satisfied(
             &translated(&program, &solved(&program, &[])).unwrap()
@@ -316,11 +316,11 @@ fn products_that_cancel_give_infinity() {
 
 #[test]
 fn other_opcodes_are_refused_by_name() {
-    let [key, signature] = [0..32, 0..64].map(list);
+    let [key, signature] = [0..32, 0..64].map(witness_list);
     let ecdsa = format!(
         "public_key_x: {key}, public_key_y: {key}, signature: {signature}, hashed_message: {key}, predicate: 1, output: w99"
     );
-    let block = list(0..16);
+    let block = witness_list(0..16);
     let recursion = "verification_key: [w0], proof: [w1], public_inputs: [w2], key_hash: w3, proof_type: 4, predicate: 1";
     let cases = [
         (

@@ -13,7 +13,7 @@ use serde::{Serialize, Serializer};
 use crate::system::ranges::signed;
 
 /// Maximum number of wires or constraints that a line of text lists.
-pub(crate) const LISTED: usize = 8;
+pub(crate) const MAX_LISTED: usize = 8;
 
 /// The kind of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -145,7 +145,7 @@ impl Serialize for Change {
 }
 
 fn first_changes<S: Serializer>(changes: &[Change], out: S) -> Result<S::Ok, S::Error> {
-    out.collect_seq(changes.iter().take(LISTED))
+    out.collect_seq(changes.iter().take(MAX_LISTED))
 }
 
 fn decimal<S: Serializer>(values: &BTreeMap<u32, Fr>, out: S) -> Result<S::Ok, S::Error> {
@@ -428,7 +428,7 @@ impl Report {
             writeln!(out, "  signal numbers: {}", self.listed(&wires))?;
         }
 
-        for (wire, value) in finding.inputs.iter().take(LISTED) {
+        for (wire, value) in finding.inputs.iter().take(MAX_LISTED) {
             writeln!(
                 out,
                 "  with input {} = {}",
@@ -436,18 +436,22 @@ impl Report {
                 number(*value)
             )?;
         }
-        if finding.inputs.len() > LISTED {
-            writeln!(out, "  and {} more inputs", finding.inputs.len() - LISTED)?;
+        if finding.inputs.len() > MAX_LISTED {
+            writeln!(
+                out,
+                "  and {} more inputs",
+                finding.inputs.len() - MAX_LISTED
+            )?;
         }
 
-        for Change { wire, from, to } in finding.changes.iter().take(LISTED) {
+        for Change { wire, from, to } in finding.changes.iter().take(MAX_LISTED) {
             let wire = self.named(*wire);
             let from = number(*from);
             let to = number(*to);
             writeln!(out, "  signal {wire}: {to} is accepted instead of {from}")?;
         }
-        if finding.changes.len() > LISTED {
-            writeln!(out, "  and {} more", finding.changes.len() - LISTED)?;
+        if finding.changes.len() > MAX_LISTED {
+            writeln!(out, "  and {} more", finding.changes.len() - MAX_LISTED)?;
         }
 
         if !constraints.is_empty() {
@@ -535,8 +539,8 @@ impl fmt::Display for FindingKind {
 
 /// Returns the first items, and the number of the others.
 pub(crate) fn list<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
-    let shown: Vec<String> = items.iter().take(LISTED).map(show).collect();
-    match items.len().checked_sub(LISTED) {
+    let shown: Vec<String> = items.iter().take(MAX_LISTED).map(show).collect();
+    match items.len().checked_sub(MAX_LISTED) {
         None | Some(0) => shown.join(", "),
         Some(more) => format!("{} and {more} more", shown.join(", ")),
     }

@@ -16,7 +16,7 @@ const MAX_PER_GAP: usize = 3;
 /// Largest number of inputs that [`with_flags`] sets.
 const MAX_FLAGS: usize = 64;
 /// Number of entries of [`edge`].
-const EDGES: usize = 8;
+const EDGE_VALUES: usize = 8;
 
 /// Returns small values for the inputs, within their ranges. Each seed gives other values.
 pub(crate) fn ordinary(analysis: &Analysis, seed: u64) -> Vec<(u32, Fr)> {
@@ -136,9 +136,9 @@ pub(crate) fn unusual(analysis: &Analysis) -> impl Iterator<Item = Goal> {
     // Each round takes every input, each with another edge.
     let round = move |round: usize| {
         let inputs = system.inputs.clone().enumerate();
-        inputs.map(move |(at, wire)| vec![at_edge(wire, (at + round) % EDGES)])
+        inputs.map(move |(at, wire)| vec![at_edge(wire, (at + round) % EDGE_VALUES)])
     };
-    let mut single = (0..EDGES).flat_map(round).map(with_values);
+    let mut single = (0..EDGE_VALUES).flat_map(round).map(with_values);
 
     let hints = facts.zero_tests.iter().filter_map(|test| test.inverse);
     let mut zeros = hints.flat_map(|hint| zero_by_zero(analysis, hint));
@@ -149,14 +149,14 @@ pub(crate) fn unusual(analysis: &Analysis) -> impl Iterator<Item = Goal> {
     all.map(with_values).chain(in_turn.flatten().flatten())
 }
 
-/// Returns one of [`EDGES`] values at which programs and constraints are often wrong.
+/// Returns one of [`EDGE_VALUES`] values at which programs and constraints are often wrong.
 fn edge(range: Option<&Range>, kind: usize) -> Fr {
     // circom compares the numbers above this one as negative.
     let half = Fr::from(Fr::MODULUS_MINUS_ONE_DIV_TWO);
     let one = Fr::ONE;
     let large = Fr::from(u128::MAX);
 
-    let edges: [Fr; EDGES] = match range.map(Range::ends) {
+    let edges: [Fr; EDGE_VALUES] = match range.map(Range::ends) {
         Some([low, high]) => {
             let middle = range.map_or(one, |range| element(&((&range.low + &range.high + 1) / 2)));
             [

@@ -35,7 +35,7 @@ const ATTEMPT_WITHOUT_CONFLICTS: u8 = 2;
 /// The attempt that leaves out the inputs that are only compared. Later attempts vary a wire.
 const ATTEMPT_WITHOUT_COMPARED: u8 = 3;
 /// The cost of a division, in terms.
-const DIVISION: usize = 50;
+const DIVISION_COST: usize = 50;
 
 /// Conditions for a witness whose inputs may differ from the old ones.
 #[derive(Debug, Clone, Default)]
@@ -394,7 +394,7 @@ impl<'a> Solver<'a> {
             [] => Err(Conflict),
             [(wire, _)] if total.is_zero() => self.set(wire, total),
             [(wire, k)] => {
-                self.work += usize::from(k.square() != Fr::ONE) * DIVISION;
+                self.work += usize::from(k.square() != Fr::ONE) * DIVISION_COST;
                 self.set(wire, total * inverse(k))
             }
             _ => {
@@ -403,7 +403,7 @@ impl<'a> Solver<'a> {
                     let values = ranges.at_extreme(&open, total).unwrap_or_default();
                     return values.into_iter().try_for_each(|(w, x)| self.set(w, x));
                 };
-                self.work += DIVISION + 8 * open.len();
+                self.work += DIVISION_COST + 8 * open.len();
                 let values = digits.decompose(total, 0).ok_or(Conflict)?;
                 values.into_iter().try_for_each(|(w, x)| self.set(w, x))
             }

@@ -19,8 +19,8 @@ fn decomposition_into_254_bits_is_not_unique() {
     let mut circuit = Circuit::new(&[], &[77]);
     let bits = circuit.bits(&wire(1), 254);
     let report = circuit.audit();
-    assert_eq!(free(&report)[0], bits[0]);
-    assert_eq!(classes(&report), [FindingKind::WideDecomposition]);
+    assert_eq!(free_wires(&report)[0], bits[0]);
+    assert_eq!(finding_kinds(&report), [FindingKind::WideDecomposition]);
     let second = report.findings[0].second_witness();
     let other = BigUint::from(Fr::MODULUS) + 77_u8;
     let expected: Vec<Fr> = (0..254).map(|i| Fr::from(other.bit(i))).collect();
@@ -42,10 +42,10 @@ fn digits_with_one_unconstrained_bit_have_a_second_witness() {
     let mut circuit = Circuit::new(&[], &[6]);
     let bits = circuit.bits(&wire(1), 3);
     for (boolean, bit) in bits.iter().enumerate() {
-        assert!(free(&circuit.without(boolean).audit()).contains(bit));
+        assert!(free_wires(&circuit.without(boolean).audit()).contains(bit));
     }
     let sum = 3;
-    assert_eq!(free(&circuit.without(sum).audit()), bits);
+    assert_eq!(free_wires(&circuit.without(sum).audit()), bits);
 }
 
 #[test]

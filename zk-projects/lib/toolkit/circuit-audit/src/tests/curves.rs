@@ -104,7 +104,7 @@ fn sum_of_points_that_can_be_equal_is_underconstrained() {
     // 2 = 2 in the first addition, and 2 + 8 = 10 in the second.
     for multiples in [[[1, 2], [4, 2], [16, 32]], [[1, 2], [4, 8], [16, 10]]] {
         let report = of_base(&multiples, base()).audit();
-        assert_eq!(classes(&report), [FindingKind::Underconstrained]);
+        assert_eq!(finding_kinds(&report), [FindingKind::Underconstrained]);
         assert_eq!(report.gaps[0].rule, MissingRule::CurveSlope);
     }
 }
@@ -117,7 +117,8 @@ fn multiples_are_not_compared_for_a_point_of_another_order() {
         &of_base(&[[1, 2], [4, 8]], base).r1cs(),
         &AuditOptions::default(),
     );
-    let (system, environment) = (system.unwrap(), Environment::default());
+    let system = system.unwrap();
+    let environment = Environment::default();
     let facts = Facts::new(&system, &[], &Clock::new(&environment));
     assert!(curve::nonzero(&system, &facts, &Tables::new(&system, &facts)).is_empty());
 }
@@ -152,10 +153,16 @@ fn addition_on_an_edwards_curve_is_unique_only_if_the_curve_is_complete() {
         );
         // d is a square.
         let report = edwards_add(168_700, 4, is_doubling).audit();
-        assert_eq!(undecided(&report).len(), if is_doubling { 1 } else { 2 });
+        assert_eq!(
+            undecided_wires(&report).len(),
+            if is_doubling { 1 } else { 2 }
+        );
     }
     // a is not a square.
-    assert_eq!(undecided(&edwards_add(5, 168_696, false).audit()).len(), 1);
+    assert_eq!(
+        undecided_wires(&edwards_add(5, 168_696, false).audit()).len(),
+        1
+    );
 }
 
 /// Returns a circuit that converts a point to Montgomery form, doubles it three times, and adds

@@ -37,10 +37,10 @@ fn division(divisor: &Sum, quotient_bits: usize, slack: i64, in_one: bool) -> Ci
 fn division_is_unique_only_if_the_remainder_is_less_than_the_divisor() {
     for in_one in [true, false] {
         assert!(division(&wire(2), 16, 0, in_one).audit().is_clean());
-        assert!(free(&division(&wire(2), 16, 1, in_one).audit()).contains(&3));
+        assert!(free_wires(&division(&wire(2), 16, 1, in_one).audit()).contains(&3));
     }
     assert!(division(&number(7), 16, 0, true).audit().is_clean());
-    assert!(free(&division(&number(7), 16, 1, true).audit()).contains(&3));
+    assert!(free_wires(&division(&number(7), 16, 1, true).audit()).contains(&3));
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn division_whose_product_can_overflow_is_not_proved_unique() {
 
 #[test]
 fn second_quotient_is_shown_and_satisfies_the_constraints() {
-    assert!(free(&division(&wire(2), 16, 100, true).audit()).contains(&3));
+    assert!(free_wires(&division(&wire(2), 16, 100, true).audit()).contains(&3));
     let mut circuit = Circuit::new(&[1000, 7], &[]);
     let [quotient, rest] = [142_u8, 6].map(|value| wire(circuit.hint(Fr::from(value))));
     circuit.assert(quotient, wire(2), minus(&wire(1), &rest));
@@ -79,7 +79,7 @@ fn comparison_of_a_private_input_without_a_range_is_reported() {
     let mut circuit = Circuit::new(&[9], &[5]);
     assert_less(&mut circuit, &wire(2), &wire(1), 8);
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::UnboundedComparison]);
+    assert_eq!(finding_kinds(&report), [FindingKind::UnboundedComparison]);
     assert_eq!(report.findings[0].changes[0].to, -Fr::one());
     circuit.bits(&wire(2), 8);
     assert!(circuit.audit().is_clean());
@@ -90,7 +90,7 @@ fn comparison_with_half_of_the_range_is_no_range_check() {
     let mut circuit = Circuit::new(&[], &[5]);
     assert_less(&mut circuit, &wire(1), &number(128), 8);
     assert_eq!(
-        classes(&circuit.audit()),
+        finding_kinds(&circuit.audit()),
         [FindingKind::UnboundedComparison]
     );
 }
@@ -106,7 +106,7 @@ fn comparison_of_a_product_without_a_range_is_reported() {
     circuit.assert(first, one(), wire(total));
     assert_less(&mut circuit, &second, &wire(1), 16);
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::UnboundedComparison]);
+    assert_eq!(finding_kinds(&report), [FindingKind::UnboundedComparison]);
     assert_eq!(
         report.findings[0].second_witness().unwrap()[total as usize],
         -Fr::one()
@@ -128,7 +128,7 @@ fn check_that_a_result_is_a_bit_does_not_use_it() {
     let both = circuit.product(&x, &y);
     circuit.make_bit(both);
     assert_eq!(
-        classes(&circuit.audit()),
+        finding_kinds(&circuit.audit()),
         [FindingKind::IgnoredComparison; 2]
     );
     // This check says that not both are true.
@@ -147,7 +147,10 @@ fn only_bit_that_is_passed_on_must_be_used() {
     }
     assert!(circuit.audit().is_clean());
     let result = circuit.product(&wire(bits[8]), &one());
-    assert_eq!(classes(&circuit.audit()), [FindingKind::IgnoredComparison]);
+    assert_eq!(
+        finding_kinds(&circuit.audit()),
+        [FindingKind::IgnoredComparison]
+    );
     circuit.consume(&wire(result));
     assert!(circuit.audit().is_clean());
 }
@@ -167,11 +170,11 @@ fn comparison_whose_result_is_unused_is_reported() {
     let is_less = less_than(&mut circuit, &wire(1), &number(18), 8);
     let (_, is_zero) = circuit.is_zero(&wire(1));
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::IgnoredComparison; 2]);
+    assert_eq!(finding_kinds(&report), [FindingKind::IgnoredComparison; 2]);
     assert_eq!(report.findings[0].wires, [is_less]);
     let both = circuit.product(&wire(is_less), &wire(is_zero));
     assert_eq!(
-        classes(&circuit.audit()),
+        finding_kinds(&circuit.audit()),
         [FindingKind::IgnoredComparison; 2]
     );
     circuit.consume(&wire(both));
@@ -221,7 +224,10 @@ fn comparison_by_a_sum_makes_254_bits_unique_only_below_the_modulus() {
         at_most(&(modulus + 77_u8)),
         strict.without(strict.rows.len() - 1),
     ] {
-        assert_eq!(classes(&loose.audit()), [FindingKind::WideDecomposition]);
+        assert_eq!(
+            finding_kinds(&loose.audit()),
+            [FindingKind::WideDecomposition]
+        );
     }
 }
 

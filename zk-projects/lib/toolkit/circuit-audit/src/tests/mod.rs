@@ -70,11 +70,13 @@ impl Circuit {
         sum.iter().map(|(w, c)| self.values[*w as usize] * c).sum()
     }
 
+    /// Adds a wire without a constraint.
     fn hint(&mut self, value: Fr) -> u32 {
         self.values.push(value);
         u32::try_from(self.values.len() - 1).expect("few")
     }
 
+    /// Adds the constraint `a * b = c`.
     fn assert(&mut self, a: Sum, b: Sum, c: Sum) {
         self.rows.push((a, b, c));
     }
@@ -163,6 +165,8 @@ impl Circuit {
     fn audit_with(&self, scope: &AuditOptions) -> Report {
         let report = audit(&self.r1cs(), scope, Some(&self.values)).expect("a sound circuit");
         println!("{report}");
+
+        // Both witnesses of a finding must satisfy the circuit.
         for finding in &report.findings {
             if let (Some(first), Some(second)) = (&finding.witness, finding.second_witness()) {
                 assert_eq!(self.r1cs().first_unsatisfied(first), None);
@@ -186,10 +190,12 @@ impl Circuit {
 /// Audits a circuit whose first public input is an output.
 fn with_output(circuit: &Circuit) -> Report {
     let mut r1cs = circuit.r1cs();
-    (r1cs.public_outputs, r1cs.public_inputs) = (1, circuit.public - 1);
+    r1cs.public_outputs = 1;
+    r1cs.public_inputs = circuit.public - 1;
     audit(&r1cs, &AuditOptions::default(), Some(&circuit.values)).expect("well formed")
 }
 
+/// Returns the number that the bits represent, the lowest first.
 fn weighted(bits: &[u32]) -> Sum {
     let weights = std::iter::successors(Some(Fr::one()), |k| Some(*k + k));
     bits.iter().copied().zip(weights).collect()
@@ -200,18 +206,18 @@ fn assert_documented(report: &Report) {
     assert!(docs.contains(&format!("```text\n{report}```")), "{report}");
 }
 
-fn classes(report: &Report) -> Vec<FindingKind> {
+fn finding_kinds(report: &Report) -> Vec<FindingKind> {
     report.findings.iter().map(|finding| finding.kind).collect()
 }
 
-fn undecided(report: &Report) -> Vec<u32> {
+fn undecided_wires(report: &Report) -> Vec<u32> {
     match &report.verdict {
         Verdict::Undecided { wires } => wires.clone(),
         other => panic!("expected wires that are undecided, not {other:?}"),
     }
 }
 
-fn free(report: &Report) -> Vec<u32> {
+fn free_wires(report: &Report) -> Vec<u32> {
     match &report.verdict {
         Verdict::Underconstrained { wires } => wires.clone(),
         other => panic!("expected freedom, not {other:?}"),

@@ -27,7 +27,7 @@ fn selector_without_a_bit_constraint_is_reported() {
     for in_one in [true, false] {
         assert!(choice(true, in_one).is_clean());
         let report = choice(false, in_one);
-        assert_eq!(classes(&report), [FindingKind::SelectorNotBoolean]);
+        assert_eq!(finding_kinds(&report), [FindingKind::SelectorNotBoolean]);
         assert_eq!(report.findings[0].wires, [1]);
     }
 }
@@ -36,10 +36,8 @@ fn selector_without_a_bit_constraint_is_reported() {
 fn selector_that_weights_two_values_must_be_a_bit() {
     for adds_in_product in [true, false] {
         let mut circuit = Circuit::new(&[], &[1, 30, 40]);
-        let (first, other) = (
-            wire(circuit.product(&wire(1), &wire(2))),
-            minus(&one(), &wire(1)),
-        );
+        let first = wire(circuit.product(&wire(1), &wire(2)));
+        let other = minus(&one(), &wire(1));
         if adds_in_product {
             let out = wire(circuit.hint(Fr::from(30_u8)));
             circuit.assert(other, wire(3), minus(&out, &first));
@@ -48,7 +46,10 @@ fn selector_that_weights_two_values_must_be_a_bit() {
             assert!(circuit.audit().is_clean(), "the products are not added");
             circuit.fifth_power(&plus(&first, &second));
         }
-        assert_eq!(classes(&circuit.audit()), [FindingKind::SelectorNotBoolean]);
+        assert_eq!(
+            finding_kinds(&circuit.audit()),
+            [FindingKind::SelectorNotBoolean]
+        );
         circuit.make_bit(1);
         assert!(circuit.audit().is_clean());
     }
@@ -63,7 +64,10 @@ fn copied_selector_without_a_bit_constraint_is_reported() {
     let out = circuit.hint(Fr::from(40_u8));
     let difference = minus(&wire(3), &wire(2));
     circuit.assert(wire(copy), difference, minus(&wire(out), &wire(2)));
-    assert_eq!(classes(&circuit.audit()), [FindingKind::SelectorNotBoolean]);
+    assert_eq!(
+        finding_kinds(&circuit.audit()),
+        [FindingKind::SelectorNotBoolean]
+    );
     circuit.make_bit(copy);
     assert!(circuit.audit().is_clean());
 }
@@ -75,7 +79,7 @@ fn audit_reports_a_onehot_selector_that_is_not_boolean() {
     circuit.product(&wire(1), &wire(3));
     circuit.product(&wire(2), &wire(4));
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::SelectorNotBoolean; 2]);
+    assert_eq!(finding_kinds(&report), [FindingKind::SelectorNotBoolean; 2]);
     circuit.make_bit(1);
     circuit.make_bit(2);
     assert!(circuit.audit().is_clean());
@@ -102,7 +106,10 @@ fn selector_that_is_a_root_of_a_polynomial_is_not_reported() {
         minus(&wire(out), &wire(2)),
     );
     let partial = circuit.product(&wire(1), &minus(&wire(1), &one()));
-    assert_eq!(classes(&circuit.audit()), [FindingKind::SelectorNotBoolean]);
+    assert_eq!(
+        finding_kinds(&circuit.audit()),
+        [FindingKind::SelectorNotBoolean]
+    );
     circuit.assert(wire(partial), minus(&wire(1), &number(2)), number(0));
     assert!(circuit.audit().is_clean());
 }
@@ -128,11 +135,11 @@ fn unused_public_input_is_found() {
     let mut circuit = Circuit::new(&[3, 8], &[5]);
     circuit.product(&wire(1), &wire(3));
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::UnusedPublicInput]);
+    assert_eq!(finding_kinds(&report), [FindingKind::UnusedPublicInput]);
     assert_eq!(report.findings[0].wires, [2]);
 
     circuit.assert(wire(2), one(), wire(2));
-    let found = classes(&circuit.audit());
+    let found = finding_kinds(&circuit.audit());
     let expected = [FindingKind::UnusedPublicInput];
     assert_eq!(found, expected, "x = x does not constrain x");
 
@@ -149,7 +156,7 @@ fn public_input_of_a_check_that_a_constant_disables_is_unused() {
         let enabled = wire(circuit.product(&number(enabled), &one()));
         let copy = wire(circuit.product(&wire(1), &one()));
         circuit.assert(enabled, minus(&square, &copy), Vec::new());
-        assert_eq!(classes(&circuit.audit()), expected);
+        assert_eq!(finding_kinds(&circuit.audit()), expected);
     }
 }
 
@@ -159,8 +166,8 @@ fn wire_without_constraints_is_found() {
     circuit.product(&wire(1), &wire(2));
     let unused = circuit.hint(Fr::from(1_u8));
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::UnusedWire]);
-    assert_eq!(free(&report), [unused]);
+    assert_eq!(finding_kinds(&report), [FindingKind::UnusedWire]);
+    assert_eq!(free_wires(&report), [unused]);
 }
 
 #[test]
@@ -172,13 +179,13 @@ fn declared_input_range_that_is_not_enforced_is_reported() {
         ..AuditOptions::default()
     };
     assert_eq!(
-        classes(&circuit.audit_with(&scope(8))),
+        finding_kinds(&circuit.audit_with(&scope(8))),
         [FindingKind::RangeNotEnforced]
     );
     circuit.bits(&wire(1), 8);
     assert!(circuit.audit_with(&scope(8)).is_clean());
     assert_eq!(
-        classes(&circuit.audit_with(&scope(7))),
+        finding_kinds(&circuit.audit_with(&scope(7))),
         [FindingKind::RangeNotEnforced]
     );
 }
@@ -203,7 +210,7 @@ fn a_constraint_that_never_holds_is_found() {
     circuit.product(&wire(1), &wire(2));
     circuit.assert(number(2), number(3), number(7));
     let report = audit(&circuit.r1cs(), &AuditOptions::default(), None).expect("well formed");
-    assert_eq!(classes(&report), [FindingKind::ConstantConstraint]);
+    assert_eq!(finding_kinds(&report), [FindingKind::ConstantConstraint]);
 }
 
 #[test]
@@ -233,7 +240,7 @@ fn declared_range_does_not_replace_a_bit_constraint() {
     };
     assert!(circuit.audit_with(&scope).is_clean());
     assert_eq!(
-        classes(&circuit.without(0).audit_with(&scope)),
+        finding_kinds(&circuit.without(0).audit_with(&scope)),
         [
             FindingKind::SelectorNotBoolean,
             FindingKind::RangeNotEnforced

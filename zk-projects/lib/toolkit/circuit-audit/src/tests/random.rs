@@ -6,15 +6,19 @@ use super::*;
 
 type Random = ChaCha12Rng;
 
-/// A circuit, and for one input each, sets of its witnesses that are known without the audit.
-type Case = (Circuit, Vec<Vec<Vec<Fr>>>);
+/// A circuit, and the witnesses of it that are known without the audit.
+struct Case {
+    circuit: Circuit,
+    /// Groups of witnesses. All witnesses of a group have the same inputs.
+    known: Vec<Vec<Vec<Fr>>>,
+}
 
-fn small(random: &mut Random) -> Fr {
+fn small_value(random: &mut Random) -> Fr {
     Fr::from(*[-2, -1, 0, 0, 0, 1, 1, 1, 2, 3].choose(random).unwrap())
 }
 
 /// Returns a sum of one or two of the first wires, including the constant.
-fn sum(random: &mut Random, wires: usize) -> Sum {
+fn random_sum(random: &mut Random, wires: usize) -> Sum {
     let term = |random: &mut Random| {
         let k = *[1, 1, 1, -1, -1, 2, -3].choose(random).unwrap();
         (random.gen_range(0..wires as u32), Fr::from(k))
@@ -22,8 +26,8 @@ fn sum(random: &mut Random, wires: usize) -> Sum {
     (0..random.gen_range(1..=2)).map(|_| term(random)).collect()
 }
 
-fn row(random: &mut Random, wires: usize) -> (Sum, Sum, Sum) {
-    let [a, b, c] = [(); 3].map(|()| sum(random, wires));
+fn random_row(random: &mut Random, wires: usize) -> (Sum, Sum, Sum) {
+    let [a, b, c] = [(); 3].map(|()| random_sum(random, wires));
     match random.gen_range(0..4) {
         0 => (plus(&a, &b), one(), c),
         1 => (a, b, Sum::new()),
@@ -36,8 +40,11 @@ fn exhaustive(random: &mut Random) -> Case {
     let mut circuit = Circuit::new(&[0], &[0]);
     circuit.values.resize(6, Fr::zero());
     let mut witnesses = vec![circuit.values.clone()];
+
+    // Limit each wire to a range by its bits, and list all combinations of values.
     for limited in 1..6 {
-        let (low, count) = (random.gen_range(-2..=1), random.gen_range(1..=2));
+        let low = random.gen_range(-2..=1);
+        let count = random.gen_range(1..=2);
         circuit.bits(&minus(&wire(limited), &number(low)), count);
         let extend = |witness: &Vec<Fr>, offset: i64| {
             let mut witness = witness.clone();
@@ -50,8 +57,10 @@ fn exhaustive(random: &mut Random) -> Case {
             .flat_map(|it| (0..1 << count).map(move |x| (it, x)));
         witnesses = all.map(|(witness, x)| extend(witness, x)).collect();
     }
+
+    // Add random constraints, except those that would leave no witness.
     for _ in 0..random.gen_range(2..=5) {
-        let row = row(random, 6);
+        let row = random_row(random, 6);
         let holds = |witness: &&Vec<Fr>| satisfies(witness, &row);
         let left: Vec<_> = witnesses.iter().filter(holds).cloned().collect();
         if !left.is_empty() {
@@ -59,6 +68,7 @@ fn exhaustive(random: &mut Random) -> Case {
             circuit.rows.push(row);
         }
     }
+
     circuit.values = witnesses.choose(random).unwrap().clone();
     let mut by_input: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for witness in witnesses {
@@ -67,7 +77,8 @@ fn exhaustive(random: &mut Random) -> Case {
             .or_default()
             .push(witness);
     }
-    (circuit, by_input.into_values().collect())
+    let known = by_input.into_values().collect();
+    Case { circuit, known }
 }
 
 fn satisfies(witness: &[Fr], (a, b, c): &(Sum, Sum, Sum)) -> bool {
@@ -80,14 +91,19 @@ fn satisfies(witness: &[Fr], (a, b, c): &(Sum, Sum, Sum)) -> bool {
 fn planted(random: &mut Random) -> Case {
     let mut first = Circuit::new(&[0], &[0, 0]);
     first.values.resize(8, Fr::zero());
-    first.values[1..].fill_with(|| small(random));
+    first.values[1..].fill_with(|| small_value(random));
     let mut second = first.clone();
     second.values[4] += Fr::from(*[-2, -1, 1, 2].choose(random).unwrap());
-    second.values[random.gen_range(5..8)] = small(random);
+    second.values[random.gen_range(5..8)] = small_value(random);
+
+    // Keep a random gadget only if both witnesses satisfy it.
     for _ in 0..random.gen_range(0..4) {
-        let (kind, wires) = (random.gen_range(0..3), first.values.len());
-        let (x, y) = (sum(random, wires), sum(random, wires));
-        let (offset, bits) = (number(random.gen_range(0..4)), random.gen_range(1..4));
+        let kind = random.gen_range(0..3);
+        let wires = first.values.len();
+        let x = random_sum(random, wires);
+        let y = random_sum(random, wires);
+        let offset = number(random.gen_range(0..4));
+        let bits = random.gen_range(1..4);
         let mut both = [first.clone(), second.clone()];
         for circuit in &mut both {
             match kind {
@@ -103,14 +119,19 @@ fn planted(random: &mut Random) -> Case {
             [first, second] = both;
         }
     }
+
     for _ in 0..random.gen_range(20..200) {
-        let row = row(random, first.values.len());
+        let row = random_row(random, first.values.len());
         if satisfies(&first.values, &row) && satisfies(&second.values, &row) {
             first.rows.push(row);
         }
     }
+
     let witnesses = vec![vec![first.values.clone(), second.values]];
-    (first, witnesses)
+    Case {
+        circuit: first,
+        known: witnesses,
+    }
 }
 
 /// Combines gadgets whose results are unique.
@@ -120,17 +141,20 @@ fn correct(random: &mut Random) -> Case {
     for _ in 0..random.gen_range(1..6) {
         let [x, y] = [(); 2].map(|()| {
             let result = wire(*results.choose(random).unwrap());
-            plus(&result, &vec![(0, small(random))])
+            plus(&result, &vec![(0, small_value(random))])
         });
         let range = Fr::from(64_u8);
         let result = match random.gen_range(0..5) {
             0 if x != y => circuit.is_zero(&minus(&x, &y)).1,
             1 => {
+                // The divisor is y, or 1 if y is zero.
                 let (_, is_zero) = circuit.is_zero(&y);
                 circuit.quotient(&x, &plus(&y, &wire(is_zero)))
             }
             2 => {
-                let (p, q) = (circuit.value(&x), circuit.value(&y));
+                // Two constraints fix p + q and p - q. Only together do they fix p.
+                let p = circuit.value(&x);
+                let q = circuit.value(&y);
                 let [p, q] = [p * q, p.square()].map(|value| circuit.hint(value));
                 circuit.assert(x.clone(), plus(&y, &x), plus(&wire(p), &wire(q)));
                 circuit.assert(x.clone(), minus(&y, &x), minus(&wire(p), &wire(q)));
@@ -143,15 +167,22 @@ fn correct(random: &mut Random) -> Case {
         };
         results.push(result);
     }
-    (circuit, Vec::new())
+    Case {
+        circuit,
+        known: Vec::new(),
+    }
 }
 
 /// Checks a report against the known witnesses, and checks the witnesses in the report.
-fn check(report: &Report, (circuit, known): &Case) {
+fn check_report(report: &Report, Case { circuit, known }: &Case) {
     let is_valid = |witness: &[Fr]| circuit.rows.iter().all(|row| satisfies(witness, row));
+
+    // This verdict needs evidence: two valid witnesses with the same inputs that differ in the
+    // first reported wire.
     if let Verdict::Underconstrained { wires } = &report.verdict {
         let is_shown = |finding: &Finding| {
-            let (first, second) = (finding.witness.as_ref()?, finding.second_witness()?);
+            let first = finding.witness.as_ref()?;
+            let second = finding.second_witness()?;
             let inputs = ..=(circuit.public + circuit.private) as usize;
             let differs = first[wires[0] as usize] != second[wires[0] as usize];
             let is_pair = first[inputs] == second[inputs] && first[0].is_one();
@@ -159,6 +190,7 @@ fn check(report: &Report, (circuit, known): &Case) {
         };
         assert!(report.findings.iter().any(|it| is_shown(it) == Some(true)));
     }
+
     for (first, other) in known
         .iter()
         .flat_map(|all| all.iter().map(move |it| (&all[0], it)))
@@ -174,8 +206,9 @@ fn check(report: &Report, (circuit, known): &Case) {
 }
 
 /// Checks the proof alone: a second witness in a report would hide a wire that is wrongly unique.
-fn check_proof((circuit, known): &Case) {
-    let (scope, environment) = (AuditOptions::default(), Environment::default());
+fn check_proof(Case { circuit, known }: &Case) {
+    let scope = AuditOptions::default();
+    let environment = Environment::default();
     let system = System::new(&circuit.r1cs(), &scope).unwrap();
     let Analysis { unique, facts, .. } = Analysis::new(&system, &scope, &Clock::new(&environment));
     for witnesses in known {
@@ -196,14 +229,21 @@ fn random_circuits_get_no_false_verdict() {
         ("planted", planted),
         ("correct", correct),
     ];
+
     let mut counts: BTreeMap<_, u64> = BTreeMap::new();
     for seed in 0..count {
         let (family, generate) = families[seed as usize % families.len()];
         let case = generate(&mut Random::seed_from_u64(seed));
-        let witness = (seed % 2 == 0).then_some(case.0.values.as_slice());
-        let report = audit(&case.0.r1cs(), &AuditOptions::default(), witness).unwrap();
-        let result = std::panic::catch_unwind(|| (check(&report, &case), check_proof(&case)));
-        assert!(result.is_ok(), "seed {seed}: {report}\n{:?}", case.0.rows);
+        let witness = (seed % 2 == 0).then_some(case.circuit.values.as_slice());
+        let report = audit(&case.circuit.r1cs(), &AuditOptions::default(), witness).unwrap();
+        let result =
+            std::panic::catch_unwind(|| (check_report(&report, &case), check_proof(&case)));
+        assert!(
+            result.is_ok(),
+            "seed {seed}: {report}\n{:?}",
+            case.circuit.rows
+        );
+
         let verdict = match report.verdict {
             Verdict::FullyConstrained => "fully constrained",
             Verdict::Undecided { .. } => "undecided",
@@ -211,6 +251,7 @@ fn random_circuits_get_no_false_verdict() {
         };
         *counts.entry((family, verdict)).or_default() += 1;
     }
+
     println!("{counts:#?}");
     assert!(counts[&("correct", "fully constrained")] > count * 3 / 10);
     assert!(!counts.contains_key(&("correct", "underconstrained")));

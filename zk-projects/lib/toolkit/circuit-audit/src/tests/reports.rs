@@ -18,7 +18,7 @@ fn secret_that_a_commitment_determines_only_up_to_its_sign_is_reported() {
     circuit.assert(wire(3), wire(3), wire(2));
     circuit.assert(wire(2), wire(3), wire(1));
     let report = with_output(&circuit);
-    assert_eq!(classes(&report), [FindingKind::SecondSecret]);
+    assert_eq!(finding_kinds(&report), [FindingKind::SecondSecret]);
     assert!(report.to_string().contains("-27 is accepted instead of 27"));
 }
 
@@ -39,7 +39,10 @@ fn second_witness_is_no_finding_if_the_compiler_removed_an_input() {
         removed_inputs: 1,
         ..AuditOptions::default()
     });
-    assert_eq!((undecided(&report), classes(&report)), (vec![2, 3], vec![]));
+    assert_eq!(
+        (undecided_wires(&report), finding_kinds(&report)),
+        (vec![2, 3], vec![])
+    );
     assert!(report.notes[0].contains("A second witness exists"));
 }
 
@@ -51,10 +54,10 @@ fn each_removed_input_excuses_one_wire_without_constraints() {
         ..AuditOptions::default()
     };
     circuit.hint(Fr::one());
-    assert_eq!(classes(&circuit.audit_with(&scope)), []);
+    assert_eq!(finding_kinds(&circuit.audit_with(&scope)), []);
     circuit.hint(Fr::one());
     assert_eq!(
-        classes(&circuit.audit_with(&scope)),
+        finding_kinds(&circuit.audit_with(&scope)),
         [FindingKind::UnusedWire]
     );
 }
@@ -72,7 +75,7 @@ fn unused_output_is_a_suspicion_if_inputs_were_removed() {
     };
     let report = audit(&r1cs, &scope, None).expect("well formed");
     assert_eq!(
-        (undecided(&report), classes(&report)),
+        (undecided_wires(&report), finding_kinds(&report)),
         (vec![1], vec![FindingKind::RemovedInput])
     );
     assert!(report.to_string().contains("suspicion"));
@@ -86,7 +89,10 @@ fn hint_is_not_reported_while_its_check_is_disabled() {
     let product = wire(circuit.product(&quotient, &wire(3)));
     circuit.assert(wire(1), minus(&product, &wire(2)), Sum::new());
     let report = circuit.audit();
-    assert_eq!((undecided(&report).len(), classes(&report)), (2, vec![]));
+    assert_eq!(
+        (undecided_wires(&report).len(), finding_kinds(&report)),
+        (2, vec![])
+    );
 }
 
 #[test]
@@ -96,7 +102,7 @@ fn zero_test_of_an_undecided_value_is_not_reported() {
     let (_, is_zero) = circuit.is_zero(&wire(quotient));
     let chosen = circuit.product(&wire(is_zero), &minus(&wire(4), &wire(3)));
     circuit.consume(&plus(&wire(3), &wire(chosen)));
-    assert_eq!(classes(&circuit.audit()), []);
+    assert_eq!(finding_kinds(&circuit.audit()), []);
 }
 
 #[test]

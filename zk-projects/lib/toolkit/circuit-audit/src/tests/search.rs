@@ -9,7 +9,7 @@ fn zero_by_zero(mut circuit: Circuit, dividend: &Sum, divisor: &Sum) -> Vec<Fr> 
     let quotient = wire(circuit.quotient(dividend, divisor));
     circuit.product(&quotient, &quotient);
     let report = circuit.audit();
-    assert!(free(&report).contains(&quotient[0].0));
+    assert!(free_wires(&report).contains(&quotient[0].0));
     let witness = report.findings[0].witness.as_ref().expect("it has one");
     witness[1..=(circuit.public + circuit.private) as usize].to_vec()
 }
@@ -58,7 +58,7 @@ fn limbs_that_can_hold_more_than_the_modulus_are_found() {
     }
     circuit.assert(total, one(), wire(1));
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::WideDecomposition]);
+    assert_eq!(finding_kinds(&report), [FindingKind::WideDecomposition]);
     assert!(report.findings[0].inputs.contains_key(&1));
 }
 
@@ -79,7 +79,7 @@ fn flag_is_set_that_passes_a_free_quotient_to_the_output() {
     circuit.make_bit(4);
     let quotient = wire(circuit.quotient(&wire(2), &wire(3)));
     circuit.assert(quotient, wire(4), wire(1));
-    assert!(free(&with_output(&circuit)).contains(&1));
+    assert!(free_wires(&with_output(&circuit)).contains(&1));
 }
 
 /// Makes the first public input the hash of a packed number, and returns the kinds of findings.
@@ -88,7 +88,7 @@ fn with_hash(mut circuit: Circuit, packed: &Sum) -> Vec<FindingKind> {
     let hash = wire(circuit.fifth_power(&packed));
     circuit.values[1] = circuit.value(&hash);
     circuit.assert(hash, one(), wire(1));
-    classes(&circuit.audit())
+    finding_kinds(&circuit.audit())
 }
 
 fn packing(is_reported: bool) -> Vec<FindingKind> {
@@ -134,7 +134,10 @@ fn packed_bytes_are_suspected_without_a_witness() {
         if is_checked {
             circuit.bits(&wire(1), 8);
         }
-        assert_eq!(classes(&without_witness(circuit, 3)), packing(!is_checked));
+        assert_eq!(
+            finding_kinds(&without_witness(circuit, 3)),
+            packing(!is_checked)
+        );
     }
 }
 
@@ -164,7 +167,7 @@ fn carry_moves_between_limbs_without_range_checks() {
     let round = |x: Sum, _| plus(&wire(circuit.fifth_power(&x)), &packed);
     let hash = (0..4).fold(plus(&packed, &wire(1)), round);
     circuit.assert(hash.clone(), one(), vec![(0, circuit.value(&hash))]);
-    assert!(free(&circuit.audit()).contains(&low));
+    assert!(free_wires(&circuit.audit()).contains(&low));
 }
 
 #[test]
@@ -205,7 +208,7 @@ fn packed_byte_needs_a_range_check_although_it_is_an_output() {
         let mut circuit = Circuit::new(&[70], &[70, 82]);
         circuit.assert(wire(2), one(), wire(1));
         circuit.fifth_power(&plus(&wire(2), &times(base, &wire(3))));
-        assert_eq!(classes(&with_output(&circuit)), packing(is_reported));
+        assert_eq!(finding_kinds(&with_output(&circuit)), packing(is_reported));
     }
 }
 
@@ -272,6 +275,9 @@ fn audit_without_time_reports_that_it_is_incomplete() {
         let r1cs = square_of_byte(Fr::one()).r1cs();
         let report = audit_in(&environment, &r1cs, &AuditOptions::default(), witness).unwrap();
         assert!(report.timed_out && report.to_string().contains("INCOMPLETE"));
-        assert_eq!((undecided(&report).len(), classes(&report)), (9, vec![]));
+        assert_eq!(
+            (undecided_wires(&report).len(), finding_kinds(&report)),
+            (9, vec![])
+        );
     }
 }

@@ -20,8 +20,8 @@ fn assigned_but_unconstrained_signal_is_found() {
     let hint = circuit.hint(Fr::from(9_u8));
     circuit.product(&wire(hint), &wire(square));
     let report = circuit.audit();
-    assert_eq!(free(&report), [hint, hint + 1]);
-    assert_eq!(classes(&report), [FindingKind::Underconstrained]);
+    assert_eq!(free_wires(&report), [hint, hint + 1]);
+    assert_eq!(finding_kinds(&report), [FindingKind::Underconstrained]);
     assert!(
         report.findings[0]
             .explanation
@@ -34,7 +34,7 @@ fn a_quotient_is_unique_only_if_its_divisor_is_never_zero() {
     let mut circuit = Circuit::new(&[12, 3], &[]);
     let quotient = circuit.hint(Fr::from(4_u8));
     circuit.assert(wire(2), wire(quotient), wire(1));
-    assert_eq!(undecided(&circuit.audit()), [quotient]);
+    assert_eq!(undecided_wires(&circuit.audit()), [quotient]);
 
     let inverse = circuit.hint(Fr::from(3_u8).inverse().expect("not zero"));
     circuit.assert(wire(2), wire(inverse), one());
@@ -46,10 +46,14 @@ fn quotient_of_zero_by_zero_is_not_unique() {
     let mut circuit = Circuit::new(&[0, 0], &[]);
     let quotient = circuit.hint(Fr::from(4_u8));
     circuit.assert(wire(2), wire(quotient), wire(1));
-    assert_eq!(undecided(&circuit.audit()), [quotient], "it has no effect");
+    assert_eq!(
+        undecided_wires(&circuit.audit()),
+        [quotient],
+        "it has no effect"
+    );
     let square = circuit.product(&wire(quotient), &wire(quotient));
     let report = circuit.audit();
-    assert_eq!(free(&report), [quotient, square]);
+    assert_eq!(free_wires(&report), [quotient, square]);
     assert!(
         report.findings[0]
             .explanation
@@ -73,7 +77,7 @@ fn audit_accepts_a_correct_iszero_gadget() {
 fn audit_reports_an_iszero_gadget_that_lacks_a_constraint() {
     let mut circuit = Circuit::new(&[9], &[]);
     let (inverse, out) = circuit.is_zero(&wire(1));
-    assert_eq!(free(&circuit.without(1).audit()), [inverse, out]);
+    assert_eq!(free_wires(&circuit.without(1).audit()), [inverse, out]);
 }
 
 #[test]
@@ -83,7 +87,7 @@ fn unconstrained_inverse_that_is_used_elsewhere_is_reported() {
     let product = circuit.product(&wire(inverse), &wire(2));
     let report = circuit.audit();
     assert!(report.ignored_hints.is_empty());
-    assert_eq!(free(&report), [inverse, product]);
+    assert_eq!(free_wires(&report), [inverse, product]);
 }
 
 #[test]
@@ -110,7 +114,7 @@ fn square_root_is_not_unique() {
     let root = circuit.hint(Fr::from(5_u8));
     circuit.assert(wire(root), wire(root), wire(1));
     let report = circuit.audit();
-    assert_eq!(free(&report), [root]);
+    assert_eq!(free_wires(&report), [root]);
     assert_eq!(report.findings[0].changes[0].to, -Fr::from(5_u8));
 }
 
@@ -158,7 +162,7 @@ fn product_of_polynomials_needs_a_point_for_each_coefficient() {
         circuit.assert(at(&[1, 2]), at(&[3, 4]), at(&product));
     }
     assert!(circuit.audit().is_clean());
-    assert_eq!(free(&circuit.without(1).audit()), product);
+    assert_eq!(free_wires(&circuit.without(1).audit()), product);
 }
 
 #[test]
@@ -168,7 +172,7 @@ fn division_with_a_result_for_zero_is_unique() {
     let dividend = circuit.product(&wire(1), &minus(&one(), &wire(is_zero)));
     let quotient = circuit.quotient(&wire(dividend), &wire(2));
     circuit.fifth_power(&wire(quotient));
-    assert!(free(&circuit.audit()).contains(&quotient));
+    assert!(free_wires(&circuit.audit()).contains(&quotient));
     circuit.assert(wire(quotient), wire(is_zero), Sum::new());
     assert!(circuit.audit().is_clean());
 }

@@ -15,7 +15,7 @@ fn audit_distinguishes_circom_outputs_from_inputs() {
     r1cs.a.push_row([]);
     let report = audit(&r1cs, &AuditOptions::default(), None).expect("sound");
     assert!(
-        classes(&report).contains(&FindingKind::UnusedPublicInput),
+        finding_kinds(&report).contains(&FindingKind::UnusedPublicInput),
         "{report}"
     );
 }
@@ -70,7 +70,7 @@ fn audit_report_can_be_converted_to_json() {
 
 /// Returns a circuit with one level of a Merkle path, a bit decomposition, a test whether two
 /// numbers are equal, and two constraints that only restrict inputs.
-fn sampler() -> Circuit {
+fn mixed_circuit() -> Circuit {
     let mut circuit = Circuit::new(&[0, 77], &[1, 30, 40, 6, 7]);
     circuit.make_bit(3);
     let left = circuit.hint(Fr::from(40_u8));
@@ -96,7 +96,7 @@ fn sampler() -> Circuit {
 
 #[test]
 fn removal_of_any_constraint_on_computed_wires_is_detected() {
-    let circuit = sampler();
+    let circuit = mixed_circuit();
     let scope = AuditOptions {
         computed: BTreeSet::from([1]),
         ..AuditOptions::default()

@@ -27,7 +27,7 @@ use crate::system::ranges::{Range, Ranges};
 use crate::system::{Relation, RelationParts, System, inverse};
 
 /// Numbers of relations in the parts that are tried for the uniqueness of a wire.
-const SIZES: [usize; 2] = [10, 40];
+const PART_SIZES: [usize; 2] = [10, 40];
 /// Largest number of relations of one wire that are considered for a part.
 const MAX_USES: usize = 256;
 /// Largest number of terms of a relation in a part.
@@ -80,7 +80,7 @@ impl Algebra {
         };
 
         let mut tried = 0;
-        SIZES.into_iter().any(|size| {
+        PART_SIZES.into_iter().any(|size| {
             let near = around(system, facts, vec![wire], size);
             if near.len() == tried {
                 return false;

@@ -44,7 +44,7 @@ pub(crate) const A: Fr = MontFp!("168698");
 /// The coefficients of the equivalent Edwards curve `a x^2 + y^2 = 1 + d x^2 y^2`.
 const EDWARDS: [Fr; 2] = [MontFp!("168700"), MontFp!("168696")];
 /// Numbers of relations that are tried to prove that a point is on the curve.
-const SIZES: [usize; 3] = [24, 64, 200];
+const PART_SIZES: [usize; 3] = [24, 64, 200];
 /// The order l of the curve's subgroup of prime order.
 const ORDER: Fr =
     MontFp!("2736030358979909402780800718157159386076813972158567259200215660948447373041");
@@ -252,7 +252,7 @@ fn converted(
 
     let mut refutes = |claims: &[Relation], nonzero: &[LinearCombination]| {
         let refutes = |size| algebra.refutes(system, facts, claims, nonzero, size);
-        SIZES.into_iter().any(refutes)
+        PART_SIZES.into_iter().any(refutes)
     };
     (refutes(&terms, &off_curve) && refutes(&[Relation::Linear(x.clone())], &[])).then_some(x)
 }

@@ -102,10 +102,8 @@ fn powers_with_secrets_that_anyone_can_compute_are_refused() {
         ([a, b, -b], Secret::Beta),
     ] {
         let mut powers = new(2).unwrap();
-        let (secrets, points) = (
-            secrets.map(zeroize::Zeroizing::new),
-            [G1Affine::generator(); 3],
-        );
+        let secrets = secrets.map(zeroize::Zeroizing::new);
+        let points = [G1Affine::generator(); 3];
         let source = Source::Person { name: None };
         let challenge = first_challenge(2);
         super::super::contribute::apply(&mut powers, &challenge, &secrets, points, source, &Quiet);
