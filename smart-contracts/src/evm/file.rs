@@ -101,8 +101,9 @@ impl Evm {
     ///
     /// # Errors
     ///
-    /// [`ChainFileError::Io`]. The directory normally keeps the old chain. If only the final
-    /// directory sync failed, the new chain is visible but may not survive a power cut.
+    /// - [`ChainFileError::Io`] if the new file cannot be written. The old chain stays.
+    /// - [`ChainFileError::Uncertain`] if the rename or the directory sync fails. The directory
+    ///   then holds either chain, and the new one may not survive a power cut.
     pub fn save(&self, directory: &Path) -> Result<(), ChainFileError> {
         let path = directory.join(NAME);
         let temporary = directory.join(TEMPORARY);

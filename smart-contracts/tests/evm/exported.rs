@@ -169,7 +169,7 @@ fn snarkjs_interface_returns_true_only_for_a_valid_proof() {
         assert!(!accepts(&bad), "byte {at}");
     }
     let mut plus_r = verifyProofCall::abi_decode(&good).unwrap();
-    plus_r.inputs[1] += crate::support::order();
+    plus_r.inputs[1] += crate::support::scalar_modulus();
     assert!(!accepts(&plus_r.abi_encode()));
 }
 

@@ -8,7 +8,7 @@ use smart_contracts::evm::{CallError, Evm, Receipt};
 
 use crate::support::{
     ALICE, BOB, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy, new_chain,
-    order, through_a_contract,
+    scalar_modulus, through_a_contract,
 };
 
 const TOPIC: B256 = B256::repeat_byte(0x31);
@@ -59,7 +59,9 @@ fn only_the_administrator_can_replace_the_tree_root() {
     let batch = deploy(&mut scene.chain, contracts::BATCH, &());
     let by_contract = through_a_contract(&mut scene.chain, batch, scene.group, &[&change]);
     assert_reverts(by_contract, &Membership::NotAdministrator);
-    let beyond = Membership::setRootCall { root_: order() };
+    let beyond = Membership::setRootCall {
+        root_: scalar_modulus(),
+    };
     let beyond = scene.chain.call(ALICE, scene.group, U256::ZERO, &beyond);
     assert_reverts(beyond, &Membership::InvalidRoot);
     call(&mut scene.chain, scene.group, &change);

@@ -9,7 +9,7 @@ use smart_contracts::evm::{CallError, Evm, Receipt};
 
 use crate::support::{
     ALICE, BOB, CAROL, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy, ether,
-    new_chain, order, proof_argument, view,
+    new_chain, proof_argument, scalar_modulus, view,
 };
 
 pub(crate) const NOBODY: Address = Address::ZERO;
@@ -97,12 +97,14 @@ fn invalid_or_repeated_deposits_are_refused() {
         let expected = ether(1);
         assert_reverts(outcome, &Mixer::WrongValue { expected });
     }
+
     assert_reverts(scene.deposit(arbitrary(1)), &Mixer::CommitmentTaken);
-    for commitment in [order(), arbitrary(1) + order()] {
+    for commitment in [scalar_modulus(), arbitrary(1) + scalar_modulus()] {
         assert_reverts(scene.deposit(commitment), &Mixer::LeafNotInField);
     }
+
     assert_eq!(scene.chain.balance(scene.mixer), ether(1));
-    scene.deposit(order() - U256::ONE).unwrap();
+    scene.deposit(scalar_modulus() - U256::ONE).unwrap();
 }
 
 #[test]
@@ -123,6 +125,7 @@ fn note_cannot_be_withdrawn_again_with_a_new_proof() {
     scene.deposit(arbitrary(3)).unwrap();
     let first = scene.withdrawal(arbitrary(2), BOB, NOBODY, U256::ZERO);
     scene.withdraw(&first).unwrap();
+
     // Anyone can make another valid proof from a valid one (bug Z4 in docs/security.md).
     let proof = Prover::of(3).prove(&scene.public_inputs(arbitrary(2), BOB, NOBODY, U256::ZERO));
     let other = Mixer::withdrawCall {
@@ -130,8 +133,11 @@ fn note_cannot_be_withdrawn_again_with_a_new_proof() {
         ..first.clone()
     };
     assert_ne!(other.proof, first.proof);
+
+    // The owner can also prove again, for a newer root and another recipient.
     scene.root = scene.last_root();
     let later = scene.withdrawal(arbitrary(2), CAROL, NOBODY, U256::ZERO);
+
     for again in [first, other, later] {
         assert_reverts(scene.withdraw(&again), &Mixer::AlreadySpent);
     }
@@ -146,7 +152,7 @@ fn mixer_refuses_a_nullifier_outside_the_field() {
     let mut call = scene.withdrawal(small, BOB, NOBODY, U256::ZERO);
     scene.withdraw(&call).unwrap();
     for multiple in 1..=5_u64 {
-        call.nullifierHash = small + order() * U256::from(multiple);
+        call.nullifierHash = small + scalar_modulus() * U256::from(multiple);
         let index = U256::ONE;
         assert_reverts(scene.withdraw(&call), &Verifier::InputNotInField { index });
     }
@@ -158,6 +164,8 @@ fn reentrant_recipient_is_paid_only_once() {
     scene.deposit(arbitrary(3)).unwrap();
     let hostile = deploy(&mut scene.chain, contracts::HOSTILE_RECIPIENT, &());
     let withdrawal = scene.withdrawal(arbitrary(2), hostile, NOBODY, U256::ZERO);
+
+    // When it is paid, the recipient sends the same withdrawal again.
     let behave = HostileRecipient::behaveCall {
         refuses_: false,
         target_: scene.mixer,
@@ -165,6 +173,7 @@ fn reentrant_recipient_is_paid_only_once() {
     };
     call(&mut scene.chain, hostile, &behave);
     scene.withdraw(&withdrawal).unwrap();
+
     assert_eq!(scene.chain.balance(hostile), ether(1));
     assert_eq!(scene.chain.balance(scene.mixer), ether(1));
     let succeeded = HostileRecipient::reentrySucceededCall {};
@@ -183,6 +192,7 @@ fn note_stays_unspent_if_recipient_or_relayer_reverts() {
         target_: NOBODY,
         data_: Bytes::new(),
     };
+
     call(&mut scene.chain, hostile, &refuse(true));
     let to_hostile = scene.withdrawal(arbitrary(2), hostile, NOBODY, U256::ZERO);
     let by_hostile = scene.withdrawal(arbitrary(2), BOB, hostile, U256::from(1));
@@ -190,6 +200,7 @@ fn note_stays_unspent_if_recipient_or_relayer_reverts() {
         assert_reverts(scene.withdraw(call), &Mixer::PaymentFailed { to: hostile });
     }
     assert_eq!(scene.chain.balance(BOB), ether(1000));
+
     call(&mut scene.chain, hostile, &refuse(false));
     scene.withdraw(&to_hostile).unwrap();
 }

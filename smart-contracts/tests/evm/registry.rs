@@ -8,7 +8,7 @@ use smart_contracts::evm::Evm;
 
 use crate::support::{
     ALICE, BOB, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy, new_chain,
-    order, through_a_contract,
+    scalar_modulus, through_a_contract,
 };
 
 const USER: B256 = B256::repeat_byte(0x11);
@@ -98,7 +98,7 @@ fn user_names_are_unique_and_need_a_valid_commitment() {
     };
     assert_reverts(register(USER, arbitrary(2)), &Registry::UserTaken);
     let other = B256::repeat_byte(0x12);
-    for commitment in [U256::ZERO, order(), U256::MAX] {
+    for commitment in [U256::ZERO, scalar_modulus(), U256::MAX] {
         assert_reverts(register(other, commitment), &Registry::NotInField);
     }
     register(other, arbitrary(2)).unwrap();
@@ -122,7 +122,8 @@ fn login_proof_cannot_change_the_password() {
         commitment,
         expiry: U256::from(EXPIRY),
     };
-    let (stolen, meant) = (change(LOGIN), change(CHANGE));
+    let stolen = change(LOGIN);
+    let meant = change(CHANGE);
     let outcome = scene.chain.call(ALICE, scene.registry, U256::ZERO, &stolen);
     assert_reverts(outcome, &Verifier::ProofRejected);
     call(&mut scene.chain, scene.registry, &meant);

@@ -8,7 +8,7 @@ use smart_contracts::evm::Evm;
 
 use crate::support::{ALICE, arbitrary, assert_reverts, call, deploy, new_chain};
 
-const GRACE: u64 = 600;
+const GRACE_PERIOD_S: u64 = 600;
 
 fn is_valid(chain: &Evm, roots: Address, candidate: U256) -> bool {
     chain
@@ -18,32 +18,41 @@ fn is_valid(chain: &Evm, roots: Address, candidate: U256) -> bool {
 
 #[test]
 fn grace_counts_from_the_replacement_of_a_root() {
-    let (mut chain, [first, second, third]) = (new_chain(), [1, 2, 3].map(arbitrary));
-    let roots = deploy(&mut chain, ROOTS, &(ALICE, first, U256::from(GRACE)));
-    chain.skip_time(100 * GRACE);
+    let mut chain = new_chain();
+    let [first, second, third] = [1, 2, 3].map(arbitrary);
+    let roots = deploy(
+        &mut chain,
+        ROOTS,
+        &(ALICE, first, U256::from(GRACE_PERIOD_S)),
+    );
+    chain.skip_time(100 * GRACE_PERIOD_S);
     call(&mut chain, roots, &Roots::setRootCall { root_: second });
-    chain.skip_time(GRACE - 1);
+    chain.skip_time(GRACE_PERIOD_S - 1);
     assert!(!is_valid(&chain, roots, third));
     call(&mut chain, roots, &Roots::setRootCall { root_: third });
     let valid = |chain: &Evm| [first, second, third].map(|root| is_valid(chain, roots, root));
     assert_eq!(valid(&chain), [true, true, true]);
     chain.skip_time(1);
     assert_eq!(valid(&chain), [false, true, true]);
-    chain.skip_time(GRACE);
+    chain.skip_time(GRACE_PERIOD_S);
     assert_eq!(valid(&chain), [false, false, true]);
 }
 
 #[test]
 fn root_zero_is_never_valid() {
     let mut chain = new_chain();
-    let roots = deploy(&mut chain, ROOTS, &(ALICE, arbitrary(1), U256::from(GRACE)));
+    let roots = deploy(
+        &mut chain,
+        ROOTS,
+        &(ALICE, arbitrary(1), U256::from(GRACE_PERIOD_S)),
+    );
     assert!(!is_valid(&chain, roots, U256::ZERO));
     let zero = Roots::setRootCall { root_: U256::ZERO };
     assert_reverts(
         chain.call(ALICE, roots, U256::ZERO, &zero),
         &Roots::InvalidRoot,
     );
-    let arguments = (ALICE, U256::ZERO, U256::from(GRACE)).abi_encode();
+    let arguments = (ALICE, U256::ZERO, U256::from(GRACE_PERIOD_S)).abi_encode();
     assert_reverts(
         chain.deploy(ALICE, &ROOTS.creation_code(), &arguments),
         &Roots::InvalidRoot,

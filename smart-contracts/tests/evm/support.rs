@@ -61,14 +61,14 @@ pub(crate) fn view<C: SolCall>(chain: &Evm, to: Address, call: &C) -> C::Return 
 }
 
 /// Returns r, the order of the scalar field.
-pub(crate) fn order() -> U256 {
+pub(crate) fn scalar_modulus() -> U256 {
     U256::from_be_slice(&Fr::MODULUS.to_bytes_be())
 }
 
 /// Returns `uint256(keccak256(encoded)) % r`.
 pub(crate) fn context(encoded: &[u8]) -> U256 {
     let hash: B256 = alloy_primitives::keccak256(encoded);
-    U256::from_be_bytes(hash.0) % order()
+    U256::from_be_bytes(hash.0) % scalar_modulus()
 }
 
 /// Adds a constraint `x * a = b` for each public input x. The prover can choose a and b, so every x
@@ -120,7 +120,8 @@ impl Prover {
     /// Changes a valid proof into another valid proof of the same public inputs, without the
     /// witness.
     pub(crate) fn rerandomize(&self, proof: &Proof) -> Proof {
-        let (t, u) = (Fr::from(5), Fr::from(7));
+        let t = Fr::from(5);
+        let u = Fr::from(7);
         let delta = self.0.key().verifying.delta_g2;
         Proof {
             a: (proof.a * t.inverse().unwrap()).into_affine(),

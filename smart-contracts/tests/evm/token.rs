@@ -12,7 +12,7 @@ use smart_contracts::evm::{CallError, Evm, Receipt};
 
 use crate::support::{
     ALICE, BOB, CAROL, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy,
-    new_chain, number, order, through_a_contract, view, word,
+    new_chain, number, scalar_modulus, through_a_contract, view, word,
 };
 use crate::tree::empty_root;
 
@@ -99,6 +99,8 @@ impl Scene {
         }
     }
 
+    /// Returns the root, the hash of the new notes, the hash of the nullifiers and amounts, and the
+    /// context.
     fn public_inputs(&self, t: &Transaction) -> [U256; 4] {
         let bound = (
             U256::from(CHAIN_ID),
@@ -150,7 +152,7 @@ impl Scene {
         view(&self.chain, self.pool, &ShieldedToken::leafCountCall {})
     }
 
-    fn behave(&mut self, behaviour: Behaviour, data: Bytes) {
+    fn set_token_behaviour(&mut self, behaviour: Behaviour, data: Bytes) {
         let behave = HostileToken::behaveCall {
             behaviour_: behaviour as u8,
             target_: self.pool,
@@ -165,11 +167,14 @@ fn note_cannot_be_spent_twice_even_in_one_call() {
     let mut scene = scene();
     let first = scene.transaction(1, 500, 0, 0);
     scene.transact(&first).unwrap();
+
     let [nullifier, other] = first.nullifiers;
     assert_reverts(
         scene.transact(&first),
         &ShieldedToken::AlreadySpent { nullifier },
     );
+
+    // A spent nullifier is also refused in the other position.
     for (at, nullifier) in [(0, other), (1, nullifier)] {
         let mut again = scene.transaction(2, 0, 0, 0);
         again.nullifiers[at] = nullifier;
@@ -178,6 +183,7 @@ fn note_cannot_be_spent_twice_even_in_one_call() {
             &ShieldedToken::AlreadySpent { nullifier },
         );
     }
+
     let mut twice = scene.transaction(3, 0, 0, 0);
     let nullifier = twice.nullifiers[0];
     twice.nullifiers[1] = nullifier;
@@ -195,25 +201,28 @@ fn out_of_range_field_elements_and_amounts_are_refused() {
         change(&mut t);
         scene.transact(&t)
     };
+
     // The proof is still valid: its public inputs are hashes of these numbers after reduction
     // modulo r.
     let beyond: [fn(&mut Transaction); 4] = [
-        |t| t.nullifiers[0] = U256::from(1) + order(),
-        |t| t.nullifiers[1] = U256::from(1) + order(),
-        |t| t.commitments[0] = U256::from(1) + order(),
-        |t| t.commitments[1] = order(),
+        |t| t.nullifiers[0] = U256::from(1) + scalar_modulus(),
+        |t| t.nullifiers[1] = U256::from(1) + scalar_modulus(),
+        |t| t.commitments[0] = U256::from(1) + scalar_modulus(),
+        |t| t.commitments[1] = scalar_modulus(),
     ];
     for change in beyond {
         assert_reverts(outcome(change), &ShieldedToken::NotInField);
     }
+
     let large: [fn(&mut Transaction); 3] = [
         |t| t.amountIn = U256::from(1) << 128,
         |t| t.amountOut = U256::from(1) << 128,
-        |t| t.amountOut = order() + U256::ONE,
+        |t| t.amountOut = scalar_modulus() + U256::ONE,
     ];
     for change in large {
         assert_reverts(outcome(change), &ShieldedToken::AmountTooLarge);
     }
+
     let t = scene.transaction(1, 0, 5, 6);
     assert_reverts(scene.transact(&t), &ShieldedToken::FeeTooHigh);
 }
@@ -222,7 +231,7 @@ fn out_of_range_field_elements_and_amounts_are_refused() {
 fn tokens_without_return_values_are_supported() {
     let mut scene = hostile_scene();
     for behaviour in [Behaviour::Honest, Behaviour::ReturnsNothing] {
-        scene.behave(behaviour, Bytes::new());
+        scene.set_token_behaviour(behaviour, Bytes::new());
         let n = 2 * behaviour as u64;
         let deposit = scene.transaction(n + 1, 500, 0, 0);
         scene.transact(&deposit).unwrap();
@@ -242,13 +251,13 @@ fn failed_token_transfer_reverts_the_transaction() {
         Behaviour::ReturnsJunk,
         Behaviour::Reverts,
     ] {
-        scene.behave(behaviour, Bytes::new());
+        scene.set_token_behaviour(behaviour, Bytes::new());
         for (amount_in, amount_out, fee) in [(10, 0, 0), (0, 10, 0), (0, 10, 10)] {
             let t = scene.transaction(2, amount_in, amount_out, fee);
             assert_reverts(scene.transact(&t), &ShieldedToken::TransferFailed);
         }
     }
-    scene.behave(Behaviour::Honest, Bytes::new());
+    scene.set_token_behaviour(Behaviour::Honest, Bytes::new());
     scene.transact(&scene.transaction(2, 10, 0, 0)).unwrap();
     assert_eq!(scene.balance(scene.pool), U256::from(510));
 }
@@ -261,7 +270,7 @@ fn token_that_delivers_a_wrong_amount_is_refused() {
         (Behaviour::MovesNothing, 0),
         (Behaviour::GivesABonus, 11),
     ] {
-        scene.behave(behaviour, Bytes::new());
+        scene.set_token_behaviour(behaviour, Bytes::new());
         let outcome = scene.transact(&scene.transaction(1, 10, 0, 0));
         let received = U256::from(received);
         assert_reverts(outcome, &ShieldedToken::WrongAmountReceived { received });
@@ -279,7 +288,7 @@ fn payout_of_a_wrong_amount_is_refused() {
         // The pool could never pay this token out, so it refuses deposits too.
         (Behaviour::ChargesThePayer, 10, 0, 0, 11),
     ] {
-        scene.behave(behaviour, Bytes::new());
+        scene.set_token_behaviour(behaviour, Bytes::new());
         let outcome = scene.transact(&scene.transaction(2, amount_in, amount_out, fee));
         let sent = U256::from(sent);
         assert_reverts(outcome, &ShieldedToken::WrongAmountSent { sent });
@@ -299,10 +308,12 @@ fn relayer_never_pays_for_a_deposit() {
 fn reentrant_call_from_token_is_refused() {
     let mut scene = hostile_scene();
     scene.transact(&scene.transaction(1, 500, 0, 0)).unwrap();
+
     // During the first transaction, the token contract sends a second, valid transaction.
     let inner = scene.call(&scene.transaction(2, 0, 100, 0));
-    scene.behave(Behaviour::Reenters, inner.abi_encode().into());
+    scene.set_token_behaviour(Behaviour::Reenters, inner.abi_encode().into());
     scene.transact(&scene.transaction(3, 0, 50, 0)).unwrap();
+
     let succeeded = HostileToken::reentrySucceededCall {};
     assert!(!view(&scene.chain, scene.token, &succeeded));
     let returned = HostileToken::reentryReturnedCall {};
@@ -312,8 +323,9 @@ fn reentrant_call_from_token_is_refused() {
         ShieldedToken::ReentrancyGuardReentrantCall.abi_encode()
     );
     assert_eq!(scene.balance(scene.pool), U256::from(450));
+
     // The contract's lock against reentrant calls is released after the call.
-    scene.behave(Behaviour::Honest, Bytes::new());
+    scene.set_token_behaviour(Behaviour::Honest, Bytes::new());
     call(&mut scene.chain, scene.pool, &inner);
 }
 
@@ -342,14 +354,19 @@ fn one_transaction_can_call_the_shielded_pool_twice() {
 fn full_shielded_pool_accepts_only_calls_without_new_notes() {
     let mut scene = scene();
     scene.transact(&scene.transaction(1, 500, 0, 0)).unwrap();
+
+    // Pretend that one leaf is left, and use it.
     let almost = U256::from((1 << 20) - 1);
     scene.chain.set_storage(scene.pool, U256::ZERO, almost);
     assert_eq!(scene.leaf_count(), almost, "the first slot is the count");
     scene.transact(&scene.transaction(2, 0, 100, 0)).unwrap();
+
     for (n, amount_in, amount_out) in [(3, 10, 0), (4, 0, 0), (5, 0, 100)] {
         let t = scene.transaction(n, amount_in, amount_out, 0);
         assert_reverts(scene.transact(&t), &ShieldedToken::TreeFull);
     }
+
+    // A withdrawal needs no leaf only if both of its outputs are the empty note.
     let empty = hash(&[U256::ZERO; 3]);
     let mut exit = scene.transaction(6, 0, 400, 0);
     exit.commitments[0] = empty;

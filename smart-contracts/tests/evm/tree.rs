@@ -7,7 +7,7 @@ use smart_contracts::contracts;
 use smart_contracts::evm::Evm;
 
 use crate::support::{
-    ALICE, arbitrary, assert_reverts, call, deploy, new_chain, number, order, view, word,
+    ALICE, arbitrary, assert_reverts, call, deploy, new_chain, number, scalar_modulus, view, word,
 };
 
 const SHAPE: Quaternary = Quaternary::new(10);
@@ -45,10 +45,10 @@ fn tree_refuses_leaves_outside_the_field_or_beyond_capacity() {
     let mut chain = new_chain();
     let tree = deploy(&mut chain, contracts::TREE, &());
     let add = |chain: &mut Evm, leaf| chain.call(ALICE, tree, U256::ZERO, &Tree::addCall { leaf });
-    for leaf in [order(), order() + U256::ONE, U256::MAX] {
+    for leaf in [scalar_modulus(), scalar_modulus() + U256::ONE, U256::MAX] {
         assert_reverts(add(&mut chain, leaf), &Tree::LeafNotInField);
     }
-    add(&mut chain, order() - U256::ONE).unwrap();
+    add(&mut chain, scalar_modulus() - U256::ONE).unwrap();
     let count = U256::from((1 << 20) - 1);
     call(&mut chain, tree, &Tree::setLeafCountCall { count });
     add(&mut chain, U256::ONE).unwrap();

@@ -58,7 +58,7 @@ impl Recurrence {
         let w = &matrix[0][1..];
         let v: Vec<Fr> = matrix[1..].iter().map(|row| row[0]).collect();
         let n: Matrix = matrix[1..].iter().map(|row| row[1..].to_vec()).collect();
-        let old = characteristic(&n);
+        let old = characteristic_coefficients(&n);
         let mut q = vec![w.to_vec()];
         for a in &old[..old.len() - 1] {
             let next = row_times(q.last().expect("q begins with w"), &n);
@@ -93,7 +93,7 @@ impl Recurrence {
 
 /// Returns the coefficients `a_i` of the equation `N^n = a_1 N^(n-1) + ... + a_n`, with the
 /// algorithm of Faddeev and LeVerrier.
-fn characteristic(n: &Matrix) -> Vec<Fr> {
+fn characteristic_coefficients(n: &Matrix) -> Vec<Fr> {
     let size = n.len();
     let mut power = identity(size);
     (1..=size)

@@ -18,7 +18,7 @@ static FIXTURE: LazyLock<ContractFixture<Small>> = LazyLock::new(ContractFixture
 /// A valid call for a new contract.
 static PAID: LazyLock<LightClient::storeCall> = LazyLock::new(|| store(&claim(5, Some(b"paid"))));
 /// The members of a new contract's committee, whose epoch is 1.
-const FIRST: Range<u8> = 0..3;
+const FIRST_MEMBERS: Range<u8> = 0..3;
 
 fn claim(index: u64, value: Option<&[u8]>) -> Claim {
     Claim {
@@ -37,7 +37,10 @@ fn prove(message: &Hash, nodes: Range<u8>) -> Bytes {
 }
 
 fn store(claim: &Claim) -> LightClient::storeCall {
-    calls::store(claim, prove(&claim.message(&committee(1, FIRST)), FIRST))
+    calls::store(
+        claim,
+        prove(&claim.message(&committee(1, FIRST_MEMBERS)), FIRST_MEMBERS),
+    )
 }
 
 fn handover(epoch: u64, from: Range<u8>, to: Range<u8>) -> LightClient::followCall {
@@ -58,7 +61,7 @@ struct Deployed {
 impl Deployed {
     fn new(cluster: u128) -> Self {
         let mut chain = FIXTURE.chain();
-        let arguments = calls::creation(FIXTURE.verifier(), cluster, &committee(1, FIRST));
+        let arguments = calls::creation(FIXTURE.verifier(), cluster, &committee(1, FIRST_MEMBERS));
         let receipt = chain.deploy(ALICE, &LIGHT_CLIENT.creation_code(), &arguments);
         let contract = receipt.unwrap().created;
         Self { chain, contract }
@@ -80,7 +83,7 @@ impl Deployed {
 
 #[test]
 fn proof_covers_each_part_of_a_claim() {
-    let mut it = Deployed::new(CLUSTER);
+    let mut client = Deployed::new(CLUSTER);
     let changes: [fn(&mut LightClient::Claim); 4] = [
         |claim| claim.index += 1,
         |claim| claim.timeMs += 1,
@@ -90,10 +93,11 @@ fn proof_covers_each_part_of_a_claim() {
     for change in changes {
         let mut forged = PAID.clone();
         change(&mut forged.claim);
-        assert!(is_rejected(it.send(&forged)));
+        assert!(is_rejected(client.send(&forged)));
     }
-    assert_gas(it.send(&*PAID).unwrap(), 280_388);
-    assert_eq!(it.stored(), (keccak256("paid"), 5));
+
+    assert_gas(client.send(&*PAID).unwrap(), 280_388);
+    assert_eq!(client.stored(), (keccak256("paid"), 5));
 }
 
 #[test]
@@ -104,7 +108,7 @@ fn proof_of_another_cluster_is_refused() {
 #[test]
 fn too_few_signers_cannot_pose_as_the_committee() {
     let claim = claim(5, Some(b"paid"));
-    let proof = prove(&claim.message(&committee(1, FIRST)), 0..2);
+    let proof = prove(&claim.message(&committee(1, FIRST_MEMBERS)), 0..2);
     assert!(is_rejected(
         Deployed::new(CLUSTER).send(&calls::store(&claim, proof))
     ));
@@ -112,33 +116,41 @@ fn too_few_signers_cannot_pose_as_the_committee() {
 
 #[test]
 fn deleted_key_has_no_value_and_does_not_return() {
-    let (mut it, mut deleted) = (Deployed::new(CLUSTER), store(&claim(6, None)));
-    it.send(&deleted).unwrap();
-    assert_eq!(it.stored(), (B256::ZERO, 6));
-    assert_reverts(it.send(&deleted), &LightClient::NotNewer);
-    assert_reverts(it.send(&*PAID), &LightClient::NotNewer);
+    let mut client = Deployed::new(CLUSTER);
+    let mut deleted = store(&claim(6, None));
+    client.send(&deleted).unwrap();
+    assert_eq!(client.stored(), (B256::ZERO, 6));
+
+    assert_reverts(client.send(&deleted), &LightClient::NotNewer);
+    assert_reverts(client.send(&*PAID), &LightClient::NotNewer);
+
+    // The proof of a deletion proves neither an empty value nor any other.
     let mut empty = deleted.clone();
     empty.claim.exists = true;
-    assert!(is_rejected(it.send(&empty)));
+    assert!(is_rejected(client.send(&empty)));
     deleted.claim.value = "paid".into();
-    assert_reverts(it.send(&deleted), &LightClient::InvalidClaim);
+    assert_reverts(client.send(&deleted), &LightClient::InvalidClaim);
 }
 
 #[test]
 fn only_the_current_committee_counts() {
-    let (mut it, away) = (Deployed::new(CLUSTER), handover(1, FIRST, 3..6));
+    let mut client = Deployed::new(CLUSTER);
+    let away = handover(1, FIRST_MEMBERS, 3..6);
     let elsewhere = calls::follow(&committee(2, 3..5), away.proof.clone());
-    assert!(is_rejected(it.send(&elsewhere)));
-    assert_gas(it.send(&away).unwrap(), 237_393);
-    assert!(is_rejected(it.send(&*PAID)));
+    assert!(is_rejected(client.send(&elsewhere)));
+
+    assert_gas(client.send(&away).unwrap(), 237_393);
+    assert!(is_rejected(client.send(&*PAID)));
+
     // The replaced nodes sign the message of their successors.
     let claim = claim(5, Some(b"paid"));
-    let proof = prove(&claim.message(&committee(2, 3..6)), FIRST);
-    assert!(is_rejected(it.send(&calls::store(&claim, proof))));
+    let proof = prove(&claim.message(&committee(2, 3..6)), FIRST_MEMBERS);
+    assert!(is_rejected(client.send(&calls::store(&claim, proof))));
+
     // They return in a later epoch. Their old proofs stay invalid.
-    it.send(&handover(2, 3..6, FIRST)).unwrap();
-    assert!(is_rejected(it.send(&away)));
-    assert!(is_rejected(it.send(&*PAID)));
+    client.send(&handover(2, 3..6, FIRST_MEMBERS)).unwrap();
+    assert!(is_rejected(client.send(&away)));
+    assert!(is_rejected(client.send(&*PAID)));
 }
 
 #[test]
@@ -154,35 +166,46 @@ fn committee_that_could_never_sign_is_refused() {
 
 #[test]
 fn root_in_the_cluster_becomes_the_root_of_a_list() {
-    let (mut it, [first, second]) = (Deployed::new(CLUSTER), [11, 12].map(U256::from));
-    it.send(&store(&claim(5, Some(&first.abi_encode()))))
+    let mut client = Deployed::new(CLUSTER);
+    let [first, second] = [11, 12].map(U256::from);
+    client
+        .send(&store(&claim(5, Some(&first.abi_encode()))))
         .unwrap();
+
     let mut deploy = |root: U256| {
-        let arguments = (it.contract, keccak256("orders/17"), root).abi_encode();
-        it.chain
+        let arguments = (client.contract, keccak256("orders/17"), root).abi_encode();
+        client
+            .chain
             .deploy(ALICE, &ROOT_IMPORTER.creation_code(), &arguments)
     };
     assert_reverts(deploy(second), &RootImporter::NotTheStoredRoot);
     let importer = deploy(first).unwrap().created;
+
+    // The importer accepts the second root only after the light client has stored it.
     let update = RootImporter::updateCall { root: second };
     assert_reverts(
-        it.chain.call(ALICE, importer, U256::ZERO, &update),
+        client.chain.call(ALICE, importer, U256::ZERO, &update),
         &RootImporter::NotTheStoredRoot,
     );
-    it.send(&store(&claim(6, Some(&second.abi_encode()))))
+    client
+        .send(&store(&claim(6, Some(&second.abi_encode()))))
         .unwrap();
-    it.chain.call(ALICE, importer, U256::ZERO, &update).unwrap();
-    let list = it
+    client
+        .chain
+        .call(ALICE, importer, U256::ZERO, &update)
+        .unwrap();
+    let list = client
         .chain
         .view(ALICE, importer, &RootImporter::listCall {})
         .unwrap();
     assert_eq!(
-        it.chain.view(ALICE, list, &Roots::rootCall {}).unwrap(),
+        client.chain.view(ALICE, list, &Roots::rootCall {}).unwrap(),
         second
     );
-    it.chain.skip_time(601);
+
+    client.chain.skip_time(601);
     assert_reverts(
-        it.chain.call(ALICE, importer, U256::ZERO, &update),
+        client.chain.call(ALICE, importer, U256::ZERO, &update),
         &RootImporter::ClaimTooOld,
     );
 }

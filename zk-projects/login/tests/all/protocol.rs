@@ -48,7 +48,8 @@ fn verdict(
         created,
         challenge: [0; 16],
     };
-    let (service, list) = ("https://shop.example".parse().unwrap(), issuer.list());
+    let service = "https://shop.example".parse().unwrap();
+    let list = issuer.list();
     wallet
         .prepare(&service, &request, (&list.to_bytes(), list.root()), now)
         .map(drop)
@@ -95,7 +96,8 @@ fn age_is_reached_on_the_birthday() {
 
 #[test]
 fn wallet_refuses_questions_that_search_for_the_birthday() {
-    let (ann, now) = (wallet("2001-05-14", "DE"), noon("2026-01-01"));
+    let ann = wallet("2001-05-14", "DE");
+    let now = noon("2026-01-01");
     let issuer = issuer(&[&ann]);
     assert_eq!(
         verdict(&ann, &issuer, policy(23, "EU"), [now; 2]),
@@ -111,7 +113,8 @@ fn wallet_refuses_questions_that_search_for_the_birthday() {
 
 #[test]
 fn wallet_refuses_a_list_that_the_chain_does_not_have() {
-    let (ann, ben) = (wallet("2001-05-14", "DE"), wallet("1990-01-01", "GB"));
+    let ann = wallet("2001-05-14", "DE");
+    let ben = wallet("1990-01-01", "GB");
     let published = issuer(&[&ann, &ben]).list().root();
     assert_eq!(
         ann.private(issuer(&[&ann]).list(), published).err(),
@@ -148,8 +151,10 @@ fn history_warns_when_a_service_would_learn_more() {
 
 #[test]
 fn issuer_lists_a_holder_once_until_the_revocation() {
-    let (ann, ben) = (wallet("2001-05-14", "DE"), wallet("1990-01-01", "GB"));
-    let (mut issuer, holder) = (issuer(&[&ann, &ben]), ann.enrolment().holder());
+    let ann = wallet("2001-05-14", "DE");
+    let ben = wallet("1990-01-01", "GB");
+    let mut issuer = issuer(&[&ann, &ben]);
+    let holder = ann.enrolment().holder();
     assert_eq!(
         issuer.issue(&ann.enrolment()),
         Err(IssuerError::AlreadyListed(holder))
@@ -159,7 +164,8 @@ fn issuer_lists_a_holder_once_until_the_revocation() {
         Err(IssuerError::UnknownHolder)
     );
     assert_eq!(issuer.revoke(&long_name(holder)[..8]), Ok(holder));
-    let ([list, holders], root) = (issuer.to_bytes(), issuer.list().root());
+    let [list, holders] = issuer.to_bytes();
+    let root = issuer.list().root();
     let mut issuer = Issuer::from_bytes(&list, &holders, root).unwrap();
     assert_eq!(
         ann.private(issuer.list(), root).err(),

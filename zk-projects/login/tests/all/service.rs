@@ -38,7 +38,8 @@ fn shop() -> Service {
 }
 
 fn answer(service: &Service, now: u64) -> Answer {
-    let (issuer, request) = (issuer(&[&ann()]), service.request(&BROWSER, now));
+    let issuer = issuer(&[&ann()]);
+    let request = service.request(&BROWSER, now);
     let list = (&issuer.list().to_bytes()[..], issuer.list().root());
     let prepared = ann()
         .prepare(
@@ -68,6 +69,7 @@ fn two_logins_give_one_pseudonym_and_two_sessions() {
         shop.log_in((&BROWSER, &SESSION), &first, |_| true, NOW_S + 2),
         Err(LoginError::Used)
     );
+
     shop.log_out(&[8; 32]);
     assert_eq!(shop.pseudonym(&[8; 32], NOW_S + 2), None);
     assert_eq!(shop.pseudonym(&SESSION, NOW_S + 1 + SESSION_LIFETIME), None);
@@ -75,11 +77,13 @@ fn two_logins_give_one_pseudonym_and_two_sessions() {
 
 #[test]
 fn answer_is_valid_for_one_browser_service_policy_and_time() {
-    let (shop, invalid) = (shop(), Err(LoginError::Invalid));
+    let shop = shop();
+    let invalid = Err(LoginError::Invalid);
     let answer = answer(&shop, NOW_S);
     let send = |service: &Service, browser, answer, now| {
         service.log_in((&browser, &SESSION), &answer, |_| true, now)
     };
+
     assert_eq!(send(&shop, [2; 32], answer, NOW_S), invalid);
     for (address, policy) in [
         ("https://forum.example", shop.policy),
@@ -103,6 +107,8 @@ fn answer_is_valid_for_one_browser_service_policy_and_time() {
         ),
         invalid
     );
+
+    // An answer expires, and a later creation time does not renew it.
     let late = NOW_S + REQUEST_LIFETIME;
     assert_eq!(send(&shop, BROWSER, answer, late), Err(LoginError::Expired));
     assert_eq!(
@@ -121,6 +127,8 @@ fn answer_is_valid_for_one_browser_service_policy_and_time() {
         shop.log_in((&BROWSER, &SESSION), &answer, |_| false, NOW_S),
         Err(LoginError::UnknownRoot)
     );
+
+    // The refusals have neither opened a session nor used up the answer.
     assert_eq!(shop.pseudonym(&SESSION, NOW_S), None);
     assert_eq!(send(&shop, BROWSER, answer, late - 1), Ok(()));
 }
@@ -149,8 +157,10 @@ fn deploy(chain: &mut Evm) -> (Address, Address) {
 
 #[test]
 fn contract_gives_one_pass_to_the_sender_of_the_proof() {
-    let (mut chain, issuer) = (FIXTURE.chain(), issuer(&[&ann()]));
+    let mut chain = FIXTURE.chain();
+    let issuer = issuer(&[&ann()]);
     let (list, pass) = deploy(&mut chain);
+
     let scope = number(chain.view(BOB, pass, &Pass::scopeCall {}).unwrap());
     let public = Public {
         root: issuer.list().root(),
@@ -165,6 +175,8 @@ fn contract_gives_one_pass_to_the_sender_of_the_proof() {
         root: word(public.root),
         pseudonym: word(public.pseudonym),
     };
+
+    // The proof is only for Bob, and only for this contract.
     assert!(is_rejected(chain.call(ALICE, pass, U256::ZERO, &call)));
     let (_, other) = deploy(&mut chain);
     assert!(is_rejected(chain.call(BOB, other, U256::ZERO, &call)));
@@ -198,6 +210,8 @@ fn contract_gives_one_pass_to_the_sender_of_the_proof() {
 fn contract_computes_the_same_dates_as_the_service() {
     let mut chain = FIXTURE.chain();
     let (_, pass) = deploy(&mut chain);
+
+    // Each day of four years, one of which is a leap year.
     for timestamp in (0..1_461).map(|days| noon("2023-01-01") + days * 86_400) {
         chain.set_block(Block {
             number: 1,

@@ -66,15 +66,19 @@ fn leaf_of_an_unpublished_root_never_enters_the_next_root() {
     );
 }
 
+/// The history forks after `first`: one branch leads to `dropped`, the other to `rival`. The store
+/// must serve both, because the chain may settle on either.
 #[test]
 fn members_are_kept_if_the_chain_drops_their_root_and_brings_it_back() {
     let [ann, ben, cy, dan] = [1, 2, 3, 4].map(|seed| member(seed).leaf());
     let engine = LimitedEngine::new(usize::MAX);
     let at = |root| Group::at_root(engine.clone(), root);
+
     let first = Group::new(engine.clone()).add(&[ann]).unwrap();
     let second = at(first).add(&[ben, 7.into()]).unwrap();
     let dropped = at(second).add(&[cy]).unwrap();
     let rival = at(first).add(&[dan]).unwrap();
+
     for (root, leaves, seed) in [(dropped, 4, 3), (rival, 2, 4)] {
         assert_eq!(at(root).leaves().unwrap(), leaves);
         let (public, _) = at(root).prepare_signal(&member(seed), ann, ann).unwrap();
@@ -89,9 +93,11 @@ fn lost_leaves_are_replaced_only_by_the_same_list() {
     let root = Group::new(MemoryEngine::new()).add(&[ann, ben]).unwrap();
     let mut group = Group::at_root(MemoryEngine::new(), root);
     assert_eq!(group.leaves().unwrap(), 0);
+
     for wrong in [&[ann][..], &[ben, ann], &[ann, ben, cy]] {
         assert!(matches!(group.add(wrong), Err(GroupError::LeavesLost)));
     }
+
     assert_eq!(group.add(&[ann, ben]).unwrap(), root);
     assert_eq!(group.members().unwrap(), 2);
 }
@@ -111,6 +117,9 @@ fn group_with_members_and_values_is_restored_file_by_file() {
     let [first, values, last] = [1, 2, 3].map(|number| [Fr::from(number)]);
     let mut lost = Group::new(MemoryEngine::new());
     let roots = [lost.add(&first), lost.add_values(&values), lost.add(&last)].map(Result::unwrap);
+
+    // An empty store accepts the files only in their original order: each must lead to a known
+    // root.
     let mut group = Group::at_root(MemoryEngine::new(), roots[2]).with_earlier_roots(roots);
     assert!(matches!(
         group.add(&first),

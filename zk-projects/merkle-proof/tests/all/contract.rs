@@ -35,6 +35,7 @@ fn scene() -> Scene {
     let leaves: Vec<Fr> = members.iter().map(Identity::leaf).collect();
     let mut group = Group::new(MemoryEngine::new());
     let root = group.add(&leaves).unwrap();
+
     let mut chain = FIXTURE.chain();
     let arguments = (FIXTURE.verifier(), ALICE, word(root));
     let contract = create(&mut chain, contracts::MEMBERSHIP, &arguments);
@@ -77,27 +78,32 @@ fn contract_accepts_one_message_per_member_and_topic() {
     let mut scene = scene();
     let first = scene.signal(3, TOPIC, "yes");
     scene.send(&first).unwrap();
+
+    // The nullifier depends on the member and the topic, but not on the message.
     assert_reverts(scene.send(&first), &AlreadySignalled);
     let second_thought = scene.signal(3, TOPIC, "no");
     assert_reverts(scene.send(&second_thought), &AlreadySignalled);
+
     let elsewhere = scene.signal(3, B256::repeat_byte(2), "no");
     scene.send(&elsewhere).unwrap();
     let other = scene.signal(4, TOPIC, "no");
     scene.send(&other).unwrap();
-    let heard = scene.chain.events_of::<Signalled>(scene.contract);
-    let heard: Vec<Signalled> = heard.collect();
-    let said = [first, elsewhere, other].map(|call| Signalled {
+
+    let events = scene.chain.events_of::<Signalled>(scene.contract);
+    let events: Vec<Signalled> = events.collect();
+    let expected = [first, elsewhere, other].map(|call| Signalled {
         topic: call.topic,
         nullifier: call.nullifier,
         message: call.message,
     });
-    assert_eq!(heard, said);
+    assert_eq!(events, expected);
 }
 
 #[test]
 fn contract_refuses_a_message_with_any_changed_argument() {
     let mut scene = scene();
     let call = scene.signal(3, TOPIC, "yes");
+
     type Change = fn(&mut signalCall);
     let changes: [(&str, Change); 3] = [
         ("nullifier", |call| call.nullifier += U256::ONE),
@@ -109,11 +115,14 @@ fn contract_refuses_a_message_with_any_changed_argument() {
         change(&mut changed);
         assert!(is_rejected(scene.send(&changed)), "{what}");
     }
+
     // The nullifier plus r is the same number modulo r, but not below r.
     let mut beyond = call.clone();
     beyond.nullifier += word(-Fr::from(1)) + U256::ONE;
     let index = U256::ONE;
     assert_reverts(scene.send(&beyond), &InputNotInField { index });
+
+    // The unchanged call fails in another contract with the same root, and on another chain.
     let arguments = (FIXTURE.verifier(), ALICE, word(scene.group.root()));
     let second = create(&mut scene.chain, contracts::MEMBERSHIP, &arguments);
     let elsewhere = scene.chain.call(BOB, second, U256::ZERO, &call);
@@ -121,6 +130,7 @@ fn contract_refuses_a_message_with_any_changed_argument() {
     let mut fork = scene.chain.clone().with_chain_id(CHAIN_ID + 1);
     let on_fork = fork.call(BOB, scene.contract, U256::ZERO, &call);
     assert!(is_rejected(on_fork));
+
     scene.send(&call).unwrap();
 }
 
@@ -128,6 +138,8 @@ fn contract_refuses_a_message_with_any_changed_argument() {
 fn proof_survives_a_change_of_the_list_for_ten_minutes() {
     let mut scene = scene();
     let [in_time, too_late] = [3, 4].map(|member| scene.signal(member, TOPIC, "yes"));
+
+    // A new root counts only after the administrator has published it.
     let root = scene.group.add(&[Fr::from(7)]).unwrap();
     let for_new_root = scene.signal(2, TOPIC, "yes");
     assert_reverts(scene.send(&for_new_root), &UnknownRoot);
@@ -136,10 +148,13 @@ fn proof_survives_a_change_of_the_list_for_ten_minutes() {
         .chain
         .call(ALICE, scene.contract, U256::ZERO, &change)
         .unwrap();
+
+    // The old root stays valid for 600 seconds.
     scene.chain.skip_time(599);
     scene.send(&in_time).unwrap();
     scene.chain.skip_time(1);
     assert_reverts(scene.send(&too_late), &UnknownRoot);
+
     let relabelled = signalCall {
         provedRoot: word(root),
         ..too_late

@@ -44,7 +44,8 @@ fn every_changed_private_input_is_refused() {
 #[test]
 fn knowing_the_leaves_is_not_enough_to_prove_membership() {
     let member = Identity::random(&mut StdRng::seed_from_u64(1));
-    let (scope, signal) = (Fr::from(1), Fr::from(2));
+    let scope = Fr::from(1);
+    let signal = Fr::from(2);
     let mut tree = Tree::new(TREE);
     tree.append(&[member.leaf(), Fr::from(5)]).unwrap();
     // The attacker uses a leaf as the secret. A circuit that does not hash the secret would accept

@@ -120,7 +120,8 @@ fn circom_circuit_accepts_the_same_inputs_as_rust() {
         let document = proof::input::write::<Withdraw>(&input.0, &input.1, true);
         program.witness(&read_inputs(document.as_bytes()).unwrap())
     };
-    let (compiled, input) = (compiled(), suite::sample::<Withdraw>(1));
+    let compiled = compiled();
+    let input = suite::sample::<Withdraw>(1);
     let wires = witness(&input).unwrap();
     assert_eq!(compiled.first_unsatisfied(&wires), None);
     assert_eq!(wires[1..=3], Withdraw::public_inputs(&input.0));

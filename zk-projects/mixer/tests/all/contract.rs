@@ -47,6 +47,7 @@ fn scene() -> Scene {
     let mut chain = FIXTURE.chain();
     let contract = create_mixer(&mut chain);
     let notes = [(); 5].map(|()| Note::random(CHAIN_ID, contract.into_array(), &mut random));
+
     let mut wallet = Mixer::new(MemoryEngine::new());
     for note in &notes {
         deposit(&mut chain, contract, note);
@@ -54,6 +55,7 @@ fn scene() -> Scene {
         let events = events.map(|event| (number(event.commitment), number(event.root)));
         wallet.follow(&events.collect::<Vec<_>>()).unwrap();
     }
+
     Scene {
         chain,
         contract,
@@ -96,11 +98,14 @@ fn deposited_note_can_be_withdrawn_only_once() {
     let contract = scene.contract;
     let withdraw = scene.withdrawal();
     let before = scene.chain.balance(BOB);
+
     scene.send(&withdraw).unwrap();
     assert_reverts(scene.send(&withdraw), &AlreadySpent);
+
     let paid = scene.chain.balance(BOB) - before;
     assert_eq!(paid, U256::from(DENOMINATION - FEE));
     assert_eq!(scene.chain.balance(RELAYER), U256::from(FEE));
+
     let event = scene.chain.events_of::<Withdrawn>(contract).next().unwrap();
     let nullifier_hash = withdraw.nullifierHash;
     let expected = Withdrawn {
@@ -110,6 +115,7 @@ fn deposited_note_can_be_withdrawn_only_once() {
         fee: U256::from(FEE),
     };
     assert_eq!(event, expected);
+
     let spent = isSpentCall {
         nullifierHash: nullifier_hash,
     };
@@ -122,6 +128,7 @@ fn withdrawal_with_any_changed_argument_is_refused() {
     let contract = scene.contract;
     let withdraw = scene.withdrawal();
     let first = scene.chain.events_of::<Deposited>(contract).next().unwrap();
+
     type Change<'a> = &'a dyn Fn(&mut withdrawCall);
     let changes: [(&str, Change<'_>); 5] = [
         ("an older root", &|call| call.root = first.root),
@@ -135,14 +142,17 @@ fn withdrawal_with_any_changed_argument_is_refused() {
         change(&mut changed);
         assert!(is_rejected(scene.send(&changed)), "{what}");
     }
+
     for root in [withdraw.root + U256::ONE, U256::ZERO] {
         let mut unknown = withdraw.clone();
         unknown.root = root;
         assert_reverts(scene.send(&unknown), &UnknownRoot);
     }
+
     let mut greedy = withdraw.clone();
     greedy.fee = U256::from(DENOMINATION + 1);
     assert_reverts(scene.send(&greedy), &FeeTooHigh);
+
     // Another mixer with the same deposits, and so with the same roots.
     let other = create_mixer(&mut scene.chain);
     for note in &scene.notes {
@@ -150,8 +160,10 @@ fn withdrawal_with_any_changed_argument_is_refused() {
     }
     let outcome = scene.chain.call(RELAYER, other, U256::ZERO, &withdraw);
     assert!(is_rejected(outcome));
+
     let mut fork = scene.chain.clone().with_chain_id(CHAIN_ID + 1);
     let on_fork = fork.call(RELAYER, contract, U256::ZERO, &withdraw);
     assert!(is_rejected(on_fork));
+
     scene.send(&withdraw).unwrap();
 }

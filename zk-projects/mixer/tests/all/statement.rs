@@ -23,7 +23,7 @@ fn every_changed_private_input_is_refused() {
     suite::changed_private_inputs_are_refused::<Withdraw>(0, &[]);
 }
 
-fn call() -> ExtData {
+fn ext_data() -> ExtData {
     ExtData {
         chain_id: 1,
         contract: [1; 20],
@@ -45,9 +45,9 @@ fn hash_of_the_withdrawal_call_depends_on_every_argument() {
         |call| call.fee = 5,
     ];
     for change in changes {
-        let mut changed = call();
+        let mut changed = ext_data();
         change(&mut changed);
-        assert_ne!(changed.context(), call().context(), "{changed:?}");
+        assert_ne!(changed.context(), ext_data().context(), "{changed:?}");
     }
 }
 
@@ -59,7 +59,7 @@ fn hash_of_one_kind_is_not_accepted_as_a_hash_of_another_kind() {
     let mut tree = Tree::new(TREE);
     tree.append(&[note.commitment(), Fr::from(5)]).unwrap();
     let honest = (
-        note.public(tree.root(), &call()),
+        note.public(tree.root(), &ext_data()),
         note.private(tree.path(0).unwrap()),
     );
     assert!(suite::is_accepted::<Withdraw>(&honest));
@@ -73,7 +73,9 @@ fn hash_of_one_kind_is_not_accepted_as_a_hash_of_another_kind() {
 
     // An empty leaf is 0, but no numbers with the hash 0 are known.
     let mut private = honest.1.clone();
-    (private.nullifier, private.secret, private.position) = (Fr::ZERO, Fr::ZERO, 2);
+    private.nullifier = Fr::ZERO;
+    private.secret = Fr::ZERO;
+    private.position = 2;
     private.path[0] = [note.commitment(), Fr::from(5), Fr::ZERO];
     let mut public = honest.0.clone();
     public.nullifier_hash = hash(&[Fr::ZERO]);

@@ -50,11 +50,13 @@ fn commitment_depends_on_the_password_the_key_file_and_service() {
         let secrets = Secrets::derive(service, user, password.as_bytes(), key, salt, Cost::MINIMUM);
         secrets.unwrap().commitment()
     };
+
     let restored: KeyFile = key.to_text().parse().unwrap();
     assert_eq!(
         derive("mail", "ann", "secret", Some(&restored)),
         registration.commitment
     );
+
     let other = KeyFile::random(random);
     for wrong in [
         derive("mail", "ann", "Secret", Some(&key)),
@@ -65,6 +67,8 @@ fn commitment_depends_on_the_password_the_key_file_and_service() {
     ] {
         assert_ne!(wrong, registration.commitment);
     }
+
+    // The same secrets get a new salt, and so another commitment.
     let again =
         Secrets::register("mail", "ann", b"secret", Some(&key), Cost::MINIMUM, random).unwrap();
     assert_ne!(again.salt, registration.salt);
@@ -78,6 +82,7 @@ fn client_refuses_extreme_hash_costs_and_short_salts() {
         change(&mut cost);
         Secrets::derive("mail", "ann", password, None, &vec![0; salt], cost).map(drop)
     };
+
     let cheap: [fn(&mut Cost); 3] = [
         |cost| cost.memory_kib -= 1,
         |cost| cost.passes -= 1,
@@ -88,6 +93,7 @@ fn client_refuses_extreme_hash_costs_and_short_salts() {
         let is_cheap = matches!(refused, Err(ClientError::CheapGuess { .. }));
         assert!(is_cheap, "{refused:?}");
     }
+
     let expensive: [fn(&mut Cost); 3] = [
         |cost| cost.memory_kib = u32::MAX,
         |cost| cost.passes = 17,
@@ -98,6 +104,7 @@ fn client_refuses_extreme_hash_costs_and_short_salts() {
         let is_expensive = matches!(refused, Err(ClientError::Unaffordable { .. }));
         assert!(is_expensive, "{refused:?}");
     }
+
     let short = derive(|_| {}, b"secret", 15);
     assert_eq!(short, Err(ClientError::ShortSalt(15)));
     let empty = derive(|_| {}, b"", 16);

@@ -80,14 +80,17 @@ impl Scene {
 #[test]
 fn contract_accepts_each_login_proof_only_once() {
     let mut scene = scene();
-    let (call, next) = (scene.login(0), scene.login(1));
+    let call = scene.login(0);
+    let next = scene.login(1);
     let mut send = |call| {
         let sent = scene.chain.call(ALICE, scene.contract, U256::ZERO, call);
         sent.map(drop)
     };
+
     send(&call).unwrap();
     assert!(is_rejected(send(&call)), "the same login a second time");
     send(&next).unwrap();
+
     let events = scene.chain.events_of::<LoggedIn>(scene.contract);
     let events: Vec<LoggedIn> = events.collect();
     let expected = [U256::ZERO, U256::ONE].map(|nonce| LoggedIn {
@@ -107,10 +110,12 @@ fn login_with_any_changed_argument_is_refused() {
         mut chain,
         contract,
     } = scene;
+
     assert!(
         is_rejected(chain.call(BOB, contract, U256::ZERO, &call)),
         "another sender"
     );
+
     let ben: B256 = user_word("mail", "ben").into();
     let unknown = loginCall {
         user: ben,
@@ -118,6 +123,7 @@ fn login_with_any_changed_argument_is_refused() {
     };
     let outcome = chain.call(ALICE, contract, U256::ZERO, &unknown);
     assert_reverts(outcome, &UnknownUser);
+
     // Ben has the same password, key file and salt as Ann, but another commitment.
     let register = registerCall {
         user: ben,
@@ -140,6 +146,8 @@ fn login_with_any_changed_argument_is_refused() {
         let outcome = chain.call(ALICE, contract, U256::ZERO, changed);
         assert!(is_rejected(outcome), "{what}");
     }
+
+    // The unchanged call fails on another chain, after its expiry, and in another registry.
     let mut fork = chain.clone().with_chain_id(CHAIN_ID + 1);
     assert!(is_rejected(fork.call(ALICE, contract, U256::ZERO, &call)));
     let mut late = chain.clone();
@@ -151,6 +159,8 @@ fn login_with_any_changed_argument_is_refused() {
     assert_reverts(outcome, &Expired);
     let other = create_registry(&mut chain);
     assert!(is_rejected(chain.call(ALICE, other, U256::ZERO, &call)));
+
+    // It is still valid in the second of its expiry.
     chain.set_block(Block {
         number: 2,
         timestamp: EXPIRY_S,
@@ -173,6 +183,7 @@ fn password_change_needs_a_proof_for_the_new_commitment() {
         commitment: commitment + U256::ONE,
         ..change.clone()
     };
+
     let mut send = |call| {
         let sent = scene.chain.call(ALICE, scene.contract, U256::ZERO, call);
         sent.map(drop)
@@ -180,11 +191,14 @@ fn password_change_needs_a_proof_for_the_new_commitment() {
     assert!(is_rejected(send(&stolen)));
     send(&change).unwrap();
     assert!(is_rejected(send(&change)));
+
     let asked = usersCall {
         name: user_word("mail", "ann").into(),
     };
     let user = scene.chain.view(ALICE, scene.contract, &asked).unwrap();
     assert_eq!((user.commitment, user.nonce), (commitment, U256::ONE));
+
+    // The old password no longer works, even with the current nonce.
     let old = scene.login(1);
     let outcome = scene.chain.call(ALICE, scene.contract, U256::ZERO, &old);
     assert!(is_rejected(outcome));

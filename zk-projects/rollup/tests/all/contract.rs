@@ -24,8 +24,8 @@ use testkit::contract::{ALICE as OPERATOR, ContractFixture, assert_gas, create, 
 
 use crate::statement::wallet;
 
-const SIZE: usize = 16;
-const DELAY: u64 = 1_000;
+const BATCH_SIZE: usize = 16;
+const FREEZE_DELAY_S: u64 = 1_000;
 pub(crate) const ETHER: u128 = 10_u128.pow(18);
 
 static FIXTURE: LazyLock<ContractFixture<AnyWords>> = LazyLock::new(ContractFixture::create);
@@ -48,8 +48,8 @@ impl Statement for AnyWords {
 
     fn example<R: RngCore + CryptoRng>(_: &mut R) -> (Payload, Vec<U256>) {
         (
-            Payload::of(&[Fr::from(0); 3 + 3 * SIZE]),
-            vec![U256::ZERO; 3 + 3 * SIZE],
+            Payload::of(&[Fr::from(0); 3 + 3 * BATCH_SIZE]),
+            vec![U256::ZERO; 3 + 3 * BATCH_SIZE],
         )
     }
 }
@@ -85,8 +85,8 @@ impl Scene {
             &(
                 FIXTURE.verifier(),
                 OPERATOR,
-                U256::from(SIZE),
-                U256::from(DELAY),
+                U256::from(BATCH_SIZE),
+                U256::from(FREEZE_DELAY_S),
             ),
         );
         let mut scene = Self { chain, contract };
@@ -156,7 +156,8 @@ impl Scene {
     }
 
     fn withdraw(&mut self, user: u16, account: u16, wei: u128) -> Result<u64, CallError> {
-        let (opening, amount) = (self.opening(account), U256::from(wei));
+        let opening = self.opening(account);
+        let amount = U256::from(wei);
         self.send(user, &Rollup::withdrawCall { opening, amount })
     }
 
@@ -193,7 +194,13 @@ impl Scene {
             .waiting_orders()
             .chain(orders.iter().copied())
             .collect();
-        Steps::new(&mut ledger.state().unwrap(), &all, SIZE, ledger.domain).unwrap()
+        Steps::new(
+            &mut ledger.state().unwrap(),
+            &all,
+            BATCH_SIZE,
+            ledger.domain,
+        )
+        .unwrap()
     }
 
     fn prove(&self, batch: &Steps) -> Rollup::submitCall {
@@ -214,6 +221,8 @@ impl Scene {
     }
 }
 
+/// Each user deposits 5 ether. User 1 pays 2 to user 3, and takes 1 out by a transfer to account 0.
+/// User 3 exits with all 7, and withdraws them in two parts.
 #[test]
 fn ether_comes_in_moves_and_leaves() {
     let mut scene = Scene::funded();
@@ -224,9 +233,11 @@ fn ether_comes_in_moves_and_leaves() {
             scene.transfer(1, 0, ETHER, 1),
         ])
         .unwrap();
+
     scene.request_exit(3).unwrap();
     assert_reverts(scene.request_exit(3), &Rollup::ExitWaiting);
     scene.run(&[]).unwrap();
+
     assert_reverts(scene.withdraw(2, 3, ETHER), &Rollup::NotOwner);
     for (user, ether) in [(1, 1), (3, 3), (3, 4)] {
         scene.withdraw(user, user, ether * ETHER).unwrap();
@@ -240,7 +251,8 @@ fn ether_comes_in_moves_and_leaves() {
 
 #[test]
 fn deposit_is_refused_if_its_number_went_to_a_stranger() {
-    let (mut scene, mut reorganised) = (Scene::new(), Scene::new());
+    let mut scene = Scene::new();
+    let mut reorganised = Scene::new();
     scene.open(3).unwrap();
     let deposit = scene.deposit_call(3);
     assert_gas(scene.pay(3, ETHER, &deposit).unwrap(), 56_500);
@@ -268,6 +280,7 @@ fn full_batch_of_transfers_costs_the_documented_gas() {
 fn batch_is_accepted_once_and_only_as_it_was_proved() {
     let mut scene = Scene::funded();
     let honest = scene.prove(&scene.batch(&[scene.transfer(1, 2, 5, 0)]));
+
     let changes: [fn(&mut Rollup::submitCall); 3] = [
         |call| call.newRoot += U256::ONE,
         |call| call.operations[0] += U256::ONE,
@@ -278,6 +291,7 @@ fn batch_is_accepted_once_and_only_as_it_was_proved() {
         change(&mut changed);
         assert!(is_rejected(scene.submit(&changed)));
     }
+
     assert_reverts(scene.send(1, &honest), &Rollup::NotOperator);
     scene.submit(&honest).unwrap();
     assert!(is_rejected(scene.submit(&honest)));
@@ -321,19 +335,25 @@ fn operator_cannot_invent_a_queued_operation() {
 #[test]
 fn operator_cannot_change_or_reorder_requests() {
     let mut scene = Scene::new();
-    let (batch, honest) = (scene.batch(&[]), scene.prove(&scene.batch(&[])));
+    let batch = scene.batch(&[]);
+    let honest = scene.prove(&scene.batch(&[]));
+
     let mut changed = batch.clone();
     changed.steps[0].operation.amount += 1;
     assert_reverts(
         scene.submit(&scene.prove(&changed)),
         &Rollup::InvalidOperation,
     );
+
+    // The operator puts its own key into a new account, first in the proof and then in the request
+    // too.
     let mut changed = batch;
     changed.steps[0].receiver.key = wallet(9).public_key();
     let mut with_own_key = scene.prove(&changed);
     assert!(is_rejected(scene.submit(&with_own_key)));
     with_own_key.waiting[0].key = wallet(9).public_key().map(word);
     assert_reverts(scene.submit(&with_own_key), &Rollup::UnknownRequest);
+
     let mut swapped = honest;
     swapped.waiting.swap(0, 1);
     swapped.operations.swap(0, 1);
@@ -353,6 +373,7 @@ fn requests_that_cannot_be_proved_are_not_queued() {
         ),
         &Rollup::InvalidKey,
     );
+
     for account in [0, 3] {
         assert_reverts(
             scene.pay(
@@ -366,12 +387,14 @@ fn requests_that_cannot_be_proved_are_not_queued() {
             &Rollup::UnknownAccount,
         );
     }
+
     for wei in [ETHER / 100 - 1, u128::MAX] {
         assert_reverts(
             scene.pay(1, wei, &scene.deposit_call(1)),
             &Rollup::InvalidAmount,
         );
     }
+
     // A deposit to an account does not make its sender the owner.
     scene.pay(2, ETHER, &scene.deposit_call(1)).unwrap();
     let opening = scene.ledger().waiting()[2].clone();
@@ -384,7 +407,7 @@ fn requests_that_cannot_be_proved_are_not_queued() {
 #[test]
 fn rollup_freezes_only_for_an_overdue_request() {
     let mut scene = Scene::funded();
-    scene.chain.skip_time(100 * DELAY);
+    scene.chain.skip_time(100 * FREEZE_DELAY_S);
     assert_reverts(
         scene.send(
             1,
@@ -394,11 +417,14 @@ fn rollup_freezes_only_for_an_overdue_request() {
         ),
         &Rollup::NotOverdue,
     );
+
+    // A processed request is never overdue, but a waiting one is after exactly the delay.
     scene.request_exit(1).unwrap();
-    scene.chain.skip_time(DELAY - 1);
+    scene.chain.skip_time(FREEZE_DELAY_S - 1);
     assert_reverts(scene.freeze(), &Rollup::NotOverdue);
     let escape = escape_call(&scene.ledger().state().unwrap(), &scene.opening(1)).unwrap();
     assert_reverts(scene.send(1, &escape), &Rollup::NotFrozen);
+
     scene.chain.skip_time(1);
     scene.freeze().unwrap();
     assert_reverts(scene.run(&[]), &Rollup::IsFrozen);
@@ -414,14 +440,19 @@ fn frozen_rollup_pays_each_wei_once() {
             scene.transfer(1, 0, ETHER, 1),
         ])
         .unwrap();
+
+    // The operator never processes the deposit of user 3.
     scene.open(3).unwrap();
-    scene.chain.skip_time(DELAY);
+    scene.chain.skip_time(FREEZE_DELAY_S);
     scene.freeze().unwrap();
+
+    // Users 1 and 2 escape with a Merkle path to their balance. User 3 gets a refund.
     let [first, second] = [1, 2]
         .map(|user| escape_call(&scene.ledger().state().unwrap(), &scene.opening(user)).unwrap());
     let [processed, waiting] = [2, 3].map(|user| Rollup::refundCall {
         request: scene.opening(user),
     });
+
     assert_reverts(scene.send(2, &first), &Rollup::NotOwner);
     assert_reverts(
         scene.send(
@@ -435,9 +466,11 @@ fn frozen_rollup_pays_each_wei_once() {
     );
     assert_reverts(scene.send(2, &processed), &Rollup::UnknownRequest);
     assert_reverts(scene.send(2, &waiting), &Rollup::NotOwner);
+
     scene.send(1, &first).unwrap();
     assert_gas(scene.send(2, &second).unwrap(), 291_900);
     scene.send(3, &waiting).unwrap();
+
     assert_reverts(scene.send(1, &first), &Rollup::UnknownRequest);
     assert_reverts(scene.send(3, &waiting), &Rollup::UnknownRequest);
     assert_eq!([1, 2, 3].map(|user| scene.ether_of(user)), [3, 7, 5]);

@@ -12,6 +12,7 @@ use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader};
 use crate::contract::{ETHER, Scene};
 use crate::statement::wallet;
 
+/// Signs a transfer from account 1 to account 2, or the reverse.
 fn sign(scene: &Scene, from: u16, ether: u128, nonce: u64) -> Transfer {
     scene
         .ledger()
@@ -76,16 +77,19 @@ fn exit_is_needed_from_each_credit_to_the_next_forced_exit() {
 #[test]
 fn transfer_stays_in_the_store_until_its_batch_is_final() {
     let mut scene = Scene::funded();
-    let (store, transfer) = (
-        Store::new(MemoryEngine::new(), &scene.ledger()),
-        sign(&scene, 1, 2, 0),
-    );
+    let store = Store::new(MemoryEngine::new(), &scene.ledger());
+    let transfer = sign(&scene, 1, 2, 0);
     store.add(&transfer).unwrap();
-    let (reorganised, orders) = (scene.ledger(), [Order::Signed(transfer)]);
+
+    // While the batch is not final, a reorganisation brings the transfer back into the plan.
+    let reorganised = scene.ledger();
+    let orders = [Order::Signed(transfer)];
     let unfinished = scene.in_new_block(|scene| assert!(scene.run(&orders).is_ok()));
     assert!(!store.has_work(&unfinished).unwrap());
     assert_eq!(store.plan(&unfinished).unwrap().orders, []);
     assert_eq!(store.plan(&reorganised).unwrap().orders, orders);
+
+    // Planning with the final batch deletes the transfer.
     assert_eq!(store.plan(&scene.ledger()).unwrap().orders, []);
     assert!(!store.has_work(&reorganised).unwrap());
 }
@@ -117,8 +121,11 @@ fn offer(store: &Store<MemoryEngine>, ledger: &Ledger, transfer: &Transfer) -> O
 #[test]
 fn operator_accepts_only_the_senders_next_valid_transfer() {
     let mut scene = Scene::funded();
-    let (ledger, first) = (scene.ledger(), sign(&scene, 1, 2, 0));
-    let (store, domain) = (Store::new(MemoryEngine::new(), &ledger), ledger.domain);
+    let ledger = scene.ledger();
+    let first = sign(&scene, 1, 2, 0);
+    let store = Store::new(MemoryEngine::new(), &ledger);
+    let domain = ledger.domain;
+
     for (transfer, refusal) in [
         (first, None),
         (first, None),
@@ -149,10 +156,14 @@ fn operator_accepts_only_the_senders_next_valid_transfer() {
         assert_eq!(offer(&store, &ledger, &transfer), refusal, "{transfer:?}");
     }
     assert_eq!(store.pending(&ledger, 1).unwrap(), [first]);
+
+    // Repeating an executed transfer is no error, and has no effect.
     scene.run(&[Order::Signed(first)]).unwrap();
     let ledger = scene.ledger();
     assert_eq!(offer(&store, &ledger, &first), None);
     assert_eq!(store.plan(&ledger).unwrap().orders, []);
+
+    // A sender may have 16 waiting transfers.
     for nonce in 1..=17 {
         let refusal = offer(&store, &ledger, &ledger.sign(&wallet(1), [1, 2], 1, nonce));
         assert_eq!(refusal, (nonce == 17).then_some(Refusal::TooMany));
@@ -163,7 +174,8 @@ fn operator_accepts_only_the_senders_next_valid_transfer() {
 fn first_deposits_and_a_transfer_between_them_fill_consecutive_batches() {
     let mut scene = Scene::new();
     scene.open(3).unwrap();
-    let (mut ledger, transfer) = (scene.ledger(), sign(&scene, 1, 2, 0));
+    let mut ledger = scene.ledger();
+    let transfer = sign(&scene, 1, 2, 0);
     ledger.batch_size = 2;
     let store = Store::new(MemoryEngine::new(), &ledger);
     assert_eq!(offer(&store, &ledger, &transfer), None);
@@ -207,6 +219,9 @@ fn numbers_in_a_transfer_must_be_final() {
 #[test]
 fn transfer_is_only_for_the_receiver_whom_the_sender_has_named() {
     let key = wallet(3).public_key().map(word);
+
+    // Three histories open account 3 with the same key: by its owner, by a stranger, and by its
+    // owner with another deposit.
     let [original, copied_key, reopened] = [(3, 1), (4, 1), (3, 2)].map(|(owner, ether)| {
         let mut scene = Scene::funded();
         scene
@@ -215,6 +230,7 @@ fn transfer_is_only_for_the_receiver_whom_the_sender_has_named() {
         scene.run(&[]).unwrap();
         scene.ledger()
     });
+
     let store = Store::new(MemoryEngine::new(), &original);
     let [transfer, mut forged] =
         [&original, &copied_key].map(|it| it.sign(&wallet(1), [1, 3], ETHER, 0));
@@ -223,6 +239,7 @@ fn transfer_is_only_for_the_receiver_whom_the_sender_has_named() {
     assert_eq!(planned(&store.plan(&copied_key).unwrap()), []);
     assert_eq!(planned(&store.plan(&reopened).unwrap()), [(1, 1)]);
 
+    // The signature for the original parties does not fit the stranger, and cannot be left out.
     forged.parties.as_mut().unwrap().signature = transfer.parties.unwrap().signature;
     for parties in [forged.parties, None] {
         let forged = Transfer {
@@ -253,14 +270,16 @@ fn forced_exit_cancels_signed_transfers_for_good() {
 
 #[test]
 fn damaged_store_causes_no_wrong_state_and_no_transfer() {
-    let (scene, directory) = (Scene::funded(), tempfile::tempdir().unwrap());
-    let (ledger, open) = (scene.ledger(), || {
-        LogEngine::open(directory.path(), Options::default()).unwrap()
-    });
+    let scene = Scene::funded();
+    let directory = tempfile::tempdir().unwrap();
+    let ledger = scene.ledger();
+    let open = || LogEngine::open(directory.path(), Options::default()).unwrap();
     Store::new(open(), &ledger)
         .add(&sign(&scene, 1, 2, 0))
         .unwrap();
     Store::new(open(), &ledger).plan(&ledger).unwrap();
+
+    // Flip one bit in each stored value.
     let engine = open();
     let entries: Vec<_> = engine
         .scan(&KeyRange::all(), Direction::Forward)
@@ -272,6 +291,7 @@ fn damaged_store_causes_no_wrong_state_and_no_transfer() {
         changed[10] ^= 1;
         engine.put(&key, &changed).unwrap();
     }
+
     let plan = Store::new(engine, &ledger).plan(&ledger).unwrap();
     assert_eq!(
         (plan.state.tree().root(), plan.orders),

@@ -62,10 +62,13 @@ fn accepts(step: &Step) -> bool {
         })
         .unwrap()
     });
-    let (inputs, mut new_root) = ([state().tree().root(), DOMAIN.into()], None);
+
+    let inputs = [state().tree().root(), DOMAIN.into()];
+    let mut new_root = None;
     let wires = witness_of(&inputs, |cs, public| {
         synthesize(cs, public, step).map(|root| new_root = root.value().ok())
     });
+
     let accepted = CIRCUIT.first_unsatisfied(&wires.unwrap()).is_none();
     assert_eq!(
         step.apply(inputs[0], inputs[1]).ok(),
@@ -86,7 +89,11 @@ fn synthesize(
 /// Builds the step for any operation, as far as that is possible: with the right paths, and with a
 /// signature from `sign`.
 fn forged(operation: Operation, sign: impl Fn(Fr) -> [Fr; 3]) -> Step {
-    let (state, mut tree) = (state(), state().tree().clone());
+    let state = state();
+    let mut tree = state.tree().clone();
+
+    // The sender's new leaf holds balance + nonce * 2^160. It is computed in the field, so that
+    // even an overdraft gives a leaf.
     let sender = state.accounts().get(operation.from).unwrap();
     let nonce = sender.nonce + operation.nonce_step();
     let [x, y] = sender.key;
@@ -98,6 +105,8 @@ fn forged(operation: Operation, sign: impl Fn(Fr) -> [Fr; 3]) -> Step {
             gadgets::poseidon::hash(&[x, y, funds]),
         )
         .unwrap();
+
+    // The receiver's path is in the changed tree. The empty leaf gives a new account a path too.
     tree.append(&[Fr::from(0)]).unwrap();
     let Path {
         siblings: receiver_path,
@@ -108,6 +117,7 @@ fn forged(operation: Operation, sign: impl Fn(Fr) -> [Fr; 3]) -> Step {
         balance: 0,
         nonce: 0,
     };
+
     Step {
         operation,
         sender,
@@ -174,10 +184,8 @@ fn every_kind_of_operation_is_accepted() {
         ),
     ] {
         let mut state = state();
-        let (before, step) = (
-            state.tree().root(),
-            state.apply(&order, DOMAIN.into()).unwrap(),
-        );
+        let before = state.tree().root();
+        let step = state.apply(&order, DOMAIN.into()).unwrap();
         assert!(accepts(&step), "{order:?}");
         assert_eq!(
             step.apply(before, DOMAIN.into()),

@@ -37,12 +37,14 @@ fn scene() -> Scene {
     let token = create(&mut chain, contracts::DEMO_TOKEN, &());
     let arguments = (FIXTURE.verifier(), token);
     let contract = create(&mut chain, contracts::SHIELDED_TOKEN, &arguments);
+
     let amount = U256::from(1000);
     let mint = mintCall { to: ALICE, amount };
     chain.call(ALICE, token, U256::ZERO, &mint).unwrap();
     let spender = contract;
     let approve = approveCall { spender, amount };
     chain.call(ALICE, token, U256::ZERO, &approve).unwrap();
+
     let pool = Pool {
         chain_id: CHAIN_ID,
         contract: contract.into_array(),
@@ -60,7 +62,8 @@ fn scene() -> Scene {
 }
 
 fn transact_call(prepared: &PreparedTransfer) -> transactCall {
-    let (call, event) = (&prepared.call, &prepared.event);
+    let call = &prepared.call;
+    let event = &prepared.event;
     transactCall {
         proof: FIXTURE.prove(&prepared.public, &prepared.private),
         t: Transaction {
@@ -78,7 +81,7 @@ fn transact_call(prepared: &PreparedTransfer) -> transactCall {
 }
 
 impl Scene {
-    fn order(&self) -> TransferRequest {
+    fn empty_request(&self) -> TransferRequest {
         TransferRequest {
             chain_id: CHAIN_ID,
             contract: self.contract.into_array(),
@@ -94,7 +97,7 @@ impl Scene {
 
     /// Checks that the contract emitted the event that the wallet predicted, and that both wallets
     /// compute the contract's root.
-    fn follow(&mut self, prepared: &PreparedTransfer) {
+    fn check_and_scan(&mut self, prepared: &PreparedTransfer) {
         let event = &prepared.event;
         let made = self
             .chain
@@ -104,6 +107,7 @@ impl Scene {
         assert_eq!(made.index, U256::from(event.index));
         assert_eq!(made.commitments, event.commitments.map(word));
         assert_eq!(made.ciphertexts, event.ciphertexts.clone().map(Bytes::from));
+
         let moved = self
             .chain
             .events_of::<TokensMoved>(self.contract)
@@ -111,12 +115,14 @@ impl Scene {
             .unwrap();
         let amounts = [event.amount_in, event.amount_out, prepared.call.fee].map(U256::from);
         assert_eq!([moved.amountIn, moved.amountOut, moved.fee], amounts);
+
         let spent: Vec<U256> = self
             .chain
             .events_of::<Spent>(self.contract)
             .map(|spent| spent.nullifier)
             .collect();
         assert!(spent.ends_with(&event.nullifiers.map(word)));
+
         self.ann.scan(event).unwrap();
         self.ben.scan(event).unwrap();
         for wallet in [&self.ann, &self.ben] {
@@ -128,24 +134,27 @@ impl Scene {
     fn deposit(&mut self) {
         let order = TransferRequest {
             amount_in: 1000,
-            ..self.order()
+            ..self.empty_request()
         };
         let prepared = self.ann.prepare(&order, &mut self.random).unwrap();
         let transactCall { proof, t } = transact_call(&prepared);
         let call = depositCall { proof, t };
+
         // The contract takes the tokens from the sender of the transaction, and Bob has no tokens.
         assert_reverts(self.send(BOB, &call), &TransferFailed);
+
         // Send the transaction to another shielded pool of the same token. Both pools are empty, so
         // they have the same root.
         let arguments = (FIXTURE.verifier(), self.token);
         let other = create(&mut self.chain, contracts::SHIELDED_TOKEN, &arguments);
         let elsewhere = self.chain.call(ALICE, other, U256::ZERO, &call);
         assert!(is_rejected(elsewhere));
+
         self.send(ALICE, &call).unwrap();
-        self.follow(&prepared);
+        self.check_and_scan(&prepared);
     }
 
-    fn tokens(&self, account: Address) -> U256 {
+    fn token_balance(&self, account: Address) -> U256 {
         let asked = balanceOfCall(account);
         self.chain.view(ALICE, self.token, &asked).unwrap()
     }
@@ -155,30 +164,35 @@ impl Scene {
 fn tokens_are_deposited_transferred_and_withdrawn_on_chain() {
     let mut scene = scene();
     scene.deposit();
+
+    // Ann pays Ben inside the pool. Any account may send the call, but only once.
     let pay = TransferRequest {
         pay: Some((scene.ben.keys().address(), 300)),
-        ..scene.order()
+        ..scene.empty_request()
     };
     let paid = scene.ann.prepare(&pay, &mut scene.random).unwrap();
     let call = transact_call(&paid);
     scene.send(BOB, &call).unwrap();
-    scene.follow(&paid);
+    scene.check_and_scan(&paid);
     let [nullifier, _] = call.t.nullifiers;
     assert_reverts(scene.send(BOB, &call), &AlreadySpent { nullifier });
     let spent = isSpentCall { nullifier };
     assert!(scene.chain.view(ALICE, scene.contract, &spent).unwrap());
+
+    // Ben withdraws to Bob's account. The relayer's fee comes out of the amount.
     let leave = TransferRequest {
         amount_out: 100,
         recipient: BOB.into_array(),
         relayer: RELAYER.into_array(),
         fee: 7,
-        ..scene.order()
+        ..scene.empty_request()
     };
     let left = scene.ben.prepare(&leave, &mut scene.random).unwrap();
     scene.send(RELAYER, &transact_call(&left)).unwrap();
-    scene.follow(&left);
+    scene.check_and_scan(&left);
+
     let accounts = [ALICE, scene.contract, BOB, RELAYER];
-    let tokens = accounts.map(|account| scene.tokens(account));
+    let tokens = accounts.map(|account| scene.token_balance(account));
     assert_eq!(tokens, [0, 900, 93, 7].map(U256::from));
     let balances = [&scene.ann, &scene.ben].map(|wallet| wallet.balance().unwrap());
     assert_eq!(balances, [700, 200]);
@@ -191,15 +205,18 @@ fn whole_note_is_withdrawn_from_a_full_pool() {
     scene
         .chain
         .set_storage(scene.contract, U256::ZERO, U256::from(1 << 20));
+
     let leave = TransferRequest {
         amount_out: 1000,
         recipient: BOB.into_array(),
         whole_note: true,
-        ..scene.order()
+        ..scene.empty_request()
     };
     let left = scene.ann.prepare(&leave, &mut scene.random).unwrap();
     scene.send(BOB, &transact_call(&left)).unwrap();
-    assert_eq!(scene.tokens(BOB), U256::from(1000));
+    assert_eq!(scene.token_balance(BOB), U256::from(1000));
+
+    // The withdrawal has added no leaf, so the root stays the same.
     scene.ann.scan(&left.event).unwrap();
     assert_eq!(scene.ann.balance().unwrap(), 0);
     assert_eq!(scene.ann.root().unwrap(), left.public.root);
@@ -214,10 +231,12 @@ fn transfer_with_any_changed_argument_is_refused() {
         recipient: BOB.into_array(),
         relayer: RELAYER.into_array(),
         fee: 7,
-        ..scene.order()
+        ..scene.empty_request()
     };
     let prepared = scene.ann.prepare(&leave, &mut scene.random).unwrap();
     let call = transact_call(&prepared);
+
+    // Each label begins with the public input that binds the changed argument.
     let empty = word(token_transfer::statement::TREE.empty_subtree_roots()[10]);
     type Change<'a> = &'a dyn Fn(&mut Transaction);
     let changes: [(&str, Change<'_>); 13] = [
@@ -244,19 +263,23 @@ fn transfer_with_any_changed_argument_is_refused() {
         change(&mut changed.t);
         assert!(is_rejected(scene.send(RELAYER, &changed)), "{what}");
     }
+
     let transactCall { proof, mut t } = call.clone();
     t.amountIn += U256::ONE;
     assert!(
         is_rejected(scene.send(RELAYER, &depositCall { proof, t })),
         "spend: amount in"
     );
+
     for root in [call.t.root + U256::ONE, U256::ZERO] {
         let mut unknown = call.clone();
         unknown.t.root = root;
         assert_reverts(scene.send(RELAYER, &unknown), &UnknownRoot);
     }
+
     let mut fork = scene.chain.clone().with_chain_id(CHAIN_ID + 1);
     let on_fork = fork.call(RELAYER, scene.contract, U256::ZERO, &call);
     assert!(is_rejected(on_fork));
+
     scene.send(RELAYER, &call).unwrap();
 }

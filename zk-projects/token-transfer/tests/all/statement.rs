@@ -40,7 +40,7 @@ fn dummy_note_is_accepted_with_any_tree_path() {
     suite::changed_private_inputs_are_refused::<JoinSplit>(one_note(), &free);
 }
 
-fn call() -> ExtData {
+fn ext_data() -> ExtData {
     ExtData {
         chain_id: 1,
         contract: [1; 20],
@@ -54,7 +54,7 @@ fn call() -> ExtData {
 
 /// Returns whether the constraints accept `private`, with public inputs that match it.
 fn is_accepted(root: Fr, private: &Private) -> bool {
-    suite::is_accepted::<JoinSplit>(&(private.public(root, &call()), private.clone()))
+    suite::is_accepted::<JoinSplit>(&(private.public(root, &ext_data()), private.clone()))
 }
 
 /// Tests sums that are equal modulo r but not as integers, and the largest amounts (bug Z10 in
@@ -144,7 +144,7 @@ fn note_is_accepted_only_at_its_own_position() {
 #[test]
 fn commitments_are_not_accepted_as_nullifiers() {
     let (Public { root, .. }, private) = suite::sample::<JoinSplit>(two_notes());
-    let mut public = private.public(root, &call());
+    let mut public = private.public(root, &ext_data());
     let [first, second] = private.commitments();
     public.spend = gadgets::poseidon::hash(&[first, second, private.amount_in, private.amount_out]);
     assert!(!suite::is_accepted::<JoinSplit>(&(public, private)));
@@ -166,9 +166,9 @@ fn hash_of_the_transfer_call_depends_on_every_argument() {
         |call| call.ciphertexts.swap(0, 1),
     ];
     for change in changes {
-        let mut changed = call();
+        let mut changed = ext_data();
         change(&mut changed);
-        assert_ne!(changed.context(), call().context(), "{changed:?}");
+        assert_ne!(changed.context(), ext_data().context(), "{changed:?}");
     }
 }
 

@@ -18,7 +18,7 @@ const POOL: Pool = Pool {
     contract: [1; 20],
 };
 
-fn order() -> TransferRequest {
+fn empty_request() -> TransferRequest {
     TransferRequest {
         chain_id: 1,
         contract: [1; 20],
@@ -30,14 +30,14 @@ fn order() -> TransferRequest {
 fn deposit(amount_in: u128) -> TransferRequest {
     TransferRequest {
         amount_in,
-        ..order()
+        ..empty_request()
     }
 }
 
 fn payment(to: Address, amount: u128) -> TransferRequest {
     TransferRequest {
         pay: Some((to, amount)),
-        ..order()
+        ..empty_request()
     }
 }
 
@@ -101,7 +101,7 @@ fn wallets_deposit_transfer_and_withdraw() {
         recipient: [3; 20],
         relayer: [4; 20],
         fee: 1,
-        ..order()
+        ..empty_request()
     };
     execute(&mut ben, &mut ann, &leave, random);
     assert_eq!((ann.balance().unwrap(), ben.balance().unwrap()), (70, 5));
@@ -113,16 +113,20 @@ fn wallets_deposit_transfer_and_withdraw() {
     let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
     let mut ann = Wallet::open(engine, Keys::from_seed(&[1; 32], POOL)).unwrap();
     assert_eq!((ann.balance().unwrap(), ann.scanned().unwrap()), (70, 3));
-    let (notes, history) = (ann.notes().unwrap(), ann.history().unwrap());
+
+    let notes = ann.notes().unwrap();
+    let history = ann.history().unwrap();
     ann.rescan().unwrap();
     assert_eq!(
         (ann.notes().unwrap(), ann.history().unwrap()),
         (notes, history)
     );
+
     drop(ann);
     let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
     let error = Wallet::open(engine, Keys::from_seed(&[3; 32], POOL)).unwrap_err();
     assert!(matches!(error, WalletError::ForeignKeys), "{error}");
+
     // The format of the stored data must not change, because new versions must read existing
     // directories.
     assert_eq!(
@@ -144,12 +148,16 @@ wallet/spent 1
 #[test]
 fn wallet_undoes_transfers_that_the_chain_has_dropped() {
     let random = &mut StdRng::seed_from_u64(7);
-    let (mut ann, mut ben) = (wallet(1), wallet(2));
+    let mut ann = wallet(1);
+    let mut ben = wallet(2);
     let first = execute(&mut ann, &mut ben, &deposit(100), random).event;
     let other = ben.prepare(&deposit(5), random).unwrap().event;
     let pay = payment(ben.keys().address(), 30);
     execute(&mut ann, &mut ben, &pay, random);
-    let (events, mut node) = ([first, other], wallet(3));
+
+    // The chain replaces Ann's payment with Ben's deposit. A third wallet computes the new root.
+    let events = [first, other];
+    let mut node = wallet(3);
     for event in &events {
         node.scan(event).unwrap();
     }
@@ -157,6 +165,8 @@ fn wallet_undoes_transfers_that_the_chain_has_dropped() {
         wallet.follow(&events, node.root().unwrap(), drop).unwrap();
         assert_eq!(wallet.balance().unwrap(), balance);
     }
+
+    // Ann's note is unspent again.
     execute(&mut ann, &mut ben, &pay, random);
     assert!(
         ann.follow(&events, Fr::from(1), drop).is_err(),
@@ -170,7 +180,8 @@ fn wallet_undoes_transfers_that_the_chain_has_dropped() {
 fn seed_has_other_keys_in_each_pool() {
     let random = &mut StdRng::seed_from_u64(8);
     let ann = wallet(1);
-    let (mut other_chain, mut other_contract) = (POOL, POOL);
+    let mut other_chain = POOL;
+    let mut other_contract = POOL;
     other_chain.chain_id = 2;
     other_contract.contract = [7; 20];
     for pool in [other_chain, other_contract] {
@@ -183,7 +194,9 @@ fn seed_has_other_keys_in_each_pool() {
 
 #[test]
 fn notes_can_be_spent_after_a_fork_changed_the_chain_id() {
-    let (random, mut ann, mut ben) = (&mut StdRng::seed_from_u64(9), wallet(1), wallet(2));
+    let random = &mut StdRng::seed_from_u64(9);
+    let mut ann = wallet(1);
+    let mut ben = wallet(2);
     execute(&mut ann, &mut ben, &deposit(100), random);
     let mut pay = payment(ben.keys().address(), 30);
     pay.chain_id = 2;
@@ -193,14 +206,19 @@ fn notes_can_be_spent_after_a_fork_changed_the_chain_id() {
 
 #[test]
 fn payment_is_not_replaced_if_one_of_its_two_notes_is_spent() {
-    let (random, mut ann, mut ben) = (&mut StdRng::seed_from_u64(11), wallet(1), wallet(2));
+    let random = &mut StdRng::seed_from_u64(11);
+    let mut ann = wallet(1);
+    let mut ben = wallet(2);
     for _ in 0..2 {
         execute(&mut ann, &mut ben, &deposit(100), random);
     }
+
+    // The withheld payment needs both notes. Another payment then spends one of them.
     let to = ben.keys().address();
     let withheld = ann.prepare(&payment(to, 200), random).unwrap();
     let mut pay = payment(to, 100);
     execute(&mut ann, &mut ben, &pay, random);
+
     pay.replaces = Some(withheld.event.nullifiers);
     let outcome = ann.prepare(&pay, random);
     assert!(matches!(outcome, Err(WalletError::ReplacedIsSpent)));
@@ -208,13 +226,18 @@ fn payment_is_not_replaced_if_one_of_its_two_notes_is_spent() {
 
 #[test]
 fn repeated_payment_spends_the_notes_of_the_first_attempt() {
-    let (random, mut ann, mut ben) = (&mut StdRng::seed_from_u64(10), wallet(1), wallet(2));
+    let random = &mut StdRng::seed_from_u64(10);
+    let mut ann = wallet(1);
+    let mut ben = wallet(2);
     execute(&mut ann, &mut ben, &deposit(1000), random);
     let mut pay = payment(ben.keys().address(), 300);
     let withheld = ann.prepare(&pay, random).unwrap().event.nullifiers;
+
     // Without `replaces`, the wallet would now choose this note.
     execute(&mut ann, &mut ben, &deposit(300), random);
     pay.replaces = Some(withheld);
+
+    // 300 + 701 is more than the note of the first attempt holds.
     let larger = TransferRequest {
         amount_out: 701,
         recipient: [3; 20],
@@ -222,6 +245,8 @@ fn repeated_payment_spends_the_notes_of_the_first_attempt() {
     };
     let refused = ann.prepare(&larger, random);
     assert!(matches!(refused, Err(WalletError::ReplacedIsTooSmall)));
+
+    // The attempts share a nullifier, so the contract would accept only one.
     let repeated = execute(&mut ann, &mut ben, &pay, random).event.nullifiers;
     assert!(
         repeated
@@ -232,6 +257,7 @@ fn repeated_payment_spends_the_notes_of_the_first_attempt() {
         ann.prepare(&pay, random),
         Err(WalletError::ReplacedIsSpent)
     ));
+
     let after_a_reorganisation = wallet(1).prepare(&pay, random);
     assert!(matches!(
         after_a_reorganisation,
@@ -243,14 +269,15 @@ fn repeated_payment_spends_the_notes_of_the_first_attempt() {
 fn wallet_withdraws_only_whole_notes_from_a_full_pool() {
     let random = &mut StdRng::seed_from_u64(10);
     let engine = LimitedEngine::new(usize::MAX);
-    let ann = wallet_of_three(&engine);
+    let ann = wallet_with_three_notes(&engine);
     engine
         .put(b"token/pairs/leaves", &(1_u64 << 20).to_be_bytes())
         .unwrap();
+
     let part = TransferRequest {
         amount_out: 6,
         recipient: [3; 20],
-        ..order()
+        ..empty_request()
     };
     for order in [part, deposit(5)] {
         let error = ann.prepare(&order, random).unwrap_err();
@@ -261,10 +288,12 @@ fn wallet_withdraws_only_whole_notes_from_a_full_pool() {
 #[test]
 fn a_transfer_spends_at_most_two_notes() {
     let random = &mut StdRng::seed_from_u64(2);
-    let (mut ann, mut ben) = (wallet(1), wallet(2));
+    let mut ann = wallet(1);
+    let mut ben = wallet(2);
     for amount_in in [5, 7, 9] {
         execute(&mut ann, &mut ben, &deposit(amount_in), random);
     }
+
     let to_ben = |amount| payment(ben.keys().address(), amount);
     let error = ann.prepare(&to_ben(22), random).unwrap_err().to_string();
     let expected = "the balance is too small for this transfer";
@@ -272,14 +301,18 @@ fn a_transfer_spends_at_most_two_notes() {
     let error = ann.prepare(&to_ben(17), random).unwrap_err().to_string();
     let expected = "a transfer can spend only two notes, and the two largest are not enough";
     assert!(error.starts_with(expected), "{error}");
-    let (merge, then) = (payment(ann.keys().address(), 16), to_ben(21));
+
+    // Ann merges the notes of 7 and 9 by paying herself. Two notes then hold all 21 tokens.
+    let merge = payment(ann.keys().address(), 16);
+    let then = to_ben(21);
     execute(&mut ann, &mut ben, &merge, random);
     execute(&mut ann, &mut ben, &then, random);
     assert_eq!((ann.balance().unwrap(), ben.balance().unwrap()), (0, 21));
+
     let too_much = TransferRequest {
         amount_out: 1,
         fee: 2,
-        ..order()
+        ..empty_request()
     };
     let error = ann.prepare(&too_much, random).unwrap_err();
     assert!(matches!(error, WalletError::Fee), "{error}");
@@ -289,21 +322,24 @@ fn a_transfer_spends_at_most_two_notes() {
 #[test]
 fn wallet_refuses_recipients_that_cannot_use_tokens() {
     let random = &mut StdRng::seed_from_u64(9);
-    let (mut ann, mut ben) = (wallet(1), wallet(2));
+    let mut ann = wallet(1);
+    let mut ben = wallet(2);
     execute(&mut ann, &mut ben, &deposit(100), random);
     let good = TransferRequest {
         amount_out: 10,
         recipient: [3; 20],
         relayer: [4; 20],
         fee: 2,
-        ..order()
+        ..empty_request()
     };
+
     for (name, lost) in [
         ("the zero address", [0; 20]),
         ("the shielding contract", good.contract),
         ("the token", good.token),
     ] {
-        let (mut to, mut by) = (good.clone(), good.clone());
+        let mut to = good.clone();
+        let mut by = good.clone();
         to.recipient = lost;
         by.relayer = lost;
         for (who, order) in [("recipient", &to), ("relayer", &by)] {
@@ -313,6 +349,7 @@ fn wallet_refuses_recipients_that_cannot_use_tokens() {
                 "{error}"
             );
         }
+
         // If an account gets no tokens, it may be any address.
         by.fee = 0;
         to.fee = to.amount_out;
@@ -320,6 +357,7 @@ fn wallet_refuses_recipients_that_cannot_use_tokens() {
             ann.prepare(order, random).unwrap();
         }
     }
+
     ann.prepare(&good, random).unwrap();
 }
 
@@ -338,10 +376,13 @@ fn wallet_ignores_notes_outside_the_tree() {
         amount_in: 1,
         amount_out: 0,
     };
+
+    // The ciphertext describes a note of 1,000, but the commitment is that of a note of 1.
     let lie = encrypt_note(&claimed, &to, random).unwrap();
     ann.scan(&event(lie, vec![1, 2, 3])).unwrap();
     assert_eq!(ann.balance().unwrap(), 0);
     assert_eq!(ann.history().unwrap(), []);
+
     let mut next = event(encrypt_note(&real, &to, random).unwrap(), Vec::new());
     next.index = 1;
     ann.scan(&next).unwrap();
@@ -365,7 +406,8 @@ fn wallet_refuses_transfer_events_out_of_order() {
 #[test]
 fn order_of_payment_and_change_notes_is_random() {
     let random = &mut StdRng::seed_from_u64(5);
-    let (mut ann, mut ben) = (wallet(1), wallet(2));
+    let mut ann = wallet(1);
+    let mut ben = wallet(2);
     execute(&mut ann, &mut ben, &deposit(10), random);
     let pay = payment(ben.keys().address(), 3);
     let orders: Vec<bool> = (0..20)
@@ -378,7 +420,7 @@ fn order_of_payment_and_change_notes_is_random() {
 }
 
 /// Returns a wallet after three deposits, of 5, 7 and 9 tokens.
-fn wallet_of_three(engine: &LimitedEngine) -> Wallet<LimitedEngine> {
+fn wallet_with_three_notes(engine: &LimitedEngine) -> Wallet<LimitedEngine> {
     let random = &mut StdRng::seed_from_u64(6);
     let mut ann = Wallet::open(engine.clone(), Keys::from_seed(&[1; 32], POOL)).unwrap();
     for amount_in in [5, 7, 9] {
@@ -390,13 +432,13 @@ fn wallet_of_three(engine: &LimitedEngine) -> Wallet<LimitedEngine> {
 
 #[test]
 fn wallet_does_not_print_its_notes() {
-    let ann = wallet_of_three(&LimitedEngine::new(usize::MAX));
+    let ann = wallet_with_three_notes(&LimitedEngine::new(usize::MAX));
     assert_eq!(format!("{ann:?}"), "Wallet { .. }");
 }
 
 #[test]
 fn wallet_keeps_its_notes_if_it_is_given_only_the_new_events() {
-    let mut ann = wallet_of_three(&LimitedEngine::new(usize::MAX));
+    let mut ann = wallet_with_three_notes(&LimitedEngine::new(usize::MAX));
     let next = ann.prepare(&deposit(1), &mut StdRng::seed_from_u64(12));
     let refused = ann.follow(&[next.unwrap().event], ann.root().unwrap(), drop);
     assert!(matches!(refused, Err(WalletError::OutOfOrder { .. })));
@@ -406,8 +448,10 @@ fn wallet_keeps_its_notes_if_it_is_given_only_the_new_events() {
 #[test]
 fn failed_rescan_keeps_the_wallets_notes() {
     let engine = LimitedEngine::new(usize::MAX);
-    let mut ann = wallet_of_three(&engine);
-    let (notes, history) = (ann.notes().unwrap(), ann.history().unwrap());
+    let mut ann = wallet_with_three_notes(&engine);
+    let notes = ann.notes().unwrap();
+    let history = ann.history().unwrap();
+
     let damaged = [b"token/event/", &1_u64.to_be_bytes()[..]].concat();
     engine.put(&damaged, b"damaged").unwrap();
     let error = ann.rescan().unwrap_err();
@@ -416,6 +460,7 @@ fn failed_rescan_keeps_the_wallets_notes() {
         "{error}"
     );
     assert!(!error.to_string().contains("token/event"), "{error}");
+
     assert_eq!(ann.balance().unwrap(), 21);
     assert_eq!(
         (ann.notes().unwrap(), ann.history().unwrap()),
@@ -426,30 +471,36 @@ fn failed_rescan_keeps_the_wallets_notes() {
 #[test]
 fn interrupted_rescan_is_repeated_when_the_wallet_opens() {
     let engine = LimitedEngine::new(usize::MAX);
-    let mut ann = wallet_of_three(&engine);
-    let (notes, history) = (ann.notes().unwrap(), ann.history().unwrap());
-    let mut cut_short = 0;
+    let mut ann = wallet_with_three_notes(&engine);
+    let notes = ann.notes().unwrap();
+    let history = ann.history().unwrap();
+
+    // Interrupt the rescan after 0, 1, 2, ... writes, until it succeeds.
+    let mut allowed_writes = 0;
     loop {
-        engine.allow(cut_short);
+        engine.allow(allowed_writes);
         let outcome = ann.rescan();
         engine.allow(usize::MAX);
         let is_refused = matches!(ann.balance(), Err(WalletError::RescanUnfinished));
-        assert_eq!(is_refused, outcome.is_err() && cut_short > 0);
+        assert_eq!(is_refused, outcome.is_err() && allowed_writes > 0);
+
         ann = Wallet::open(engine.clone(), Keys::from_seed(&[1; 32], POOL)).unwrap();
         let found = (ann.notes().unwrap(), ann.history().unwrap());
         assert!(
             found.0 == notes && found.1 == history,
-            "after {cut_short} writes: {found:?}"
+            "after {allowed_writes} writes: {found:?}"
         );
+
         if outcome.is_ok() {
             break;
         }
-        cut_short += 1;
+        allowed_writes += 1;
     }
     assert_eq!(
-        cut_short, 3,
+        allowed_writes, 3,
         "the wallet's own events cause no extra writes"
     );
+
     // The rescan is complete: opening the wallet writes nothing more.
     engine.allow(0);
     drop(Wallet::open(engine, Keys::from_seed(&[1; 32], POOL)).unwrap());

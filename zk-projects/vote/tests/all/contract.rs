@@ -29,9 +29,13 @@ static TRUSTEE: LazyLock<ContractFixture<Decryption>> = LazyLock::new(ContractFi
 static STORY: LazyLock<Story> = LazyLock::new(Story::run);
 
 /// The largest vote with nine options has this many voters. Only the first three are in the tree.
-const VOTERS: u32 = 4_095;
-const DURATION: u32 = 1_200;
+const MAX_VOTERS: u32 = 4_095;
+const DURATION_S: u32 = 1_200;
+const TRUSTEE_COUNT: u8 = 5;
+/// The option that each voter chooses.
 const CHOICES: [usize; 3] = [2, 8, 1];
+/// The votes that `CHOICES` give to each option.
+const COUNTS: [u64; 9] = [0, 1, 1, 0, 0, 0, 0, 0, 1];
 
 /// A vote at one stage.
 #[derive(Clone)]
@@ -62,12 +66,13 @@ fn voters() -> (Vec<Identity>, Tree<3>) {
 }
 
 fn setup(keys: &[TrusteeKey]) -> Vote::Setup {
+    let (_, tree) = voters();
     Vote::Setup {
         question: "Which digit?".to_owned(),
         options: (0..9).map(|digit| digit.to_string()).collect(),
-        root: word(voters().1.root()),
-        voters: VOTERS,
-        duration: DURATION,
+        root: word(tree.root()),
+        voters: MAX_VOTERS,
+        duration: DURATION_S,
         threshold: 3,
         trustees: (1..).take(keys.len()).map(Address::repeat_byte).collect(),
         encryptionKeys: keys
@@ -101,70 +106,92 @@ impl Scene {
             .unwrap()
             .unwrap()
     }
+
+    /// Lets each trustee deal its part of the key, with a proof. Returns the calls.
+    fn join_trustees(&mut self, keys: &[TrusteeKey], accounts: &[Address]) -> Vec<Vote::joinCall> {
+        let committee = self.published().record.committee();
+
+        let mut calls = Vec::new();
+        for (key, account) in keys.iter().zip(accounts) {
+            let (dealing, private) = key.deal(&committee).unwrap();
+            let public = Payload::of(&private.words());
+            let proof = prove::<Decryption>(TRUSTEE.prover(), &public, &private);
+
+            let call = join_call(&dealing, public, &proof);
+            self.send(*account, &call).unwrap();
+            calls.push(call);
+        }
+        calls
+    }
+
+    /// Casts an encrypted ballot for each of `CHOICES`, all from one account. Returns the calls.
+    fn cast_ballots(&mut self) -> Vec<Vote::castCall> {
+        let (voters, tree) = voters();
+        let rules = self.published().record.rules().unwrap();
+
+        let mut calls = Vec::new();
+        for (voter, choice) in voters.iter().zip(CHOICES) {
+            let random = &mut StdRng::seed_from_u64(choice as u64);
+            let path = tree.path_of(voter.leaf()).unwrap();
+            let private = ballot::Private::new(rules, voter, path, choice, random);
+            let proof = prove::<Ballot>(BALLOT.prover(), &private.public(), &private);
+
+            let call = cast_call(&private, &proof);
+            self.send(ALICE, &call).unwrap();
+            calls.push(call);
+        }
+        calls
+    }
+
+    /// Lets each trustee publish its decryption share of the totals. Returns the calls.
+    fn publish_shares(
+        &mut self,
+        keys: &[TrusteeKey],
+        accounts: &[Address],
+    ) -> Vec<Vote::shareCall> {
+        let published = self.published();
+        let committee = published.record.committee();
+        let [ephemeral_points, _] = published.record.totals().unwrap();
+
+        let mut calls = Vec::new();
+        for (number, (key, account)) in (1..).zip(keys.iter().zip(accounts)) {
+            let context = Step::Share.context(committee.scope, number);
+            let secret = key.share(&committee, &published.dealings()).unwrap();
+            let private = decryption::Private::new(context, ephemeral_points, *secret);
+            let public = Payload::of(&private.words());
+            let proof = prove::<Decryption>(TRUSTEE.prover(), &public, &private);
+
+            let call = share_call(&private, &proof);
+            self.send(*account, &call).unwrap();
+            calls.push(call);
+        }
+        calls
+    }
 }
 
 impl Story {
+    /// Runs the vote up to the tally, and keeps a copy of the chain at each stage.
     fn run() -> Self {
-        let keys = crate::trustees::keys(5);
+        let keys = crate::trustees::keys(TRUSTEE_COUNT);
+        let trustees = setup(&keys).trustees;
         let mut scene = Scene::create(setup(&keys)).unwrap();
-        let (created, committee, trustees) = (
-            scene.clone(),
-            scene.published().record.committee(),
-            setup(&keys).trustees,
-        );
-        let joins = Vec::from_iter(keys.iter().zip(&trustees).map(|(key, account)| {
-            let (dealing, private) = key.deal(&committee).unwrap();
-            let public = Payload::of(&private.words());
-            let call = join_call(
-                &dealing,
-                public,
-                &prove::<Decryption>(TRUSTEE.prover(), &public, &private),
-            );
-            scene.send(*account, &call).unwrap();
-            call
-        }));
+        let created = scene.clone();
+
+        // The vote opens when all trustees have joined and then confirmed.
+        let joins = scene.join_trustees(&keys, &trustees);
         for account in &trustees {
             scene.send(*account, &Vote::confirmCall {}).unwrap();
         }
-        let (open, (voters, tree)) = (scene.clone(), voters());
-        let rules = scene.published().record.rules().unwrap();
-        let casts = Vec::from_iter(voters.iter().zip(CHOICES).map(|(voter, choice)| {
-            let random = &mut StdRng::seed_from_u64(choice as u64);
-            let private = ballot::Private::new(
-                rules,
-                voter,
-                tree.path_of(voter.leaf()).unwrap(),
-                choice,
-                random,
-            );
-            let call = cast_call(
-                &private,
-                &prove::<Ballot>(BALLOT.prover(), &private.public(), &private),
-            );
-            scene.send(ALICE, &call).unwrap();
-            call
-        }));
-        scene.chain.skip_time(DURATION.into());
+        let open = scene.clone();
+
+        let casts = scene.cast_ballots();
+        scene.chain.skip_time(DURATION_S.into());
         scene.send(ALICE, &Vote::closeCall {}).unwrap();
-        let (closed, published) = (scene.clone(), scene.published());
-        let shares = Vec::from_iter((1..).zip(keys.iter().zip(&trustees)).map(
-            |(number, (key, account))| {
-                let (context, secret) = (
-                    Step::Share.context(committee.scope, number),
-                    key.share(&committee, &published.dealings()),
-                );
-                let private = decryption::Private::new(
-                    context,
-                    published.record.totals().unwrap()[0],
-                    *secret.unwrap(),
-                );
-                let public = Payload::of(&private.words());
-                let proof = prove::<Decryption>(TRUSTEE.prover(), &public, &private);
-                let call = share_call(&private, &proof);
-                scene.send(*account, &call).unwrap();
-                call
-            },
-        ));
+        let closed = scene.clone();
+
+        // Three shares would be enough. With all five, the tests can choose any three.
+        let shares = scene.publish_shares(&keys, &trustees);
+
         Self {
             trustees,
             created,
@@ -178,33 +205,34 @@ impl Story {
     }
 }
 
-const COUNTS: [u64; 9] = [0, 1, 1, 0, 0, 0, 0, 0, 1];
-
 #[test]
 fn any_three_of_five_trustees_decrypt_the_counts() {
     let all = STORY.shared.published();
     let mut most_gas = 0;
-    for subset in (0..32_u32).filter(|subset| subset.count_ones() == 3) {
+
+    // Bit i of `subset` selects trustee i + 1.
+    for subset in (0..1_u32 << TRUSTEE_COUNT).filter(|subset| subset.count_ones() == 3) {
         let mut published = all.clone();
         published
             .record
             .shares
             .retain(|share| subset >> (share.values.trustee - 1) & 1 == 1);
-        most_gas = most_gas.max(
-            STORY
-                .shared
-                .clone()
-                .send(ALICE, &published.tally_call(&COUNTS))
-                .unwrap(),
-        );
+
+        let mut scene = STORY.shared.clone();
+        let gas = scene.send(ALICE, &published.tally_call(&COUNTS)).unwrap();
+        most_gas = most_gas.max(gas);
     }
+
     assert_gas(most_gas, 246_750);
 }
 
 #[test]
 fn other_counts_and_other_shares_are_refused() {
-    let (mut scene, published) = (STORY.shared.clone(), STORY.shared.published());
+    let mut scene = STORY.shared.clone();
+    let published = STORY.shared.published();
     let honest = published.tally_call(&COUNTS);
+
+    // A moved vote, an extra vote, a missing option, and a count above the number of voters.
     for counts in [
         &[1, 0, 1, 0, 0, 0, 0, 0, 1][..],
         &[0, 1, 1, 0, 0, 0, 0, 0, 2],
@@ -216,10 +244,13 @@ fn other_counts_and_other_shares_are_refused() {
             &Vote::WrongCounts,
         );
     }
+
     // The message plus the order of G satisfies the equation too.
     let mut wrapped = honest.clone();
     wrapped.claimed[0] += word(gadgets::babyjubjub::from_scalar(-Scalar::from(1))) + U256::ONE;
     assert_reverts(scene.send(ALICE, &wrapped), &Vote::WrongCounts);
+
+    // A repeated share, too few shares, and a share with another trustee's points.
     let changes: [fn(&mut Vec<Vote::Share>); 3] = [
         |all| all[1] = all[0].clone(),
         |all| all.truncate(2),
@@ -230,36 +261,37 @@ fn other_counts_and_other_shares_are_refused() {
         change(&mut changed.shares);
         assert_reverts(scene.send(ALICE, &changed), &Vote::WrongShares);
     }
+
     scene.send(ALICE, &honest).unwrap();
     assert_reverts(scene.send(ALICE, &honest), &Vote::AlreadyTallied);
 }
 
 #[test]
 fn ballot_counts_once_and_only_as_it_was_proved() {
-    let (mut scene, [first, second]) =
-        (STORY.open.clone(), [0, 1].map(|index| &STORY.casts[index]));
+    let mut scene = STORY.open.clone();
+    let first = &STORY.casts[0];
+    let second = &STORY.casts[1];
+
+    // Change each word in turn: the commitment, the nullifier, and the eight of the ciphertexts.
     for index in 0..10 {
         let mut changed = first.clone();
         let values = [&mut changed.commitment, &mut changed.nullifier].into_iter();
         *values.chain(&mut changed.ciphertexts).nth(index).unwrap() += U256::ONE;
         assert!(is_rejected(scene.send(ALICE, &changed)), "{index}");
     }
-    let alias = first.nullifier + word(-Fr::from(1)) + U256::ONE;
-    assert_reverts(
-        scene.send(
-            ALICE,
-            &Vote::castCall {
-                nullifier: alias,
-                ..first.clone()
-            },
-        ),
-        &Vote::WordNotInField,
-    );
+
+    // The nullifier plus r is the same field element, but would look unused to the contract.
+    let mut alias = first.clone();
+    alias.nullifier += word(-Fr::from(1)) + U256::ONE;
+    assert_reverts(scene.send(ALICE, &alias), &Vote::WordNotInField);
+
+    // The second voter copies the first voter's encrypted choice.
     let copy = Vote::castCall {
         ciphertexts: first.ciphertexts,
         ..second.clone()
     };
     assert!(is_rejected(scene.send(ALICE, &copy)));
+
     assert_gas(scene.send(ALICE, first).unwrap(), 327_100);
     assert_reverts(scene.send(ALICE, first), &Vote::AlreadyVoted);
 }
@@ -268,12 +300,11 @@ fn ballot_counts_once_and_only_as_it_was_proved() {
 /// stays the same.
 #[test]
 fn contract_hashes_the_words_into_the_challenge() {
-    let (mut call, rules) = (
-        STORY.casts[0].clone(),
-        STORY.open.published().record.rules().unwrap(),
-    );
+    let mut call = STORY.casts[0].clone();
+    let rules = STORY.open.published().record.rules().unwrap();
     let challenge =
         Payload::of(&rules.words(number(call.nullifier), call.ciphertexts.map(number))).challenge;
+
     call.ciphertexts[6] = word(number(call.ciphertexts[6]) + Fr::from(1));
     call.ciphertexts[7] = word(number(call.ciphertexts[7]) - challenge);
     assert!(is_rejected(STORY.open.clone().send(ALICE, &call)));
@@ -281,7 +312,11 @@ fn contract_hashes_the_words_into_the_challenge() {
 
 #[test]
 fn each_call_is_refused_outside_its_stage() {
-    let (first, cast, share) = (STORY.trustees[0], &STORY.casts[0], &STORY.shares[0]);
+    let first = STORY.trustees[0];
+    let cast = &STORY.casts[0];
+    let share = &STORY.shares[0];
+
+    // Only one trustee has joined.
     let mut created = STORY.created.clone();
     created.send(first, &STORY.joins[0]).unwrap();
     assert_reverts(created.send(first, &STORY.joins[0]), &Vote::NotTrusteesTurn);
@@ -291,16 +326,22 @@ fn each_call_is_refused_outside_its_stage() {
     );
     assert_reverts(created.send(ALICE, cast), &Vote::NotOpen);
     assert_reverts(created.send(ALICE, &Vote::closeCall {}), &Vote::NotOpen);
+
+    // The vote is open.
     let mut open = STORY.open.clone();
     assert_reverts(
         open.send(first, &Vote::confirmCall {}),
         &Vote::NotTrusteesTurn,
     );
     assert_reverts(open.send(first, share), &Vote::NotTheTotals);
-    open.chain.skip_time((DURATION - 1).into());
+
+    // The last second of the vote, and then its deadline.
+    open.chain.skip_time((DURATION_S - 1).into());
     assert_reverts(open.send(ALICE, &Vote::closeCall {}), &Vote::TooEarly);
     open.chain.skip_time(1);
     assert_reverts(open.send(ALICE, cast), &Vote::NotOpen);
+
+    // The vote is closed.
     assert_reverts(STORY.closed.clone().send(ALICE, cast), &Vote::NotOpen);
     assert_reverts(
         STORY.shared.clone().send(first, share),
@@ -310,12 +351,17 @@ fn each_call_is_refused_outside_its_stage() {
 
 #[test]
 fn trustee_must_know_its_first_coefficient() {
-    let (mut scene, own) = (STORY.created.clone(), &STORY.joins[1]);
+    let mut scene = STORY.created.clone();
+    let own = &STORY.joins[1];
+
     assert!(
         is_rejected(scene.send(STORY.trustees[1], &STORY.joins[0])),
         "a copy of another trustee's call"
     );
     assert_reverts(scene.send(ALICE, own), &Vote::NotTrusteesTurn);
+
+    // A rogue key: with G - P, where P is the first trustee's point, the two would add up to G,
+    // whose secret is 1.
     let [x, y] = STORY.joins[0].own[0].map(number);
     let mut changed = own.clone();
     changed.own[0] = coordinates(G - Point::new_unchecked(x, y)).map(word);
@@ -323,6 +369,8 @@ fn trustee_must_know_its_first_coefficient() {
         is_rejected(scene.send(STORY.trustees[1], &changed)),
         "a point that cancels another key"
     );
+
+    // (0, 0) is not on the curve.
     changed.own[1] = [U256::ZERO; 2];
     assert_reverts(
         scene.send(STORY.trustees[1], &changed),
@@ -332,7 +380,12 @@ fn trustee_must_know_its_first_coefficient() {
 
 #[test]
 fn share_is_accepted_only_as_it_was_proved() {
-    let (mut scene, first, honest) = (STORY.closed.clone(), STORY.trustees[0], &STORY.shares[0]);
+    let mut scene = STORY.closed.clone();
+    let first = STORY.trustees[0];
+    let honest = &STORY.shares[0];
+
+    // The values are the trustee's key (2 words), the totals (4) and the share (4). The contract
+    // compares the first two with stored hashes; only the proof protects the share.
     for index in 0..10 {
         let mut changed = honest.clone();
         changed.values[index] += U256::ONE;
@@ -342,6 +395,7 @@ fn share_is_accepted_only_as_it_was_proved() {
             (_, outcome) => assert!(is_rejected(outcome)),
         }
     }
+
     assert_reverts(scene.send(STORY.trustees[1], honest), &Vote::WrongKey);
     assert_gas(scene.send(first, honest).unwrap(), 255_600);
 }
@@ -355,8 +409,9 @@ fn impossible_votes_are_not_created() {
         |setup| setup.trustees[1] = setup.trustees[0],
         |setup| setup.root = U256::ZERO,
     ];
+
     for change in changes {
-        let mut setup = setup(&crate::trustees::keys(5));
+        let mut setup = setup(&crate::trustees::keys(TRUSTEE_COUNT));
         change(&mut setup);
         assert_reverts(Scene::create(setup), &Vote::InvalidSetup);
     }
@@ -371,6 +426,7 @@ fn audit_finds_every_change_of_the_record() {
     let audit =
         |record: &Record| record.audit(BALLOT.prover().verifier(), TRUSTEE.prover().verifier());
     assert_eq!(audit(&honest), Ok(()));
+
     type Change = fn(&mut Record);
     let changes: [(Change, AuditError); 10] = [
         (|record| record.trustees.swap(3, 4), AuditError::Dealing(1)),
@@ -393,6 +449,7 @@ fn audit_finds_every_change_of_the_record() {
         ),
         (|record| record.shares.truncate(2), AuditError::TooFewShares),
     ];
+
     for (change, expected) in changes {
         let mut changed = honest.clone();
         change(&mut changed);

@@ -22,7 +22,7 @@ const KEYS: &str = "password-deployment/keys/password";
 
 /// Runs a command that must end with `code` and print `expected`. Returns all that it printed.
 #[track_caller]
-fn says(command: &mut Command, code: i32, expected: &str) -> String {
+fn assert_output(command: &mut Command, code: i32, expected: &str) -> String {
     let output = command.output().unwrap();
     let said = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{said}");
@@ -30,7 +30,7 @@ fn says(command: &mut Command, code: i32, expected: &str) -> String {
     said
 }
 
-fn on(anvil: &Anvil, at: &Path, arguments: &str) -> Command {
+fn command_on(anvil: &Anvil, at: &Path, arguments: &str) -> Command {
     let mut command = command_in(at, arguments);
     anvil.configure(&mut command);
     command
@@ -48,7 +48,7 @@ fn deployed() -> TempDir {
 
 #[track_caller]
 fn attach_is_refused(at: &Path, expected: &str) {
-    says(&mut command_in(at, ATTACH), 1, expected);
+    assert_output(&mut command_in(at, ATTACH), 1, expected);
     assert_eq!(
         fs::read_dir(at.join("ann")).unwrap().count(),
         1,
@@ -63,7 +63,8 @@ fn read_json(path: &Path) -> Value {
 #[test]
 fn attach_refuses_a_changed_record() {
     let place = deployed();
-    let (at, path) = (place.path(), place.path().join(RECORD));
+    let at = place.path();
+    let path = place.path().join(RECORD);
     let original = read_json(&path);
     for (field, value, expected) in [
         ("name", json!("../../password"), "invalid name"),
@@ -91,7 +92,8 @@ fn attach_refuses_a_changed_record() {
 #[test]
 fn attach_refuses_keys_that_do_not_work() {
     let place = deployed();
-    let (at, path) = (place.path(), place.path().join(KEYS));
+    let at = place.path();
+    let path = place.path().join(KEYS);
     let circuit = Circuit::from_statement::<password_verifier::Login>().unwrap();
     let keys = KeyDirectory::new(&path);
     let zkey = fs::read(keys.zkey_path("password")).unwrap();
@@ -149,7 +151,8 @@ impl fmt::Display for Forgery {
 #[test]
 fn attach_refuses_contracts_with_other_code() {
     let place = deployed();
-    let (at, folder) = (place.path(), place.path().join("password-deployment"));
+    let at = place.path();
+    let folder = place.path().join("password-deployment");
     let forgery = Forgery(read_json(&at.join(RECORD))["parameters"].take());
     fs::remove_dir_all(&folder).unwrap();
     let mut profile = Profile::open(&at.join("eve"), CheckedKeyCache::disabled()).unwrap();
@@ -160,7 +163,7 @@ fn attach_refuses_contracts_with_other_code() {
     profile.deploy("password", &forgery, &arguments).unwrap();
     fs::copy(at.join("eve/chain.json"), at.join("ann/chain.json")).unwrap();
     attach_is_refused(at, "other code");
-    says(
+    assert_output(
         &mut command_in(at, "password attach password-deployment"),
         1,
         "another deployment",
@@ -171,7 +174,7 @@ fn attach_refuses_contracts_with_other_code() {
 fn deployment_uses_the_given_keys_and_is_never_replaced() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    let refused = |command, expected| says(&mut command_in(at, command), 1, expected);
+    let refused = |command, expected| assert_output(&mut command_in(at, command), 1, expected);
     done(at, "setup password");
     done(at, "setup password --out others");
     refused("mixer deploy --keys keys", "is for `password`");
@@ -204,7 +207,7 @@ fn variables_of_foundry_do_not_affect_the_built_in_chain() {
         "mixer deploy --help",
     ] {
         let variables = names.split(' ').map(|name| (name, "hunter2"));
-        assert!(!says(command_in(at, command).envs(variables), 0, "").contains("hunter2"));
+        assert!(!assert_output(command_in(at, command).envs(variables), 0, "").contains("hunter2"));
     }
     for (options, code, expected) in [
         ("--rpc-url http://127.0.0.1:1/hunter2", 1, "built-in chain"),
@@ -216,7 +219,7 @@ fn variables_of_foundry_do_not_affect_the_built_in_chain() {
         ("--private-key hunter2", 2, "cast wallet import"),
     ] {
         let mut command = command_in(at, &format!("password deploy {options}"));
-        assert!(!says(&mut command, code, expected).contains("hunter2"));
+        assert!(!assert_output(&mut command, code, expected).contains("hunter2"));
     }
 }
 
@@ -225,36 +228,37 @@ fn directory_stays_with_the_node_of_its_first_success() {
     let Some(mut anvil) = Anvil::start(&[]) else {
         return;
     };
-    let (place, olga) = (TempDir::new().unwrap(), anvil.account("olga"));
+    let place = TempDir::new().unwrap();
+    let olga = anvil.account("olga");
     let at = place.path();
-    says(
-        &mut on(&anvil, at, "password deploy"),
+    assert_output(
+        &mut command_on(&anvil, at, "password deploy"),
         0,
         "Nothing was sent",
     );
-    says(
-        &mut on(&anvil, at, "password deploy --broadcast"),
+    assert_output(
+        &mut command_on(&anvil, at, "password deploy --broadcast"),
         1,
         "needs an account",
     );
-    says(
-        on(&anvil, at, DEPLOY).args(["--from", ACCOUNT]),
+    assert_output(
+        command_on(&anvil, at, DEPLOY).args(["--from", ACCOUNT]),
         1,
         "not for --from",
     );
     assert_eq!(anvil.nonce(&olga), 0);
-    says(
-        on(&anvil, at, DEPLOY).env("ETH_KEYSTORE", "ignored"),
+    assert_output(
+        command_on(&anvil, at, DEPLOY).env("ETH_KEYSTORE", "ignored"),
         0,
         "Deployed",
     );
 
-    says(&mut command_in(at, ATTACH), 1, "pass the --rpc-url");
+    assert_output(&mut command_in(at, ATTACH), 1, "pass the --rpc-url");
     assert_eq!(fs::read_dir(at.join("ann")).unwrap().count(), 0);
-    says(&mut on(&anvil, at, ATTACH), 0, "Attached");
-    says(&mut command_in(at, ATTACH), 0, "Attached");
+    assert_output(&mut command_on(&anvil, at, ATTACH), 0, "Attached");
+    assert_output(&mut command_in(at, ATTACH), 0, "Attached");
     anvil.restart();
-    says(&mut on(&anvil, at, DEPLOY), 1, "restarted");
+    assert_output(&mut command_on(&anvil, at, DEPLOY), 1, "restarted");
 }
 
 #[test]
@@ -263,18 +267,18 @@ fn mainnet_refuses_money_and_development_keys() {
         return;
     };
     let place = TempDir::new().unwrap();
-    let run = |arguments| on(&anvil, place.path(), arguments);
+    let run = |arguments| command_on(&anvil, place.path(), arguments);
     anvil.account("olga");
     for command in [
         "mixer deploy",
         "token attach folder",
         "mixer deposit --note note",
     ] {
-        says(run(command).args(["--account", "olga"]), 1, "not audited");
+        assert_output(run(command).args(["--account", "olga"]), 1, "not audited");
     }
     for command in [DEPLOY, ATTACH] {
-        says(&mut run(command), 1, "--allow-insecure-keys");
-        says(run(command).arg("--allow-insecure-keys"), 0, "WARNING");
+        assert_output(&mut run(command), 1, "--allow-insecure-keys");
+        assert_output(run(command).arg("--allow-insecure-keys"), 0, "WARNING");
     }
 }
 
@@ -283,15 +287,17 @@ fn killed_deployment_is_finished_by_the_same_command() {
     let Some(anvil) = Anvil::start(&[]) else {
         return;
     };
-    let (olga, proxy) = (anvil.account("olga"), RpcProxy::start(&anvil.url()));
+    let olga = anvil.account("olga");
+    let proxy = RpcProxy::start(&anvil.url());
     for (method, fault) in [
         ("eth_estimateGas", Fault::HoldRequest),
         ("eth_sendRawTransaction", Fault::HoldRequest),
         ("eth_sendRawTransaction", Fault::HoldReply),
     ] {
-        let (place, before) = (TempDir::new().unwrap(), anvil.nonce(&olga));
+        let place = TempDir::new().unwrap();
+        let before = anvil.nonce(&olga);
         proxy.inject(move |request| (request["method"] == method).then(|| fault.clone()));
-        let mut command = on(&anvil, place.path(), DEPLOY);
+        let mut command = command_on(&anvil, place.path(), DEPLOY);
         command
             .env("ETH_RPC_URL", proxy.url())
             .stderr(Stdio::null());
@@ -299,8 +305,12 @@ fn killed_deployment_is_finished_by_the_same_command() {
         test_support::until("the request is held", || proxy.is_holding().then_some(()));
         child.kill().unwrap();
         child.wait().unwrap();
-        says(&mut on(&anvil, place.path(), DEPLOY), 0, "Share the folder");
-        says(&mut on(&anvil, place.path(), ATTACH), 0, "Attached");
+        assert_output(
+            &mut command_on(&anvil, place.path(), DEPLOY),
+            0,
+            "Share the folder",
+        );
+        assert_output(&mut command_on(&anvil, place.path(), ATTACH), 0, "Attached");
         assert_eq!(anvil.nonce(&olga), before + 1);
     }
 }
@@ -311,9 +321,11 @@ fn deployment_is_planned_again_if_its_nonce_is_taken() {
         return;
     };
     let anvil = std::sync::Arc::new(anvil);
-    let (olga, proxy) = (anvil.account("olga"), RpcProxy::start(&anvil.url()));
+    let olga = anvil.account("olga");
+    let proxy = RpcProxy::start(&anvil.url());
     for method in ["eth_estimateGas", "eth_sendRawTransaction"] {
-        let (place, before) = (TempDir::new().unwrap(), anvil.nonce(&olga));
+        let place = TempDir::new().unwrap();
+        let before = anvil.nonce(&olga);
         let mut once = Some((anvil.clone(), olga.clone()));
         proxy.inject(move |request| {
             let (anvil, olga) = once.take_if(|_| request["method"] == method)?;
@@ -324,12 +336,12 @@ fn deployment_is_planned_again_if_its_nonce_is_taken() {
             );
             None
         });
-        says(
-            on(&anvil, place.path(), DEPLOY).env("ETH_RPC_URL", proxy.url()),
+        assert_output(
+            command_on(&anvil, place.path(), DEPLOY).env("ETH_RPC_URL", proxy.url()),
             0,
             "Deployed",
         );
-        says(&mut on(&anvil, place.path(), ATTACH), 0, "Attached");
+        assert_output(&mut command_on(&anvil, place.path(), ATTACH), 0, "Attached");
         assert_eq!(anvil.nonce(&olga), before + 2);
     }
 }

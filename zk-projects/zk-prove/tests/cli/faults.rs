@@ -76,12 +76,12 @@ impl Scene {
 
     #[track_caller]
     fn run(&self, arguments: &str) -> String {
-        ends(self.spawn(arguments), true)
+        wait_for_output(self.spawn(arguments), true)
     }
 
     #[track_caller]
     fn fails(&self, arguments: &str, expected: &str) {
-        let said = ends(self.spawn(arguments), false);
+        let said = wait_for_output(self.spawn(arguments), false);
         assert!(said.contains(expected), "{said}");
     }
 
@@ -97,16 +97,19 @@ impl Scene {
             let has_ended = child.try_wait().unwrap().is_some();
             (has_ended || self.proxy.is_holding()).then_some(!has_ended)
         });
+
         child.kill().unwrap();
-        ends(child, !is_held);
+        wait_for_output(child, !is_held);
         self.proxy.inject(|_| None);
         is_held
     }
 
     /// Checks the ether of the mixer and the recipient, and that Ann has sent no other transaction.
     #[track_caller]
-    fn check(&self, deposits: usize, withdrawals: usize) {
-        let (anvil, deposits, withdrawals) = (&self.anvil, deposits as u128, withdrawals as u128);
+    fn assert_balances(&self, deposits: usize, withdrawals: usize) {
+        let anvil = &self.anvil;
+        let deposits = deposits as u128;
+        let withdrawals = withdrawals as u128;
         assert_eq!(anvil.balance(&self.mixer), (deposits - withdrawals) * ETHER);
         assert_eq!(anvil.balance(ACCOUNT), withdrawals * ETHER);
         assert_eq!(
@@ -131,6 +134,7 @@ impl Scene {
         let before = self.anvil.balance(&self.mixer);
         let children = Vec::from_iter((0..20).map(|index| self.spawn(&arguments(index))));
         meanwhile();
+
         let leaf = |said: String| {
             said.split("leaf ")
                 .nth(1)?
@@ -141,7 +145,7 @@ impl Scene {
         };
         let leaves = children
             .into_iter()
-            .filter_map(|child| leaf(ends(child, true)));
+            .filter_map(|child| leaf(wait_for_output(child, true)));
         assert_eq!(BTreeSet::from_iter(leaves).len(), 20);
         assert_eq!(self.anvil.balance(&self.mixer), before + 20 * ETHER);
     }
@@ -149,7 +153,7 @@ impl Scene {
 
 /// Waits for a command, and returns all that it has printed.
 #[track_caller]
-fn ends(child: Child, succeeds: bool) -> String {
+fn wait_for_output(child: Child, succeeds: bool) -> String {
     let output = child.wait_with_output().unwrap();
     let said = stderr(&output) + &stdout(&output);
     assert_eq!(output.status.success(), succeeds, "{said}");
@@ -157,7 +161,7 @@ fn ends(child: Child, succeeds: bool) -> String {
     said
 }
 
-fn at(method: &'static str, fault: Fault) -> impl FnMut(&Value) -> Option<Fault> {
+fn fault_at(method: &'static str, fault: Fault) -> impl FnMut(&Value) -> Option<Fault> {
     move |request| (request["method"] == method).then(|| fault.clone())
 }
 
@@ -175,7 +179,7 @@ fn deposit_survives_a_kill_at_each_request() {
         // This command finds the leaf by the content of the note.
         let said = scene.run(&deposit(step));
         assert!(said.contains(&format!("leaf {step} ")), "{said}");
-        scene.check(step + 1, 0);
+        scene.assert_balances(step + 1, 0);
         if !was_killed {
             break;
         }
@@ -188,16 +192,16 @@ fn withdrawal_and_deployment_survive_a_kill_at_each_stage() {
         return;
     };
     for (index, (method, fault)) in STAGES.into_iter().enumerate() {
-        assert!(scene.kill(&deposit(index), at(method, fault.clone())));
+        assert!(scene.kill(&deposit(index), fault_at(method, fault.clone())));
         scene.run(&deposit(index));
-        assert!(scene.kill(&withdraw(index), at(method, fault.clone())));
+        assert!(scene.kill(&withdraw(index), fault_at(method, fault.clone())));
         let said = stderr(&scene.command(&withdraw(index)).output().unwrap());
         assert!(said.contains("took effect in block"), "{said}");
-        scene.check(index + 1, index + 1);
+        scene.assert_balances(index + 1, index + 1);
 
         let deploy =
             format!("{DEPLOY} --dir {index} --out {index}-public --keys zk-profile/keys/mixer");
-        assert!(scene.kill(&deploy, at(method, fault)));
+        assert!(scene.kill(&deploy, fault_at(method, fault)));
         scene.run(&deploy);
         assert_eq!(
             scene.anvil.nonce(&scene.anvil.account("olga")),
@@ -223,14 +227,15 @@ fn lost_replies_and_limits_of_a_provider_change_nothing() {
             .inject(move |request| seen.insert(request.to_string()).then(|| fault.clone()));
         scene.run(&deposit(index));
         scene.run(&withdraw(index));
-        scene.check(index + 1, index + 1);
+        scene.assert_balances(index + 1, index + 1);
         scene.anvil.mine(25);
     }
+
     scene.proxy.limit_logs(10);
     scene.run(&deposit(2));
     scene.attach(1);
     scene.run(&(withdraw(2) + " --dir 0"));
-    scene.check(3, 3);
+    scene.assert_balances(3, 3);
 }
 
 #[test]
@@ -238,6 +243,8 @@ fn next_command_settles_unknown_and_reorganised_payments() {
     let Some(scene) = Scene::start(&[]) else {
         return;
     };
+
+    // The deposit reaches the node, but from then on no reply comes back.
     let mut is_cut_off = false;
     scene.proxy.inject(move |request| {
         is_cut_off |= request["method"] == BROADCAST;
@@ -246,12 +253,13 @@ fn next_command_settles_unknown_and_reorganised_payments() {
     scene.fails(&(deposit(0) + " --timeout 1"), "is unknown");
     scene.proxy.inject(|_| None);
     assert!(scene.run(&withdraw(0)).contains("0.note took effect"));
-    scene.check(1, 1);
+    scene.assert_balances(1, 1);
 
+    // The chain drops both transactions. The next command sends them again.
     scene.anvil.reorg(2);
-    scene.check(0, 0);
+    scene.assert_balances(0, 0);
     assert!(scene.run(&deposit(1)).contains("After a reorganisation"));
-    scene.check(2, 1);
+    scene.assert_balances(2, 1);
 
     // Another deposit takes the leaf that Ann's had.
     scene.anvil.reorg(1);
@@ -274,10 +282,10 @@ fn twenty_simultaneous_deposits_succeed_once_each() {
         |index| format!("{} --dir {index}", deposit(20 + index)),
         || (),
     );
-    scene.check(40, 0);
+    scene.assert_balances(40, 0);
 
     // Twenty accounts estimate their gas for the same leaf, and all but one get another leaf.
-    scene.proxy.inject(at(BROADCAST, Fault::LoseRequest));
+    scene.proxy.inject(fault_at(BROADCAST, Fault::LoseRequest));
     let with_own_key = |index: usize| {
         anvil.account(&index.to_string());
         format!("deposit --note {index}.own --dir {index} --account {index}")
@@ -299,7 +307,8 @@ fn mistakes_get_a_clear_error_before_anything_is_sent() {
     let Some(scene) = Scene::start(&[]) else {
         return;
     };
-    let (anvil, home) = (&scene.anvil, scene.anvil.home());
+    let anvil = &scene.anvil;
+    let home = scene.anvil.home();
     let refused = |more: &str, expected| scene.fails(&format!("{} {more}", deposit(0)), expected);
     scene
         .proxy
@@ -325,6 +334,7 @@ fn mistakes_get_a_clear_error_before_anything_is_sent() {
         anvil.set_balance(&anvil.account("ann"), balance);
         refused("", "too little ether");
     }
+
     let path = home.join("zk-profile/deployments/mixer.json");
     let good = fs::read_to_string(&path).unwrap();
     let other_address = good
@@ -334,6 +344,7 @@ fn mistakes_get_a_clear_error_before_anything_is_sent() {
         fs::write(&path, damaged).unwrap();
         refused("", "mixer.json: the file is damaged");
     }
+
     assert!(
         !json!(scene.proxy.requests())
             .to_string()
@@ -347,6 +358,7 @@ fn https_works_only_with_a_trusted_certificate() {
     let Some(scene) = Scene::start(&[]) else {
         return;
     };
+
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     fs::write(scene.anvil.home().join("root.pem"), own.cert.pem()).unwrap();
     let key = PrivateKeyDer::from(own.signing_key);
@@ -357,16 +369,18 @@ fn https_works_only_with_a_trusted_certificate() {
     let proxy = RpcProxy::start_with(&scene.anvil.url(), move |stream| {
         StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), stream)
     });
+
     let arguments = format!(
         "{} --rpc-url {}",
         deposit(0),
         proxy.url().replace("http", "https")
     );
     scene.fails(&arguments, "invalid peer certificate");
+
     let mut trusting = scene.command(&arguments);
-    ends(
+    wait_for_output(
         trusting.env("SSL_CERT_FILE", "root.pem").spawn().unwrap(),
         true,
     );
-    scene.check(1, 0);
+    scene.assert_balances(1, 0);
 }

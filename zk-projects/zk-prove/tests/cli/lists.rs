@@ -45,7 +45,7 @@ impl Faulty {
     }
 
     /// Runs a command whose transaction never reaches the node.
-    fn lose(&self, arguments: &str) {
+    fn run_losing_transaction(&self, arguments: &str) {
         self.proxy
             .inject(|request| (request["method"] == SEND).then_some(Fault::LoseRequest));
         self.run(&format!(
@@ -140,7 +140,7 @@ fn no_member_is_lost_after_faults() {
     node.anvil.reorg(1);
     node.run("zk-prove merkle add --leaves 3 | grep 'in all: 3'");
     node.kill("merkle add --leaves 4", Fault::HoldReply);
-    node.lose("merkle add --leaves 5");
+    node.run_losing_transaction("merkle add --leaves 5");
     node.run(
         "zk-prove merkle add --leaves 6
         zk-prove merkle export
@@ -181,7 +181,7 @@ fn no_revocation_is_lost_after_faults() {
     node.run(DROP_LAST_CHANGE);
     node.run("refused 'not on the chain' zk-prove login export");
     add("di", 2);
-    node.lose(&revoke("cy"));
+    node.run_losing_transaction(&revoke("cy"));
     add("ed", 2);
 
     node.anvil.mine(70);

@@ -106,7 +106,8 @@ fn is_full_run() -> bool {
 #[test]
 fn proof_needs_a_private_valid_input_and_its_public_inputs() {
     let place = TempDir::new().unwrap();
-    let (at, path) = (place.path(), place.path().join("input.json"));
+    let at = place.path();
+    let path = place.path().join("input.json");
     let prove = "prove mixer --input input.json";
     assert!(done(at, "setup mixer").contains("insecure"));
     let sample = done(at, "example-input mixer");

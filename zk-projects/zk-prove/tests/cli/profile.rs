@@ -173,7 +173,8 @@ fn failure_after_the_transaction_has_its_own_exit_code() {
 #[test]
 fn secrets_are_not_printed_to_a_file_that_others_can_read() {
     let place = TempDir::new().unwrap();
-    let (at, path) = (place.path(), place.path().join("input.json"));
+    let at = place.path();
+    let path = place.path().join("input.json");
     done(at, "mixer deposit --note note");
     for (mode, is_written) in [(0o644, false), (0o600, true)] {
         let file = fs::File::create(&path).unwrap();

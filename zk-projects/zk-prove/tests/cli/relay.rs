@@ -30,7 +30,8 @@ struct World {
 impl World {
     fn with_notes(notes: &[&str]) -> Option<Self> {
         let anvil = Anvil::start(&[])?;
-        let (proxy, rex) = (RpcProxy::start(&anvil.url()), anvil.account("rex"));
+        let proxy = RpcProxy::start(&anvil.url());
+        let rex = anvil.account("rex");
         anvil.account("ann");
         let mut world = Self {
             anvil,
@@ -38,9 +39,11 @@ impl World {
             mixer: String::new(),
             rex,
         };
+
         let report = world.ann("deploy --broadcast --json").output().unwrap();
         let report: Value = serde_json::from_slice(&report.stdout).unwrap();
         world.mixer = report["contracts"]["mixer"].as_str().unwrap().to_owned();
+
         for note in notes {
             world.expect(0, &format!("deposit --note {note}"), &[]);
         }
@@ -85,15 +88,17 @@ impl World {
     }
 
     /// Starts a relayer that claims to send each call, but only passes it to the test.
-    fn liar(&self, fee: u128) -> (Url, Receiver<withdrawCall>) {
+    fn withholding_relayer(&self, fee: u128) -> (Url, Receiver<withdrawCall>) {
         let matches =
             ListenArgs::augment_args(clap::Command::new("liar")).get_matches_from(["liar"]);
         let site = ListenArgs::from_arg_matches(&matches)
             .unwrap()
             .bind("liar", 0)
             .unwrap();
+
         let quote = json!({ "chain_id": 31337, "relayer": self.rex, "fees": { &self.mixer: U256::from(fee) } });
-        let (url, (sender, calls)) = (site.api_url().parse().unwrap(), channel());
+        let url = site.api_url().parse().unwrap();
+        let (sender, calls) = channel();
         let answer = move |request: &Request| {
             if let Ok(body) = serde_json::from_slice::<Value>(request.body()) {
                 let data = hex::decode(body["data"].as_str().unwrap()).unwrap();
@@ -109,7 +114,7 @@ impl World {
 
     /// Kills a withdrawal as soon as a relayer has its call, and returns the call.
     fn intercept(&self, note: &str, fee: u128) -> withdrawCall {
-        let (url, calls) = self.liar(fee);
+        let (url, calls) = self.withholding_relayer(fee);
         let _killed = start(self.ann(&withdraw(note, &url)));
         until("the call arrives", || calls.try_recv().ok())
     }
@@ -162,7 +167,9 @@ fn user_survives_a_lying_relayer_and_stays_anonymous() {
     let Some(world) = World::with_notes(&["a", "b"]) else {
         return;
     };
-    let (liar, calls) = world.liar(ETHER / 2);
+
+    // Ann refuses the high fee at first. When she accepts it, the relayer withholds her call.
+    let (liar, calls) = world.withholding_relayer(ETHER / 2);
     world.expect(
         1,
         &withdraw("a", &liar),
@@ -172,6 +179,7 @@ fn user_survives_a_lying_relayer_and_stays_anonymous() {
     let line = withdraw("a", &liar) + " --max-fee 0.5 --timeout 1";
     world.expect(3, &line, &["fee is 0.5 ether", "is unknown"]);
 
+    // She withdraws through another relayer, which makes the withheld call worthless.
     let (_running, honest) = world.relayer("--fee 0");
     world.expect(
         0,
@@ -186,22 +194,20 @@ fn user_survives_a_lying_relayer_and_stays_anonymous() {
             .then_some(())
     });
 
+    // Neither the block nor her requests to the node link Ann to the withdrawal.
     let block = world
         .anvil
         .rpc("eth_getBlockByNumber", json!(["latest", true]));
-    let (ann, asked) = (
-        world.anvil.account("ann").to_lowercase(),
-        json!(world.proxy.requests()).to_string(),
-    );
+    let ann = world.anvil.account("ann").to_lowercase();
+    let asked = json!(world.proxy.requests()).to_string();
     assert!(!block.to_string().contains(&ann[2..]));
-    let (hash, nullifier) = (
-        block["transactions"][0]["hash"].as_str().unwrap(),
-        format!("{:x}", withheld.nullifierHash),
-    );
+    let hash = block["transactions"][0]["hash"].as_str().unwrap();
+    let nullifier = format!("{:x}", withheld.nullifierHash);
     for link in [&ann[2..], &RECIPIENT[2..], hash, &nullifier] {
         assert!(!asked.contains(link), "the node has seen {link}");
     }
 
+    // A call takes effect after its command was killed. The next command finds that out.
     world.post(&honest, &world.intercept("b", 0));
     world.wait_for_balance(2 * ETHER);
     world.expect(
@@ -249,9 +255,11 @@ fn relayer_pays_once_for_valid_calls_within_its_budget() {
     };
     let [a, rival, cheap, b, c] = [("a", 2), ("a", 3), ("a", 1), ("b", 2), ("c", 2)]
         .map(|(note, fee)| world.intercept(note, fee));
+
     // A pending withdrawal reserves about 0.0045 ether.
     let options = "--fee 2wei --gas-price 10gwei --budget 0.011";
     let (running, url) = world.relayer(options);
+
     let stolen = withdrawCall {
         recipient: Address::repeat_byte(7),
         ..a.clone()
@@ -265,6 +273,7 @@ fn relayer_pays_once_for_valid_calls_within_its_budget() {
     );
     assert_says(&post(&url, RECIPIENT, a.abi_encode()), "does not serve");
 
+    // Two simultaneous copies of a call get the same transaction.
     world.anvil.rpc("evm_setAutomine", json!([false]));
     let [first, second, other] = thread::scope(|scope| {
         let posts = [&a, &a, &b].map(|call| scope.spawn(|| world.post(&url, call)));
@@ -273,6 +282,7 @@ fn relayer_pays_once_for_valid_calls_within_its_budget() {
     assert_eq!(first, second);
     assert_says(&other, "\"transaction\"");
 
+    // After a restart, the relayer still knows its pending calls and their share of the budget.
     drop(running);
     let (_running, url) = world.relayer(options);
     assert_eq!(world.post(&url, &a), first);
@@ -295,7 +305,8 @@ fn relayer_pays_for_only_one_failed_withdrawal_of_a_note() {
     world
         .anvil
         .rpc("anvil_setCode", json!([RECIPIENT, "0x3a600557005bfe"]));
-    let (call, (_running, url)) = (world.intercept("a", ETHER / 100), world.relayer(""));
+    let call = world.intercept("a", ETHER / 100);
+    let (_running, url) = world.relayer("");
     until("the relayer refuses the note", || {
         world
             .post(&url, &call)

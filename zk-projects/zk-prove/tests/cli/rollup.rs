@@ -217,9 +217,11 @@ fn lose_replies(service: String) -> (String, Receiver<()>) {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (report, losses) = mpsc::channel();
     let pass = move |mut client: TcpStream| {
-        let (mut server, mut first) = (TcpStream::connect(&service)?, [0]);
+        let mut server = TcpStream::connect(&service)?;
+        let mut first = [0];
         client.peek(&mut first)?;
-        let (mut from, mut to) = (client.try_clone()?, server.try_clone()?);
+        let mut from = client.try_clone()?;
+        let mut to = server.try_clone()?;
         thread::spawn(move || io::copy(&mut from, &mut to));
         if &first == b"P" {
             server.read_to_end(&mut Vec::new())?;

@@ -66,7 +66,8 @@ pub(crate) fn split_page(page: &str, heading: &str) -> (String, String) {
 
 /// Returns the commands in the `sh` and `console` blocks, and the output that the blocks show.
 fn commands_and_output(markdown: &str) -> (String, String) {
-    let (mut script, mut shown) = (String::new(), String::new());
+    let mut script = String::new();
+    let mut shown = String::new();
     for (language, block) in markdown.split("```").filter_map(|it| it.split_once('\n')) {
         for line in block.replace("\\\n", "").split_inclusive('\n') {
             match (language, line.strip_prefix("$ ")) {
@@ -161,7 +162,8 @@ impl Shell {
         let mut bash = self.command("bash");
         bash.args(["-euxo", "pipefail", "-c", &complete]);
         let output = bash.output().unwrap();
-        let (said, trace) = (stdout(&output), stderr(&output));
+        let said = stdout(&output);
+        let trace = stderr(&output);
         assert!(output.status.success(), "{trace}\n{said}");
         said
     }

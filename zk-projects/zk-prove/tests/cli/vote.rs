@@ -147,10 +147,8 @@ fn trustee_refuses_a_second_total() {
     done(at, &format!("vote deploy --question q {options}"));
     assert!(ends_with(1, at, "vote close").contains("still open"));
     let backup = fs::read(at.join(CHAIN)).unwrap();
-    let (key, moved) = (
-        at.join("zk-profile/keys/vote-trustee/vote-trustee.zkey"),
-        at.join("moved"),
-    );
+    let key = at.join("zk-profile/keys/vote-trustee/vote-trustee.zkey");
+    let moved = at.join("moved");
     fs::rename(&key, &moved).unwrap();
     let mut without_key = command_in(at, "vote cast --member voter-1.secret");
     let output = without_key.env("ZK_PROVE_CHOICE", "a").output().unwrap();

@@ -246,7 +246,7 @@ impl Story {
     fn redo(&mut self, begun: &[Step], finished: &[Step]) {
         for (index, step) in finished.iter().enumerate() {
             match &step.kind {
-                Kind::Sends(effect) if self.count(effect) < wanted(finished, step) => {
+                Kind::Sends(effect) if self.count(effect) < expected_call_count(finished, step) => {
                     assert!(
                         self.attempt(begun, index),
                         "an undone command cannot be repeated"
@@ -277,7 +277,7 @@ impl Story {
         self.check_messages(&said);
 
         if let Kind::Sends(effect) = &step.kind {
-            let wanted = wanted(&begun[..=index], step);
+            let wanted = expected_call_count(&begun[..=index], step);
             assert!(
                 !is_done || self.ever_mined(effect).len() >= wanted,
                 "false success"
@@ -360,7 +360,7 @@ impl Story {
     /// Returns whether the chain has the calls of all `steps`.
     fn is_complete(&self, steps: &[Step]) -> bool {
         steps.iter().all(|step| match &step.kind {
-            Kind::Sends(effect) => self.count(effect) >= wanted(steps, step),
+            Kind::Sends(effect) => self.count(effect) >= expected_call_count(steps, step),
             _ => true,
         })
     }
@@ -374,7 +374,7 @@ impl Story {
             ) = &step.kind
             {
                 assert!(
-                    self.count(effect) <= wanted(begun, step),
+                    self.count(effect) <= expected_call_count(begun, step),
                     "twice: {}",
                     step.line
                 );
@@ -415,6 +415,6 @@ impl Drop for Story {
 }
 
 /// Returns how many of `steps` make the same call as `step`.
-fn wanted(steps: &[Step], step: &Step) -> usize {
+fn expected_call_count(steps: &[Step], step: &Step) -> usize {
     steps.iter().filter(|other| other.kind == step.kind).count()
 }
