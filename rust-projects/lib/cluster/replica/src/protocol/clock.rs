@@ -265,7 +265,8 @@ impl Clocks {
         if self.wall_clock_is_near(server, server.core.id(), wall_ms) {
             self.wrong_since = None;
         } else if now >= *self.wrong_since.get_or_insert(now) + JUMP_DELAY
-            && let Some(to) = server.successor_among(|node| self.wall_clock_is_near(server, node, wall_ms))
+            && let Some(to) =
+                server.successor_among(|node| self.wall_clock_is_near(server, node, wall_ms))
         {
             // If the transfer fails, the leader tries again after the same delay.
             self.wrong_since = None;
