@@ -128,7 +128,7 @@ fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
     let running = std::fs::File::create(file.with_extension("partial")).unwrap();
     running.lock().unwrap();
     let output = admin(&cluster, 3, "backup monday");
-    assert!(stderr(&output).contains("another backup"), "{output:?}");
+    assert!(stderr(&output).contains("another command"), "{output:?}");
     running.unlock().unwrap();
 
     assert_code(&admin(&cluster, 3, "backup monday"), 0);
