@@ -104,7 +104,7 @@ fn invalid_command_line_exits_with_code_2_and_a_reason() {
         (CLIENT, "set a b extra", "extra"),
         (CLIENT, "rm", "<KEY>"),
         (CLIENT, "unknown", "unknown"),
-        (CLIENT, "get a --addr nowhere", "--addr"),
+        (CLIENT, "get a --addr nowhere", "expected HOST:PORT"),
         (CLIENT, "get a --password-file missing", "missing"),
     ] {
         assert_failure(&run(program, dir.path(), arguments), 2, message);
