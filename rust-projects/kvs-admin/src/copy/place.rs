@@ -172,7 +172,9 @@ impl OpenPlace {
                 Self::Directory(engine, LocalState::default(), dir.clone())
             }
             Place::Store(Location::Cluster(address)) => {
-                Self::Cluster(TikvEngine::connect(address)?, LocalState::default(), None)
+                let engine = TikvEngine::connect(address)?;
+                keyspace::check_format(&engine)?;
+                Self::Cluster(engine, LocalState::default(), None)
             }
         })
     }

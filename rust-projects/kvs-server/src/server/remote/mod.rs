@@ -76,6 +76,8 @@ impl Data for Store {
         clients.settings().replicate();
 
         let engine = connect(address, config.store_timeout)?;
+        keyspace::check_format(&engine)?;
+
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
         let local = LocalState::default();
         local.set_host(clients);

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::time::SystemTime;
 
 use resp::{Client, Reply};
-use storage::{Direction, KeyRange, Reader};
+use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use test_support::client_commands::exchange;
 use test_support::{
     DEADLINE, FakeClock, Process, call, connect, free_ports, memory_bytes, skip, until,
@@ -260,6 +260,24 @@ fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
     });
     let ttl = call(&mut client, &["TTL", "k"]);
     assert!(matches!(ttl, Reply::Integer(1500..=1800)), "{ttl:?}");
+}
+
+#[test]
+fn data_of_an_earlier_version_is_refused() {
+    // That version listed a large key, in the column 0xb0, with an empty value.
+    let cluster = cluster(1);
+    let mut batch = Batch::new();
+    batch.put(b"\xb0queue".to_vec(), "");
+    cluster.engine("shop").write(&batch).unwrap();
+
+    let (errors, writer) = std::io::pipe().unwrap();
+    let mut command = server_command(&cluster, free_ports(1).start);
+    command.stderr(writer);
+    let status = Process::start(command).unwrap().wait().unwrap();
+
+    assert!(!status.success());
+    let errors = std::io::read_to_string(errors).unwrap();
+    assert!(errors.contains("OldFormat"), "{errors}");
 }
 
 #[test]
