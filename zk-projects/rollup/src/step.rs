@@ -123,9 +123,10 @@ impl Step {
         let operation = self.operation;
 
         let [from, to] = self.paths();
-        let is_malformed = |path: &Path<3>| TREE.check_path(0, &path.siblings).is_err();
-        if is_malformed(&from) || is_malformed(&to) {
-            return refuse("sender_path", "a path does not have 8 levels");
+        for (field, path) in [("sender_path", &from), ("receiver_path", &to)] {
+            if TREE.check_path(0, &path.siblings).is_err() {
+                return refuse(field, "does not have 8 levels");
+            }
         }
 
         let Some(balance) = self.sender.balance.checked_sub(operation.amount) else {

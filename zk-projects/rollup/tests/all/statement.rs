@@ -195,6 +195,15 @@ fn every_kind_of_operation_is_accepted() {
 }
 
 #[test]
+fn error_names_the_path_that_is_too_short() {
+    let mut step = step(&transfer(1, 2, 1));
+    step.receiver_path.pop();
+
+    let error = step.apply(state().tree().root(), DOMAIN.into());
+    assert!(error.unwrap_err().to_string().contains("receiver_path"));
+}
+
+#[test]
 fn transfer_needs_balance_signature_nonce_and_domain() {
     assert!(accepts(&signed(1, 100, 0, DOMAIN)));
     for (signer, amount, nonce, domain) in [
