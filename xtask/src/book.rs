@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::links::{self, links, resolve};
-use crate::run::{Error, doing, read, root, run};
+use crate::run::{Error, cannot, read, root, run};
 use crate::tidy;
 
 const SUMMARY: &str = "talent-plan/SUMMARY.md";
@@ -19,7 +19,7 @@ const BOOK: &str = "target/book";
 pub(crate) fn build() -> Result<(), Error> {
     let book = root().join(BOOK);
     if book.exists() {
-        fs::remove_dir_all(&book).map_err(doing(format!("remove {BOOK}")))?;
+        fs::remove_dir_all(&book).map_err(cannot(format!("remove {BOOK}")))?;
     }
 
     let (summary, pages) = contents()?;
@@ -129,7 +129,7 @@ fn write_sources(pages: &[PathBuf]) -> Result<(), Error> {
     let files = tidy::files()?;
     for file in &files {
         let bytes =
-            fs::read(root().join(file)).map_err(doing(format!("read {}", file.display())))?;
+            fs::read(root().join(file)).map_err(cannot(format!("read {}", file.display())))?;
         let target = format!("html/{}{}", file.display(), suffix(file));
         match String::from_utf8(bytes.clone()) {
             _ if pages.contains(file) => {}
@@ -172,7 +172,7 @@ fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> Result<(), Error>
     let path = root().join(BOOK).join(path);
     fs::create_dir_all(path.parent().unwrap_or(root()))
         .and_then(|()| fs::write(&path, content))
-        .map_err(doing(format!("write {}", path.display())))
+        .map_err(cannot(format!("write {}", path.display())))
 }
 
 #[cfg(test)]

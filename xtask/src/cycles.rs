@@ -68,6 +68,7 @@ fn cyclic_imports(sources: &BTreeMap<String, String>) -> Vec<String> {
         }
     }
 
+    // An import is part of a cycle if the imported module leads back to the importing one.
     let mut imports = Vec::new();
     for (module, all_used) in &graph {
         for used in all_used {

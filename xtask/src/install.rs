@@ -10,7 +10,7 @@ use std::{env, fs, io};
 use serde::Deserialize;
 
 use crate::metadata::Metadata;
-use crate::run::{Error, doing, root};
+use crate::run::{Error, cannot, root};
 
 /// The separate workspace of the zkVM.
 const ZKVM: &str = "zk-projects/systems/zkvm";
@@ -40,7 +40,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     let default = root().join("target/bin");
     let directory = arguments.to.as_ref().unwrap_or(&default);
     let directory = writable_directory(directory)
-        .map_err(doing(format!("write to {}", directory.display())))?;
+        .map_err(cannot(format!("write to {}", directory.display())))?;
     if arguments.zkvm {
         check_cpp_compiler()?;
     }
@@ -102,7 +102,7 @@ fn build(workspace: &Path, options: &[&str]) -> Result<Vec<PathBuf>, Error> {
         .current_dir(workspace)
         .stderr(Stdio::inherit())
         .output()
-        .map_err(doing("run `cargo build`"))?;
+        .map_err(cannot("run `cargo build`"))?;
     if !output.status.success() {
         return Err(Error::Failed("the build failed: see above".into()));
     }
@@ -124,7 +124,7 @@ fn install(programs: &[PathBuf], directory: &Path) -> Result<(), Error> {
         let copy = installed.with_extension("partial");
         fs::copy(program, &copy)
             .and_then(|_| fs::rename(&copy, &installed))
-            .map_err(doing(format!("install {}", installed.display())))?;
+            .map_err(cannot(format!("install {}", installed.display())))?;
 
         eprintln!("   Installed {}", installed.display());
     }

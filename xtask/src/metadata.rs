@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-use crate::run::{Error, doing, output};
+use crate::run::{Error, cannot, output};
 
 /// The crates of the workspace.
 #[derive(Debug, Deserialize)]
@@ -35,6 +35,6 @@ impl Metadata {
     /// Runs `cargo metadata` without network access. Reads only direct dependencies.
     pub(crate) fn read() -> Result<Self, Error> {
         let json = output("cargo", &["metadata", "--format-version=1", "--no-deps"])?;
-        serde_json::from_slice(&json).map_err(doing("parse the output of `cargo metadata`"))
+        serde_json::from_slice(&json).map_err(cannot("parse the output of `cargo metadata`"))
     }
 }

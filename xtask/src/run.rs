@@ -13,8 +13,8 @@ pub(crate) enum Error {
     Failed(String),
 }
 
-/// Returns a function that adds the attempted action to an error, for `map_err`.
-pub(crate) fn doing<E: Display>(action: impl Display) -> impl FnOnce(E) -> Error {
+/// Returns a function for `map_err` that makes the message "cannot ACTION: ERROR".
+pub(crate) fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> Error {
     move |error| Error::Failed(format!("cannot {action}: {error}"))
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn fix() -> Result<(), Error> {
 pub(crate) fn run(program: &str, arguments: &[&str]) -> Result<(), Error> {
     let status = command(program, arguments)
         .status()
-        .map_err(doing(format!("run `{program}`")))?;
+        .map_err(cannot(format!("run `{program}`")))?;
     succeeded(program, status)
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn output(program: &str, arguments: &[&str]) -> Result<Vec<u8>, Error
     let output = command(program, arguments)
         .stderr(Stdio::inherit())
         .output()
-        .map_err(doing(format!("run `{program}`")))?;
+        .map_err(cannot(format!("run `{program}`")))?;
     succeeded(program, output.status)?;
     Ok(output.stdout)
 }
@@ -66,7 +66,7 @@ pub(crate) fn output(program: &str, arguments: &[&str]) -> Result<Vec<u8>, Error
 /// Reads a file of the workspace as text.
 pub(crate) fn read(path: &Path) -> Result<String, Error> {
     let text = std::fs::read_to_string(root().join(path));
-    text.map_err(doing(format!("read {}", path.display())))
+    text.map_err(cannot(format!("read {}", path.display())))
 }
 
 /// Returns an error with `findings`, unless the list is empty.

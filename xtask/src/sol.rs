@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use crate::run::{Error, doing, report, root, run};
+use crate::run::{Error, cannot, report, root, run};
 
 /// Arguments of the command `cargo xtask sol`.
 #[derive(clap::Args)]
@@ -23,7 +23,7 @@ pub(crate) struct Arguments {
 /// the differences.
 pub(crate) fn run_verb(arguments: &Arguments) -> Result<(), Error> {
     let out = root().join("smart-contracts/artifacts");
-    let scratch = tempfile::tempdir().map_err(doing("create a temporary folder"))?;
+    let scratch = tempfile::tempdir().map_err(cannot("create a temporary folder"))?;
     let compiler = "smart-contracts/compile.mjs";
     run("node", &[compiler, &scratch.path().to_string_lossy()])?;
     let compiled = files(scratch.path())?;
@@ -39,19 +39,19 @@ fn replace(folder: &Path, wanted: &BTreeMap<String, Vec<u8>>) -> Result<(), Erro
     for name in files(folder)?.keys() {
         if !wanted.contains_key(name) {
             let path = folder.join(name);
-            std::fs::remove_file(&path).map_err(doing(format!("delete {}", path.display())))?;
+            std::fs::remove_file(&path).map_err(cannot(format!("delete {}", path.display())))?;
         }
     }
 
     for (name, bytes) in wanted {
         let path = folder.join(name);
-        std::fs::write(&path, bytes).map_err(doing(format!("write {}", path.display())))?;
+        std::fs::write(&path, bytes).map_err(cannot(format!("write {}", path.display())))?;
     }
     Ok(())
 }
 
 fn files(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, Error> {
-    let read_error = |error: io::Error| doing(format!("read {}", folder.display()))(error);
+    let read_error = |error: io::Error| cannot(format!("read {}", folder.display()))(error);
     let mut files = BTreeMap::new();
     for entry in std::fs::read_dir(folder).map_err(read_error)? {
         let entry = entry.map_err(read_error)?;

@@ -16,6 +16,8 @@ pub(crate) const VALUE_BYTES: usize = 100;
 /// Size of the random data from which all values are cut, in bytes. Random values cannot be
 /// compressed, and the shared data needs little memory.
 const POOL_BYTES: usize = 1 << 20;
+/// Distance between consecutive values in that data, in bytes. A prime spreads them evenly.
+const VALUE_STRIDE: usize = 7919;
 
 /// The sizes of the measurements.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -83,7 +85,7 @@ impl Pairs {
 
     /// Returns a value for the pair number `index`. Each `round` of writes has another value.
     pub(crate) fn value(&self, index: usize, round: usize) -> &[u8] {
-        let at = (index + round).wrapping_mul(7919) % (POOL_BYTES - VALUE_BYTES);
+        let at = (index + round).wrapping_mul(VALUE_STRIDE) % (POOL_BYTES - VALUE_BYTES);
         &self.pool[at..][..VALUE_BYTES]
     }
 

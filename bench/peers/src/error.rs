@@ -8,8 +8,8 @@ pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
 /// The result of a measurement.
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
-/// Returns a function that adds the attempted action to an error, for `map_err`.
-pub(crate) fn doing<E: Display>(action: impl Display) -> impl FnOnce(E) -> Error {
+/// Returns a function for `map_err` that makes the message "cannot ACTION: ERROR".
+pub(crate) fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> Error {
     move |error| format!("cannot {action}: {error}").into()
 }
 

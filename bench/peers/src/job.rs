@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::data::Scale;
-use super::error::{Result, doing};
+use super::error::{Result, cannot};
 
 /// Results of a measurement: values by name. The names contain the units.
 pub(crate) type Figures = BTreeMap<String, f64>;
@@ -45,7 +45,7 @@ const READY: &str = "ready";
 /// Runs the measurement that `order` describes as JSON, and prints the results.
 pub(crate) fn run_child<J: Job>(order: &str) -> Result<()> {
     let order: Order<J> =
-        serde_json::from_str(order).map_err(doing("parse the description of a measurement"))?;
+        serde_json::from_str(order).map_err(cannot("parse the description of a measurement"))?;
     let figures = J::run(&order)?;
     println!("{}", serde_json::to_string(&figures)?);
     Ok(())
@@ -64,14 +64,14 @@ pub(crate) fn wait_to_be_killed() {
 pub(crate) fn measure(order: &Order<impl Job>) -> Result<Figures> {
     let output = command(order)?
         .output()
-        .map_err(doing("run a measurement"))?;
+        .map_err(cannot("run a measurement"))?;
     if !output.status.success() {
         return Err(format!("`{:?}`: {}", order.job, output.status).into());
     }
 
     let printed = String::from_utf8_lossy(&output.stdout);
     let figures = printed.lines().next_back().unwrap_or_default();
-    serde_json::from_str(figures).map_err(doing(format!("parse what {:?} printed", order.job)))
+    serde_json::from_str(figures).map_err(cannot(format!("parse what {:?} printed", order.job)))
 }
 
 /// Runs the measurement `order` in a new process, and kills the process with SIGKILL when it is
@@ -81,15 +81,15 @@ pub(crate) fn crash(order: &Order<impl Job>) -> Result<()> {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .map_err(doing("start a measurement"))?;
+        .map_err(cannot("start a measurement"))?;
 
     // Kill the process even if its output cannot be read.
     let stdout = child.stdout.take().expect("stdout is piped");
     let mut line = String::new();
     let read = BufReader::new(stdout).read_line(&mut line);
-    child.kill().map_err(doing("kill a measurement"))?;
-    child.wait().map_err(doing("wait for a measurement"))?;
-    read.map_err(doing("read from a measurement"))?;
+    child.kill().map_err(cannot("kill a measurement"))?;
+    child.wait().map_err(cannot("wait for a measurement"))?;
+    read.map_err(cannot("read from a measurement"))?;
 
     match line.trim() {
         READY => Ok(()),
@@ -104,7 +104,7 @@ pub(crate) fn crash(order: &Order<impl Job>) -> Result<()> {
 /// Waits until the disk is idle, and returns the command that runs `order`.
 pub(crate) fn command<J: Job>(order: &Order<J>) -> Result<Command> {
     quiet_disk();
-    fs::create_dir_all(&order.dir).map_err(doing("create a directory"))?;
+    fs::create_dir_all(&order.dir).map_err(cannot("create a directory"))?;
 
     // Start the program that is running now, even if its file was replaced in the meantime.
     let mut command = Command::new("/proc/self/exe");
@@ -142,8 +142,8 @@ pub(crate) fn disk_bytes(dir: &Path) -> Result<u64> {
     use std::os::unix::fs::MetadataExt;
 
     let mut total = 0;
-    for entry in fs::read_dir(dir).map_err(doing("list a directory"))? {
-        let entry = entry.map_err(doing("list a directory"))?;
+    for entry in fs::read_dir(dir).map_err(cannot("list a directory"))? {
+        let entry = entry.map_err(cannot("list a directory"))?;
         total += match entry.metadata() {
             Ok(metadata) if metadata.is_dir() => disk_bytes(&entry.path())?,
             // `blocks` counts units of 512 bytes on every file system.

@@ -88,8 +88,9 @@ fn file_system(mounts: &str, dir: &Path) -> String {
     mounts
         .lines()
         .filter_map(|line| {
-            let mut words = line.split(' ').skip(1);
-            Some((words.next()?, words.next()?))
+            // A line begins with the device, the mount point and the type.
+            let mut fields = line.split(' ').skip(1);
+            Some((fields.next()?, fields.next()?))
         })
         .filter(|(point, _)| dir.starts_with(point))
         .max_by_key(|(point, _)| point.len())

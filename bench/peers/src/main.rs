@@ -41,7 +41,7 @@ use clap::Parser;
 
 use data::Scale;
 use engine::EngineJob;
-use error::{Result, doing};
+use error::{Result, cannot};
 use job::Job;
 use machine::Machine;
 use open::OpenJob;
@@ -142,10 +142,10 @@ fn prepare(arguments: &Arguments) -> Result<Bench> {
         Some(dir) => dir.clone(),
         None => std::env::current_exe()?.with_file_name("bench-data"),
     };
-    std::fs::create_dir_all(&dir).map_err(doing("create the data directory"))?;
+    std::fs::create_dir_all(&dir).map_err(cannot("create the data directory"))?;
     let dir = dir
         .canonicalize()
-        .map_err(doing("find the directory of the data"))?;
+        .map_err(cannot("find the directory of the data"))?;
     if Machine::read(&dir).file_system == "tmpfs" {
         let dir = dir.display();
         return Err(format!("{dir} is in memory (tmpfs), where a sync costs nothing: pass --dir with a directory on a disk").into());

@@ -19,6 +19,8 @@ use super::stores::open_kvs;
 
 /// Number of pairs per batch.
 const BATCH: usize = 1000;
+/// Number of batches between two measurements of the disk space.
+const BATCHES_PER_SAMPLE: usize = 20;
 
 /// Names of the measurements in the tables.
 const CLEAN: &str = "after a clean close";
@@ -53,7 +55,7 @@ impl Job for OpenJob {
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let pairs = bench.scale.pairs;
     for run in 0..bench.runs {
-        let empty = bench.child(run, OpenJob::Open { pairs: 0 })?["rss_bytes"];
+        let empty_store_rss = bench.child(run, OpenJob::Open { pairs: 0 })?["rss_bytes"];
         for (subject, crash) in [(CLEAN, false), (CRASH, true)] {
             let dir = bench.temporary()?;
             let fill = bench.order(run, OpenJob::Fill { crash }, dir.path());
@@ -64,7 +66,8 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
             }
 
             let mut all = job::measure(&bench.order(run, OpenJob::Open { pairs }, dir.path()))?;
-            let per_key = (all["rss_bytes"] - empty) / pairs as f64 - KEY_BYTES as f64;
+            // The overhead per key, without the key's own bytes.
+            let per_key = (all["rss_bytes"] - empty_store_rss) / pairs as f64 - KEY_BYTES as f64;
             all.insert("bytes_per_key".into(), per_key);
             section.add(run, subject, all);
         }
@@ -79,7 +82,7 @@ fn put_all(
     engine: &LogEngine,
     pairs: &Pairs,
     round: usize,
-    mut after: impl FnMut() -> Result<()>,
+    mut after_batch: impl FnMut() -> Result<()>,
 ) -> Result<()> {
     for part in pairs.shuffled(round as u64).chunks(BATCH) {
         let mut batch = Batch::new();
@@ -87,7 +90,7 @@ fn put_all(
             pairs.put(&mut batch, index as usize, round);
         }
         engine.write(&batch)?;
-        after()?;
+        after_batch()?;
     }
     Ok(())
 }
@@ -138,7 +141,7 @@ fn overwrite(order: &Order<OpenJob>) -> Result<Figures> {
     for round in 0..=order.scale.rounds {
         put_all(&engine, &pairs, round, || {
             batches += 1;
-            if batches.is_multiple_of(20) {
+            if batches.is_multiple_of(BATCHES_PER_SAMPLE) {
                 peak = peak.max(disk_bytes(dir)?);
             }
             Ok(())

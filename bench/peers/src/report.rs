@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::data::Scale;
-use super::error::{Result, doing};
+use super::error::{Result, cannot};
 use super::job::Figures;
 use super::machine::Machine;
 
@@ -84,7 +84,7 @@ impl Results {
             return Ok(());
         };
         let text = serde_json::to_string_pretty(&self.sections)?;
-        std::fs::write(path, text + "\n").map_err(doing(format!("write {}", path.display())))
+        std::fs::write(path, text + "\n").map_err(cannot(format!("write {}", path.display())))
     }
 }
 

@@ -13,7 +13,7 @@ use rustix::fs::{Advice, fadvise};
 use tempfile::TempDir;
 use test_support::{DEADLINE, Process, free_ports, is_installed, poll};
 
-use super::error::{Result, doing, wrong};
+use super::error::{Result, cannot, wrong};
 use super::job::{Figures, quiet_disk};
 use super::report::Section;
 use super::settings::{Bench, rotated};
@@ -25,6 +25,8 @@ const KVROCKS: &str = "kvrocks";
 
 /// Linux reports processor time in these units.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// Size of a server's cache in all comparisons except [`large_data`].
+const CACHE_MIB: usize = 256;
 
 /// For each part of the interpreter, a statement that a script repeats 100 times.
 const SCRIPTS: [(&str, &str); 4] = [
@@ -50,9 +52,10 @@ pub(crate) fn commands(bench: &Bench, section: &mut Section) -> Result<()> {
         let mut figures = Figures::new();
         for sync in ["interval", "always"] {
             for (pipeline, requests) in [(1, scale.requests), (16, scale.pipelined_requests)] {
-                let server = Server::start(bench, program, sync, 256)?;
+                let server = Server::start(bench, program, sync, CACHE_MIB)?;
                 for test in ["set", "get"] {
                     let name = format!("{sync}_p{pipeline}_{test}");
+                    // Values of 100 bytes, under 100,000 random keys.
                     let load = format!("-d 100 -r 100000 -P {pipeline} -t {test}");
                     figures.extend(server.measure(&name, requests, load.split(' '))?);
                 }
@@ -65,7 +68,7 @@ pub(crate) fn commands(bench: &Bench, section: &mut Section) -> Result<()> {
 /// Measures each of [`SCRIPTS`], and a script with a single command.
 pub(crate) fn scripts(bench: &Bench, section: &mut Section) -> Result<()> {
     compare(bench, section, &[VALKEY, REDIS], |program| {
-        let server = Server::start(bench, program, "interval", 256)?;
+        let server = Server::start(bench, program, "interval", CACHE_MIB)?;
         let short = ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "n"];
         let mut figures = server.measure("short", bench.scale.requests / 2, short)?;
         for (name, statement) in SCRIPTS {
@@ -204,7 +207,7 @@ impl Server {
             .args(format!("-h 127.0.0.1 -p {} -c 50 -n {requests} --csv", self.port).split(' '))
             .args(load)
             .output()
-            .map_err(doing("run redis-benchmark"))?;
+            .map_err(cannot("run redis-benchmark"))?;
         let processor_us = 1e6 * (self.processor_seconds()? - before) / requests as f64;
 
         let csv = String::from_utf8_lossy(&output.stdout);
@@ -223,6 +226,7 @@ impl Server {
     /// Returns the sum of `utime` and `stime` of proc_pid_stat(5).
     fn processor_seconds(&self) -> Result<f64> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.process.id()))?;
+        // They are the fields 14 and 15.
         let ticks = stat.split(' ').skip(13).take(2).flat_map(str::parse::<f64>);
         Ok(ticks.sum::<f64>() / TICKS_PER_SECOND)
     }

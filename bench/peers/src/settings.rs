@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use crate::data::Scale;
-use crate::error::{Result, doing};
+use crate::error::{Result, cannot};
 use crate::job::{self, Figures, Job, Order};
 use crate::machine::Machine;
 use crate::report::Section;
@@ -49,7 +49,7 @@ impl Bench {
         tempfile::Builder::new()
             .prefix("bench-")
             .tempdir_in(&self.dir)
-            .map_err(doing("create a directory for the data"))
+            .map_err(cannot("create a directory for the data"))
     }
 
     /// Returns the [`Order`] that describes `job` in the directory `dir`. Each `run` has its own

@@ -8,7 +8,7 @@ use std::process::Command;
 use resp::Reply;
 use test_support::{DEADLINE, Resp, free_ports};
 
-use super::error::{Result, doing, wrong};
+use super::error::{Result, cannot, wrong};
 use super::job::{Figures, quiet_disk};
 use super::load::{Client, Load, Pair};
 use super::raft::{Cluster, Setup, Side};
@@ -28,7 +28,7 @@ const CASES: [(&str, Operation); 3] = [
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
     let kvs_server = test_support::build("kvs-server")?;
-    let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
+    let runtime = tokio::runtime::Runtime::new().map_err(cannot("start tokio"))?;
 
     // Split the keys of both sides into quarters.
     let keys = tikv::load(bench, 0).keys;

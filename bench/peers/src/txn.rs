@@ -5,7 +5,7 @@
 //! Limits of the comparison: the load shares the cores with the nodes, and a transaction costs the
 //! client itself more than a raw call.
 
-use super::error::{Result, doing};
+use super::error::{Result, cannot};
 use super::job::{Figures, quiet_disk};
 use super::load::Load;
 use super::raft::{Cluster, Setup, Side};
@@ -21,7 +21,7 @@ const CONTENDED_KEYS: usize = 64;
 /// Measures raw keys and transactions in each run of the benchmark.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
-    let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
+    let runtime = tokio::runtime::Runtime::new().map_err(cannot("start tokio"))?;
     for run in 0..bench.runs {
         let dir = bench.temporary()?;
         quiet_disk();

@@ -143,6 +143,7 @@ impl<'p> Pool<'p> {
         command.args(["--json", "--dir", user, "--rpc-url", &self.proxy.url()]);
         command.args(["--unlocked", "--from", ACCOUNT]);
 
+        // Setting a rule, here one without faults, clears the recorded requests.
         self.proxy.inject(|_| None);
         let output = self.dir.path().join("report.json");
         let usage = process::run(&mut command, &output)?;

@@ -131,6 +131,7 @@ fn repair(dir: &Path, dry_run: bool, json: bool) -> Result<ExitCode, Failure> {
     report::print(&Repaired::new(&done, &keys, dry_run), json)?;
 
     let was_sound = done.before.is_sound() && keys.is_empty();
+    // After a real repair the damage is gone, so only a dry run exits with a failure.
     Ok(exit_code(!dry_run || was_sound))
 }
 
@@ -147,8 +148,14 @@ fn repair_keys(
         return Ok(Vec::new());
     }
 
+    // A lost change does no harm if its key has a newer value. A key without a value counts as
+    // damaged, because `None` is less than any `Some`.
     let is_latest = |change: &&LostChange| engine.last_write(&change.key) <= Some(change.seq);
-    let damaged = Vec::from_iter(lost.iter().filter(is_latest).map(|it| it.key.clone()));
+    let damaged = Vec::from_iter(
+        lost.iter()
+            .filter(is_latest)
+            .map(|change| change.key.clone()),
+    );
     let findings = integrity::repair(&engine, &damaged)?;
 
     engine.close()?;

@@ -185,14 +185,14 @@ mod tests {
 
     #[test]
     fn error_says_which_line_of_a_patch_header_is_missing() {
-        for (line, said) in [
+        for (line, expected) in [
             ("Row: S1", "`Row: ROW`"),
             ("Package: storage", "`Package: NAME`"),
             ("Test: tests/a.rs::it_fails", "`Test: FILE::FUNCTION`"),
         ] {
             let text = format!("{HEADER}{PATCH}").replace(&format!("{line}\n"), "");
             let error = Bug::parse("x", &text).unwrap_err();
-            assert!(error.contains(said), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
         for bad in [
             format!("{HEADER}Why: because\n{PATCH}"),

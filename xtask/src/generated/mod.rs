@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 
-use crate::run::{self, Error, doing, output, read, root};
+use crate::run::{self, Error, cannot, output, read, root};
 use crate::tidy;
 
 const TOOLCHAIN: &str = "rust-toolchain.toml";
@@ -48,7 +48,7 @@ pub(crate) fn generate(artifact: Artifact) -> Result<(), Error> {
 
     let path = artifact.record_path();
     std::fs::write(root().join(&path), artifact.record(files)?)
-        .map_err(doing(format!("write {}", path.display())))
+        .map_err(cannot(format!("write {}", path.display())))
 }
 
 /// Returns a message for each artifact whose files or settings differ from its record.

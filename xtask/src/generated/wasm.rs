@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::TOOLCHAIN;
-use crate::run::{Error, doing, output, read, root};
+use crate::run::{Error, cannot, output, read, root};
 
 const TARGET: &str = "wasm32-unknown-unknown";
 const PROGRAM: &str = "zk-projects/browser/package/prover.wasm";
@@ -26,7 +26,7 @@ pub(super) fn compile() -> Result<Vec<String>, Error> {
         .env("CARGO_BUILD_DEP_INFO_BASEDIR", root())
         .current_dir(root())
         .status()
-        .map_err(doing("start cargo"))?;
+        .map_err(cannot("start cargo"))?;
     if !status.success() {
         return Err(Error::Failed(format!(
             "the build failed; it needs `rustup target add {TARGET}`"
@@ -34,8 +34,8 @@ pub(super) fn compile() -> Result<Vec<String>, Error> {
     }
 
     let compiled = directory.join(TARGET).join("wasm/browser.wasm");
-    let program = fs::read(&compiled).map_err(doing("read the program"))?;
-    fs::write(root().join(PROGRAM), program).map_err(doing(format!("write {PROGRAM}")))?;
+    let program = fs::read(&compiled).map_err(cannot("read the program"))?;
+    fs::write(root().join(PROGRAM), program).map_err(cannot(format!("write {PROGRAM}")))?;
 
     // Cargo lists the sources as a rule for make: `PROGRAM: SOURCE SOURCE ...`.
     let rule = read(&compiled.with_extension("d"))?;

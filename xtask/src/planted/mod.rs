@@ -28,7 +28,7 @@ use planted_bugs::{Bug, FOLDER, TestName};
 
 use self::scratch::{Scratch, TestOutcome};
 use crate::metadata::Metadata;
-use crate::run::{Error, doing, read, report, root};
+use crate::run::{Error, cannot, read, report, root};
 
 /// The file with the macro `statement_tests!`, which defines the tests of every statement.
 const STATEMENT_TESTS: &str = "zk-projects/lib/runtime/testkit/src/lib.rs";
@@ -145,12 +145,12 @@ fn run_test(
 
     // The simulation prints how many seeds it ran until the failure.
     if outcome == TestOutcome::Failed
-        && let Some(words) = scratch
+        && let Some(summary) = scratch
             .printed()?
             .lines()
             .find(|line| line.starts_with("after "))
     {
-        println!("    {words}");
+        println!("    {summary}");
     }
     Ok(outcome)
 }
@@ -162,10 +162,10 @@ pub(crate) fn findings(metadata: &Metadata) -> Result<Vec<String>, Error> {
     for path in patches()? {
         let found = match parse(&path)? {
             Ok(bug) => missing(metadata, &bug)?,
-            Err(what) => vec![what],
+            Err(problem) => vec![problem],
         };
-        for what in found {
-            findings.push(format!("{}: {what}", path.display()));
+        for problem in found {
+            findings.push(format!("{}: {problem}", path.display()));
         }
 
         if !applies(&path)? {
@@ -193,10 +193,10 @@ fn missing(metadata: &Metadata, bug: &Bug) -> Result<Vec<String>, Error> {
         } else {
             String::new()
         };
-        let is_there = has_function(&source, &test.function)
+        let exists = has_function(&source, &test.function)
             || (source.contains("statement_tests!")
                 && has_function(&read(&root().join(STATEMENT_TESTS))?, &test.function));
-        if !is_there {
+        if !exists {
             missing.push(format!("there is no test {test}"));
         }
     }
@@ -215,8 +215,8 @@ fn has_function(source: &str, name: &str) -> bool {
 fn patches() -> Result<Vec<PathBuf>, Error> {
     let folder = root().join(FOLDER);
     let mut patches = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(doing(format!("read {FOLDER}")))? {
-        let entry = entry.map_err(doing(format!("read {FOLDER}")))?;
+    for entry in std::fs::read_dir(folder).map_err(cannot(format!("read {FOLDER}")))? {
+        let entry = entry.map_err(cannot(format!("read {FOLDER}")))?;
         let name = PathBuf::from(entry.file_name());
         if name.extension() == Some(OsStr::new("patch")) {
             patches.push(Path::new(FOLDER).join(name));
@@ -230,6 +230,7 @@ fn patch_path(name: &str) -> PathBuf {
     root().join(FOLDER).join(format!("{name}.patch"))
 }
 
+/// Reads a patch. The outer error means an unreadable file, the inner one an invalid header.
 fn parse(path: &Path) -> Result<Result<Bug, String>, Error> {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     Ok(Bug::parse(&name, &read(path)?))
@@ -242,7 +243,7 @@ fn applies(path: &Path) -> Result<bool, Error> {
         .arg(path)
         .current_dir(root())
         .output()
-        .map_err(doing("run `git apply`"))?;
+        .map_err(cannot("run `git apply`"))?;
     Ok(output.status.success())
 }
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use planted_bugs::{SEEDS_VARIABLE, TestName, ran_nothing};
 use serde::Deserialize;
 
-use crate::run::{Error, doing, root};
+use crate::run::{Error, cannot, root};
 use crate::tidy;
 
 /// Maximum duration of a test. A test that exceeds it counts as failed, because some bugs cause
@@ -65,7 +65,7 @@ impl Scratch {
         let mut files = BTreeMap::new();
         for file in tidy::files()? {
             let path = root().join(&file);
-            let content = fs::read(&path).map_err(doing(format!("read {}", path.display())))?;
+            let content = fs::read(&path).map_err(cannot(format!("read {}", path.display())))?;
             files.insert(file, content);
         }
         Ok(Self {
@@ -85,8 +85,8 @@ impl Scratch {
                 continue;
             }
             let folder = path.parent().unwrap_or(&self.sources);
-            fs::create_dir_all(folder).map_err(doing(format!("create {}", folder.display())))?;
-            fs::write(&path, content).map_err(doing(format!("write {}", path.display())))?;
+            fs::create_dir_all(folder).map_err(cannot(format!("create {}", folder.display())))?;
+            fs::write(&path, content).map_err(cannot(format!("write {}", path.display())))?;
         }
         self.remove_others(&self.sources)
     }
@@ -94,13 +94,13 @@ impl Scratch {
     /// Removes files that are not among the original files, such as files that a patch added.
     fn remove_others(&self, folder: &Path) -> Result<(), Error> {
         let list = || format!("list {}", folder.display());
-        for entry in fs::read_dir(folder).map_err(doing(list()))? {
-            let path = entry.map_err(doing(list()))?.path();
+        for entry in fs::read_dir(folder).map_err(cannot(list()))? {
+            let path = entry.map_err(cannot(list()))?.path();
             let relative = path.strip_prefix(&self.sources).unwrap_or(&path);
             if path.is_dir() {
                 self.remove_others(&path)?;
             } else if !self.files.contains_key(relative) {
-                fs::remove_file(&path).map_err(doing(format!("remove {}", path.display())))?;
+                fs::remove_file(&path).map_err(cannot(format!("remove {}", path.display())))?;
             }
         }
         Ok(())
@@ -119,7 +119,7 @@ impl Scratch {
                 self.sources.parent().unwrap_or(root()),
             )
             .status()
-            .map_err(doing("run `git apply`"))?;
+            .map_err(cannot("run `git apply`"))?;
 
         if status.success() {
             Ok(())
@@ -144,9 +144,9 @@ impl Scratch {
         };
 
         let output = fs::File::create(&self.output)
-            .map_err(doing(format!("create {}", self.output.display())))?;
+            .map_err(cannot(format!("create {}", self.output.display())))?;
         // Run the test in the directory in which cargo would run it.
-        let folder = program.package.parent().unwrap_or(&self.sources);
+        let folder = program.manifest_path.parent().unwrap_or(&self.sources);
         let mut child = Command::new(&program.executable)
             .arg(&test.function)
             .current_dir(folder)
@@ -155,12 +155,12 @@ impl Scratch {
             .env("KEYPROOF_FULL_TESTS", "1")
             .envs(seeds.map(|seeds| (SEEDS_VARIABLE, seeds.to_string())))
             .spawn()
-            .map_err(doing(format!("run {}", program.executable.display())))?;
+            .map_err(cannot(format!("run {}", program.executable.display())))?;
 
         let timeout = seeds.map_or(TIMEOUT, |_| TIMEOUT_WITH_SEEDS);
         let began = Instant::now();
         let status = loop {
-            if let Some(status) = child.try_wait().map_err(doing("wait for a test"))? {
+            if let Some(status) = child.try_wait().map_err(cannot("wait for a test"))? {
                 break status;
             }
             if began.elapsed() > timeout {
@@ -184,7 +184,7 @@ impl Scratch {
     /// Returns the output of the last test that ran.
     pub(crate) fn printed(&self) -> Result<String, Error> {
         let printed =
-            fs::read(&self.output).map_err(doing(format!("read {}", self.output.display())))?;
+            fs::read(&self.output).map_err(cannot(format!("read {}", self.output.display())))?;
         Ok(String::from_utf8_lossy(&printed).into_owned())
     }
 
@@ -204,7 +204,7 @@ impl Scratch {
             .env("CARGO_INCREMENTAL", "1")
             .stderr(Stdio::piped())
             .output()
-            .map_err(doing("run `cargo test`"))?;
+            .map_err(cannot("run `cargo test`"))?;
         if !output.status.success() {
             eprintln!("{}", String::from_utf8_lossy(&output.stderr));
             return Ok(None);
@@ -220,7 +220,7 @@ impl Scratch {
 struct Program {
     executable: PathBuf,
     /// Path of the `Cargo.toml` of the crate with the test.
-    package: PathBuf,
+    manifest_path: PathBuf,
 }
 
 /// Returns the test program that a JSON message of cargo names, or `None` if the message names no
@@ -240,7 +240,7 @@ fn test_program(message: &str) -> Option<Program> {
     let message: Message = serde_json::from_str(message).ok()?;
     Some(Program {
         executable: message.executable.filter(|_| message.profile.test)?,
-        package: message.manifest_path,
+        manifest_path: message.manifest_path,
     })
 }
 
@@ -257,7 +257,7 @@ mod tests {
         };
         let program = Program {
             executable: "/t/a-1".into(),
-            package: "/w/a/Cargo.toml".into(),
+            manifest_path: "/w/a/Cargo.toml".into(),
         };
         assert_eq!(test_program(&artifact(true, r#""/t/a-1""#)), Some(program));
         assert_eq!(test_program(&artifact(false, r#""/t/a""#)), None);

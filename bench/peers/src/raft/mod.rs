@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use self::cluster::Connection;
 pub(crate) use self::cluster::{Cluster, Setup, Side};
 use super::data::VALUE_BYTES;
-use super::error::{Result, doing, wrong};
+use super::error::{Result, cannot, wrong};
 use super::job::{Figures, quiet_disk};
 use super::load::{Client, Load, Pair};
 use super::report::Section;
@@ -62,7 +62,7 @@ fn installed(setups: &[Setup], section: &mut Section) -> Vec<Setup> {
 /// Measures throughput and latency of reads and writes.
 pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
-    let runtime = Runtime::new().map_err(doing("start tokio"))?;
+    let runtime = Runtime::new().map_err(cannot("start tokio"))?;
     let load = Load {
         keys: 10_000,
         keys_per_operation: 1,
@@ -103,7 +103,7 @@ pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
 /// Measures the time from a crash of the leader to the next acknowledged write.
 pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
-    let runtime = Runtime::new().map_err(doing("start tokio"))?;
+    let runtime = Runtime::new().map_err(cannot("start tokio"))?;
     let setups = installed(&FAILOVERS, section);
 
     // Run the trials in blocks, and continue with the next cluster after each block.

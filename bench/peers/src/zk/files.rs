@@ -12,7 +12,7 @@ use proof::setup;
 use proof::verify::Verifier;
 
 use super::circuits::Circuit;
-use crate::error::{Result, doing, wrong};
+use crate::error::{Result, cannot, wrong};
 use crate::job::{Figures, figures};
 
 /// Paths of a circuit's files.
@@ -59,7 +59,7 @@ impl Files {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>> {
-    fs::read(path).map_err(doing(format!("read {}", path.display())))
+    fs::read(path).map_err(cannot(format!("read {}", path.display())))
 }
 
 /// Writes the files of a circuit, and returns the size of the circuit and of its key.

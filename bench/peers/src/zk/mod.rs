@@ -53,7 +53,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
         let dir = bench.temporary()?;
         let files = Files::new(circuit, dir.path());
         let child = |task| job::measure(&bench.order(0, ProofJob { circuit, task }, dir.path()));
-        let named = |(what, value)| (format!("{}_{what}", circuit.name()), value);
+        let named = |(quantity, value)| (format!("{}_{quantity}", circuit.name()), value);
 
         let sizes = child(Task::Prepare)?;
         section.sizes.extend(sizes.into_iter().map(named));

@@ -54,16 +54,16 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
 
     let mut names: Vec<(f64, f64)> = Vec::new();
     for (Line { name, points }, colour) in lines.iter().zip(COLOURS.iter().cycle()) {
-        let place = |(log2, value): &(u32, f64)| (x(*log2), y(value.log10()));
+        let to_pixels = |(log2, value): &(u32, f64)| (x(*log2), y(value.log10()));
         let mut corners = String::new();
-        for (x, y) in points.iter().map(place) {
+        for (x, y) in points.iter().map(to_pixels) {
             corners += &format!("{x},{y} ");
             shapes.push(format!(
                 r#"<circle cx="{x}" cy="{y}" r="4" fill="{colour}"/>"#
             ));
         }
 
-        let Some((x, mut y)) = points.last().map(place) else {
+        let Some((x, mut y)) = points.last().map(to_pixels) else {
             continue;
         };
         // Move the name below the earlier names that it would cover.

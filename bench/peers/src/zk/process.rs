@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use crate::error::{Result, doing};
+use crate::error::{Result, cannot};
 
 /// Time and memory that a program needed.
 #[derive(Debug, Clone, Copy)]
@@ -28,7 +28,7 @@ pub(crate) struct ResourceUsage {
 pub(crate) fn run(command: &mut Command, output: &Path) -> Result<ResourceUsage> {
     let program = command.get_program().to_string_lossy().into_owned();
     let create =
-        |path: &Path| File::create(path).map_err(doing("create a file for what a program prints"));
+        |path: &Path| File::create(path).map_err(cannot("create a file for what a program prints"));
     let errors = output.with_extension("errors");
 
     let began = Instant::now();
@@ -37,8 +37,8 @@ pub(crate) fn run(command: &mut Command, output: &Path) -> Result<ResourceUsage>
         .stdout(create(output)?)
         .stderr(create(&errors)?)
         .spawn()
-        .map_err(doing(format!("run {program}")))?;
-    let (status, usage) = wait(child.id()).map_err(doing(format!("wait for {program}")))?;
+        .map_err(cannot(format!("run {program}")))?;
+    let (status, usage) = wait(child.id()).map_err(cannot(format!("wait for {program}")))?;
     let seconds = began.elapsed().as_secs_f64();
     if status != 0 {
         let stderr = std::fs::read_to_string(errors).unwrap_or_default();

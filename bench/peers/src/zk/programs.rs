@@ -7,7 +7,7 @@ use test_support::root;
 
 use super::files::Files;
 use super::process;
-use crate::error::{Result, doing};
+use crate::error::{Result, cannot};
 use crate::job::{Figures, quiet_disk};
 use crate::report::Section;
 
@@ -55,7 +55,7 @@ pub(super) fn measure_snarkjs(
     let output = dir.join("figures");
     process::run(&mut script, &output)?;
     let mut figures: Figures = serde_json::from_slice(&std::fs::read(output)?)
-        .map_err(doing("parse the results of snarkjs"))?;
+        .map_err(cannot("parse the results of snarkjs"))?;
 
     let mut command = snarkjs_command(package, files);
     figures.extend(measure_command("process", &mut command, files, dir)?);

@@ -11,7 +11,7 @@ use super::circuits::Circuit;
 use super::files::Files;
 use super::plot::{self, Line};
 use super::programs::{measure_command, measure_zk_prove, snarkjs, snarkjs_command};
-use crate::error::{Result, doing};
+use crate::error::{Result, cannot};
 use crate::job::{self, Figures};
 use crate::report::{Section, median};
 use crate::settings::{Bench, rotated};
@@ -171,7 +171,7 @@ fn write_plots(
     sizes: &[u32],
     dir: &Path,
 ) -> Result<()> {
-    std::fs::create_dir_all(dir).map_err(doing("create the directory of the plots"))?;
+    std::fs::create_dir_all(dir).map_err(cannot("create the directory of the plots"))?;
 
     for plot in PLOTS {
         let mut lines = Vec::new();
@@ -185,7 +185,7 @@ fn write_plots(
         }
 
         let svg = plot::svg(plot.title, &lines);
-        std::fs::write(dir.join(plot.file), svg).map_err(doing("write a plot"))?;
+        std::fs::write(dir.join(plot.file), svg).map_err(cannot("write a plot"))?;
     }
     Ok(())
 }

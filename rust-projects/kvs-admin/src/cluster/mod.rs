@@ -253,6 +253,7 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
                 Some(to) => format!("node {to} leads"),
                 None => "another node leads".to_owned(),
             };
+            // The id 0 selects the voter with the most complete log.
             let command = AdminCommand::Transfer(to.unwrap_or(0));
             runtime.block_on(execute(target, command, done, json))
         }

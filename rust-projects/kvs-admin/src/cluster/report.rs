@@ -33,12 +33,12 @@ pub(crate) struct RecoveryReport {
 }
 
 impl RecoveryReport {
-    pub(crate) fn new(dir: &Path, forced: &kvstore_raft::RecoveryReport) -> Self {
+    pub(crate) fn new(dir: &Path, recovery: &kvstore_raft::RecoveryReport) -> Self {
         Self {
             data_dir: dir.display().to_string(),
-            node: forced.node,
-            members_before: forced.members.clone(),
-            last_index: forced.last,
+            node: recovery.node,
+            members_before: recovery.members.clone(),
+            last_index: recovery.last,
         }
     }
 }
@@ -85,6 +85,7 @@ impl Member {
         member: &pb::Member,
         own: Option<&pb::StatusReply>,
     ) -> Self {
+        // Only the leader knows the progress of the members' logs.
         let leads = view.node == view.leader;
         Self {
             node: member.node,

@@ -85,6 +85,7 @@ impl Inventory {
         }
 
         summarise(target, ALL_KEYS, "compare:", |name, copy| {
+            // A key that only the target has gets no checksum, so it counts as a difference.
             let original = self.keys.entry(name).or_insert(Summary {
                 checksum: None,
                 ..copy
@@ -158,6 +159,7 @@ fn summarise(
         clear_times(&mut pair.value);
         let payload = pair.value.to_payload();
         let summary = Summary {
+            // A payload ends with its CRC-64, and equal values have equal payloads.
             checksum: payload.last_chunk().copied(),
             expires_at_ms: pair.expires_at_ms,
             bytes: (pair.key.len() + payload.len()) as u64,

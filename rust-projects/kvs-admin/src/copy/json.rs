@@ -82,10 +82,12 @@ pub(super) fn parse(line: &[u8]) -> Result<Pair, PairError> {
     let number = line.db.unwrap_or(0);
     Ok(Pair {
         database: Database::new(number).ok_or(PairError::Database(number))?,
-        key: either("key", line.key, line.key_base64)?,
+        key: decode_field("key", line.key, line.key_base64)?,
         value: match (line.value, line.value_base64, line.dump_base64) {
-            (text, base64, None) => Value::String(either("value", text, base64)?),
-            (None, None, dump) => Value::from_payload(&either("dump", None, dump)?, usize::MAX)?,
+            (text, base64, None) => Value::String(decode_field("value", text, base64)?),
+            (None, None, dump) => {
+                Value::from_payload(&decode_field("dump", None, dump)?, usize::MAX)?
+            }
             _ => return Err(PairError::TwoValues),
         },
         expires_at_ms: line.expires_at_ms,
@@ -120,7 +122,7 @@ fn text_or_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
 }
 
 /// Returns the bytes of the field `name`, which a line has either as text or in base64.
-fn either(
+fn decode_field(
     name: &'static str,
     text: Option<String>,
     base64: Option<String>,

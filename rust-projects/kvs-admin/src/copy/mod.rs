@@ -154,7 +154,7 @@ pub(crate) struct Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let how = if self.was_resumed {
+        let action = if self.was_resumed {
             "continued and finished"
         } else {
             "finished"
@@ -164,7 +164,7 @@ impl fmt::Display for Report {
         } else {
             ""
         };
-        writeln!(f, "{how} the copy{comparison}")?;
+        writeln!(f, "{action} the copy{comparison}")?;
         writeln!(f, "keys: {}, bytes: {}", self.keys, self.bytes)?;
 
         if self.libraries > 0 {
@@ -314,6 +314,7 @@ fn check_target(target: &mut OpenPlace, options: &Options) -> Result<Option<Mark
     if !options.replace {
         let refusal =
             format!("{to} already contains keys: choose an empty target, or pass --replace");
+        // The first key ends the read with this error, so only an empty target passes.
         target.read(ALL_KEYS, &mut |_| Err(Failure::Copy(refusal.clone())))?;
     }
     Ok(None)
@@ -341,13 +342,13 @@ fn compare(
 fn check_clocks(source: &mut OpenPlace, target: Option<&mut OpenPlace>) -> Result<(), Failure> {
     // The source is asked twice, so that a slow reply does not look like a difference.
     let before = source.now_ms()?;
-    let other = target.map_or_else(|| Ok(place::wall_ms()), OpenPlace::now_ms)?;
+    let target_ms = target.map_or_else(|| Ok(place::wall_ms()), OpenPlace::now_ms)?;
     let after = source.now_ms()?;
 
     let difference = Duration::from_millis(
         before
-            .saturating_sub(other)
-            .max(other.saturating_sub(after)),
+            .saturating_sub(target_ms)
+            .max(target_ms.saturating_sub(after)),
     );
     if difference <= CLOCK_TOLERANCE {
         return Ok(());

@@ -10,13 +10,15 @@ use resp_server::connect::Connection;
 
 use super::parts::text;
 use super::reply::{
-    Content, Error, Result, items, optional, parse, string, strings, time_ms, tuple,
+    Content, Error, Result, items, optional_number, parse, string, strings, time_ms, tuple,
 };
 
 /// Number of elements in a page, unless the server refuses so many.
 const PAGE_ELEMENTS: usize = 1024;
 /// Length of a page of a string, in bytes.
 const PAGE_BYTES: usize = 4 << 20;
+/// The reply of PEXPIRETIME for a key that does not exist.
+const NO_SUCH_KEY: i64 = -2;
 
 /// Reads `key` in the selected database. Returns `None` if it does not exist.
 pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Content>> {
@@ -46,11 +48,11 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
 
     Ok(match pages.call("PEXPIRETIME", &[])? {
         // The key has expired or was deleted meanwhile.
-        Reply::Integer(-2) => None,
+        Reply::Integer(NO_SUCH_KEY) => None,
         _ if value.is_void() => None,
         at => Some(Content {
             value,
-            expires_at_ms: optional(&at)?,
+            expires_at_ms: optional_number(&at)?,
         }),
     })
 }
@@ -141,6 +143,7 @@ impl Pages<'_> {
         let mut all = BTreeMap::new();
         loop {
             let last = all.keys().next_back();
+            // In a range of ids, `-` is the lowest id, and `(` excludes the id that follows it.
             let start = last.map_or("-".into(), |id| text(format!("({id}")));
             let reply = self.page(command, |count| args(start.clone(), text(count)))?;
 
@@ -199,7 +202,7 @@ impl Pages<'_> {
         let consumer = |info| Ok((string(field(info, "name")?)?, ago(field(info, "idle")?)?));
         Ok(Group {
             last_id: id(field(info, "last-delivered-id")?)?,
-            entries_read: optional(field(info, "entries-read")?)?,
+            entries_read: optional_number(field(info, "entries-read")?)?,
             consumers: items(&consumers)?
                 .iter()
                 .map(consumer)
@@ -219,7 +222,7 @@ fn field<'a>(info: &'a Reply, name: &'static str) -> Result<&'a Reply> {
 }
 
 fn number(reply: &Reply) -> Result<u64> {
-    optional(reply).map(Option::unwrap_or_default)
+    optional_number(reply).map(Option::unwrap_or_default)
 }
 
 fn id(reply: &Reply) -> Result<StreamId> {

@@ -53,8 +53,8 @@ pub(super) fn parts(pair: &Pair) -> Vec<Part> {
                 parts.add_part(command, [string.slice_ref(piece)], piece.len());
             }
         }
-        Value::List(elements) => parts.fill("RPUSH", elements.iter().map(|it| [it.clone()])),
-        Value::Set(members) => parts.fill("SADD", members.iter().map(|it| [it.clone()])),
+        Value::List(elements) => parts.fill("RPUSH", elements.iter().map(|item| [item.clone()])),
+        Value::Set(members) => parts.fill("SADD", members.iter().map(|member| [member.clone()])),
         Value::Hash(fields) => parts.fill("HSET", fields.clone().into_iter().map(Into::into)),
         Value::SortedSet(scores) => {
             let entries = scores
@@ -113,6 +113,7 @@ impl Parts<'_> {
     }
 
     fn restore(&mut self, value: &Value, expiry: Option<Bytes>) {
+        // For RESTORE, the time 0 means that the key does not expire.
         let at = expiry.unwrap_or("0".into());
         let payload = value.to_payload().into();
         let args = [at, payload, "REPLACE".into(), "ABSTTL".into()];
@@ -127,6 +128,7 @@ impl Parts<'_> {
     ) {
         self.add_part("UNLINK", [], ELEMENT_WEIGHT);
 
+        // Each further part is one request, with as many elements as fit.
         let head = self.request(command, []);
         for element in elements {
             let requests = self.with_room(element_weight(&element));
@@ -159,7 +161,10 @@ impl Parts<'_> {
         self.restore(&Value::Stream(Box::new(only_groups)), None);
 
         // Add the entries and the other pending entries, in the order of their ids.
-        let pending = stream.groups.values().flat_map(|it| it.pending.keys());
+        let pending = stream
+            .groups
+            .values()
+            .flat_map(|group| group.pending.keys());
         let pending = pending.filter(|id| !needs_restore(id));
         for id in BTreeSet::from_iter(stream.entries.keys().chain(pending)) {
             // XCLAIM needs the entry, so a deleted one gets a placeholder for a moment.
@@ -170,7 +175,7 @@ impl Parts<'_> {
             self.claim(stream, id);
 
             if is_trimmed(id) {
-                self.add("XTRIM", words("MAXLEN 0"));
+                self.add("XTRIM", split_arguments("MAXLEN 0"));
             } else if is_deleted {
                 self.add("XDEL", [text(id)]);
             }
@@ -181,7 +186,7 @@ impl Parts<'_> {
             "{} ENTRIESADDED {} MAXDELETEDID {}",
             stream.last_id, stream.entries_added, stream.max_deleted_id
         );
-        self.add("XSETID", words(&counters));
+        self.add("XSETID", split_arguments(&counters));
     }
 
     /// Makes the entry `id` pending in the groups in which it is pending in `stream`.
@@ -192,7 +197,7 @@ impl Parts<'_> {
                 let count = pending.deliveries;
                 let options = format!("0 {id} TIME {at} RETRYCOUNT {count} FORCE JUSTID");
                 let names = [name.clone(), pending.consumer.clone()];
-                self.add("XCLAIM", names.into_iter().chain(words(&options)));
+                self.add("XCLAIM", names.into_iter().chain(split_arguments(&options)));
             }
         }
     }
@@ -212,7 +217,7 @@ pub(super) fn text(value: impl std::fmt::Display) -> Bytes {
     value.to_string().into()
 }
 
-fn words(line: &str) -> impl Iterator<Item = Bytes> {
+fn split_arguments(line: &str) -> impl Iterator<Item = Bytes> {
     line.split(' ').map(text)
 }
 
@@ -226,7 +231,10 @@ fn weight(value: &Value) -> usize {
         Value::String(string) => single(string),
         Value::List(elements) => elements.iter().map(single).sum(),
         Value::Set(members) => members.iter().map(single).sum(),
-        Value::Hash(fields) => fields.iter().map(|(a, b)| element_weight([a, b])).sum(),
+        Value::Hash(fields) => fields
+            .iter()
+            .map(|(field, value)| element_weight([field, value]))
+            .sum(),
         Value::SortedSet(scores) => scores.keys().map(single).sum(),
         Value::Stream(stream) => {
             let names = stream.groups.iter().flat_map(|(name, group)| {
@@ -263,7 +271,11 @@ mod tests {
         let ids = (1..5000).map(|ms| (StreamId { ms, seq: 0 }, pending.clone()));
         let group = stream.groups.entry("group".into()).or_default();
         group.pending.extend(ids);
-        assert!(parts_of(stream).iter().all(|it| it.weight <= PART_WEIGHT));
+        assert!(
+            parts_of(stream)
+                .iter()
+                .all(|part| part.weight <= PART_WEIGHT)
+        );
     }
 
     #[test]

@@ -239,6 +239,7 @@ impl OpenPlace {
     pub(super) fn close(self) -> Result<(), Failure> {
         match self {
             Self::Directory(engine, ..) => Ok(engine.close()?),
+            // A lifetime of 0 releases the old versions for garbage collection.
             Self::Cluster(_, _, Some(view)) => keep(&view, 0).map(drop),
             _ => Ok(()),
         }
@@ -332,6 +333,7 @@ fn execute(
 ) -> Result<Reply, Failure> {
     let limits = engine.limits();
     // A long string is stored in chunks, so the engine's limit on values does not apply.
+    // It may fill seven eighths of a batch, as in `kvs-server --store`.
     let limits = Limits {
         value_bytes: limits
             .value_bytes

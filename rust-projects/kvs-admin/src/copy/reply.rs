@@ -72,7 +72,7 @@ pub(super) fn strings(reply: &Reply) -> Result<Vec<Bytes>> {
 }
 
 /// Returns the number in `reply`; `None` if it is negative or null.
-pub(super) fn optional(reply: &Reply) -> Result<Option<u64>> {
+pub(super) fn optional_number(reply: &Reply) -> Result<Option<u64>> {
     match reply {
         Reply::Integer(integer) => Ok(u64::try_from(*integer).ok()),
         Reply::Null => Ok(None),

@@ -13,7 +13,9 @@ use resp_server::connect::{Connection, Credentials, connect, requires_tls};
 
 use super::pages;
 use super::parts::Request;
-use super::reply::{Content, Error, Result, items, optional, string, strings, time_ms, tuple};
+use super::reply::{
+    Content, Error, Result, items, optional_number, string, strings, time_ms, tuple,
+};
 use crate::failure::Failure;
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -184,6 +186,7 @@ impl Server {
     fn send_group(&mut self, keys: &[Bytes], is_before_redis_7: bool) -> Result<usize> {
         let mut bytes = 0;
         for (index, key) in keys.iter().enumerate() {
+            // Two of the requests contain the key.
             bytes += 2 * key.len() + REQUEST_BYTES;
             if bytes > GROUP_BYTES && index > 0 {
                 return Ok(index);
@@ -214,10 +217,10 @@ impl Server {
         let reply = self.connection.receive()?;
         let (expires_at_ms, payload) = match items(&reply)? {
             [.., Reply::Null] => return Ok(None),
-            [at, payload] => (optional(at)?, payload),
+            [at, payload] => (optional_number(at)?, payload),
             [time, ttl, payload] => {
                 let now_ms = time_ms(time)?;
-                (optional(ttl)?.map(|ttl| now_ms + ttl), payload)
+                (optional_number(ttl)?.map(|ttl| now_ms + ttl), payload)
             }
             _ => return Err(Error::from_reply(&reply)),
         };

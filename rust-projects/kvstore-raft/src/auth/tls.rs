@@ -126,15 +126,17 @@ impl Mutual {
         })?;
 
         let certificate = chain[0].clone();
-        let unfit = |error| tls::unfit(&error, "--tls-key", cert, key);
+        let key_error = |error| tls::key_error(&error, "--tls-key", cert, key);
         let client = client_builder()
             .dangerous()
             .with_custom_certificate_verifier(tls::server_verifier("--tls-ca", ca)?)
             .with_client_auth_cert(chain.clone(), private.clone_key())
-            .map_err(unfit)?;
+            .map_err(key_error)?;
 
         let builder = server_builder().with_client_cert_verifier(verifier);
-        let mut server = builder.with_single_cert(chain, private).map_err(unfit)?;
+        let mut server = builder
+            .with_single_cert(chain, private)
+            .map_err(key_error)?;
         server.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec(), HTTP2.to_vec()];
 
         Ok(Self {

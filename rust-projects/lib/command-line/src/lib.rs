@@ -27,7 +27,7 @@ const COMPLETIONS: &str = "completions";
 /// or completions, prints the text and exits.
 #[must_use]
 pub fn parse<A: Parser>() -> A {
-    let mut command = complete(A::command());
+    let mut command = with_common_options(A::command());
     let mut arguments: Vec<_> = std::env::args_os().collect();
     match config_file::arguments(&command, &arguments) {
         Ok(more) => arguments.extend(more),
@@ -51,9 +51,9 @@ pub fn parse<A: Parser>() -> A {
 }
 
 /// Adds the options and subcommands that all programs have.
-fn complete(command: Command) -> Command {
+fn with_common_options(command: Command) -> Command {
     let name = command.get_name().to_owned();
-    let prefix = variable(&name);
+    let prefix = variable_name(&name);
     let completions = Command::new(COMPLETIONS)
         .about("Print completions for a shell")
         .after_help(format!(
@@ -75,7 +75,7 @@ fn with_variables(command: Command, prefix: &str) -> Command {
         let Some(long) = option.get_long().filter(|_| option.get_env().is_none()) else {
             return option;
         };
-        let name = format!("{prefix}_{}", variable(long));
+        let name = format!("{prefix}_{}", variable_name(long));
         if is_service_link(&name) {
             option
         } else if option.get_action().takes_values() {
@@ -98,7 +98,7 @@ fn is_service_link(name: &str) -> bool {
     name.ends_with("_PORT") && std::env::var(name).is_ok_and(|value| value.contains("://"))
 }
 
-fn variable(name: &str) -> String {
+fn variable_name(name: &str) -> String {
     name.replace('-', "_").to_ascii_uppercase()
 }
 
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn options_with_values_have_environment_variables() {
         use clap::CommandFactory;
-        let command = complete(Arguments::command());
+        let command = with_common_options(Arguments::command());
         command.clone().debug_assert();
         let run = command.find_subcommand("run").unwrap();
         let variables = run.get_arguments().filter_map(Arg::get_env);

@@ -25,6 +25,17 @@ pub const MAX_BYTES: usize = 512;
 /// Maximum size of a file that is read completely, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
+// Bits in the mode of a file or directory.
+const NON_OWNER_ACCESS: u32 = 0o077;
+const NON_OWNER_WRITE: u32 = 0o022;
+const NON_OWNER_SEARCH: u32 = 0o011;
+const ANY_WRITE: u32 = 0o222;
+const GROUP_READ: u32 = 0o040;
+const GROUP_READ_WRITE: u32 = 0o060;
+const SET_GROUP_ID: u32 = 0o2000;
+/// The id of the user root, and of its group.
+const ROOT_ID: u32 = 0;
+
 /// Reasons why a secret file can't be used. The caller adds the purpose of the secret to the error
 /// message.
 #[derive(Debug, thiserror::Error)]
@@ -107,22 +118,21 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
 /// Returns true if a file with this `mode` must be refused. In a container, the program often
 /// cannot own its secrets or change their mode.
 fn is_exposed(mode: u32, is_mounted: bool, is_in_private_directory: bool) -> bool {
-    let is_private = mode & 0o077 == 0;
-    let is_mounted_secret = is_mounted && mode & 0o022 == 0;
-    let is_hidden = is_in_private_directory && mode & 0o222 == 0;
+    let is_private = mode & NON_OWNER_ACCESS == 0;
+    let is_mounted_secret = is_mounted && mode & NON_OWNER_WRITE == 0;
+    let is_hidden = is_in_private_directory && mode & ANY_WRITE == 0;
     !(is_private || is_mounted_secret || is_hidden)
 }
 
 /// Returns the bits of the mode that the group of a file may have.
 fn intended_group_access(path: &Path, file: &fs::Metadata) -> u32 {
-    const SET_GROUP_ID: u32 = 0o2000;
     let dir = path
         .canonicalize()
         .and_then(|path| path.with_file_name(".").metadata());
     if dir.is_ok_and(|dir| dir.mode() & SET_GROUP_ID != 0 && dir.gid() == file.gid()) {
-        0o060
-    } else if file.uid() == 0 && file.gid() != 0 {
-        0o040
+        GROUP_READ_WRITE
+    } else if file.uid() == ROOT_ID && file.gid() != ROOT_ID {
+        GROUP_READ
     } else {
         0
     }
@@ -148,7 +158,7 @@ fn is_mounted_read_only(file: &File) -> bool {
 fn is_in_private_directory(path: &Path) -> bool {
     let is_private = |dir: &Path| {
         dir.metadata()
-            .is_ok_and(|found| found.permissions().mode() & 0o011 == 0)
+            .is_ok_and(|found| found.permissions().mode() & NON_OWNER_SEARCH == 0)
     };
     path.canonicalize()
         .is_ok_and(|path| path.ancestors().skip(1).any(is_private))
@@ -208,7 +218,7 @@ fn add_name(from: &Path, to: &Path) -> io::Result<()> {
 /// Fails if other users can access a file that was created with mode 0600, as on FAT and on some
 /// shared folders.
 fn refuse_ignored_mode(file: &File) -> io::Result<()> {
-    match file.metadata()?.permissions().mode() & 0o077 {
+    match file.metadata()?.permissions().mode() & NON_OWNER_ACCESS {
         0 => Ok(()),
         _ => Err(io::Error::other(
             "this file system cannot hide a file from other users: choose another place",
@@ -265,6 +275,8 @@ impl Secret {
         let Some(given) = Self::new(given) else {
             return false;
         };
+        // The lengths tell trailing zero bytes from padding. Unlike `&&`, `&` always evaluates both
+        // sides.
         let same = self.padded.ct_eq(&given.padded) & self.len.ct_eq(&given.len);
         same.into()
     }

@@ -19,13 +19,15 @@ use crate::{Address, Options};
 
 /// The beginning of all transactional keys in the default keyspace of API version 2.
 const KEYSPACE: &[u8] = b"x\0\0\0";
+/// The first key after that keyspace.
+const KEYSPACE_END: &[u8] = b"x\0\0\x01";
 
 /// A connected client. Its thread ends when the client is dropped.
 pub(crate) struct Client {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) routes: Arc<Routes>,
     version: ApiVersion,
-    pub(crate) space: Namespace,
+    pub(crate) namespace: Namespace,
     pub(crate) timeout: Duration,
     worker: Worker,
 }
@@ -46,31 +48,31 @@ impl Client {
             until: Instant::now() + options.connect_timeout,
         };
 
-        let namespace = address.namespace().to_owned();
-        let (version, space) = worker.run(async move {
+        let name = address.namespace().to_owned();
+        let (version, namespace) = worker.run(async move {
             let cluster = Arc::clone(&session.cluster);
             let found = within(session.until, cluster.find_driver(session.until)).await;
             found.map_err(|failure| cluster.error(failure))?;
             let now = cluster.timestamp(session.until).await?;
 
             // Try a read with API version 2, and fall back to version 1.
-            let mut space = Namespace::new(KEYSPACE, &namespace);
-            match session.get(&[space.key(b"")], now, None).await {
-                Err(error) if names_api_version(&error) => {
+            let mut namespace = Namespace::new(KEYSPACE, &name);
+            match session.get(&[namespace.key(b"")], now, None).await {
+                Err(error) if is_api_version_error(&error) => {
                     session.version = ApiVersion::V1;
-                    space = Namespace::new(b"", &namespace);
-                    session.get(&[space.key(b"")], now, None).await?
+                    namespace = Namespace::new(b"", &name);
+                    session.get(&[namespace.key(b"")], now, None).await?
                 }
                 result => result?,
             };
-            Ok((session.version, space))
+            Ok((session.version, namespace))
         })?;
 
         Ok(Self {
             cluster,
             routes,
             version,
-            space,
+            namespace,
             timeout: options.timeout,
             worker,
         })
@@ -98,7 +100,7 @@ impl Client {
     /// empty if there is none.
     pub(crate) fn all_keys(&self) -> (Bytes, Bytes) {
         match self.version {
-            ApiVersion::V2 => (KEYSPACE.into(), Bytes::from_static(b"x\0\0\x01")),
+            ApiVersion::V2 => (KEYSPACE.into(), Bytes::from_static(KEYSPACE_END)),
             _ => Default::default(),
         }
     }
@@ -106,7 +108,7 @@ impl Client {
 
 /// Returns true if a store has refused the API version of a request. The protocol has no code for
 /// this error, only a text.
-fn names_api_version(error: &Error) -> bool {
+fn is_api_version_error(error: &Error) -> bool {
     let text = error.to_string().to_lowercase().replace(' ', "");
     matches!(error, Error::Backend { .. }) && text.contains("apiversion")
 }
@@ -211,6 +213,7 @@ impl Namespace {
         let to = match &range.end {
             Included(key) => after(key),
             Excluded(key) => at(key),
+            // Replacing the final 0 of the prefix by 1 gives the first key after the namespace.
             Unbounded => [&self.prefix[..self.prefix.len() - 1], &[1]]
                 .concat()
                 .into(),

@@ -25,7 +25,7 @@ const OTHER_MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 const MEMBERS_LIFETIME: Duration = Duration::from_secs(1);
 
 /// The result of one gRPC call.
-pub(crate) type Sent<T> = std::result::Result<Response<T>, Status>;
+pub(crate) type RpcResult<T> = std::result::Result<Response<T>, Status>;
 
 /// The connections to a cluster, and what the client knows about its placement driver.
 pub(crate) struct Cluster {
@@ -80,7 +80,7 @@ impl Cluster {
                     cause,
                 }
             }
-            other => backend(&other),
+            other => backend_error(&other),
         }
     }
 
@@ -135,6 +135,7 @@ impl Cluster {
                     ));
                     continue;
                 }
+                // Keep a permanent failure, because it tells the user what to change.
                 Err(_) if matches!(failure, Failure::Permanent(_)) => continue,
                 Err(status) => {
                     failure = status.into();
@@ -282,7 +283,7 @@ fn endpoint(address: &str, tls: Option<&TlsFiles>) -> Attempt<Endpoint> {
 async fn check_same_cluster(
     first: &str,
     id: u64,
-    answers: &mut JoinSet<(String, Sent<pd::GetMembersResponse>)>,
+    answers: &mut JoinSet<(String, RpcResult<pd::GetMembersResponse>)>,
     until: Instant,
 ) -> Attempt<()> {
     // Leave time for the requests that follow.
@@ -306,7 +307,7 @@ fn is_other_protocol(status: &Status) -> bool {
 }
 
 /// Converts a message of the cluster to an error.
-pub(crate) fn backend(message: &dyn std::fmt::Display) -> Error {
+pub(crate) fn backend_error(message: &dyn std::fmt::Display) -> Error {
     Error::Backend {
         engine: EngineKind::Tikv,
         message: message.to_string(),

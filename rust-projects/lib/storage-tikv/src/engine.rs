@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::Address;
 use crate::client::Client;
-use crate::cluster::backend;
+use crate::cluster::backend_error;
 use crate::retry::Backoff;
 use crate::view::{Fetch, View, failed};
 use crate::write::{Commit, CommitOutcome};
@@ -196,7 +196,9 @@ impl TikvEngine {
     /// Returns the id of the region that contained `key` at the last request; `None` if it is
     /// unknown. Sends no request.
     pub fn known_region(&self, key: &[u8]) -> Option<u64> {
-        self.client.routes.known_region(&self.client.space.key(key))
+        self.client
+            .routes
+            .known_region(&self.client.namespace.key(key))
     }
 
     /// Runs `decide` on the current content, commits the changes that it returns, and returns its
@@ -236,7 +238,7 @@ impl TikvEngine {
             };
             conflict = match self.client.run(|session| commit(session).run())? {
                 CommitOutcome::Committed => return Ok(result),
-                CommitOutcome::Aborted(key) => key.map(|key| self.client.space.strip(&key)),
+                CommitOutcome::Aborted(key) => key.map(|key| self.client.namespace.strip(&key)),
             };
 
             // No new attempt begins after the time limit of the first session.
@@ -265,7 +267,7 @@ impl TikvEngine {
 
         let mutation = |(key, (op, value)): (Bytes, (kv::Op, _))| kv::Mutation {
             op: op.into(),
-            key: self.client.space.key(&key),
+            key: self.client.namespace.key(&key),
             value,
             ..kv::Mutation::default()
         };
@@ -284,7 +286,7 @@ impl TikvEngine {
                 .client
                 .run(|session| async move { session.has_tidb(&prefix).await })?;
             if has_tidb {
-                return Err(backend(
+                return Err(backend_error(
                     &"TiDB uses this cluster, and removes old versions itself: start without --store-gc",
                 ));
             }
@@ -309,10 +311,13 @@ impl TikvEngine {
         let now_ms = self.view()?.at.physical_ms();
         let wanted = Timestamp(now_ms.saturating_sub(age.as_millis() as u64) << LOGICAL_BITS);
         let lowest = self.client.run(|session| async move {
-            session.hold(SafePoints::COLLECTOR, wanted, i64::MAX).await
+            session
+                .hold_safe_point(SafePoints::COLLECTOR, wanted, i64::MAX)
+                .await
         })?;
         let safe_point = wanted.min(lowest);
 
+        // Resolve the old locks region by region. Only then may the safe point move.
         let (mut next, end) = self.client.all_keys();
         loop {
             next = self

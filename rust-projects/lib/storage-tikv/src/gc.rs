@@ -6,7 +6,7 @@ use proto::tikv::kvrpcpb::{self as kv, ApiVersion};
 use proto::tikv::pdpb as pd;
 use storage::Result;
 
-use crate::cluster::backend;
+use crate::cluster::backend_error;
 use crate::retry::check_header;
 use crate::routes::Route;
 use crate::session::{MAX_KEYS, Session, refused};
@@ -17,7 +17,7 @@ impl Session {
     pub(crate) async fn check_visible(&self, at: Timestamp) -> Result<()> {
         let safe_point = self.safe_point().await?;
         if at < safe_point {
-            return Err(backend(&format!(
+            return Err(backend_error(&format!(
                 "garbage collection has moved the safe point to {safe_point}, so the data at the timestamp {at} may be incomplete: start again"
             )));
         }
@@ -40,7 +40,12 @@ impl Session {
 
     /// Keeps the safe point of garbage collection at or below `at` for `ttl_s` seconds. Returns the
     /// lowest timestamp that any service keeps.
-    pub(crate) async fn hold(&self, service: &str, at: Timestamp, ttl_s: i64) -> Result<Timestamp> {
+    pub(crate) async fn hold_safe_point(
+        &self,
+        service: &str,
+        at: Timestamp,
+        ttl_s: i64,
+    ) -> Result<Timestamp> {
         let update = |mut driver: pd::pd_client::PdClient<_>, header| async move {
             let service_id = Bytes::copy_from_slice(service.as_bytes());
             let request = pd::UpdateServiceGcSafePointRequest {

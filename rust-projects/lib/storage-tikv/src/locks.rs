@@ -8,7 +8,7 @@ use proto::tikv::kvrpcpb::{self as kv, Action, Op};
 use storage::{Error, Result};
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::backend;
+use crate::cluster::backend_error;
 use crate::retry::{ATTEMPT_TIMEOUT, Backoff};
 use crate::routes::{Route, in_parallel};
 use crate::session::{MAX_KEYS, Session, refused};
@@ -20,6 +20,8 @@ const MAX_REREADS: u32 = 6;
 /// Maximum size of the keys in a request that resolves locks. TiKV writes each key up to three
 /// times, and refuses Raft entries above 8 MiB.
 const RESOLVE_BYTES: usize = 1 << 20;
+/// Maximum number of keys in such a request.
+const RESOLVE_KEYS: usize = 4 * MAX_KEYS;
 
 /// The state of a read that waits for locks.
 #[derive(Default)]
@@ -60,7 +62,7 @@ fn is_pessimistic(lock: &kv::LockInfo) -> Result<bool> {
     match Op::try_from(lock.lock_type) {
         Ok(Op::Put | Op::Del | Op::Lock) => Ok(false),
         Ok(Op::PessimisticLock) => Ok(true),
-        _ => Err(backend(&format!(
+        _ => Err(backend_error(&format!(
             "another application has left a lock of the unknown type {}: let that application resolve it",
             lock.lock_type
         ))),
@@ -116,14 +118,15 @@ impl Session {
         locks: Vec<kv::LockInfo>,
     ) -> Result<Option<(Bytes, Duration)>> {
         let now = self.cluster.timestamp(self.until).await?;
-        let is_alike = |a: &kv::LockInfo, b: &kv::LockInfo| {
+        // One request for the status of the primary key decides a whole group of locks.
+        let is_same_group = |a: &kv::LockInfo, b: &kv::LockInfo| {
             (a.lock_version, &a.primary_lock, a.lock_type)
                 == (b.lock_version, &b.primary_lock, b.lock_type)
                 && a.key < b.key
         };
 
-        for locks in locks.chunk_by(is_alike) {
-            if !self.resolve_alike(locks, now).await? {
+        for locks in locks.chunk_by(is_same_group) {
+            if !self.resolve_group(locks, now).await? {
                 return Ok(Some((locks[0].key.clone(), age(&locks[0], now))));
             }
         }
@@ -132,7 +135,7 @@ impl Session {
 
     /// Resolves sorted locks with the same transaction, primary key and type. Returns false if the
     /// transaction is undecided.
-    async fn resolve_alike(&self, locks: &[kv::LockInfo], now: Timestamp) -> Result<bool> {
+    async fn resolve_group(&self, locks: &[kv::LockInfo], now: Timestamp) -> Result<bool> {
         let lock = &locks[0];
         let is_pessimistic = is_pessimistic(lock)?;
         let has_expired = age(lock, now) > Duration::from_millis(lock.lock_ttl);
@@ -155,13 +158,17 @@ impl Session {
         match &status.error {
             // The transaction has chosen another primary key, and no longer needs these locks.
             Some(error) if error.primary_mismatch.is_some() && is_pessimistic => {
-                self.unlock(locks).await?;
+                self.roll_back_pessimistic(locks).await?;
             }
             Some(error) if error.txn_not_found.is_none() => return Err(refused(error)),
+            // The primary key has no lock and no record yet: its prewrite may still arrive.
             Some(_) => return Ok(false),
+            // The primary key is still locked.
             None if status.lock_ttl > 0 || status.lock_info.is_some() => return Ok(false),
-            None if is_pessimistic => self.unlock(locks).await?,
+            // A pessimistic lock has no value, so there is nothing to commit.
+            None if is_pessimistic => self.roll_back_pessimistic(locks).await?,
             None if is_undecided => return Ok(false),
+            // The transaction is committed, or rolled back if `commit_version` is 0.
             None => {
                 let keys: Vec<_> = locks.iter().map(|lock| lock.key.clone()).collect();
                 self.finish(&keys, lock.lock_version, status.commit_version)
@@ -222,7 +229,7 @@ impl Session {
                     bytes += key.len();
                     bytes <= RESOLVE_BYTES && route.contains(key)
                 };
-                keys.iter().take(4 * MAX_KEYS).take_while(fits).count()
+                keys.iter().take(RESOLVE_KEYS).take_while(fits).count()
             };
             let send = |route: Route| async move {
                 let request = kv::ResolveLockRequest {
@@ -245,7 +252,7 @@ impl Session {
     }
 
     /// Removes pessimistic locks, unless their transaction has renewed them.
-    async fn unlock(&self, locks: &[kv::LockInfo]) -> Result<()> {
+    async fn roll_back_pessimistic(&self, locks: &[kv::LockInfo]) -> Result<()> {
         for lock in locks {
             let send = |route: Route| async move {
                 let request = kv::PessimisticRollbackRequest {

@@ -85,7 +85,7 @@ impl Session {
         &self,
         keys: &[Bytes],
         at: Timestamp,
-        read: ReadMode,
+        mode: ReadMode,
         limit: &mut usize,
     ) -> Result<(kv::BatchGetResponse, usize)> {
         loop {
@@ -98,7 +98,7 @@ impl Session {
             };
             let send = |route: Route| async move {
                 let mut context = route.context(self.version);
-                if read == ReadMode::OnlyLatest {
+                if mode == ReadMode::OnlyLatest {
                     context
                         .get_or_insert_default()
                         .set_isolation_level(IsolationLevel::RcCheckTs);
@@ -107,7 +107,7 @@ impl Session {
                     context,
                     keys: keys[..count(&route)].to_vec(),
                     version: at.0,
-                    need_commit_ts: read == ReadMode::CommitTimestamps,
+                    need_commit_ts: mode == ReadMode::CommitTimestamps,
                 };
                 route.store().kv_batch_get(request).await
             };
@@ -212,6 +212,7 @@ impl Session {
                 .get_some(keys, since, ReadMode::OnlyLatest, &mut limit)
                 .await?;
             if let Some(error) = errors_in(reply.error, &mut reply.pairs).pop() {
+                // An error without a conflict, such as a lock, gives the timestamp zero.
                 let conflict = error.conflict.unwrap_or_default();
                 return Ok(Some(Timestamp(conflict.conflict_commit_ts)));
             }
@@ -236,7 +237,8 @@ impl Session {
         let mut waits = LockWait::new(scan.at, scan.max_lock_age);
 
         loop {
-            let first = if reverse {
+            // A key in the region to ask. A reverse scan begins in the region just below its end.
+            let region_key = if reverse {
                 let start = self.routes.start_before(&scan.end, self.until).await?;
                 start.max(scan.start.clone())
             } else {
@@ -259,7 +261,7 @@ impl Session {
                 };
                 route.store().kv_scan(request).await
             };
-            let reply = self.routes.try_call(&first, self.until, send).await;
+            let reply = self.routes.try_call(&region_key, self.until, send).await;
             let Some((mut reply, route)) = reply.map_err(|error| self.blame_lock(error, &waits))?
             else {
                 scan.limit = self.reduced_limit(scan.limit as usize)? as u32;

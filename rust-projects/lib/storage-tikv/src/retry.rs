@@ -138,6 +138,7 @@ impl Backoff {
     fn after(&mut self, failure: &Failure) -> Option<Duration> {
         let pause = match failure {
             Failure::TooLong | Failure::Permanent(_) => return None,
+            // In a long outage, the pause grows with the time that was already spent waiting.
             Failure::Temporary(_) | Failure::Moved(_) => self.short_pause().max(self.total / 16),
             Failure::Busy(_, asked) => {
                 let pause = self.total.max(*asked).clamp(MIN_BUSY_PAUSE, MAX_BUSY_PAUSE);

@@ -16,7 +16,7 @@ use storage::Result;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::cluster::{Cluster, Sent};
+use crate::cluster::{Cluster, RpcResult};
 use crate::retry::{ATTEMPT_TIMEOUT, Attempt, Backoff, Failure, check_header, within};
 
 const MAX_REPLY_BYTES: usize = 64 << 20;
@@ -103,7 +103,7 @@ struct Cache {
 
 /// The region that a lookup wants.
 #[derive(Clone, Copy)]
-enum Wanted {
+enum WantedRegion {
     OfKey,
     Previous,
 }
@@ -120,7 +120,7 @@ impl Routes {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn known<T>(&self, key: &[u8], read: impl FnOnce(&Route) -> T) -> Option<T> {
+    fn read_cached<T>(&self, key: &[u8], read: impl FnOnce(&Route) -> T) -> Option<T> {
         let cache = self.cache();
         let (_, route) = cache
             .routes
@@ -132,14 +132,14 @@ impl Routes {
     /// Returns the id of the region that contained `key` at the last request; `None` if it is
     /// unknown.
     pub(crate) fn known_region(&self, key: &[u8]) -> Option<u64> {
-        self.known(key, |route| route.context.region_id)
+        self.read_cached(key, |route| route.context.region_id)
     }
 
     /// Returns the route to the region of `key`.
     pub(crate) async fn route(&self, key: &[u8], until: Instant) -> Result<Route> {
-        match self.known(key, Route::clone) {
+        match self.read_cached(key, Route::clone) {
             Some(route) => Ok(route),
-            None => Box::pin(self.look_up(key, Wanted::OfKey, until)).await,
+            None => Box::pin(self.look_up(key, WantedRegion::OfKey, until)).await,
         }
     }
 
@@ -158,11 +158,14 @@ impl Routes {
             return Ok(start);
         }
 
-        let route = self.look_up(end, Wanted::OfKey, until).await?;
+        let route = self.look_up(end, WantedRegion::OfKey, until).await?;
         if route.start < end {
             return Ok(route.start);
         }
-        Ok(self.look_up(end, Wanted::Previous, until).await?.start)
+        Ok(self
+            .look_up(end, WantedRegion::Previous, until)
+            .await?
+            .start)
     }
 
     /// Splits `items`, which are sorted by `key`, into one part for each region. The regions may
@@ -177,13 +180,14 @@ impl Routes {
         while let Some(first) = items.first() {
             let route = self.route(key(first), until).await?;
             let count = items.partition_point(|item| route.contains(key(item)));
+            // Take at least one item, so that the loop always ends.
             parts.extend(items.split_off(..count.max(1)));
         }
         Ok(parts)
     }
 
     /// Asks the placement driver for a region, and adds its route to the cache.
-    async fn look_up(&self, key: &[u8], wanted: Wanted, until: Instant) -> Result<Route> {
+    async fn look_up(&self, key: &[u8], wanted: WantedRegion, until: Instant) -> Result<Route> {
         let find = |mut driver: PdClient<Channel>, header: Option<pd::RequestHeader>| async move {
             let request = pd::GetRegionRequest {
                 header,
@@ -191,7 +195,7 @@ impl Routes {
                 need_buckets: false,
             };
             let mut found = pd::GetRegionResponse::default();
-            if let Wanted::Previous = wanted {
+            if let WantedRegion::Previous = wanted {
                 found = driver.get_prev_region(request.clone()).await?.into_inner();
             }
             // After a merge, the key's region may be the first one.
@@ -306,7 +310,7 @@ impl Routes {
     }
 
     /// Sends a request along `route` once. The store may drop it if it still waits at `until`.
-    pub(crate) async fn attempt<R: Reply, F: Future<Output = Sent<R>>>(
+    pub(crate) async fn attempt<R: Reply, F: Future<Output = RpcResult<R>>>(
         &self,
         route: &Route,
         until: Instant,
@@ -333,7 +337,7 @@ impl Routes {
     /// Sends a request to the region of `key` until it gets a reply. The request must be
     /// idempotent. Returns the reply and the route that `send` has used for it; `None` if the
     /// reply is too long.
-    pub(crate) async fn try_call<R: Reply, F: Future<Output = Sent<R>>>(
+    pub(crate) async fn try_call<R: Reply, F: Future<Output = RpcResult<R>>>(
         &self,
         key: &[u8],
         until: Instant,
@@ -359,7 +363,7 @@ impl Routes {
     }
 
     /// Works like [`Self::try_call`], for a request with a short reply.
-    pub(crate) async fn call<R: Reply, F: Future<Output = Sent<R>>>(
+    pub(crate) async fn call<R: Reply, F: Future<Output = RpcResult<R>>>(
         &self,
         key: &[u8],
         until: Instant,
@@ -391,8 +395,8 @@ pub(crate) async fn in_parallel<P, T, F: Future<Output = Result<T>>>(
     Ok(results)
 }
 
-fn missing(what: &str) -> Failure {
-    Failure::Moved(format!("the placement driver knows no {what} for a key"))
+fn missing(role: &str) -> Failure {
+    Failure::Moved(format!("the placement driver knows no {role} for a key"))
 }
 
 fn decode_bound(bound: &Bytes) -> Attempt<Bytes> {

@@ -6,7 +6,7 @@ use proto::tikv::kvrpcpb::{self as kv, ApiVersion};
 use storage::{Error, Result};
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, backend};
+use crate::cluster::{Cluster, backend_error};
 use crate::retry::Failure;
 use crate::routes::Routes;
 
@@ -42,8 +42,8 @@ impl Session {
 /// Converts the refusal of a request to an error.
 pub(crate) fn refused(error: &kv::KeyError) -> Error {
     if error.abort.is_empty() {
-        backend(&format!("unexpected reply of the cluster: {error:?}"))
+        backend_error(&format!("unexpected reply of the cluster: {error:?}"))
     } else {
-        backend(&error.abort)
+        backend_error(&error.abort)
     }
 }

@@ -62,7 +62,7 @@ impl View {
         match read {
             Ok(found) => self.check_visible().map(|()| found),
             Err(Error::KeyLocked { key }) => Err(Error::KeyLocked {
-                key: self.client.space.strip(&key),
+                key: self.client.namespace.strip(&key),
             }),
             Err(other) => Err(other),
         }
@@ -104,10 +104,10 @@ impl View {
         seen: &[(&[u8], ValueHash)],
         since: Timestamp,
     ) -> Result<Option<Timestamp>> {
-        let keys = self.sorted(&seen.iter().map(|(key, _)| *key).collect::<Vec<_>>());
+        let keys = self.sorted_cluster_keys(&seen.iter().map(|(key, _)| *key).collect::<Vec<_>>());
         let current = seen
             .iter()
-            .map(|&(key, hash)| (self.client.space.key(key), hash))
+            .map(|&(key, hash)| (self.client.namespace.key(key), hash))
             .collect();
         let now = self.at;
         let age = Duration::from_millis(now.physical_ms().saturating_sub(since.physical_ms()));
@@ -133,15 +133,15 @@ impl View {
         let name = name.to_owned();
         let at = self.at;
         self.client.run(|session| async move {
-            let lowest = session.hold(&name, at, ttl_s.into()).await?;
+            let lowest = session.hold_safe_point(&name, at, ttl_s.into()).await?;
             Ok(lowest.max(session.safe_point().await?) <= at)
         })
     }
 
     /// Returns the cluster's keys for `keys`, sorted. Leaves out keys that are too long to exist.
-    fn sorted(&self, keys: &[&[u8]]) -> Vec<Bytes> {
+    fn sorted_cluster_keys(&self, keys: &[&[u8]]) -> Vec<Bytes> {
         let keys = keys.iter().filter(|key| key.len() <= MAX_KEY_BYTES);
-        let keys: BTreeSet<_> = keys.map(|key| self.client.space.key(key)).collect();
+        let keys: BTreeSet<_> = keys.map(|key| self.client.namespace.key(key)).collect();
         keys.into_iter().collect()
     }
 
@@ -163,7 +163,7 @@ impl View {
         };
         Walk {
             view: self.clone(),
-            next: self.client.space.range(range).map(first),
+            next: self.client.namespace.range(range).map(first),
             page: Vec::new().into_iter(),
         }
     }
@@ -175,7 +175,7 @@ impl Reader for View {
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        let wanted = self.sorted(keys);
+        let wanted = self.sorted_cluster_keys(keys);
         let at = self.at;
         let max_lock_age = self.max_lock_age;
         let found = self
@@ -183,7 +183,7 @@ impl Reader for View {
             .run(|session| async move { session.get(&wanted, at, max_lock_age).await });
         let found = self.checked(found)?;
 
-        let value = |key: &&[u8]| found.get(&self.client.space.key(key)).cloned();
+        let value = |key: &&[u8]| found.get(&self.client.namespace.key(key)).cloned();
         Ok(keys.iter().map(value).collect())
     }
 
@@ -230,6 +230,7 @@ impl Walk {
             .iter()
             .map(|pair| pair.key.len() + pair.value.len())
             .sum();
+        // The number of pairs of the same average size that fill a page; `None` after an empty one.
         let fitting = (PAGE_BYTES * page.pairs.len()).checked_div(bytes);
         // Request at most four times as many pairs as before, because the next pairs may be larger
         // than the last ones.
@@ -245,7 +246,7 @@ impl Walk {
         let pairs = page
             .pairs
             .into_iter()
-            .map(|pair| (self.view.client.space.strip(&pair.key), pair.value));
+            .map(|pair| (self.view.client.namespace.strip(&pair.key), pair.value));
         self.page = pairs.collect::<Vec<_>>().into_iter();
         Ok(())
     }

@@ -16,7 +16,7 @@ use proto::tikv::kvrpcpb::{self as kv, Action};
 use storage::{Error, Result};
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::Sent;
+use crate::cluster::RpcResult;
 use crate::locks::are_young;
 use crate::retry::{ATTEMPT_TIMEOUT, Backoff, Failure};
 use crate::routes::{Route, in_parallel};
@@ -30,6 +30,8 @@ const LOCK_TTL_MS: u64 = 3000;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for resolving the locks of a decided transaction, if the commit has used up its own time.
 const CLEANUP_TIME: Duration = Duration::from_secs(1);
+/// The commit timestamp with which TiKV removes locks instead of committing them.
+const ROLLBACK: Timestamp = Timestamp::ZERO;
 
 /// The first failure of a transaction's prewrites: the errors in a reply, or why there was none.
 type Refusal = OnceLock<Result<Vec<kv::KeyError>>>;
@@ -87,6 +89,7 @@ impl Commit {
                 Ok(reply) if reply.one_pc_commit_ts != 0 => return Ok(CommitOutcome::Committed),
                 // The store has only locked the keys.
                 Ok(_) => break &[],
+                // The request may have committed the transaction, so it is not simply repeated.
                 Err(Failure::Temporary(cause)) => return Box::pin(self.find_outcome(cause)).await,
                 Err(failure) if backoff.wait_after(&failure, *until).await => {}
                 Err(failure) => return Err(cluster.error(failure)),
@@ -108,7 +111,7 @@ impl Commit {
         match self.session.cluster.timestamp(self.session.until).await {
             Ok(commit_ts) => self.commit_locked(commit_ts).await,
             Err(error) => {
-                self.finish(&self.mutations, Timestamp::ZERO).await;
+                self.finish(&self.mutations, ROLLBACK).await;
                 Err(error)
             }
         }
@@ -177,7 +180,7 @@ impl Commit {
         route: Route,
         mutations: &[kv::Mutation],
         phases: Phases,
-    ) -> Sent<kv::PrewriteResponse> {
+    ) -> RpcResult<kv::PrewriteResponse> {
         let request = kv::PrewriteRequest {
             context: route.context(self.session.version),
             mutations: mutations.to_vec(),
@@ -212,7 +215,7 @@ impl Commit {
         if refusal.get().is_some() {
             let mut locked = locked.concat();
             locked.sort_by(|a, b| a.key.cmp(&b.key));
-            self.finish(&locked, Timestamp::ZERO).await;
+            self.finish(&locked, ROLLBACK).await;
         }
         refusal.into_inner().transpose()
     }
@@ -262,6 +265,7 @@ impl Commit {
         let Session { routes, until, .. } = &self.session;
         let cause = match routes.call(self.primary(), *until, send).await {
             Ok((kv::CommitResponse { error: None, .. }, route)) => {
+                // The commit of the primary key has decided the transaction.
                 let count = self.fitting_mutations(&self.mutations, &route).len();
                 self.finish(&self.mutations[count..], commit_ts).await;
                 return Ok(CommitOutcome::Committed);
@@ -274,13 +278,13 @@ impl Commit {
         let commit_ts = if outcome == CommitOutcome::Committed {
             commit_ts
         } else {
-            Timestamp::ZERO
+            ROLLBACK
         };
         self.finish(&self.mutations, commit_ts).await;
         Ok(outcome)
     }
 
-    /// Commits the locks of `mutations`, or removes them if `commit_ts` is zero.
+    /// Commits the locks of `mutations`, or removes them if `commit_ts` is [`ROLLBACK`].
     async fn finish(&self, mutations: &[kv::Mutation], commit_ts: Timestamp) {
         // If this fails, the next client that meets the locks resolves them.
         let _ = self
@@ -319,7 +323,9 @@ impl Commit {
         let status = session.status(kv::CheckTxnStatusRequest {
             primary_key: self.primary().clone(),
             lock_ts: self.start.0,
+            // At this time every lock has expired, so the store rolls back a remaining one.
             current_ts: u64::MAX,
+            // The rollback record stops a prewrite that is still on its way.
             rollback_if_not_exist: true,
             ..kv::CheckTxnStatusRequest::default()
         });

@@ -72,6 +72,7 @@ impl Blocked {
         backend: &mut impl Backend,
     ) -> Option<Reply> {
         let Some(waiter) = &mut self.waiter else {
+            // Register before the first attempt, so that a change right after it is not missed.
             let waiter = self.register(client, session);
             let reply = self.begin(session, backend).await;
             if !waiting::is_nothing(&reply) {
@@ -93,7 +94,7 @@ impl Blocked {
                 return Some(reply);
             }
         }
-        waiter.ending()
+        waiter.final_reply()
     }
 
     fn register(&self, client: &Arc<Client>, session: &Session) -> Waiter {
@@ -135,6 +136,7 @@ async fn attempt<B: Backend>(
 ) -> Reply {
     if B::COMMITS_EMPTY_WRITES && call.command().is_write() {
         let reply = submit(Body::Blocking(call.clone(), probe), session, backend).await;
+        // A probe replies OK if the command would write. Any other reply is that of the command.
         if reply != Reply::OK {
             return reply;
         }

@@ -124,7 +124,7 @@ impl Table {
             let audience = self.audiences[kind as usize].get(&name);
             counts.push(kind as u8);
             put_field(&name, &mut counts);
-            counts.put_u64(audience.map_or(0, |it| it.clients.len() as u64));
+            counts.put_u64(audience.map_or(0, |audience| audience.clients.len() as u64));
         }
 
         let is_restart = std::mem::take(&mut census.needs_restart);
@@ -145,6 +145,7 @@ impl Table {
         if is_restart || !message.payload.is_empty() {
             report.messages = message.encode();
         }
+        // The changes may need several reports. Only the last one releases the waiting clients.
         if census.changed.is_empty() {
             report._waiting = std::mem::take(&mut census.waiting);
         }

@@ -70,7 +70,7 @@ impl Clients {
 
 /// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`: ends a blocking command. Returns 1 if the client waited.
 fn unblock(clients: &Clients, args: &[Bytes]) -> Result<Reply, &'static str> {
-    let ending = match &args[1..] {
+    let reply = match &args[1..] {
         [] => Reply::NullArray,
         [mode] if mode.eq_ignore_ascii_case(b"TIMEOUT") => Reply::NullArray,
         [mode] if mode.eq_ignore_ascii_case(b"ERROR") => {
@@ -81,7 +81,7 @@ fn unblock(clients: &Clients, args: &[Bytes]) -> Result<Reply, &'static str> {
 
     let id: i64 = parse(&args[0]).ok_or(NOT_AN_INTEGER)?;
     let client = clients.find(id.cast_unsigned());
-    Ok(integer(client.is_some_and(|client| client.unblock(ending))))
+    Ok(integer(client.is_some_and(|client| client.unblock(reply))))
 }
 
 /// `ACL GENPASS [bits]`: returns random hexadecimal digits.
@@ -226,7 +226,7 @@ impl Client {
             (session.queued_commands.is_some(), "x"),
             (tracking.is_some(), "t"),
             (
-                tracking.is_some_and(|it| it.mode == TrackingMode::Broadcast),
+                tracking.is_some_and(|tracking| tracking.mode == TrackingMode::Broadcast),
                 "B",
             ),
             (session.reads_stale, "r"),

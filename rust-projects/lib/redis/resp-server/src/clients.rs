@@ -215,6 +215,7 @@ impl Clients {
     /// Lets the ids of connections begin at a random number, so that they differ from those of
     /// other servers. They stay exact as numbers of JavaScript, which have 53 bits.
     pub fn randomize_ids(&self) {
+        // 52 random bits leave room for 2^52 connections.
         let first = RandomState::new().hash_one(()) >> 12;
         self.next_id.fetch_add(first, Ordering::Relaxed);
     }
@@ -298,6 +299,7 @@ impl Clients {
 
     /// Records that memory of a connection has changed from `old` to `new` bytes.
     fn update_total(&self, list: &mut List, old: usize, new: usize) {
+        // The caller has locked `list`, so the total cannot change between the load and the store.
         let before = self.stats.memory_bytes.load(Ordering::Relaxed);
         let after = before - old + new;
         self.stats.memory_bytes.store(after, Ordering::SeqCst);
@@ -318,7 +320,8 @@ impl Clients {
             .collect();
         let mut used: usize = open.iter().copied().map(size).sum();
 
-        // The sort is stable, so the oldest of equal connections is closed first.
+        // Connections are closed from the end of the list, and `true` sorts after `false`. The sort
+        // is stable, so the oldest of equal connections is closed first.
         open.sort_by_key(|entry| {
             let is_unprotected = entry.eviction_order == EvictionOrder::BySize;
             (!entry.is_authenticated, is_unprotected, size(entry))

@@ -177,7 +177,7 @@ fn prepare_tls(addr: &str, credentials: &Credentials) -> Result<Option<ClientCon
                 tls::certificates("--tls-cert", cert)?,
                 tls::private_key("--tls-key", key)?,
             )
-            .map_err(|error| tls::unfit(&error, "--tls-key", cert, key))?,
+            .map_err(|error| tls::key_error(&error, "--tls-key", cert, key))?,
         _ => builder.with_no_client_auth(),
     };
 

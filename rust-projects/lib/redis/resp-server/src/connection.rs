@@ -212,6 +212,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
                 Poll::Ready(Ok(received))
             }
             Poll::Pending => {
+                // The client has nothing to send now, so free the large buffers.
                 if is_between_requests {
                     if input.capacity() > IDLE_BUFFER_BYTES {
                         *input = BytesMut::new();

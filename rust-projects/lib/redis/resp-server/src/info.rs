@@ -28,7 +28,7 @@ impl Info<'_> {
         let is_named = |name: &str| {
             self.requested
                 .iter()
-                .any(|one| one.eq_ignore_ascii_case(name))
+                .any(|argument| argument.eq_ignore_ascii_case(name))
         };
         let wants_default = self.requested.is_empty() || is_named("default");
         is_named(section)

@@ -86,7 +86,8 @@ impl fmt::Display for Address {
 /// # Errors
 /// The error of the operating system, for example if the address is in use.
 pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
-    bind_tcp(addr, false)
+    let excludes_ipv4 = false;
+    bind_tcp(addr, excludes_ipv4)
 }
 
 fn bind_tcp(addr: SocketAddr, excludes_ipv4: bool) -> io::Result<TcpSocket> {

@@ -80,7 +80,8 @@ impl<B: Backend> LoadingHandler<B> {
             session.refuse_next(Reply::error(LOADING));
         }
 
-        let (reply, next) = match session.admit(args, &host, 0) {
+        let max_transaction_bytes = 0;
+        let (reply, next) = match session.admit(args, &host, max_transaction_bytes) {
             Admitted::Connection(command) => (session.execute(&command, &host), Next::Again),
             Admitted::Reply(reply) | Admitted::Unwatch(reply) => (reply, Next::Again),
             Admitted::Close(reply) => (reply, Next::Close),

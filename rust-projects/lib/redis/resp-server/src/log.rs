@@ -26,6 +26,7 @@ impl LogThread {
     /// 5 s for a blocked output.
     pub fn finish(self, error: Option<String>) {
         let text = error.clone();
+        // Joining a thread has no timeout, so wait until the thread drops `sender`.
         let (sender, finished) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new().spawn(move || {
             // This can block too: if the queue is full, the library says so on standard output.

@@ -38,6 +38,7 @@ impl Login {
         // The client's cache holds what the old rights allowed, and they select its invalidations.
         let has_same_rights = |old: &Arc<User>| old.has_same_data_rights(current);
 
+        // A newer generation means that the user was disabled or replaced since the login.
         current.generation() <= self.user.generation()
             && (!self.is_monitoring || may_monitor())
             && self.subscriptions.iter().all(may_subscribe)

@@ -96,6 +96,7 @@ impl Client {
             self.has_event.notify_one();
         }
         self.set_memory(Memory::Messages, mailbox.bytes);
+        // Unlock first: the loop below locks other mailboxes, and possibly this one.
         drop(mailbox);
 
         for (to, invalidation) in redirected {

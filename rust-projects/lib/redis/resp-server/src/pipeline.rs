@@ -192,6 +192,7 @@ impl<B: Backend> Pipeline<B> {
             .steps
             .pop_front_if(|(step, _)| is_known(step, answered < replies.len()))
         {
+            // No command is added behind a barrier, so a barrier is always the last step.
             let is_barrier = self.has_barrier && self.steps.is_empty();
             let reply = match &mut step {
                 Step::Reply(reply) => reply,
@@ -246,6 +247,7 @@ impl<B: Backend> Pipeline<B> {
         }
     }
 
+    /// Queues `request` for the next call of the backend.
     #[inline(always)]
     fn plan(&mut self, mut request: Request) -> Step {
         if self.session.tracks_reads() {
@@ -370,6 +372,7 @@ impl<B: Backend> Pipeline<B> {
 
     fn add_watches(&mut self, watches: Vec<Watch>) {
         for watch in watches {
+            // Keep the older watch of a key: it also covers the changes before the new one.
             if self.watched.keys.contains_key(&watch.key) {
                 self.backend.unwatch(&[watch]);
             } else {
@@ -439,6 +442,7 @@ fn is_about_connection(call: &Call) -> bool {
     call.command().kind() == CommandKind::Connection
 }
 
+/// Executes a command such as PING on an empty engine, without the backend.
 fn execute_without_data(request: &Request) -> Reply {
     static NO_DATA: LazyLock<(MemoryEngine, LocalState)> = LazyLock::new(Default::default);
     let (engine, local) = &*NO_DATA;

@@ -23,14 +23,27 @@ struct Source<T> {
     value: Mutex<Arc<T>>,
 }
 
-/// For each path: the inode, the size, and the time of the last change of the regular file behind
-/// it. Kubernetes replaces a secret by changing a symbolic link.
-type Versions = Vec<Option<(u64, u64, i64, i64)>>;
+/// For each path, the version of the regular file behind it. Kubernetes replaces a secret by
+/// changing a symbolic link.
+type Versions = Vec<Option<FileVersion>>;
+
+#[derive(Clone, PartialEq)]
+struct FileVersion {
+    inode: u64,
+    bytes: u64,
+    changed_s: i64,
+    changed_ns: i64,
+}
 
 fn versions(paths: &[PathBuf]) -> Versions {
     let version = |path: &PathBuf| {
         let file = path.metadata().ok().filter(std::fs::Metadata::is_file)?;
-        Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
+        Some(FileVersion {
+            inode: file.ino(),
+            bytes: file.len(),
+            changed_s: file.ctime(),
+            changed_ns: file.ctime_nsec(),
+        })
     };
     paths.iter().map(version).collect()
 }
@@ -68,8 +81,8 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         let mut hangups = signal(SignalKind::hangup()).ok();
         loop {
             let is_forced = tokio::select! {
-                            Some(()) = async { hangups.as_mut()?.recv().await } => true,
-                            () = tokio::time::sleep(CHECK_INTERVAL) => false,
+                Some(()) = async { hangups.as_mut()?.recv().await } => true,
+                () = tokio::time::sleep(CHECK_INTERVAL) => false,
             };
             let source = Arc::clone(&self.0);
             let _ = tokio::task::spawn_blocking(move || source.reload(is_forced)).await;

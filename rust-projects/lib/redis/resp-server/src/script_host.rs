@@ -20,7 +20,7 @@ impl Host for Clients {
             Ok(command) => command,
             Err(refusal) => return Ok(refusal),
         };
-        let has_argument = |word: &[u8]| args[1..].iter().any(|it| it.eq_ignore_ascii_case(word));
+        let has_argument = |word: &[u8]| args[1..].iter().any(|arg| arg.eq_ignore_ascii_case(word));
         if command.name() == "PUBSUB" && !args[1].eq_ignore_ascii_case(b"HELP") {
             return Ok(self.count_own_subscribers(&args[1..]));
         }

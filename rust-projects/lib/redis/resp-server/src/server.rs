@@ -242,6 +242,7 @@ impl<B: Backend> Acceptor<B> {
                     .unwrap_or((Ipv4Addr::LOCALHOST, 0).into()),
             ),
         };
+        // Only TCP connections use TLS.
         let tls = ends.and(self.tls.as_ref()).map(Reloading::get);
         let client = Arc::new(Client::new(peer, local, Arc::clone(clients)));
         self.spawn(stream, tls, client);
@@ -252,20 +253,20 @@ impl<B: Backend> Acceptor<B> {
         let handler = LoadingHandler::new(Arc::clone(&client), Arc::clone(&self.make_backend));
 
         // The list needs the task's handle, so the task waits until its client is in the list.
-        let (sender, receiver) = oneshot::channel::<Listed>();
+        let (sender, receiver) = oneshot::channel::<ClientGuard>();
         let task = tokio::spawn(async move {
-            let Ok(listed) = receiver.await else { return };
+            let Ok(guard) = receiver.await else { return };
             match Box::pin(handshake(stream, tls)).await {
-                Ok(stream) => Connection::new(stream, handler, &listed.client).run().await,
+                Ok(stream) => Connection::new(stream, handler, &guard.client).run().await,
                 Err(error) => {
-                    tracing::debug!(peer = %listed.client.peer, %error, "TLS handshake failed");
+                    tracing::debug!(peer = %guard.client.peer, %error, "TLS handshake failed");
                 }
             }
         });
 
         self.clients
             .insert(Arc::clone(&client), task.abort_handle());
-        let _ = sender.send(Listed { client });
+        let _ = sender.send(ClientGuard { client });
     }
 }
 
@@ -282,11 +283,11 @@ async fn handshake(
 }
 
 /// A guard that keeps a client in the list until its task ends, is aborted, or panics.
-struct Listed {
+struct ClientGuard {
     client: Arc<Client>,
 }
 
-impl Drop for Listed {
+impl Drop for ClientGuard {
     fn drop(&mut self) {
         let client = &self.client;
         client.set_monitoring(false);

@@ -12,6 +12,12 @@ use resp::Reply;
 use crate::config::size;
 use crate::{ClientOptions, OpenFileLimitError, raise_open_file_limit};
 
+// The defaults of Redis, for settings that have no command-line option.
+const DEFAULT_SLOWLOG_ENTRIES: i64 = 128;
+const DEFAULT_LIST_NODE_SIZE: i64 = -2;
+/// Length to which the name of a setting is cut, because an error reply quotes it.
+const MAX_NAME_BYTES: usize = 64;
+
 /// A setting. Each value is a number; that of the policy is its position in [`Policy::ALL`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Setting {
@@ -75,13 +81,13 @@ impl Setting {
             Self::MaxMemory => options.max_memory.cast_signed(),
             Self::MaxMemoryPolicy => options.max_memory_policy as i64,
             Self::SlowlogMicros => i64::from(options.slowlog_ms) * 1000,
-            Self::SlowlogEntries => 128,
+            Self::SlowlogEntries => DEFAULT_SLOWLOG_ENTRIES,
             Self::IdleSeconds => options.idle_timeout_s.into(),
             Self::KeyspaceEvents => 0,
             Self::MaxScriptSize => options.max_script_size.cast_signed(),
             Self::MaxScriptMemory => options.max_script_memory.cast_signed(),
             Self::MaxScriptMillis => options.max_script_time_ms.into(),
-            Self::ListNodeSize => -2,
+            Self::ListNodeSize => DEFAULT_LIST_NODE_SIZE,
         }
     }
 
@@ -241,6 +247,7 @@ impl Settings {
     }
 
     pub(crate) fn is_slow(&self, took: Duration) -> bool {
+        // A negative threshold turns the slow log off.
         u64::try_from(self.get(Setting::SlowlogMicros))
             .is_ok_and(|micros| took >= Duration::from_micros(micros))
     }
@@ -331,7 +338,7 @@ impl Settings {
         };
 
         let check = |[name, value]: &[Bytes; 2]| {
-            let name = name[..name.len().min(64)]
+            let name = name[..name.len().min(MAX_NAME_BYTES)]
                 .to_ascii_lowercase()
                 .escape_ascii()
                 .to_string();

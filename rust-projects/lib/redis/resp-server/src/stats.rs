@@ -15,6 +15,7 @@ use crate::{lock, tls};
 
 /// Number of days before the expiry of a certificate from which the server warns.
 const CERTIFICATE_WARNING_DAYS: u64 = 30;
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Counters of a server since its start, or since CONFIG RESETSTAT.
 #[derive(Debug, Default)]
@@ -117,7 +118,7 @@ impl Stats {
                     );
                 }
             }
-            tokio::time::sleep(Duration::from_secs(5)).await;
+            tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL).await;
         }
     }
 

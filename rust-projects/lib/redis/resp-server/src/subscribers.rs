@@ -102,12 +102,16 @@ impl Table {
 
     /// Returns the number of subscriptions that get `message`, on this server and on other nodes.
     fn receivers(&self, message: &Message) -> u64 {
-        let is_live = |node| self.census.iter().any(|it| it.live_nodes.contains(node));
+        let is_live = |node| {
+            self.census
+                .iter()
+                .any(|census| census.live_nodes.contains(node))
+        };
 
         let mut count = 0;
         for (.., audience) in self.matching(message.kind, &message.channel) {
             let remote = audience.remote.iter().filter(|(node, _)| is_live(*node));
-            count += audience.clients.len() as u64 + remote.map(|(_, it)| it).sum::<u64>();
+            count += audience.clients.len() as u64 + remote.map(|(_, count)| count).sum::<u64>();
         }
         count
     }
@@ -126,7 +130,7 @@ impl Table {
         let patterns = self.audiences[SubscriptionKind::Pattern as usize]
             .iter()
             .take_while(move |_| with_patterns)
-            .filter(move |(_, audience)| audience.pattern.iter().any(|it| it.matches(channel)))
+            .filter(move |(_, audience)| audience.pattern.iter().any(|glob| glob.matches(channel)))
             .map(|(name, audience)| (SubscriptionKind::Pattern, name, audience));
         let named = named.map(|(name, audience)| (exact, name, audience));
         named.into_iter().chain(patterns)
@@ -154,7 +158,9 @@ impl Table {
         SubscriptionKind::ALL.into_iter().flat_map(|kind| {
             self.audiences[kind as usize]
                 .iter()
-                .flat_map(move |(name, it)| it.clients.keys().map(move |&id| (id, kind, name)))
+                .flat_map(move |(name, audience)| {
+                    audience.clients.keys().map(move |&id| (id, kind, name))
+                })
         })
     }
 }
@@ -163,6 +169,8 @@ impl Clients {
     /// Accepts encoded messages of committed requests, and returns at once.
     pub fn post(&self, messages: Bytes) {
         let mut posted = lock(&self.subscribers.posted);
+        // If delivery is too far behind, drop all messages, and close the subscribers that would
+        // miss them.
         if posted.bytes > MAX_POSTED_BYTES {
             *posted = Posted::default();
             drop(posted);

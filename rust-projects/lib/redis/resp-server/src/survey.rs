@@ -55,6 +55,7 @@ impl Clients {
     pub(crate) fn answer_question(&self, mut question: Message, table: &Table) {
         let surveys = &self.surveys;
         let mut unsent = lock(&surveys.unsent);
+        // A server also receives its own questions, and must not answer them.
         if lock(&surveys.open).contains_key(&question.channel) || unsent.len() > MAX_UNSENT_BYTES {
             return;
         }
@@ -63,7 +64,10 @@ impl Clients {
         let mut payload = Vec::new();
         match &args[..] {
             [name, rest @ ..] if name.eq_ignore_ascii_case(b"PUBSUB") => {
-                for (name, count) in Query::parse(rest).iter().flat_map(|it| it.count(table)) {
+                for (name, count) in Query::parse(rest)
+                    .iter()
+                    .flat_map(|query| query.count(table))
+                {
                     put_field(&name, &mut payload);
                     payload.put_u64(count);
                 }
@@ -175,7 +179,8 @@ impl<'a> Query<'a> {
     }
 
     fn count(&self, table: &Table) -> Counts {
-        let count = |(name, it): (&Bytes, &Audience)| (name.clone(), it.clients.len() as u64);
+        let count =
+            |(name, audience): (&Bytes, &Audience)| (name.clone(), audience.clients.len() as u64);
         let audiences = |kind: SubscriptionKind| &table.audiences[kind as usize];
 
         let mut counts: Counts = match self {
@@ -188,7 +193,7 @@ impl<'a> Query<'a> {
             Self::Subscribers(kind, names) => {
                 let found = names
                     .iter()
-                    .filter_map(|it| audiences(*kind).get_key_value(it));
+                    .filter_map(|name| audiences(*kind).get_key_value(name));
                 found.map(count).collect()
             }
             Self::Patterns => audiences(SubscriptionKind::Pattern)

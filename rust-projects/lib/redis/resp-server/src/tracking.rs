@@ -80,7 +80,9 @@ impl<'a> Changes<'a> {
             if let Some(key) = Database::changed_key(op) {
                 *changes.counts.entry(key).or_default() += 1;
             } else if let Op::DeleteRange { range } = op {
-                changes.has_flush |= Database::all().any(|it| range.contains(&it.value_key(b"")));
+                // A range that contains a database's lowest key counts as a flush.
+                changes.has_flush |=
+                    Database::all().any(|database| range.contains(&database.value_key(b"")));
             }
         }
         changes
@@ -206,14 +208,15 @@ fn prefixes_of<'a, T>(key: &[u8], map: &'a BTreeMap<Bytes, T>) -> Vec<(&'a Bytes
         .range::<[u8], _>((Unbounded, Included(rest)))
         .next_back()
     {
-        let common = rest.iter().zip(name).take_while(|(a, b)| a == b).count();
-        if common < name.len() {
-            rest = &rest[..common];
+        let common_len = rest.iter().zip(name).take_while(|(a, b)| a == b).count();
+        // If `name` is not a prefix, no remaining prefix is longer than the common part.
+        if common_len < name.len() {
+            rest = &rest[..common_len];
             continue;
         }
 
         found.push((name, value));
-        match common.checked_sub(1) {
+        match common_len.checked_sub(1) {
             Some(shorter) => rest = &rest[..shorter],
             None => break,
         }
@@ -333,7 +336,7 @@ mod tests {
     fn search_finds_exactly_the_prefixes_of_a_key() {
         let names = ["", "a", "aa", "aab", "ab", "abb", "abc", "b", "ba"];
         for skipped in 0..names.len() {
-            let map = BTreeMap::from_iter(names[skipped..].iter().map(|&it| (it.into(), ())));
+            let map = BTreeMap::from_iter(names[skipped..].iter().map(|&name| (name.into(), ())));
             for key in names.into_iter().chain(["abcd", "abz", "ac", "c"]) {
                 let found = prefixes_of(key.as_bytes(), &map);
                 let expected = map.iter().rev();

@@ -25,14 +25,14 @@ use crate::{Client, lock};
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The clients of one key, by their queue and their order of arrival.
-type Line = BTreeMap<(Queue, u64), Arc<Client>>;
+type WaitList = BTreeMap<(Queue, u64), Arc<Client>>;
 
 /// The waiting clients of a server. The backend must report each change of the data.
 #[derive(Debug, Default)]
 pub struct Waiters {
     /// The clients by the engine key of the awaited metadata.
-    lines: Mutex<BTreeMap<Bytes, Line>>,
-    /// True if there is a line. Without one, writes take no lock.
+    lists: Mutex<BTreeMap<Bytes, WaitList>>,
+    /// True if there is a wait list. Without one, writes take no lock.
     exist: AtomicBool,
     next_ticket: AtomicU64,
     /// Number of clients whose first attempt has found nothing.
@@ -47,16 +47,16 @@ impl Waiters {
             return;
         }
 
-        let lines = lock(&self.lines);
+        let lists = lock(&self.lists);
         for change in changes {
             match change {
                 Op::Put { key, .. } | Op::Delete { key } => {
-                    lines.get(key).into_iter().for_each(wake_line);
+                    lists.get(key).into_iter().for_each(wake_list);
                 }
                 Op::DeleteRange { range } if range.is_empty() => {}
                 Op::DeleteRange { range } => {
-                    let covered = lines.range::<[u8], _>(range.as_slices());
-                    covered.for_each(|(_, line)| wake_line(line));
+                    let covered = lists.range::<[u8], _>(range.as_slices());
+                    covered.for_each(|(_, list)| wake_list(list));
                 }
             }
         }
@@ -64,38 +64,39 @@ impl Waiters {
 
     /// Wakes the clients that wait for one of these engine keys.
     pub fn wake_keys(&self, keys: &[Bytes]) {
-        let lines = lock(&self.lines);
+        let lists = lock(&self.lists);
         keys.iter()
-            .filter_map(|key| lines.get(key))
-            .for_each(wake_line);
+            .filter_map(|key| lists.get(key))
+            .for_each(wake_list);
     }
 
     /// Returns the awaited engine keys, each with the first of its queues.
     pub fn keys(&self) -> Vec<(Bytes, Queue)> {
-        let first = |(key, line): (&Bytes, &Line)| {
-            let (queue, _) = line.keys().next()?;
+        let first = |(key, list): (&Bytes, &WaitList)| {
+            let (queue, _) = list.keys().next()?;
             Some((key.clone(), queue.clone()))
         };
-        lock(&self.lines).iter().filter_map(first).collect()
+        lock(&self.lists).iter().filter_map(first).collect()
     }
 
     /// Wakes the clients of all keys, because the backend does not know which keys have changed.
     pub(crate) fn wake_all(&self) {
-        lock(&self.lines).values().for_each(wake_line);
+        lock(&self.lists).values().for_each(wake_list);
     }
 }
 
-/// Wakes the oldest client of each queue in `line`, and every client of [`Queue::Stream`].
-fn wake_line(line: &Line) {
-    let mut next = line.first_key_value();
+/// Wakes the oldest client of each queue in `list`, and every client of [`Queue::Stream`].
+fn wake_list(list: &WaitList) {
+    let mut next = list.first_key_value();
     while let Some(((queue, ticket), client)) = next {
         client.wake();
+        // Continuing after the highest possible ticket skips the rest of this queue.
         let last = match queue {
             Queue::Stream => *ticket,
             _ => u64::MAX,
         };
         let rest = (Excluded((queue.clone(), last)), Unbounded);
-        next = line.range(rest).next();
+        next = list.range(rest).next();
     }
 }
 
@@ -105,7 +106,7 @@ pub(crate) struct WaitState {
     pub(crate) is_blocked: bool,
     is_woken: bool,
     /// The reply that CLIENT UNBLOCK has chosen.
-    ending: Option<Reply>,
+    final_reply: Option<Reply>,
 }
 
 /// The registration of a client for some keys. Dropping it ends the registration.
@@ -129,13 +130,13 @@ impl Waiter {
         let waiters = client.clients.waiters();
         let position = (queue, waiters.next_ticket.fetch_add(1, Relaxed));
 
-        let mut lines = lock(&waiters.lines);
+        let mut lists = lock(&waiters.lists);
         for key in &keys {
-            let line = lines.entry(key.clone()).or_default();
-            line.insert(position.clone(), Arc::clone(&client));
+            let list = lists.entry(key.clone()).or_default();
+            list.insert(position.clone(), Arc::clone(&client));
         }
-        waiters.exist.store(!lines.is_empty(), Relaxed);
-        drop(lines);
+        waiters.exist.store(!lists.is_empty(), Relaxed);
+        drop(lists);
 
         Self {
             deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
@@ -164,9 +165,9 @@ impl Waiter {
     }
 
     /// Returns the reply if the timeout is over, or if CLIENT UNBLOCK has ended the wait.
-    pub(crate) fn ending(&self) -> Option<Reply> {
+    pub(crate) fn final_reply(&self) -> Option<Reply> {
         let is_over = self.deadline.is_some_and(|at| at <= Instant::now());
-        let chosen = lock(&self.client.wait_state).ending.take();
+        let chosen = lock(&self.client.wait_state).final_reply.take();
         chosen.or(is_over.then_some(Reply::NullArray))
     }
 
@@ -181,24 +182,26 @@ impl Drop for Waiter {
         let waiters = self.client.clients.waiters();
         let (queue, _) = &self.position;
 
-        let mut lines = lock(&waiters.lines);
+        let mut lists = lock(&waiters.lists);
         for key in &self.keys {
-            let Some(line) = lines.get_mut(key) else {
+            let Some(list) = lists.get_mut(key) else {
                 continue;
             };
-            line.remove(&self.position);
-            if line.is_empty() {
-                lines.remove(key);
+            list.remove(&self.position);
+            if list.is_empty() {
+                lists.remove(key);
             } else if *queue != Queue::Stream
-                && let Some((oldest, next)) = line
+                && let Some((oldest, next)) = list
                     .range((queue.clone(), 0)..(queue.clone(), u64::MAX))
                     .next()
                 && *oldest > self.position
             {
+                // This client was the oldest of its queue, so changes have woken only it. Elements
+                // may be left for the next one.
                 next.wake();
             }
         }
-        waiters.exist.store(!lines.is_empty(), Relaxed);
+        waiters.exist.store(!lists.is_empty(), Relaxed);
 
         let state = std::mem::take(&mut *lock(&self.client.wait_state));
         waiters.blocked.fetch_sub(state.is_blocked.into(), Relaxed);
@@ -215,7 +218,7 @@ impl Client {
     pub(crate) fn unblock(&self, reply: Reply) -> bool {
         let mut state = lock(&self.wait_state);
         if state.is_blocked {
-            state.ending = Some(reply);
+            state.final_reply = Some(reply);
             self.has_event.notify_one();
         }
         state.is_blocked

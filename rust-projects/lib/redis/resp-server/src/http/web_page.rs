@@ -20,6 +20,7 @@ pub fn is_from_web_page<'a>(header: impl Fn(&str) -> Option<&'a [u8]>, is_loopba
             && header("host").is_some_and(|host| !str::from_utf8(host).is_ok_and(is_fixed_host))
 }
 
+/// Returns true for `localhost` and for ordinary IP addresses, which DNS cannot redirect.
 fn is_fixed_host(host: &str) -> bool {
     let name = host.split_once(':').map_or(host, |(name, _port)| name);
     let ip = host.parse::<SocketAddr>().map(|addr| addr.ip());

@@ -120,7 +120,10 @@ impl Session {
         let transaction = self.transaction.as_ref();
         transaction.map_or(0, |open| open.queued_bytes)
             + self.subscriptions.bytes
-            + self.tracking.as_ref().map_or(0, |it| it.prefix_bytes)
+            + self
+                .tracking
+                .as_ref()
+                .map_or(0, |tracking| tracking.prefix_bytes)
     }
 
     /// Returns the selected database.

@@ -105,6 +105,7 @@ impl Tracking {
     }
 
     fn choose_mode(&mut self, mode: TrackingMode) -> Result<(), Reply> {
+        // `Reads` is the default, so it means that no mode was chosen yet.
         if ![TrackingMode::Reads, mode].contains(&self.mode) {
             return Err(Reply::error(
                 "ERR choose only one of BCAST, OPTIN and OPTOUT",
@@ -135,6 +136,7 @@ impl Tracking {
 
     fn add_prefixes(&mut self, prefixes: &[&Bytes]) -> Result<(), Reply> {
         match (self.mode, prefixes) {
+            // BCAST without PREFIX covers all keys: they all begin with the empty prefix.
             (TrackingMode::Broadcast, []) => self.prefixes = BTreeSet::from([Bytes::new()]),
             (TrackingMode::Broadcast, _) | (_, []) => {}
             _ => return Err(Reply::error("ERR PREFIX needs the option BCAST")),
@@ -149,7 +151,7 @@ impl Tracking {
             }
             if let Some(other) = self.overlapping(prefix) {
                 let [prefix, other] =
-                    [prefix, other].map(|it| one_line(quoted(it, MAX_QUOTED_BYTES)));
+                    [prefix, other].map(|text| one_line(quoted(text, MAX_QUOTED_BYTES)));
                 return Err(Reply::error(format!(
                     "ERR the prefixes '{prefix}' and '{other}' overlap: use only the shorter one"
                 )));
@@ -181,12 +183,14 @@ impl Session {
     /// Returns true if the server must track the keys that the last admitted request reads.
     #[inline]
     pub(crate) fn tracks_reads(&self) -> bool {
-        self.tracking.as_ref().is_some_and(|it| match it.mode {
-            TrackingMode::Reads => true,
-            TrackingMode::OptIn => self.follows_caching,
-            TrackingMode::OptOut => !self.follows_caching,
-            TrackingMode::Broadcast => false,
-        })
+        self.tracking
+            .as_ref()
+            .is_some_and(|tracking| match tracking.mode {
+                TrackingMode::Reads => true,
+                TrackingMode::OptIn => self.follows_caching,
+                TrackingMode::OptOut => !self.follows_caching,
+                TrackingMode::Broadcast => false,
+            })
     }
 
     /// Returns the id of the connection if the client tracks keys with the option NOLOOP.
@@ -270,7 +274,9 @@ impl Session {
     #[inline]
     pub(super) fn expire_caching(&mut self) {
         if self.follows_caching && self.transaction.is_none() {
-            self.follows_caching = self.last_command.is_some_and(|it| it.name() == "CLIENT");
+            self.follows_caching = self
+                .last_command
+                .is_some_and(|command| command.name() == "CLIENT");
         }
     }
 
@@ -285,14 +291,18 @@ impl Session {
     /// `CLIENT GETREDIR`: returns the id of the connection that gets the invalidations; 0 for this
     /// one, and -1 without tracking.
     pub(super) fn redirect(&self) -> Reply {
-        Reply::Integer(self.tracking.as_ref().map_or(-1, |it| it.redirect_number()))
+        Reply::Integer(
+            self.tracking
+                .as_ref()
+                .map_or(-1, |tracking| tracking.redirect_number()),
+        )
     }
 
     /// `CLIENT TRACKINGINFO`: returns the options of tracking.
     pub(super) fn tracking_info(&self, clients: &Clients) -> Reply {
         let tracking = self.tracking.as_deref();
         let has_mode = |mode| self.tracking_mode() == Some(mode);
-        let redirect = tracking.and_then(|it| it.redirect);
+        let redirect = tracking.and_then(|tracking| tracking.redirect);
 
         let flags = [
             ("off", tracking.is_none()),
@@ -315,7 +325,10 @@ impl Session {
             ),
         ];
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
-        let prefixes = tracking.iter().flat_map(|it| &it.prefixes).cloned();
+        let prefixes = tracking
+            .iter()
+            .flat_map(|tracking| &tracking.prefixes)
+            .cloned();
 
         Reply::map([
             (
@@ -331,6 +344,6 @@ impl Session {
     }
 
     fn tracking_mode(&self) -> Option<TrackingMode> {
-        self.tracking.as_ref().map(|it| it.mode)
+        self.tracking.as_ref().map(|tracking| tracking.mode)
     }
 }

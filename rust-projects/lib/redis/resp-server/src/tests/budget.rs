@@ -28,36 +28,36 @@ fn transaction_above_its_budget_changes_nothing() {
         assert_eq!(client.send("DBSIZE"), Reply::Integer(1), "{commands}");
     };
     check(
-        |it| it.limits.batch_bytes = 50_000,
+        |budget| budget.limits.batch_bytes = 50_000,
         "COPY big c",
         "write more",
     );
-    check(|it| it.read_bytes = 50_000, "GET big", "read more");
+    check(|budget| budget.read_bytes = 50_000, "GET big", "read more");
     check(
-        |it| it.reply_bytes = 150_000,
+        |budget| budget.reply_bytes = 150_000,
         "GET big; GET big",
         "return more",
     );
     check(
-        |it| it.reply_bytes = 50_000,
+        |budget| budget.reply_bytes = 50_000,
         "GETDEL big",
         "reply would take",
     );
-    let little_time = |it: &mut Budget| {
-        it.clock = fast_clock;
-        it.scripts.time = Duration::from_secs(5);
+    let little_time = |budget: &mut Budget| {
+        budget.clock = fast_clock;
+        budget.scripts.time = Duration::from_secs(5);
     };
     check(little_time, "GET a; GET a", "--max-script-time-ms");
     let slow_reads =
-        |it: &mut Budget| (it.clock, it.read_time) = (fast_clock, Some(Duration::ZERO));
+        |budget: &mut Budget| (budget.clock, budget.read_time) = (fast_clock, Some(Duration::ZERO));
     check(slow_reads, "GET a", "read for more");
     check(
-        |it| it.scripts.memory_bytes = 1 << 20,
+        |budget| budget.scripts.memory_bytes = 1 << 20,
         "EVAL return(string.rep('x',2^25)) 0",
         "--max-script-memory",
     );
     let catches = "EVAL pcall(redis.pcall,'GET','big') 0";
-    check(|it| it.read_bytes = 50_000, catches, "read more");
+    check(|budget| budget.read_bytes = 50_000, catches, "read more");
 }
 
 #[test]

@@ -48,7 +48,7 @@ pub(crate) fn client_acceptor(
     let config = builder.with_single_cert(chain, private);
     config
         .map(acceptor)
-        .map_err(|error| unfit(&error, "--client-tls-key", cert, key))
+        .map_err(|error| key_error(&error, "--client-tls-key", cert, key))
 }
 
 /// Returns an acceptor that resumes no sessions. A resumed session would skip the check of the
@@ -66,8 +66,8 @@ pub fn expiry_s(option: &str, path: &Path) -> Option<u64> {
     // rustls reveals this time only in an error. It checks the time before the issuer, so any CA
     // will do.
     let verifier = client_verifier(option, path).ok()?;
-    let never = UnixTime::since_unix_epoch(Duration::MAX);
-    let expiry = |certificate| match verifier.verify_client_cert(certificate, &[], never) {
+    let far_future = UnixTime::since_unix_epoch(Duration::MAX);
+    let expiry = |certificate| match verifier.verify_client_cert(certificate, &[], far_future) {
         Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
             not_after,
             ..
@@ -86,7 +86,7 @@ pub fn certificates(option: &str, path: &Path) -> Result<Vec<CertificateDer<'sta
             "{option}: {} does not hold a certificate in PEM",
             path.display()
         )),
-        found => found.map_err(|error| unexpected(option, path, "a certificate", error)),
+        found => found.map_err(|error| content_error(option, path, "a certificate", error)),
     }
 }
 
@@ -107,7 +107,7 @@ pub fn client_verifier(option: &str, path: &Path) -> Result<Arc<dyn ClientCertVe
     WebPkiClientVerifier::builder_with_provider(roots(option, path)?, provider())
         .build()
         .map(|verifier| Arc::new(ShortChains(verifier)) as _)
-        .map_err(|error| unexpected(option, path, "certificates of a CA", error))
+        .map_err(|error| content_error(option, path, "certificates of a CA", error))
 }
 
 /// Returns a verifier that accepts servers with a certificate of the CA in the file `path`.
@@ -115,31 +115,31 @@ pub fn server_verifier(option: &str, path: &Path) -> Result<Arc<dyn ServerCertVe
     WebPkiServerVerifier::builder_with_provider(roots(option, path)?, provider())
         .build()
         .map(|verifier| Arc::new(ShortChains(verifier)) as _)
-        .map_err(|error| unexpected(option, path, "certificates of a CA", error))
+        .map_err(|error| content_error(option, path, "certificates of a CA", error))
 }
 
 fn roots(option: &str, path: &Path) -> Result<Arc<RootCertStore>, String> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(option, path)? {
         let added = roots.add(certificate);
-        added.map_err(|error| unexpected(option, path, "certificates of a CA", error))?;
+        added.map_err(|error| content_error(option, path, "certificates of a CA", error))?;
     }
     Ok(Arc::new(roots))
 }
 
 /// Returns the message for a private key that cannot be used with the certificate.
-pub fn unfit(error: &rustls::Error, option: &str, cert: &Path, key: &Path) -> String {
+pub fn key_error(error: &rustls::Error, option: &str, cert: &Path, key: &Path) -> String {
     match error {
         rustls::Error::InconsistentKeys(_) => format!(
             "the key in {} does not belong to the certificate in {}",
             key.display(),
             cert.display()
         ),
-        other => unexpected(option, key, "a private key that can be used", other),
+        other => content_error(option, key, "a private key that can be used", other),
     }
 }
 
-fn unexpected(option: &str, path: &Path, wanted: &str, error: impl Display) -> String {
+fn content_error(option: &str, path: &Path, wanted: &str, error: impl Display) -> String {
     format!(
         "{option}: {} does not hold {wanted} in PEM: {error}",
         path.display()
