@@ -41,7 +41,7 @@ impl Element {
 
     /// Returns the inverse. The result for zero is zero.
     pub(crate) fn inverse(self) -> Self {
-        // Most coefficients are 1 or -1.
+        // Most coefficients are 1 or -1, which are their own inverses.
         if self * self == Self::ONE {
             return self;
         }

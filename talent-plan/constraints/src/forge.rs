@@ -56,7 +56,8 @@ impl System {
             .filter(|&wire| self.is_only_factor(wire))
             .chain(others);
 
-        // Wire 0 is already known, so the first attempt has no exception.
+        // Wire 0 is already known, so the first attempt has no exception. Each other wire gets two
+        // attempts. For a bit, one of them is the opposite of its value in `guide`.
         let mut guesses = vec![(0, Element::ONE)];
         for wire in others.take(effort).chain(bits.into_iter().take(effort)) {
             let values = [guide[wire] + Element::ONE, Element::ZERO];
@@ -88,7 +89,8 @@ impl<'a> PartialWitness<'a> {
     fn new(system: &'a System) -> Self {
         let mut values = vec![None; system.uses.len()];
         values[0] = Some(Element::ONE);
-        let unknown = Vec::from_iter(system.constraints.iter().map(|it| it.wires.len()));
+        let constraints = system.constraints.iter();
+        let unknown = Vec::from_iter(constraints.map(|constraint| constraint.wires.len()));
         let pending = (0..unknown.len()).filter(|&number| unknown[number] <= 1);
         Self {
             system,
@@ -122,6 +124,8 @@ impl<'a> PartialWitness<'a> {
                 let Some((terms, total)) = self.linear(&self.system.constraints[number]) else {
                     continue;
                 };
+                // Without an unknown wire, the equation is only a check. With one, it determines
+                // that wire. With more, it must wait.
                 match terms[..] {
                     [] if total != Element::ZERO => return None,
                     [(wire, coefficient)] => self.assign(wire, total * coefficient.inverse()),
@@ -129,6 +133,7 @@ impl<'a> PartialWitness<'a> {
                 }
             }
 
+            // One kind of equation gives values for many wires at once: a sum of bits.
             let mut numbers = 0..self.unknown.len();
             let Some(bits) = numbers.find_map(|number| self.decompose(number)) else {
                 return Some(());
@@ -201,6 +206,7 @@ impl<'a> PartialWitness<'a> {
             factor * total
         };
 
+        // The equation is factor * other - result = 0. Its known terms move to the right side.
         let factor = split(known, Element::ONE);
         let total = -(split(other, factor) + split(result, -Element::ONE));
         terms.retain(|_, coefficient| *coefficient != Element::ZERO);
@@ -209,6 +215,8 @@ impl<'a> PartialWitness<'a> {
 
     /// Returns the unknown bits of a constraint that splits a known number into bits.
     fn decompose(&self, number: usize) -> Option<Vec<(usize, Element)>> {
+        // Maps 2^n to n. The exponent can be negative, because the coefficients are divided by the
+        // first one, which need not belong to the lowest bit.
         static EXPONENTS: LazyLock<HashMap<Element, i32>> = LazyLock::new(|| {
             let two = Element::from(2);
             let first = two.inverse().power(255);
@@ -236,6 +244,8 @@ impl<'a> PartialWitness<'a> {
             return None;
         }
 
+        // If the value does not fit into the bits, `derive` notices it when it checks the
+        // constraint again.
         let (&lowest, &(_, unit)) = by_exponent.first_key_value()?;
         let value = total * unit.inverse();
         let bit = |(exponent, &(wire, _)): (&i32, &Term)| {

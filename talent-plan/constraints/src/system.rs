@@ -6,7 +6,11 @@ use std::ops::Range;
 use crate::Element;
 
 /// The size of a field element in bytes.
-const NUMBER: usize = 32;
+const ELEMENT_BYTES: usize = 32;
+/// The size of the start of a file: four letters, the version and the number of sections.
+const FILE_PREFIX_BYTES: usize = 12;
+/// The size of the start of a section: its kind and its length.
+const SECTION_PREFIX_BYTES: usize = 12;
 /// The section with the sizes.
 const HEADER: usize = 1;
 /// The section with the constraints of a `.r1cs` file, or with the values of a `.wtns` file.
@@ -50,8 +54,10 @@ pub struct System {
 impl System {
     /// Reads a `.r1cs` file. Returns `None` if it is damaged.
     pub fn read(file: &[u8]) -> Option<Self> {
-        let mut header = file.get(section(file, HEADER)?)?.get(4 + NUMBER..)?;
+        // The counts follow the size of an element and the prime.
+        let mut header = file.get(section(file, HEADER)?)?.get(4 + ELEMENT_BYTES..)?;
         let [wires, outputs, public, private] = [(); 4].map(|()| take_integer::<4>(&mut header));
+        // A damaged count must not cause a huge allocation.
         let wires = wires?.min(file.len());
         let end = 1 + outputs? + public?;
 
@@ -94,7 +100,10 @@ impl System {
 
     /// Returns the number of constraints that multiply wires. A compiler can remove the others.
     pub fn products(&self) -> usize {
-        self.constraints.iter().filter(|it| it.is_product()).count()
+        self.constraints
+            .iter()
+            .filter(|constraint| constraint.is_product())
+            .count()
     }
 
     /// Returns true if `wire` is used, but only as a part of A or B in products.
@@ -136,7 +145,8 @@ impl Constraint {
         for sum in &mut sums {
             for _ in 0..take_integer::<4>(bytes)? {
                 let wire = take_integer::<4>(bytes)?;
-                sum.push((wire, Element::from_bytes(bytes.split_off(..NUMBER)?)?));
+                let coefficient = Element::from_bytes(bytes.split_off(..ELEMENT_BYTES)?)?;
+                sum.push((wire, coefficient));
             }
             sum.retain(|&(_, coefficient)| coefficient != Element::ZERO);
         }
@@ -170,6 +180,7 @@ impl Constraint {
             return Vec::new();
         }
 
+        // A wire counts as a digit if another term has twice its coefficient, as in x + 2y + 4z.
         let terms = self.sums.iter().flatten().copied();
         let coefficients: HashSet<_> = terms.clone().map(|(_, coefficient)| coefficient).collect();
         terms
@@ -188,6 +199,7 @@ impl Constraint {
         self.wires.len() == 2 && !self.is_product() && self.holds_for_equal_bits()
     }
 
+    /// Returns true if the constraint holds when all its wires are 0, and when all are 1.
     fn holds_for_equal_bits(&self) -> bool {
         let allows = |bit| self.holds(|wire| if wire == 0 { Element::ONE } else { bit });
         allows(Element::ZERO) && allows(Element::ONE)
@@ -196,7 +208,7 @@ impl Constraint {
 
 /// Returns the values of a `.wtns` file, or `None` if it is damaged.
 pub fn read_witness(file: &[u8]) -> Option<Vec<Element>> {
-    let values = file.get(section(file, CONTENT)?)?.chunks(NUMBER);
+    let values = file.get(section(file, CONTENT)?)?.chunks(ELEMENT_BYTES);
     values.map(Element::from_bytes).collect()
 }
 
@@ -207,16 +219,15 @@ pub fn replace_witness(file: &[u8], witness: &[Element]) -> Option<Vec<u8>> {
     Some([file.get(..start)?, &values, file.get(end..)?].concat())
 }
 
-/// Returns the position of a section. The header of the file and the header of each section have 12
-/// bytes.
+/// Returns the position of the section of the kind `wanted`, without its prefix.
 fn section(file: &[u8], wanted: usize) -> Option<Range<usize>> {
-    let mut start: usize = 12;
+    let mut start = FILE_PREFIX_BYTES;
     loop {
         let mut header = file.get(start..)?;
         let kind = take_integer::<4>(&mut header)?;
-        let end = take_integer::<8>(&mut header)?.checked_add(start + 12)?;
+        let end = take_integer::<8>(&mut header)?.checked_add(start + SECTION_PREFIX_BYTES)?;
         if kind == wanted {
-            return Some(start + 12..end);
+            return Some(start + SECTION_PREFIX_BYTES..end);
         }
         start = end;
     }

@@ -78,6 +78,8 @@ fn page(steps: &[Step], failure: &Failure) -> String {
 
 /// Each node has two columns of the grid, and its line runs between them.
 fn row(step: &Step, nodes: &[&String]) -> String {
+    // CSS counts grid lines from 1, and the first column has the time. So the first node begins at
+    // line 2, and its middle is line 3.
     let line_of = |name: &Option<String>| {
         let index = nodes.iter().position(|node| Some(*node) == name.as_ref())?;
         Some(3 + 2 * index)
@@ -109,7 +111,8 @@ fn row(step: &Step, nodes: &[&String]) -> String {
     )
 }
 
-/// The texts contain the output of the learner's program.
+/// Shortens `text` and escapes it for HTML, because it may contain the output of the learner's
+/// program.
 fn escape(text: &str) -> String {
     format!("{text:.1000}")
         .replace('&', "&amp;")

@@ -77,7 +77,9 @@ impl Program {
     /// Returns the same program with more arguments.
     pub(crate) fn with_arguments(&self, arguments: &[&str]) -> Self {
         let mut program = self.clone();
-        program.words.extend(arguments.iter().map(|&it| it.into()));
+        program
+            .words
+            .extend(arguments.iter().map(|&word| word.into()));
         program
     }
 
@@ -121,7 +123,9 @@ fn kill_marked(is_wanted: impl Fn(&str) -> bool) {
     for process in all_processes() {
         let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
         let environment = String::from_utf8_lossy(&environment);
-        let mut variables = environment.split('\0').filter_map(|it| it.split_once('='));
+        let mut variables = environment
+            .split('\0')
+            .filter_map(|entry| entry.split_once('='));
         if variables.any(|(name, value)| name == MARK_VARIABLE && is_wanted(value)) {
             // The process may have ended in the meantime.
             let _ = kill_process(process, Signal::KILL);
@@ -266,6 +270,7 @@ impl Process {
 
     /// Like [`Self::run`], but keeps the standard input that `command` has.
     pub(crate) fn run_with_input(command: &mut Command, limit: Duration) -> io::Result<Output> {
+        // Unlike a pipe, a file needs no reader while the process runs.
         let mut stdout = tempfile::tempfile()?;
         let mut stderr = tempfile::tempfile()?;
         command
@@ -285,6 +290,7 @@ impl Process {
     /// Waits until the process ends, but not longer than `limit`.
     pub fn wait(&mut self, limit: Duration) -> io::Result<Status> {
         if self.child.try_wait()?.is_none() {
+            // `Child::wait` has no time limit. A pidfd becomes readable when its process ends.
             let process = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty())?;
             let limit = Timespec::try_from(limit).map_err(io::Error::other)?;
             poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&limit))?;

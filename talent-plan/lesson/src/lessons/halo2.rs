@@ -85,7 +85,7 @@ impl Bill {
             payment: [[total, tip, paid]],
             instance: public
                 .zip(self.instance_errors)
-                .map(|(a, b)| a + b)
+                .map(|(value, error)| value + error)
                 .collect(),
         }
     }
@@ -102,7 +102,7 @@ type Forgeries = Vec<(Bill, String)>;
 fn wrong_sums(bill: Bill) -> Forgeries {
     let forge = |row: usize| {
         let fault = format!("the sum in row {row} does not follow from the row above");
-        (bill.with(|it| it.sum_errors[row] = -1), fault)
+        (bill.with(|bill| bill.sum_errors[row] = -1), fault)
     };
     (1..=ITEMS).map(forge).collect()
 }
@@ -110,11 +110,11 @@ fn wrong_sums(bill: Bill) -> Forgeries {
 fn wrong_payments(bill: Bill) -> Forgeries {
     vec![
         (
-            bill.with(|it| it.paid_error = -1),
+            bill.with(|bill| bill.paid_error = -1),
             "the paid amount is not total + tip".into(),
         ),
         (
-            bill.with(|it| it.total_error = -1),
+            bill.with(|bill| bill.total_error = -1),
             "the total of the payment is not the last sum".into(),
         ),
     ]
@@ -123,7 +123,7 @@ fn wrong_payments(bill: Bill) -> Forgeries {
 fn wrong_starts(bill: Bill) -> Forgeries {
     let forge = |start: i64| {
         (
-            bill.with(|it| it.sum_errors[0] = start),
+            bill.with(|bill| bill.sum_errors[0] = start),
             format!("the sum begins with {start}"),
         )
     };
@@ -133,7 +133,7 @@ fn wrong_starts(bill: Bill) -> Forgeries {
 fn wrong_instances(bill: Bill) -> Forgeries {
     let forge = |row: usize| {
         let fault = format!("row {row} of the instance column differs from its advice cell");
-        (bill.with(|it| it.instance_errors[row] = 1), fault)
+        (bill.with(|bill| bill.instance_errors[row] = 1), fault)
     };
     (0..=ITEMS).map(forge).collect()
 }
@@ -144,7 +144,7 @@ fn wrong_amounts(bill: Bill) -> Forgeries {
             ITEMS => format!("the tip is {amount}"),
             _ => format!("the quantity in row {row} is {amount}"),
         };
-        (bill.with(|it| it.amounts[row] = amount), fault)
+        (bill.with(|bill| bill.amounts[row] = amount), fault)
     };
     let rows = 0..=ITEMS;
     rows.flat_map(|row| [-1, 0, LARGEST + 1].map(|amount| forge(row, amount)))
@@ -167,7 +167,8 @@ fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> StageR
     };
 
     // Together, these bills contain each allowed amount.
-    let from = |first: i64| bill.with(|it| it.amounts = std::array::from_fn(|i| first + i as i64));
+    let from =
+        |first: i64| bill.with(|bill| bill.amounts = std::array::from_fn(|i| first + i as i64));
     let honest = [bill]
         .into_iter()
         .chain((1..LARGEST).step_by(ITEMS + 1).map(from));

@@ -35,10 +35,13 @@ struct Load {
     lesson: &'static str,
     /// The number of connections. With 0, each operation is a run of the program.
     clients: usize,
-    /// The number of writes, and also of reads. Each key is written four times.
+    /// The number of writes, and also of reads.
     operations: usize,
     value_bytes: usize,
 }
+
+/// Keys are overwritten, so that the store has old values to compact.
+const WRITES_PER_KEY: usize = 4;
 
 const LOADS: [Load; 4] = [
     Load {
@@ -164,7 +167,7 @@ impl Load {
         format!(
             "\nMilestone {}: {count} writes and {count} reads, {sender}. The data is {} values of {bytes} bytes.",
             self.lesson,
-            count / 4
+            count / WRITES_PER_KEY
         )
     }
 
@@ -204,7 +207,7 @@ impl Load {
         };
         let mut store = Store::open(self, &traced, directory, self.clients)?;
         let before = syncs();
-        let count = self.operations / 4;
+        let count = self.operations / WRITES_PER_KEY;
         store.run(count, Operation::Write)?;
         let syncs = (syncs() - before) as f64 * 1000.0 / count as f64;
         store.close();
@@ -264,7 +267,7 @@ impl<'a> Store<'a> {
     ///
     /// Each client sends its next request when it has got its reply.
     fn run(&mut self, count: usize, operation: Operation) -> Result<f64, Error> {
-        let keys = self.load.operations / 4;
+        let keys = self.load.operations / WRITES_PER_KEY;
         let clients = self.connections.len();
         let key = |number: usize| format!("key{}", number % keys);
         let value = "x".repeat(self.load.value_bytes);
@@ -274,6 +277,8 @@ impl<'a> Store<'a> {
         };
 
         let start = Instant::now();
+        // The clients take turns. In its turn, a client reads its previous reply and sends a new
+        // request, so each needs one more turn for its last reply.
         for number in 0..count + clients {
             let key = key(number);
             if clients == 0 {
@@ -321,10 +326,13 @@ fn expect(connection: &mut Connection, reply: &str) -> Result<(), Error> {
 
 /// Returns the disk space of the files below `directory`.
 fn allocated_bytes(directory: &Path) -> u64 {
+    // The unit of `st_blocks` in stat(2).
+    const BLOCK_BYTES: u64 = 512;
+
     // A compaction may remove a file at any time.
     let size = |entry: fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => allocated_bytes(&entry.path()),
-        Ok(metadata) => metadata.blocks() * 512,
+        Ok(metadata) => metadata.blocks() * BLOCK_BYTES,
         Err(_) => 0,
     };
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();

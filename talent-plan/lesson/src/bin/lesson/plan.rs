@@ -354,7 +354,7 @@ fn write_progress(
     writeln!(out, "You have passed {passed} of {stages} stages.")?;
 
     let open = || lessons().filter(|(_, progress)| progress.passed < progress.stages);
-    let is_current = |name: &str| repositories.iter().any(|it| it.lesson == name);
+    let is_current = |name: &str| repositories.iter().any(|repo| repo.lesson == name);
     let begun = open().find(|(item, _)| is_current(&item.name));
     if let Some((item, _)) = begun.or_else(|| open().next()) {
         writeln!(out, "Your next lesson is {}: {}", item.name, item.page)?;

@@ -225,11 +225,15 @@ fn run_stages(
 
 /// Prints the report. On a terminal, its first line is green or red.
 fn print_report(stdout: &mut impl Write, report: &Report) -> io::Result<()> {
+    // ANSI colour codes.
+    const RED: u8 = 31;
+    const GREEN: u8 = 32;
+
     let text = report.to_string();
     let (first, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
     if io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() {
         // `stdout` would escape the colour, as it escapes the output of the learner's program.
-        let colour = if report.outcome.is_ok() { 32 } else { 31 };
+        let colour = if report.outcome.is_ok() { GREEN } else { RED };
         write!(io::stdout(), "\x1b[{colour}m{first}\x1b[0m")?;
     } else {
         write!(stdout, "{first}")?;

@@ -115,7 +115,10 @@ impl Kernel {
             "rename" | "renameat" | "renameat2" => Some(Change::Rename(name(0)?, name(1)?)),
             "unlink" | "unlinkat" | "rmdir" => Some(Change::Remove(name(0)?)),
             "mkdir" | "mkdirat" => Some(Change::CreateDirectory(name(0)?)),
-            "truncate" => Some(Change::Resize(disk.file(&name(0)?)?, number(argument(1)?)?)),
+            "truncate" => Some(Change::Resize {
+                file: disk.file(&name(0)?)?,
+                length: number(argument(1)?)?,
+            }),
             "sync" | "syncfs" => Some(Change::SyncAll),
             "fsync" | "fdatasync" if disk.is_directory(&name(0)?) => {
                 Some(Change::SyncDirectory(name(0)?))
@@ -159,9 +162,8 @@ impl Kernel {
 
         match existing {
             None => Some(Change::Create(name)),
-            Some(file) => {
-                (has("O_TRUNC") || call.name == "creat").then_some(Change::Resize(file, 0))
-            }
+            Some(file) => (has("O_TRUNC") || call.name == "creat")
+                .then_some(Change::Resize { file, length: 0 }),
         }
     }
 
@@ -182,18 +184,29 @@ impl Kernel {
         match call.name.as_str() {
             "lseek" => open.offset = result,
             "read" | "readv" => open.offset += result,
+            // Only a result that is a descriptor has a path, as in `4<path>`.
             "dup" | "dup2" | "dup3" | "fcntl" if call.result.contains('<') => {
                 self.descriptors.insert(result, index);
             }
             "fsync" | "fdatasync" => return Some(Change::Sync(open.file)),
-            "ftruncate" => return Some(Change::Resize(open.file, argument(1)?)),
+            "ftruncate" => {
+                return Some(Change::Resize {
+                    file: open.file,
+                    length: argument(1)?,
+                });
+            }
+            // The arguments are descriptor, mode, offset and length. Mode 0 can extend the file.
             "fallocate" if argument(1) == Some(0) => {
                 let end = argument(2)? + argument(3)?;
-                return Some(Change::Resize(open.file, end.max(disk.length(open.file))));
+                return Some(Change::Resize {
+                    file: open.file,
+                    length: end.max(disk.length(open.file)),
+                });
             }
             "write" | "writev" | "pwrite64" | "pwritev" => {
                 let has_offset = call.name.starts_with('p');
                 let offset = match (open.appends, has_offset) {
+                    // With `O_APPEND`, Linux ignores even the offset of `pwrite`.
                     (true, _) => disk.length(open.file),
                     (false, true) => number(call.arguments.last()?)?,
                     (false, false) => open.offset,

@@ -165,6 +165,7 @@ fn crash_during<'a>(
         let value = command.get(2).copied();
         let changes = record(trial, &mut store, command, test.disk.clone())?;
         test.timeline.push(for_shell(command));
+        // While the command runs, the key may have its old or its new value.
         test.allowed.entry(key).or_insert(vec![None]).push(value);
 
         for (index, change) in changes.iter().enumerate() {
@@ -181,6 +182,7 @@ fn crash_during<'a>(
             }
         }
 
+        // The command has reported success, so only the new value is allowed from now on.
         test.timeline.push("    exit code 0".into());
         test.allowed.insert(key, vec![value]);
         test.crash_now()?;
@@ -215,6 +217,8 @@ fn record(
         }
     }
 
+    // If the model differs from the real files, it has missed a change, and its crashes would be
+    // wrong.
     if disk.files(Version::Written, Version::Written) != store.files()? {
         return Err(Stop::CannotTest(
             "your program changes files in a way that this stage cannot follow: for example with mmap, io_uring, links or a file copy.\n\
@@ -239,6 +243,7 @@ struct Test<'a> {
 }
 
 impl Test<'_> {
+    /// Tests the files that a crash between two system calls may leave.
     fn crash_now(&mut self) -> StageResult<()> {
         use Version::{Synced, Written};
         if self.crash == Crash::Kill {
@@ -275,6 +280,7 @@ impl Test<'_> {
         Ok(())
     }
 
+    /// Tests a power failure in the middle of `change`, if the stage is about torn writes.
     fn crash_within(&mut self, change: &Change) -> StageResult<()> {
         let (
             Crash::TornWrite,
@@ -342,8 +348,9 @@ impl Test<'_> {
         store.set("new", "1")?;
         store.get("new", &[Some("1")])?;
 
-        if self.allowed.contains_key("old") && matches!(self.crash, Crash::Kill | Crash::TornWrite)
-        {
+        // Only the store from `before_compaction` has this key.
+        let is_compacting = self.allowed.contains_key("old");
+        if is_compacting && matches!(self.crash, Crash::Kill | Crash::TornWrite) {
             store.why = "after a crash during a compaction, the next compaction must work, whatever files are left.".into();
             let value = large(OVERWRITES + 1);
             store.set("a", &value)?;

@@ -13,7 +13,10 @@ pub(super) enum Change {
     CreateDirectory(PathBuf),
     Rename(PathBuf, PathBuf),
     Remove(PathBuf),
-    Resize(usize, usize),
+    Resize {
+        file: usize,
+        length: usize,
+    },
     Write {
         file: usize,
         offset: usize,
@@ -121,7 +124,7 @@ impl Disk {
                 }
             }
             Change::Remove(name) => self.deleted.extend(names.remove_entry(name)),
-            Change::Resize(file, length) => self.contents[*file][WRITTEN].resize(*length, 0),
+            Change::Resize { file, length } => self.contents[*file][WRITTEN].resize(*length, 0),
             Change::Write {
                 file,
                 offset,
@@ -166,7 +169,7 @@ impl Disk {
     pub(super) fn files(&self, names: Version, contents: Version) -> Files {
         let mut files = Files::new();
         for (name, file) in &self.names[names as usize] {
-            // A file is lost if its directory is lost.
+            // A file is lost if its directory is lost. The map yields a directory before its files.
             if name
                 .parent()
                 .is_some_and(|parent| parent.as_os_str().is_empty() || files.contains_key(parent))
@@ -221,7 +224,7 @@ impl Disk {
             }
             Change::Rename(old, new) => format!("rename {} to {}", old.display(), new.display()),
             Change::Remove(path) => format!("delete {}", path.display()),
-            Change::Resize(file, length) => {
+            Change::Resize { file, length } => {
                 format!("set the length of {} to {length} bytes", name(file))
             }
             Change::Write {

@@ -325,6 +325,7 @@ fn damage(
         let Some(bytes) = bytes else { continue };
         for offset in offsets(bytes) {
             let mut damaged = bytes.clone();
+            // The highest bit never changes, so ASCII text stays valid UTF-8.
             damaged[offset] ^= 1 << (offset % 7);
             let change = format!("from {:#04x} to {:#04x}", bytes[offset], damaged[offset]);
             let mut files = files.clone();

@@ -232,6 +232,7 @@ impl<'a> Store<'a> {
     /// these commands as one loop.
     pub(super) fn overwrite(&mut self, number: usize) -> StageResult<()> {
         let output = self.run(&["set", "a", &large(number)])?;
+        // Remove this command and, from the second call on, the loop of the previous call.
         self.commands.truncate(self.commands.len() - number.min(2));
         let set = format!(
             "{} set a \"$(printf %0{LARGE_LENGTH}d $i)\"",

@@ -68,8 +68,14 @@ fn one_column(trial: &Trial) -> StageResult {
     let left = [[100, 1, 7], [20, 2, 8], [3, 3, 9]];
     let right = [[1, 9, 20], [3, 5, 0], [4, 8, 6]];
     let why = "the result is the sum of column 0 of the left rows that have a matching right row.";
-    for (l, r) in [(1, 0), (2, 1), (0, 2), (1, 2)] {
-        join(trial, (&left, &[l]), (&right, &[r]), why, MATCH)?;
+    for (left_key, right_key) in [(1, 0), (2, 1), (0, 2), (1, 2)] {
+        join(
+            trial,
+            (&left, &[left_key]),
+            (&right, &[right_key]),
+            why,
+            MATCH,
+        )?;
     }
     join(trial, (&left, &[0]), (&[], &[0]), why, MATCH)?;
     join(trial, (&[], &[0]), (&right, &[0]), why, MATCH)?;
@@ -88,12 +94,12 @@ fn columns(trial: &Trial) -> StageResult {
     let left = [[1000, 1, 23], [100, 4, 5], [10, 5, 4], [1, 4, 6]];
     let right = [[12, 3, 0], [4, 5, 100], [7, 6, 1]];
     let why = "rows match if the first columns of both lists are equal, and the second columns, and so on.";
-    for (l, r) in [
+    for (left_key, right_key) in [
         (&[1, 2][..], &[0, 1][..]),
         (&[1, 2], &[1, 0]),
         (&[2, 0, 1], &[1, 2, 0]),
     ] {
-        join(trial, (&left, l), (&right, r), why, KEY)?;
+        join(trial, (&left, left_key), (&right, right_key), why, KEY)?;
     }
 
     let right = [31, 1000, 10_000, 65_536, 100_000].map(|factor| [0, factor, 0]);
@@ -105,7 +111,9 @@ fn columns(trial: &Trial) -> StageResult {
 
 fn large(trial: &Trial) -> StageResult {
     let mut random = Random::new(1);
-    let mut row = |frequent: u64| match (random.below(1_000_000), random.chance(frequent)) {
+    // This many rows per thousand get the hot key (7, 7).
+    let mut row = |hot_per_mille: u64| match (random.below(1_000_000), random.chance(hot_per_mille))
+    {
         (value, true) => [value, 7, 7],
         (value, false) => [value, random.below(500), random.below(500)],
     };

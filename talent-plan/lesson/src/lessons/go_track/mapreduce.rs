@@ -232,14 +232,14 @@ fn reduce(trial: &Trial) -> StageResult {
     Ok(None)
 }
 
-/// Checks the whole job on these files, and returns its time in seconds. `what` describes the
-/// files.
+/// Checks the whole job on these files, and returns its time in seconds. A failure shows the
+/// `description` of the files.
 fn top(
     trial: &Trial,
     files: &[Vec<u64>],
     workers: usize,
     size: Size,
-    what: &str,
+    description: &str,
 ) -> StageResult<f64> {
     let mut arguments = format!("top {workers}");
     for (number, pages) in (1..).zip(files) {
@@ -253,7 +253,7 @@ fn top(
     };
     let run = Run::new(trial, &arguments, size, hint)?;
     let expected = top_ten(count(files.iter().flatten()));
-    run.prints(&expected, &format!("{what} {ORDER}"), hint)
+    run.prints(&expected, &format!("{description} {ORDER}"), hint)
         .map_err(Stop::Failed)?;
     Ok(run.seconds)
 }
@@ -270,6 +270,7 @@ fn job(trial: &Trial) -> StageResult {
         )?;
     }
 
+    // Each file has 60 pages of its own three times each, and page 7 only twice.
     let file = |file: u64| {
         (0..180)
             .map(|line| 100 * file + line / 3)
@@ -277,8 +278,8 @@ fn job(trial: &Trial) -> StageResult {
             .collect()
     };
     let files: Vec<_> = (1..=5).map(file).collect();
-    let what = "the most frequent URL of all files is not among the ten most frequent URLs of any one file.";
-    top(trial, &files, 3, Size::Small, what)?;
+    let description = "the most frequent URL of all files is not among the ten most frequent URLs of any one file.";
+    top(trial, &files, 3, Size::Small, description)?;
 
     let run = Run::new(trial, "top 2 urls-1 urls-1", Size::Small, JOB)?;
     let expected = top_ten(count(files[0].iter().chain(&files[0])));
@@ -303,14 +304,14 @@ fn large(trial: &Trial) -> StageResult {
     let files: Vec<_> = (0..8)
         .map(|file| skewed(if file == 0 { 650_000 } else { 50_000 }))
         .collect();
-    let what =
+    let description =
         "three URLs fill 90% of the lines, and the first file is much longer than the others.";
-    let skewed = top(trial, &files, workers, Size::Large, what)?;
+    let skewed = top(trial, &files, workers, Size::Large, description)?;
 
     let mut uniform = |_| (0..125_000).map(|_| random.below(50_000)).collect();
     let files: Vec<_> = (0..8).map(&mut uniform).collect();
-    let what = "50,000 URLs are about equally frequent.";
-    let uniform = top(trial, &files, workers, Size::Large, what)?;
+    let description = "50,000 URLs are about equally frequent.";
+    let uniform = top(trial, &files, workers, Size::Large, description)?;
 
     Ok(Some(format!(
         "skewed {skewed:.2} s, uniform {uniform:.2} s (workers: {workers})"

@@ -120,6 +120,7 @@ fn large(trial: &Trial) -> StageResult {
 
 fn random(length: usize) -> Vec<i64> {
     let mut random = Random::new(length as u64);
+    // A short list has numbers from -128 to 127, which are easy to read in a failure.
     let shift = if length <= 100 { 56 } else { 0 };
     (0..length)
         .map(|_| random.number() as i64 >> shift)

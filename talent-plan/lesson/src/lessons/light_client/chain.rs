@@ -8,6 +8,12 @@ use simulation::Random;
 
 pub(super) type Hash = [u8; 32];
 
+// The first byte of the hashed data says what it is, so that no kind can pass for another.
+const LEAF_TAG: u8 = 0;
+const PARENT_TAG: u8 = 1;
+const HEADER_TAG: u8 = 2;
+const VALIDATORS_TAG: u8 = 3;
+
 #[derive(Clone, Copy, Default)]
 pub(super) struct Header {
     pub chain: u64,
@@ -20,7 +26,13 @@ impl Header {
     pub(super) fn hash(&self) -> Hash {
         let chain = self.chain.to_be_bytes();
         let height = self.height.to_be_bytes();
-        sha256(&[&[2], &chain, &height, &self.state, &self.next_validators])
+        sha256(&[
+            &[HEADER_TAG],
+            &chain,
+            &height,
+            &self.state,
+            &self.next_validators,
+        ])
     }
 
     pub(super) fn to_json(self) -> Value {
@@ -60,7 +72,8 @@ impl Validator {
     }
 
     fn key(&self) -> Vec<u8> {
-        let point = self.secret.verifying_key().to_encoded_point(true);
+        let compress = true;
+        let point = self.secret.verifying_key().to_encoded_point(compress);
         point.as_bytes().to_vec()
     }
 }
@@ -68,7 +81,7 @@ impl Validator {
 pub(super) fn validators_hash(validators: &[Validator]) -> Hash {
     let bytes = |validator: &Validator| [validator.key(), validator.stake.to_be_bytes().into()];
     sha256(&[
-        &[3],
+        &[VALIDATORS_TAG],
         &Vec::from_iter(validators.iter().flat_map(bytes)).concat(),
     ])
 }
@@ -77,10 +90,11 @@ pub(super) fn validators_hash(validators: &[Validator]) -> Hash {
 pub(super) fn merkle(pairs: &[(String, String)], position: usize) -> (Hash, Vec<Value>) {
     if let [(key, value)] = pairs {
         let length = (key.len() as u64).to_be_bytes();
-        let leaf = sha256(&[&[0], &length, key.as_bytes(), value.as_bytes()]);
+        let leaf = sha256(&[&[LEAF_TAG], &length, key.as_bytes(), value.as_bytes()]);
         return (leaf, Vec::new());
     }
 
+    // Both halves return a path, but only that of the half with `position` is kept.
     let middle = pairs.len().div_ceil(2);
     let (left, mut left_path) = merkle(&pairs[..middle], position);
     let (right, mut right_path) = merkle(&pairs[middle..], position.saturating_sub(middle));
@@ -91,7 +105,7 @@ pub(super) fn merkle(pairs: &[(String, String)], position: usize) -> (Hash, Vec<
     } else {
         right_path
     };
-    (sha256(&[&[1], &left, &right]), path)
+    (sha256(&[&[PARENT_TAG], &left, &right]), path)
 }
 
 pub(super) fn random_hash(random: &mut Random) -> Hash {

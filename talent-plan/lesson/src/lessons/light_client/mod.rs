@@ -110,8 +110,8 @@ fn signatures(trial: &Trial) -> StageResult {
         let header = relayer.next_header();
         let update = relayer.signed(header, &validators);
         let hash = hex::encode(header.hash());
-        let what = format!("all validators have signed the hash {hash}");
-        relayer.accepts(&update, &what, &SIGNED)?;
+        let reason = format!("all validators have signed the hash {hash}");
+        relayer.accepts(&update, &reason, &SIGNED)?;
 
         let header = relayer.next_header();
         let genuine = relayer.signed(header, &validators);
@@ -122,8 +122,8 @@ fn signatures(trial: &Trial) -> StageResult {
                 "state" => update.header.state[31] ^= 1,
                 _ => update.header.next_validators[31] ^= 1,
             }
-            let what = format!("`{field}` was changed after the validators signed");
-            relayer.refuses(&update, &what, &SIGNED)?;
+            let reason = format!("`{field}` was changed after the validators signed");
+            relayer.refuses(&update, &reason, &SIGNED)?;
         }
 
         let mut update = genuine.clone();
@@ -164,11 +164,11 @@ fn quorum(trial: &Trial) -> StageResult {
         let stake = |signer: &u64| u128::from(stakes[*signer as usize]);
         let signed: u128 = signers.iter().map(stake).sum();
         let total: u128 = stakes.iter().copied().map(u128::from).sum();
-        let what = format!("the signers have a stake of {signed} out of {total}");
+        let reason = format!("the signers have a stake of {signed} out of {total}");
         if 3 * signed > 2 * total {
-            relayer.accepts(&update, &what, &QUORUM)?;
+            relayer.accepts(&update, &reason, &QUORUM)?;
         } else {
-            relayer.refuses(&update, &what, &QUORUM)?;
+            relayer.refuses(&update, &reason, &QUORUM)?;
         }
     }
 
@@ -177,16 +177,16 @@ fn quorum(trial: &Trial) -> StageResult {
         let header = relayer.next_header();
         let mut update = relayer.signed_by(header, &validators, &[0, 1, 2]);
         update.votes[position].signature = "00".repeat(64);
-        let what = format!("the vote of signer {position} is invalid, so 2 of 4 have signed");
-        relayer.refuses(&update, &what, &QUORUM)?;
+        let reason = format!("the vote of signer {position} is invalid, so 2 of 4 have signed");
+        relayer.refuses(&update, &reason, &QUORUM)?;
 
         let vote = relayer.signed_by(header, &validators, &[3]).votes.remove(0);
         update.votes.push(vote.with_signer(7));
         relayer.refuses(&update, "there is no validator 7", &QUORUM)?;
 
         update.votes.push(vote);
-        let what = "3 of 4 have signed, and the two invalid votes do not matter";
-        relayer.accepts(&update, what, &QUORUM)?;
+        let reason = "3 of 4 have signed, and the two invalid votes do not matter";
+        relayer.accepts(&update, reason, &QUORUM)?;
     }
     Ok(None)
 }
@@ -207,16 +207,17 @@ fn once(trial: &Trial) -> StageResult {
         relayer.refuses(&update, "all votes have the first one's signature", &ONCE)?;
 
         let update = relayer.signed_by(header, &validators, &[a, b, a]);
-        let what = "one validator made two different signatures, so only half of the stake signed";
-        relayer.refuses(&update, what, &ONCE)?;
+        let reason =
+            "one validator made two different signatures, so only half of the stake signed";
+        relayer.refuses(&update, reason, &ONCE)?;
 
         let mut update = relayer.signed_by(header, &validators, &[a, a, b, b, c, c]);
         for position in [0, 3] {
             update.votes[position].signature = "ff".repeat(64);
         }
-        let what =
+        let reason =
             "three validators have a valid vote; only the first and the fourth vote are invalid";
-        relayer.accepts(&update, what, &ONCE)?;
+        relayer.accepts(&update, reason, &ONCE)?;
     }
     Ok(None)
 }
@@ -231,7 +232,7 @@ fn replay(trial: &Trial) -> StageResult {
         relayer.accepts(&update, "the header is newer; gaps are allowed", &NEWER)?;
         relayer.refuses(&update, "this header is already trusted", &NEWER)?;
 
-        for (height, what) in [
+        for (height, reason) in [
             (header.height, "another header of this height is trusted"),
             (header.height - 1, "a newer header is trusted"),
         ] {
@@ -242,7 +243,7 @@ fn replay(trial: &Trial) -> StageResult {
                 ..header
             };
             let update = relayer.signed(old, &validators);
-            relayer.refuses(&update, what, &NEWER)?;
+            relayer.refuses(&update, reason, &NEWER)?;
         }
 
         header.height += 1000;
@@ -269,7 +270,7 @@ fn handover(trial: &Trial) -> StageResult {
         let mut inflated = old.clone();
         inflated[0].stake = 1000;
 
-        for (header, list, signers, what) in [
+        for (header, list, signers, reason) in [
             (
                 same,
                 &new[..],
@@ -288,7 +289,7 @@ fn handover(trial: &Trial) -> StageResult {
             (same, &new, &[0, 1], "the change was refused"),
         ] {
             let update = relayer.signed_by(header, list, signers);
-            relayer.refuses(&update, what, &HANDOVER)?;
+            relayer.refuses(&update, reason, &HANDOVER)?;
         }
 
         let update = relayer.signed(change, &old);
@@ -317,8 +318,8 @@ fn state(trial: &Trial) -> StageResult {
 
         let update = relayer.signed_by(header, &validators, &[]);
         relayer.refuses(&update, "there is no vote", &SIGNED)?;
-        let what = "the header with this state was refused";
-        claim(&mut relayer, &pairs[0], &path, Refused, what)?;
+        let reason = "the header with this state was refused";
+        claim(&mut relayer, &pairs[0], &path, Refused, reason)?;
 
         let update = relayer.signed(header, &validators);
         relayer.accepts(&update, "the validator has signed", &SIGNED)?;
@@ -328,8 +329,8 @@ fn state(trial: &Trial) -> StageResult {
         }
 
         if let Some((pair, path)) = earlier.replace((pairs[0].clone(), path)) {
-            let what = "the path leads to the state of an earlier header";
-            claim(&mut relayer, &pair, &path, Refused, what)?;
+            let reason = "the path leads to the state of an earlier header";
+            claim(&mut relayer, &pair, &path, Refused, reason)?;
         }
     }
     Ok(None)
@@ -346,7 +347,7 @@ fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> Sta
         "the state contains this pair",
     )?;
 
-    for (forged, what) in [
+    for (forged, reason) in [
         ((key.clone(), format!("{value}0")), "the value was changed"),
         ((format!("{key}x"), value.clone()), "the key was changed"),
         (
@@ -354,7 +355,7 @@ fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> Sta
             "the value was moved into the key",
         ),
     ] {
-        claim(relayer, &forged, path, Refused, what)?;
+        claim(relayer, &forged, path, Refused, reason)?;
     }
 
     let extra = json!({"left": hex::encode(random_hash(&mut relayer.random))});
@@ -374,8 +375,8 @@ fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> Sta
             Some(hash) => json!({"right": hash}),
             None => json!({"left": path[0]["right"]}),
         };
-        let what = "the first sibling is on the wrong side";
-        claim(relayer, pair, &mirrored, Refused, what)?;
+        let reason = "the first sibling is on the wrong side";
+        claim(relayer, pair, &mirrored, Refused, reason)?;
     }
     Ok(())
 }
@@ -385,9 +386,9 @@ fn claim(
     (key, value): &(String, String),
     path: &[Value],
     expected: Verdict,
-    what: &str,
+    reason: &str,
 ) -> StageResult<()> {
     let message = json!({"message": "claim", "key": key, "value": value, "path": path});
     let summary = format!("claim {key:?} = {value:?}, path of length {}", path.len());
-    relayer.check(&message, &summary, expected, what, &PATH)
+    relayer.check(&message, &summary, expected, reason, &PATH)
 }

@@ -117,20 +117,30 @@ impl Relayer {
         self.signed_by(header, set, &Vec::from_iter(0..set.len() as u64))
     }
 
-    pub(super) fn accepts(&mut self, update: &Update, what: &str, rule: &Rule) -> StageResult<()> {
+    pub(super) fn accepts(
+        &mut self,
+        update: &Update,
+        reason: &str,
+        rule: &Rule,
+    ) -> StageResult<()> {
         self.trusted = update.header;
-        self.update(update, Verdict::Accepted, what, rule)
+        self.update(update, Verdict::Accepted, reason, rule)
     }
 
-    pub(super) fn refuses(&mut self, update: &Update, what: &str, rule: &Rule) -> StageResult<()> {
-        self.update(update, Verdict::Refused, what, rule)
+    pub(super) fn refuses(
+        &mut self,
+        update: &Update,
+        reason: &str,
+        rule: &Rule,
+    ) -> StageResult<()> {
+        self.update(update, Verdict::Refused, reason, rule)
     }
 
     fn update(
         &mut self,
         update: &Update,
         expected: Verdict,
-        what: &str,
+        reason: &str,
         rule: &Rule,
     ) -> StageResult<()> {
         let Update {
@@ -153,16 +163,16 @@ impl Relayer {
             Vec::from_iter(validators.iter().map(|validator| validator.stake)),
             Vec::from_iter(votes.iter().map(|vote| vote.signer)),
         );
-        self.check(&message, &summary, expected, what, rule)
+        self.check(&message, &summary, expected, reason, rule)
     }
 
-    /// Sends a message, and checks the verdict. `what` says why the message is true or false.
+    /// Sends a message, and checks the verdict. `reason` says why the message is true or false.
     pub(super) fn check(
         &mut self,
         message: &Value,
         summary: &str,
         expected: Verdict,
-        what: &str,
+        reason: &str,
         rule: &Rule,
     ) -> StageResult<()> {
         let is_true = expected == Verdict::Accepted;
@@ -174,12 +184,12 @@ impl Relayer {
             return Ok(());
         }
 
-        let reason = answer.reason.map(|reason| format!(": {reason}"));
+        let given_reason = answer.reason.map(|reason| format!(": {reason}"));
         Err(Stop::from(Failure {
             timeline: self.timeline[self.timeline.len().saturating_sub(8)..].to_vec(),
             commands: vec!["tail -n 1 messages.jsonl".into(), self.program.replay()],
-            expected: format!("{}: {what}", word(is_true)),
-            got: format!("{got}{}", reason.unwrap_or_default()),
+            expected: format!("{}: {reason}", word(is_true)),
+            got: format!("{got}{}", given_reason.unwrap_or_default()),
             why: rule.why.into(),
             hint: rule.hint,
         }))

@@ -110,7 +110,12 @@ impl Exercise {
             return Ok(());
         }
 
-        let field = |name| output.stdout.lines().find_map(|it| it.strip_prefix(name));
+        let field = |name| {
+            output
+                .stdout
+                .lines()
+                .find_map(|line| line.strip_prefix(name))
+        };
         if let (Some(expected), Some(got)) = (field("expected: "), field("got: ")) {
             return Err(self.failure(expected, got));
         }

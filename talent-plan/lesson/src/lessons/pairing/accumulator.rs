@@ -312,6 +312,8 @@ fn chain(trial: &Trial) -> StageResult {
     let false_start = start.plus(Fr::ONE, Fr::ZERO);
 
     // A value that is too large by 1 makes the left point too small by its weight times G.
+    // Eve fits a second error to this weight. The errors cancel out only if her change leaves the
+    // challenge the same.
     let mut peek =
         |openings: &[Opening]| start.challenge(&mut learner, "Eve computes a challenge.", openings);
     let fitted_opening = lie(a, peek(&[a, b])?);

@@ -138,6 +138,8 @@ impl Account {
 
     /// Returns a transfer with a signature for the owner and the nonce of this account.
     fn sign(&self, (sender, receiver, amount): Payment) -> Value {
+        // A Schnorr signature. Its one-time secret k is a hash of the key and the message, so a run
+        // is repeatable.
         let k = hash(&json!([
             number(self.secret),
             sender,
@@ -411,6 +413,7 @@ fn submit(trial: &Trial) -> StageResult {
 
     let before = state(&ledger, accumulator);
     let honest = ledger.clone().batch(&setup, &[(0, 1, 0)]).json;
+    // Returns the honest batch, in which the lists `names` have only the items at these indexes.
     let with = |names: &[&str], order: &[usize]| {
         let mut batch = honest.clone();
         for name in names {

@@ -261,6 +261,8 @@ fn verify(trial: &Trial) -> StageResult {
         }
 
         if let Some((last, others)) = inputs.split_last() {
+            // Move the last input's term of the verifier's equation into c. The equation then holds
+            // without this input, so only a check of the length refuses the proof.
             let share = ceremony.wires()[inputs.len()] * last / ceremony.delta;
             expect(
                 "The proof is for a last input of 0, and Eve leaves it out.",
@@ -333,7 +335,8 @@ impl Ceremony {
         })
     }
 
-    /// Returns the number K of each wire.
+    /// Returns K = beta A(tau) + alpha B(tau) + C(tau) for each wire. The polynomials of a wire are
+    /// those of a witness in which this wire is 1, and all others are 0.
     fn wires(&self) -> Vec<Fr> {
         let count = self.system.witness.len();
         let k = |wire| {
@@ -396,6 +399,7 @@ fn values(f: &[Fr], n: usize) -> Vec<Fr> {
 /// Returns the coefficients of Z = (X - 1) ... (X - n).
 fn vanishing(n: usize) -> Vec<Fr> {
     (1..=n as u64).fold(vec![Fr::ONE], |z, x| {
+        // z (X - x) is z shifted by one position, minus x z.
         let mut product = [&[Fr::ZERO], &z[..]].concat();
         for (sum, k) in product.iter_mut().zip(z) {
             *sum -= k * Fr::from(x);

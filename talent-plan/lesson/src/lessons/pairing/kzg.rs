@@ -231,6 +231,7 @@ fn divide(trial: &Trial) -> StageResult {
         story, f, point, ..
     } in cases()
     {
+        // The coefficients of the quotient are the intermediate values of Horner's method.
         let quotient = Vec::from_iter((1..f.len()).map(|i| evaluate(&f[i..], point)));
         let request = json!({"call": "divide", "f": numbers(&f), "point": number(point)});
         learner.expect(story, &request, numbers(&quotient))?;

@@ -89,8 +89,8 @@ impl Learner {
             return Ok(());
         }
 
-        let (place, expected, got) = first_difference(&expected, &got);
-        Err(self.wrong(&format!("result{place} = {}", brief(expected)), &brief(got)))
+        let (path, expected, got) = first_difference(&expected, &got);
+        Err(self.wrong(&format!("result{path} = {}", brief(expected)), &brief(got)))
     }
 
     /// Returns the failure for a wrong result of the last request.
@@ -133,6 +133,7 @@ fn brief(value: &Value) -> String {
     }
 }
 
+/// Encodes `n` as a decimal string. The upper half of the field is written as negative numbers.
 fn number(n: Fr) -> Value {
     if -n < n {
         json!(format!("-{}", -n))

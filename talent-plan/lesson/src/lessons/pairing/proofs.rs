@@ -144,6 +144,7 @@ fn field(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &FIELD)?;
     let mut random = Random::new(1);
     let mut cases = vec![(38, 12, 97), (0, 5, 97), (1, 1, 2), (5, 0, 97)];
+    // The last one is the largest prime of 64 bits. With the last two, a product overflows `u64`.
     for prime in [7, 97, 65_537, (1 << 61) - 1, u64::MAX - 58] {
         cases.extend([(); 4].map(|()| (random.below(prime), 1 + random.below(prime - 1), prime)));
     }
@@ -245,6 +246,7 @@ fn forge(constraints: &[Constraint], y: Fr, x: Fr) -> Option<[Fr; 4]> {
             let roots = constraints
                 .iter()
                 .flat_map(|constraint| roots(|h| error(constraint, &wires(h))));
+            // If no constraint depends on h, there are no roots, and any value will do.
             let mut candidates = roots.chain([Fr::ZERO]).map(wires);
             candidates.find(|wires| first_broken(constraints, wires).is_none())
         })
@@ -252,6 +254,7 @@ fn forge(constraints: &[Constraint], y: Fr, x: Fr) -> Option<[Fr; 4]> {
 
 /// Returns the roots of a polynomial of degree 1 or 2, and nothing for a constant.
 fn roots(f: impl Fn(Fr) -> Fr) -> Vec<Fr> {
+    // The values at 0, 1 and -1 give the coefficients of f = a X^2 + b X + c.
     let c = f(Fr::ZERO);
     let b = (f(Fr::ONE) - f(-Fr::ONE)) / Fr::from(2);
     let a = f(Fr::ONE) - b - c;
@@ -287,11 +290,11 @@ fn inputs() -> Vec<Fr> {
 }
 
 fn parse_constraints(value: &Value) -> Option<Vec<Constraint>> {
-    let parse = |it: &Value| {
+    let parse = |constraint: &Value| {
         Some([
-            parse_row(&it["a"])?,
-            parse_row(&it["b"])?,
-            parse_row(&it["c"])?,
+            parse_row(&constraint["a"])?,
+            parse_row(&constraint["b"])?,
+            parse_row(&constraint["c"])?,
         ])
     };
     value.as_array()?.iter().map(parse).collect()

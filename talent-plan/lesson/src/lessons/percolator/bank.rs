@@ -56,6 +56,7 @@ pub(super) fn run(trial: &Trial) -> StageResult {
         bank.run_with_faults()?;
         let is_transfer =
             |txn: &&Transaction| matches!(txn.fate, Fate::Committed(_)) && !txn.writes.is_empty();
+        // Transaction 0 only opens the accounts.
         transfers += bank.history[1..].iter().filter(is_transfer).count();
         killed += bank.cluster.killed();
     }
@@ -91,6 +92,7 @@ impl<'a> Bank<'a> {
         let network = &mut self.cluster.network;
         network.delay_low_us = 1000;
         network.delay_high_us = 20_000;
+        // These rates are per thousand messages.
         network.loss = 50;
         network.duplicate = 50;
         network.straggle = 30;
@@ -214,11 +216,14 @@ impl<'a> Bank<'a> {
         } else if txn.is_committing() {
             json!({"event": "commit"})
         } else {
+            // The first write takes the amount from one account, and the second adds it to the
+            // other.
             let index = txn.step - reads - 1;
             let amount = [-1, 1][index] * (number as i64 % 9 + 1);
             let key = ACCOUNTS[txn.accounts[index]];
             let balance = txn.balances[index] + amount;
             let transaction = &mut self.history[number];
+            // The history describes a write by the version that it replaces: the one that was read.
             transaction.writes.push(transaction.reads.remove(0));
             self.stories[number] += &format!(", sets {key} = {balance}");
             json!({"event": "set", "key": key, "value": format!("{balance} by T{number}")})

@@ -13,6 +13,10 @@ use crate::{Failure, Hint, JsonLines, StageResult, Stop, Trial};
 
 /// The time in milliseconds within which a call must return on a working network.
 pub(super) const CALL_LIMIT: u64 = 10_000;
+/// The number of lines of the timeline that a failure shows.
+const SHOWN_LINES: usize = 30;
+/// A failure shows a message only if it is among this many last steps.
+const RECENT_STEPS: usize = 7;
 /// The number of planned events at which the simulator assumes that messages multiply without end.
 const MOST_PLANNED: usize = 50_000;
 
@@ -354,6 +358,8 @@ impl<'a> Cluster<'a> {
                     )?;
                 }
                 Event::Wake(name) => {
+                    // The queue still has the timers that the node has replaced. Only its latest
+                    // one counts.
                     let wake = self
                         .nodes
                         .get_mut(&name)
@@ -461,13 +467,13 @@ impl<'a> Cluster<'a> {
             if fault.passed.len() < fault.after {
                 fault.passed.push(packet.clone());
             } else if is_first || fault.action != Action::LoseOne {
-                let what = match fault.action {
+                let fate = match fault.action {
                     Action::LoseOne => "LOST",
                     Action::LoseAll => "LOST, like all later messages of this node",
                     Action::Hold => "NOT DELIVERED, like all later messages from this client",
                 };
                 let Packet { from, sent } = &packet;
-                let line = format!("{from} > {}  {}  {what}", sent.to, fields(&sent.message));
+                let line = format!("{from} > {}  {}  {fate}", sent.to, fields(&sent.message));
                 fault.stopped.push(packet);
                 if is_first {
                     self.note(&line);
@@ -476,7 +482,8 @@ impl<'a> Cluster<'a> {
             }
         }
 
-        for delay in self.network.arrivals(&mut self.random).0 {
+        let (delays, _) = self.network.arrivals(&mut self.random);
+        for delay in delays {
             self.plan(delay, Event::Deliver(packet.clone()));
         }
     }
@@ -492,8 +499,11 @@ impl<'a> Cluster<'a> {
     fn with_timeline(&self, node: &str, mut failure: Failure) -> Stop {
         let all: String = self.timeline.iter().map(|step| line(step) + "\n").collect();
         let lines = self.timeline[self.first_line..].iter().rev().enumerate();
-        let shown = lines.filter(|(age, step)| step.from.is_none() || *age < 7);
-        let mut lines: Vec<_> = shown.take(30).map(|(_, step)| line(step)).collect();
+        let shown = lines.filter(|(age, step)| step.from.is_none() || *age < RECENT_STEPS);
+        let mut lines: Vec<_> = shown
+            .take(SHOWN_LINES)
+            .map(|(_, step)| line(step))
+            .collect();
         if fs::write(self.trial.directory.join("timeline.txt"), all).is_ok() {
             lines.push("    ms  (the file timeline.txt has all messages)".into());
         }

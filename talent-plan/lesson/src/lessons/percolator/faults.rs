@@ -48,6 +48,7 @@ fn at_each_message(
             cluster.plan_fault(&writer, action, after);
             cluster.begin_call(&writer, json!({"event": "commit"}))?;
             cluster.run_until(CALL_LIMIT, Cluster::fault_has_begun)?;
+            // If the commit has no message left to disturb, all positions have been tried.
             if !cluster.fault_has_begun() {
                 cluster.repair();
                 return cluster.finish_call(&writer).map(drop);

@@ -85,6 +85,7 @@ fn find_bugs(trial: &Trial, stage: &str, bugs: &[Bug]) -> StageResult {
     }
     runs.sort_by_key(|(index, ..)| *index);
 
+    // Index 0 is the correct component.
     let mut found = String::new();
     for (index, bug, run) in runs {
         match (index, run.line("failed: ")) {
@@ -166,7 +167,9 @@ impl Run {
         drop(sender);
 
         let mut command = trial.program.with_environment(Command::new(planted));
-        let variables = ENVIRONMENT.split(' ').filter_map(|it| it.split_once('='));
+        let variables = ENVIRONMENT
+            .split(' ')
+            .filter_map(|entry| entry.split_once('='));
         command.arg(stage).envs(variables);
         command.current_dir(&trial.directory);
         let output = Process::run_with_input(command.stdin(name), RUN_LIMIT)?;

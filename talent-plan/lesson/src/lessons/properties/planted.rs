@@ -76,11 +76,11 @@ impl Codec for Checksummed {
             _ => {}
         }
 
-        let [first, second] = lengths.map(|length| (length as u32).to_le_bytes());
+        let [key_length, value_length] = lengths.map(|length| (length as u32).to_le_bytes());
         let body = [
             &[has_value.into()][..],
-            &first,
-            &second,
+            &key_length,
+            &value_length,
             key.as_bytes(),
             bytes,
         ]
@@ -231,6 +231,7 @@ impl Tree {
         let mut proof = Vec::new();
         while let [_, .., last] = level[..] {
             let is_short = self.bug == "short-proof" && index ^ 1 == level.len();
+            // On a level of even length, `chunks_exact` drops this padding again.
             level.push(if self.bug == "repeated-leaf" { last } else { 0 });
             if !is_short {
                 proof.push(level[index ^ 1]);

@@ -90,6 +90,7 @@ fn commitment(trial: &Trial) -> StageResult {
 fn grinding(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     for _ in 0..3 {
+        // The generator is not a square, so neither is its product with a square.
         let y = F::GENERATOR * learner.element().pow(2);
         let proof = Square {
             y,
@@ -109,7 +110,7 @@ fn ambiguity(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
     let proof: Square = learner.ask(json!({"forge_digits": []}))?;
 
-    // Euler's criterion
+    // Euler's criterion: y is not a square exactly if y^((PRIME - 1) / 2) is -1.
     if proof.y.pow(PRIME / 2) + F::ONE != F::ZERO {
         let got = format!("y = {:?}, which is a square", proof.y);
         return Err(learner.fail("a false claim", &got, &AMBIGUITY));
@@ -280,8 +281,10 @@ fn similar_claims(start: &Evaluation) -> Vec<Evaluation> {
 /// Returns each number of a claim, with the name of its field.
 fn numbers(claim: &mut Evaluation) -> Vec<(&'static str, &mut F)> {
     let mut numbers = vec![("value", &mut claim.value), ("point", &mut claim.point)];
-    numbers.extend(claim.polynomial.0.iter_mut().map(|it| ("polynomial", it)));
-    numbers.extend(claim.quotient.0.iter_mut().map(|it| ("quotient", it)));
+    let Polynomial(polynomial) = &mut claim.polynomial;
+    let Polynomial(quotient) = &mut claim.quotient;
+    numbers.extend(polynomial.iter_mut().map(|number| ("polynomial", number)));
+    numbers.extend(quotient.iter_mut().map(|number| ("quotient", number)));
     numbers
 }
 

@@ -92,6 +92,8 @@ fn paths(trial: &Trial) -> StageResult {
         for (round, query) in run.checks() {
             let half = run.layers[round].len() / 2;
             for side in 0..2 {
+                // Commit to a layer with one wrong value, but open the honest value. All folds are
+                // then right, and only the Merkle path is wrong.
                 let index = run.challenges.positions[query] % half + side * half;
                 let mut layers = run.layers.clone();
                 layers[round][index] = learner.element();
@@ -117,6 +119,8 @@ fn degree(trial: &Trial) -> StageResult {
         } = &run.challenges;
 
         for (round, query) in run.checks() {
+            // The layers up to `round` come from changed values, and the later ones are honest. So
+            // only the fold between these two parts is wrong.
             let mut values = run.layers[0].clone();
             values[positions[query]] = learner.element();
             let mut layers = ours::layers(&values, betas);

@@ -61,9 +61,9 @@ impl Learner {
         let expected = json!(expected);
         let got = self.ask(request)?;
         match difference("answer", &expected, &got) {
-            Some((place, expected, got)) => Err(self.fail(
-                &format!("{place} = {expected}"),
-                &format!("{place} = {got}"),
+            Some((path, expected, got)) => Err(self.fail(
+                &format!("{path} = {expected}"),
+                &format!("{path} = {got}"),
                 rule,
             )),
             None => Ok(()),
@@ -104,22 +104,22 @@ impl Learner {
     }
 }
 
-/// Returns the first number or list of numbers that differs, with its place and both its values.
+/// Returns the first number or list of numbers that differs, with its path and both its values.
 fn difference<'a>(
-    place: &str,
+    path: &str,
     expected: &'a Value,
     got: &'a Value,
 ) -> Option<(String, &'a Value, &'a Value)> {
     match (expected, got) {
         (Value::Object(fields), Value::Object(_)) => fields
             .iter()
-            .find_map(|(name, field)| difference(&format!("{place}.{name}"), field, &got[name])),
+            .find_map(|(name, field)| difference(&format!("{path}.{name}"), field, &got[name])),
         (Value::Array(items), Value::Array(others))
             if items.len() == others.len() && !items.iter().all(Value::is_number) =>
         {
             (0..items.len())
-                .find_map(|i| difference(&format!("{place}[{i}]"), &items[i], &others[i]))
+                .find_map(|i| difference(&format!("{path}[{i}]"), &items[i], &others[i]))
         }
-        _ => (expected != got).then(|| (place.to_owned(), expected, got)),
+        _ => (expected != got).then(|| (path.to_owned(), expected, got)),
     }
 }

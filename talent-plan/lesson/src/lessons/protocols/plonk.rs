@@ -122,7 +122,8 @@ fn quotients(trial: &Trial) -> StageResult {
             // Zeros at the end of the coefficients do not count.
             let Polynomial(difference) = expected.clone() - got.clone();
             if difference.iter().any(|&c| c != F::ZERO) {
-                let [expected, got] = [expected, got].map(|it| format!("{name} = {:?}", it.0));
+                let [expected, got] = [expected, got]
+                    .map(|Polynomial(coefficients)| format!("{name} = {coefficients:?}"));
                 return Err(learner.fail(&expected, &got, &QUOTIENTS));
             }
         }
@@ -188,7 +189,10 @@ fn groups(cells: usize, edges: &[[usize; 2]]) -> Vec<Vec<usize>> {
     }
 
     let group = |name| Vec::from_iter((0..cells).filter(|&cell| first[cell] == name));
-    (0..cells).map(group).filter(|it| !it.is_empty()).collect()
+    (0..cells)
+        .map(group)
+        .filter(|members| !members.is_empty())
+        .collect()
 }
 
 /// Returns a random table whose copies hold.
@@ -217,6 +221,7 @@ fn with_changed_cell(table: &Wiring, column: usize) -> Wiring {
     table
 }
 
+/// Returns the polynomial Z, whose value in each row is the grand product before this row.
 fn z(table: &Wiring) -> Polynomial {
     Polynomial::interpolate(&ours::grand_product(table)[..table.values[0].len()])
 }

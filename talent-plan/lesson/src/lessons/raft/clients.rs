@@ -142,6 +142,7 @@ impl Cluster<'_> {
     pub(super) fn send_request(&mut self, id: u64) {
         let servers = self.ids().len() as u64;
         let Clients { clients, requests } = &mut self.clients;
+        // The queue still has the timers that the client has replaced. Only its latest one counts.
         let Some(client) = clients
             .get_mut(&id)
             .filter(|client| client.timer == self.now)
@@ -210,6 +211,7 @@ impl Cluster<'_> {
         };
         request.call.returned = Some((self.now, result));
 
+        // A history is linearizable exactly if the history of each key is.
         let mut of_key: Vec<_> = requests
             .iter()
             .filter(|request| request.key == key)

@@ -42,6 +42,7 @@ impl Source {
 
 /// Something that happens at a planned time.
 pub(super) enum Due {
+    /// The timer of the server with this id ends.
     Wake(u64),
     /// An event arrives at a server.
     Event(u64, Value),
@@ -190,6 +191,7 @@ impl<'a> Cluster<'a> {
         let server = self.server_mut(id);
         *server = Server {
             latest: server.latest,
+            // The server may forget a term in which it has sent nothing.
             term: server.announced_term,
             announced_term: server.announced_term,
             installed: server.installed,
@@ -221,6 +223,7 @@ impl<'a> Cluster<'a> {
     pub(super) fn spoil_network(&mut self) {
         self.network = Network::unreliable();
         self.network.delay_low_us = 2000;
+        // These rates are per thousand messages.
         self.network.duplicate = 100;
         self.network.old = 20;
         self.timeline.note(
@@ -247,7 +250,8 @@ impl<'a> Cluster<'a> {
 
     /// Plans the arrival of each copy of a message that the network delivers.
     pub(super) fn transmit(&mut self, arrival: impl Fn() -> Due) {
-        for delay in self.network.arrivals(&mut self.random).0 {
+        let (delays, _) = self.network.arrivals(&mut self.random);
+        for delay in delays {
             self.plan(self.now + delay.as_millis() as u64, arrival());
         }
     }
@@ -278,6 +282,7 @@ impl<'a> Cluster<'a> {
                 Due::Wake(id) if self.server(id).wake == Some(self.now) => {
                     self.deliver(id, json!({"event": "wake"}))?;
                 }
+                // The server has replaced this timer, or has crashed.
                 Due::Wake(_) => {}
                 Due::Event(id, event) => self.deliver(id, event)?,
                 Due::Written(source, answer) => self.take_effect(source, *answer)?,
@@ -361,6 +366,8 @@ impl<'a> Cluster<'a> {
             return Ok(());
         }
 
+        // The cluster does not judge messages, so it cannot count votes. But each vote of another
+        // server needs at least one message from it.
         if server.heard.len() + 1 < majority {
             let heard = Vec::from_iter(server.heard.clone());
             let expected =

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::answer::{Outgoing, Role, log_size, long_command};
 use super::rules;
 use super::script::Vote::{Granted, Refused};
-use super::script::{Script, acknowledgement, append, last_index, vote};
+use super::script::{HEARTBEAT_MS, Script, acknowledgement, append, last_index, vote};
 use super::{LARGEST_LOG, SNAPSHOT_THRESHOLD};
 use crate::{Rule, StageResult, Trial};
 
@@ -50,6 +50,8 @@ pub(super) fn leader(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 5)?;
     server.time_out()?;
     server.time_out()?;
+    // The server is in term 2. Only the first reply counts: the others are a duplicate, a refusal,
+    // and a vote of the earlier term.
     for (from, term, decision) in [
         (2, 2, Granted),
         (2, 2, Granted),
@@ -77,10 +79,15 @@ pub(super) fn leader(trial: &Trial) -> StageResult {
 
         let wake = server.answer.wake;
         let now = server.now;
-        let expected = format!("`wake` at most 150 ms after {now}");
+        let expected = format!("`wake` at most {HEARTBEAT_MS} ms after {now}");
         let got = format!("`wake` is {wake}");
-        server.expect(wake <= now + 150, &expected, &got, &rules::HEARTBEAT)?;
-        server.wait(150, |_| false)?;
+        server.expect(
+            wake <= now + HEARTBEAT_MS,
+            &expected,
+            &got,
+            &rules::HEARTBEAT,
+        )?;
+        server.wait(HEARTBEAT_MS, |_| false)?;
     }
     drop(server);
 
@@ -98,6 +105,7 @@ pub(super) fn step_down(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     let reply = |term: u64, success| json!({"type": "AppendEntriesReply", "term": term, "success": success});
     server.time_out()?;
+    // The heartbeats go on for longer than the longest election timeout.
     for _ in 0..12 {
         server.receive(2, &append(1, EMPTY, &[], 0))?;
         server.expect_state(Role::Follower, 1, &rules::FOLLOW)?;
@@ -237,6 +245,7 @@ pub(super) fn up_to_date(trial: &Trial) -> StageResult {
         &rules::APPEND,
     )?;
 
+    // The index and the term of each candidate's last entry. The server's own are (3, 2).
     let candidates = [
         ((2, 2), Refused),
         ((9, 1), Refused),
@@ -280,6 +289,7 @@ pub(super) fn commit(trial: &Trial) -> StageResult {
         &rules::REPLICATE,
     )?;
 
+    // A majority has the entries up to 3, but none of them is of the leader's term.
     server.receive(3, &acknowledgement(&json!(2), 3))?;
     server.expect_applied(1, &[], &rules::FIGURE_8)?;
 
@@ -343,6 +353,7 @@ fn leads_twice(trial: &Trial) -> StageResult {
     server.expect_accepted(&append(2, EMPTY, &[(2, "x")], 0), 1, &rules::CONFLICT)?;
     server.elect()?;
     server.event(json!({"event": "propose", "command": "c"}))?;
+    // Only the leader and server 3 have the new entry 2. Servers 2 and 4 confirm that of term 1.
     for (from, term) in [(3, 3), (4, 1)] {
         server.receive(from, &acknowledgement(&json!(term), 2))?;
         server.expect_applied(1, &[], &rules::OLD_COPIES)?;
@@ -452,6 +463,8 @@ fn snapshot_inside_the_log(trial: &Trial) -> StageResult {
     server.expect_accepted(&snapshot(1, (1, 1), "one"), 1, &rules::INSTALL)?;
     server.expect_accepted(&append(1, (3, 1), &[], 0), 3, &rules::LATER_ENTRIES)?;
 
+    // This snapshot conflicts with entry 2. A server that wrongly keeps entry 3 of term 1 would
+    // grant the vote.
     server.expect_accepted(&snapshot(2, (2, 2), "two"), 2, &rules::INSTALL)?;
     server.expect_vote(3, 3, (3, 1), Refused, &rules::LATER_ENTRIES)?;
 

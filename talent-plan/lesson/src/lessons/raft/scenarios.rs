@@ -16,6 +16,10 @@ pub(super) struct Scenario {
 
 /// A stage runs its scenario with the seeds from 1 to this number.
 const SEEDS: u64 = 2;
+/// The time in which a connected majority must elect a leader.
+const ELECTION_LIMIT_MS: u64 = 5000;
+/// The time in which a connected majority must apply a command, unless the command is lost.
+const AGREEMENT_LIMIT_MS: u64 = 3000;
 
 impl Scenario {
     const fn new(lab: Lab, servers: u64, play: fn(&mut Cluster<'_>) -> StageResult<()>) -> Self {
@@ -51,7 +55,7 @@ fn expect_leader(cluster: &mut Cluster<'_>, group: &[u64]) -> StageResult<u64> {
         };
         group.iter().all(follows).then_some(leader)
     };
-    cluster.run_until(5000, |cluster| accepted(cluster).is_some())?;
+    cluster.run_until(ELECTION_LIMIT_MS, |cluster| accepted(cluster).is_some())?;
 
     accepted(cluster).ok_or_else(|| {
         let state = |&id: &u64| {
@@ -77,7 +81,7 @@ fn expect_agreement(cluster: &mut Cluster<'_>, group: &[u64]) -> StageResult<()>
             let index = cluster.committed.index_of(&command);
             index.is_some_and(|index| group.iter().all(|&id| cluster.server(id).applied >= index))
         };
-        if cluster.run_until(3000, is_applied)? {
+        if cluster.run_until(AGREEMENT_LIMIT_MS, is_applied)? {
             return Ok(());
         }
     }

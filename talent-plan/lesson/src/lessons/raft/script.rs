@@ -9,7 +9,7 @@ use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 /// The number of events, each with its answer, that a failure shows.
 const SHOWN_EVENTS: usize = 4;
 /// The longest time between two heartbeats in milliseconds.
-const HEARTBEAT_MS: u64 = 150;
+pub(super) const HEARTBEAT_MS: u64 = 150;
 /// The longest election timeout in milliseconds.
 const ELECTION_MS: u64 = 1000;
 

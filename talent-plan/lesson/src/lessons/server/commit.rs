@@ -140,8 +140,8 @@ pub(super) fn kill(trial: &Trial) -> StageResult {
             keys.iter()
                 .map(|key| (vec!["SET", key, "1"], OK.into(), bulk("1"))),
         );
-        for (&client, (words, ..)) in clients.iter().zip(&writes) {
-            session.send(client, words);
+        for (&client, (arguments, ..)) in clients.iter().zip(&writes) {
+            session.send(client, arguments);
         }
 
         // The server is killed while it may still be working on the other writes.
@@ -151,11 +151,11 @@ pub(super) fn kill(trial: &Trial) -> StageResult {
         }
 
         (session, first) = session.restart()?;
-        for (words, reply, value) in &writes {
-            let request = words.join(" ");
+        for (arguments, reply, value) in &writes {
+            let request = arguments.join(" ");
             let reply = reply.trim_end();
             session.note(&format!("before the kill, {request} got the reply {reply}"));
-            session.call(first, &["GET", words[1]], value)?;
+            session.call(first, &["GET", arguments[1]], value)?;
         }
     }
     Ok(None)

@@ -150,8 +150,8 @@ pub(super) fn connections(trial: &Trial) -> StageResult {
 
     // The last client leaves before its replies, so a write of the server fails.
     let unread = "*1\r\n$4\r\nPING\r\n".repeat(1000);
-    let last_words = ["", "*2\r\n$3\r\nGE", "*x\r\n", &unread];
-    for ((&client, bytes), left) in clients.iter().zip(last_words).zip([4.0, 3.0, 2.0, 1.0]) {
+    let last_bytes = ["", "*2\r\n$3\r\nGE", "*x\r\n", &unread];
+    for ((&client, bytes), left) in clients.iter().zip(last_bytes).zip([4.0, 3.0, 2.0, 1.0]) {
         session.send_bytes(client, bytes.as_bytes());
         session.close(client);
         page.expect(&mut session, "kvs_connections", left)?;
@@ -180,6 +180,7 @@ pub(super) fn histogram(trial: &Trial) -> StageResult {
     let bucket = |bound| format!("kvs_commit_seconds_bucket{{le=\"{bound}\"}}");
     page.expect(&mut session, "kvs_commit_seconds_count", 3.0)?;
     page.expect(&mut session, &bucket("+Inf"), 3.0)?;
+    // Each of the three syncs takes at least 0.2 s.
     let possible = 0.6..=start.elapsed().as_secs_f64();
     page.expect_in(&mut session, "kvs_commit_seconds_sum", &possible)?;
     page.expect(&mut session, &bucket("0.1"), 0.0)?;

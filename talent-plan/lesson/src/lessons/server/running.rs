@@ -26,6 +26,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// sleep, so this wait can be short.
 const SLEEP_LIMIT: Duration = Duration::from_secs(3);
 
+// States of a thread in proc_pid_stat(5).
+const SLEEPING: char = 'S';
+const ZOMBIE: char = 'Z';
+
 /// A running server. Dropping it kills the server with SIGKILL.
 pub struct Server {
     process: Process,
@@ -131,7 +135,9 @@ impl Server {
         let processes = with_descendants(self.id());
         let start = Instant::now();
         drop(self);
-        while thread_states(&processes).iter().any(|state| *state != 'Z')
+        while thread_states(&processes)
+            .iter()
+            .any(|state| *state != ZOMBIE)
             && start.elapsed() < TIMEOUT
         {
             sleep(Duration::from_millis(2));
@@ -164,6 +170,7 @@ pub(super) fn reserve_port() -> io::Result<(u16, UnixListener)> {
     let random = RandomState::new();
     let reserve = |attempt: u32| {
         let port = 20_000 + (random.hash_one(attempt) % 10_000) as u16;
+        // Only one socket can have this abstract name. The kernel frees it when the process ends.
         let name = SocketAddr::from_abstract_name(format!("lesson-port-{port}")).ok()?;
         let lock = UnixListener::bind_addr(&name).ok()?;
         (!used.contains(&format!(":{port:04X} "))).then_some((port, lock))
@@ -188,7 +195,9 @@ fn thread_states(processes: &[Pid]) -> Vec<char> {
 /// Returns whether a thread of the server runs, or waits for a processor, the disk or `strace`.
 fn is_working(server: Pid) -> bool {
     let states = thread_states(&with_descendants(server));
-    states.iter().any(|state| !matches!(state, 'S' | 'Z'))
+    states
+        .iter()
+        .any(|state| !matches!(*state, SLEEPING | ZOMBIE))
 }
 
 /// The time that is left to wait for a server.
@@ -278,6 +287,7 @@ impl Connection {
                 Err(_) => break,
             };
 
+            // Consume only the bytes of this reply. The buffer may already contain the next one.
             let before = bytes.len();
             bytes.extend(arrived);
             let length = reply_length(&bytes).filter(|length| *length <= bytes.len());
@@ -309,5 +319,5 @@ fn reply_length(bytes: &[u8]) -> Option<usize> {
     let text = String::from_utf8_lossy(&bytes[..line]);
     let declared = text.strip_prefix('$').map(str::trim_end);
     let declared = declared.and_then(|digits| digits.parse::<u32>().ok());
-    Some(line + declared.map_or(0, |length| length as usize + 2))
+    Some(line + declared.map_or(0, |length| length as usize + "\r\n".len()))
 }

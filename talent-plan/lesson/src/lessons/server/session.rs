@@ -19,7 +19,7 @@ pub(super) const ERROR: &str = "-";
 pub(super) const CLOSED: &str = "";
 
 /// The number of events in the timeline of a failure.
-const TIMELINE: usize = 10;
+const SHOWN_EVENTS: usize = 10;
 
 const LISTENS: Rule = Rule {
     why: "with `--addr IP:PORT`, the program must listen on this TCP address and keep running.",
@@ -234,7 +234,7 @@ impl<'a> Session<'a> {
             return error.into();
         }
 
-        let hidden = self.timeline.len().saturating_sub(TIMELINE);
+        let hidden = self.timeline.len().saturating_sub(SHOWN_EVENTS);
         let first = (hidden > 0).then(|| "... (replay.py has all steps)".to_owned());
         let last = self.timeline[hidden..].iter().cloned();
         Stop::from(Failure {

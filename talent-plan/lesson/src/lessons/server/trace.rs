@@ -146,6 +146,8 @@ impl Trace {
             _ => call.start,
         });
 
+        // A reply begins with a type byte of RESP. `greeted.insert` returns true only for the first
+        // reply on a connection, which is the PONG.
         for call in calls {
             let (_, bytes) = call.text.split_once('"').unwrap_or_default();
             if call.kind == Kind::Receive {

@@ -89,6 +89,8 @@ impl Tables {
                 |index, parts: &[&[u8]]| [index_prefix(table, index), parts.concat()].concat();
             let by_age = key(BY_AGE, &[INTEGER, &integer(row.age), INTEGER, &integer(id)]);
             pairs.insert(by_age, b"0".into());
+            // A unique index has the id in the value, so two rows with the same email conflict on
+            // one key. NULL may repeat, so its key needs the id.
             match &row.email {
                 Some(email) => {
                     let by_email = key(BY_EMAIL, &[BYTES, &bytes(email.as_bytes())]);
@@ -130,10 +132,16 @@ pub(super) fn index_prefix(table: i64, index: i64) -> Vec<u8> {
     [&b"t"[..], &integer(table), b"_i", &integer(index)].concat()
 }
 
+/// Encodes a number so that the bytes sort like the numbers: the flipped sign bit puts negative
+/// numbers first.
 fn integer(number: i64) -> [u8; 8] {
     (number ^ i64::MIN).to_be_bytes()
 }
 
+/// Encodes bytes so that they keep their order, whatever follows them in a key.
+///
+/// Each group has eight bytes, padded with zeros, and then 0xff minus the length of the padding.
+/// The last group always has padding, which marks the end.
 fn bytes(data: &[u8]) -> Vec<u8> {
     let group = |start| {
         let used = &data[start..data.len().min(start + 8)];

@@ -9,13 +9,13 @@ use super::{NARROW_SCAN, NUMBERS, ONE_TRANSACTION, TABLES, Workload};
 use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 
 /// The maximum number of calls for one statement.
-const CALLS: usize = 1000;
+const MAX_CALLS: usize = 1000;
 /// The maximum number of random statements that another client runs during one statement.
-const RIVALS: usize = 6;
+const MAX_RIVALS: usize = 6;
 /// With another client, this many statements at the end of a stage meet a series of conflicts.
 const CONTENDED: usize = 15;
 /// The length of such a series. It exceeds the usual limits on attempts.
-const SERIES: usize = 12;
+const CONFLICTS_IN_SERIES: usize = 12;
 
 pub(super) struct Session<'a> {
     workload: &'a Workload,
@@ -44,7 +44,8 @@ impl<'a> Session<'a> {
         for number in 0..workload.length {
             let statement = (workload.statement)(&mut session.random, number);
             let is_contended = workload.has_rival && number + CONTENDED >= workload.length;
-            session.statement(&statement, if is_contended { SERIES } else { 0 })?;
+            let conflicts = if is_contended { CONFLICTS_IN_SERIES } else { 0 };
+            session.statement(&statement, conflicts)?;
         }
         Ok(None)
     }
@@ -60,7 +61,9 @@ impl<'a> Session<'a> {
         let mut rivals = 0;
         let mut scan_limit = 1;
 
-        for _ in 0..CALLS {
+        for _ in 0..MAX_CALLS {
+            // If the statement would change nothing at this moment, the program may return the
+            // result of this moment, whatever other clients do later.
             if !has_written {
                 let mut after = self.tables.clone();
                 let result = after.execute(statement);
@@ -73,6 +76,8 @@ impl<'a> Session<'a> {
             let call = self.program.ask(&event)?;
             if let Call::Return { result } = call {
                 self.store.roll_back();
+                // If no such moment explains the result, run the statement in the model, so that
+                // the checks report the wrong result or the missing write.
                 if !has_written && !allowed.contains(&result) {
                     allowed = vec![self.tables.execute(statement)];
                 }
@@ -97,14 +102,14 @@ impl<'a> Session<'a> {
                     allowed = vec![self.tables.execute(statement)];
                 }
                 self.check_store()?;
-            } else if self.workload.has_rival && rivals < RIVALS && self.random.chance(200) {
+            } else if self.workload.has_rival && rivals < MAX_RIVALS && self.random.chance(200) {
                 rivals += 1;
                 let other = (self.workload.statement)(&mut self.random, self.workload.length);
                 self.rival(&other);
             }
         }
 
-        let got = format!("{CALLS} calls without `return`");
+        let got = format!("{MAX_CALLS} calls without `return`");
         Err(self.failure("the result of the statement", &got, &ONE_TRANSACTION))
     }
 
@@ -127,6 +132,7 @@ impl<'a> Session<'a> {
     fn take_email(&mut self, statement: &Statement) {
         if let Statement::Insert { table, row } | Statement::Update { table, row } = statement {
             let mut row = row.clone();
+            // Take the first id, or the second if the statement itself uses the first.
             row.id = NUMBERS[usize::from(row.id == NUMBERS[0])];
             self.rival(&Statement::Update { table: *table, row });
         }

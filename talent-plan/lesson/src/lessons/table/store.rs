@@ -163,6 +163,7 @@ fn row(value: &[u8]) -> Option<Value> {
 fn show_key(key: &[u8]) -> String {
     let mut text = String::new();
     for (index, byte) in key.iter().enumerate() {
+        // A key begins with `t`, 8 bytes for the table, `_r` or `_i`, and 8 bytes for an id.
         // After the id of an index, single bytes alternate with groups of eight.
         if matches!(index, 1 | 9 | 11) || (index >= 19 && matches!((index - 19) % 9, 0 | 1)) {
             text.push(' ');

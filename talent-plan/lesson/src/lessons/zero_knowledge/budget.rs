@@ -54,20 +54,21 @@ pub(super) const STATEMENT: Statement = Statement {
 fn declare(example: &mut Example) {
     let state: [_; 8] = example.private_array("state", std::array::from_fn(word));
     let input = example.private("word", word(8));
-    example.require(&WORDS, state.iter().chain([&input]).all(|it| it.fits(32)));
+    example.require(
+        &WORDS,
+        state.iter().chain([&input]).all(|word| word.fits(32)),
+    );
 
     let [a, b, c, d, e, f, g, h] = state.map(|word| word.low() as u32);
     let sigma =
         |x: u32, [i, j, k]: [u32; 3]| x.rotate_right(i) ^ x.rotate_right(j) ^ x.rotate_right(k);
     let sum = |words: &[u32]| words.iter().map(|&word| i128::from(word)).sum::<i128>();
-    let shared = sum(&[
-        h,
-        sigma(e, [6, 11, 25]),
-        (e & f) ^ (!e & g),
-        input.low() as u32,
-    ]);
+    let choose = (e & f) ^ (!e & g);
+    let majority = (a & b) ^ (a & c) ^ (b & c);
+    // The standard calls this sum T1.
+    let shared = sum(&[h, sigma(e, [6, 11, 25]), choose, input.low() as u32]);
     let new_e = shared + sum(&[d]);
-    let new_a = shared + sum(&[sigma(a, [2, 13, 22]), (a & b) ^ (a & c) ^ (b & c)]);
+    let new_a = shared + sum(&[sigma(a, [2, 13, 22]), majority]);
 
     example.result("new_e", Element::from(new_e % (1 << 32)), &NEW_E);
     example.result("new_a", Element::from(new_a % (1 << 32)), &NEW_A);

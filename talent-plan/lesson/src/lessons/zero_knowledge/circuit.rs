@@ -45,7 +45,9 @@ impl Circuit {
     pub(super) fn open(trial: &Trial) -> StageResult<Self> {
         let directory = trial.directory.clone();
         let mut r1cs = PathBuf::from(trial.program.command().get_program());
-        let is_circom = r1cs.extension().is_some_and(|it| it == "r1cs");
+        let is_circom = r1cs
+            .extension()
+            .is_some_and(|extension| extension == "r1cs");
         let program = if is_circom {
             circom_program(&r1cs, &directory)?
         } else {
@@ -126,8 +128,10 @@ impl Circuit {
         let file = file.ok_or_else(|| damaged(&path))?;
         fs::write(self.directory.join(FORGED), file)?;
 
-        let places = std::env::var_os("PATH").unwrap_or_default();
-        if !std::env::split_paths(&places).any(|place| place.join("zk-prove").is_file()) {
+        let search_path = std::env::var_os("PATH").unwrap_or_default();
+        if !std::env::split_paths(&search_path)
+            .any(|directory| directory.join("zk-prove").is_file())
+        {
             return Ok(Vec::new());
         }
         let key = Path::new("keys").join(self.r1cs.file_name().unwrap_or_default());

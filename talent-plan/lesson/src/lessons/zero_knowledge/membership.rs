@@ -83,6 +83,7 @@ pub(super) fn root(leaf: Element, siblings: &[Element], bits: &[Element]) -> Ele
         .iter()
         .zip(bits)
         .fold(leaf, |node, (&sibling, &bit)| {
+            // The left child is `node` for the bit 0, and `sibling` for the bit 1.
             let left = node + bit * (sibling - node);
             poseidon(&[left, node + sibling - left])
         })

@@ -66,6 +66,7 @@ struct Form {
 /// Returns the form of the learner's circuit: that of the page, or that of
 /// `zk-projects/mixer-circom`.
 fn form(trial: &Trial) -> StageResult<Form> {
+    // Only the large tree has this input: the last sibling of its last level.
     if !Circuit::open(trial)?.wires.contains_key("path[9][2]") {
         return Ok(Form {
             statement: STATEMENT,
@@ -103,6 +104,7 @@ fn declare_large_tree(example: &mut Example) {
         let mut children = example
             .private_array(&format!("path[{level}]"), siblings)
             .to_vec();
+        // Two bits of the position choose among the four children.
         children.insert((position.low() >> (2 * level)) as usize % 4, node);
         node = poseidon(&children);
     }

@@ -64,30 +64,31 @@ fn declare(example: &mut Example) {
     let amount = example.public("amount", 3);
     example.require(&AMOUNT, amount.fits(32));
 
-    let (index, path) = declare_path(example, "sender", 1, &accounts, &OWNER);
+    let (index, root_with) = declare_path(example, "sender", 1, &accounts, &OWNER);
     let old_root = example.value(Kind::Result, "old_root", root_of(&accounts));
     let mut sender = Account {
         owner: poseidon(&[example.private("secret", large(index))]),
         balance: example.private("sender_balance", accounts[index].balance),
         nonce: example.private("sender_nonce", accounts[index].nonce),
     };
-    example.require(&OWNER, path(sender) == old_root);
+    example.require(&OWNER, root_with(sender) == old_root);
     sender.balance = sender.balance - amount;
     sender.nonce = sender.nonce + Element::ONE;
     example.require(&OVERDRAFT, sender.balance.fits(32));
-    let middle_root = path(sender);
+    let middle_root = root_with(sender);
     accounts[index] = sender;
 
-    let (index, path) = declare_path(example, "receiver", 2, &accounts, &RECEIVER);
+    // The receiver's path belongs to the tree after the debit, so an account can pay to itself.
+    let (index, root_with) = declare_path(example, "receiver", 2, &accounts, &RECEIVER);
     let mut receiver = Account {
         owner: example.private("receiver_owner", accounts[index].owner),
         balance: example.private("receiver_balance", accounts[index].balance),
         nonce: example.private("receiver_nonce", accounts[index].nonce),
     };
-    example.require(&RECEIVER, path(receiver) == middle_root);
+    example.require(&RECEIVER, root_with(receiver) == middle_root);
     receiver.balance = receiver.balance + amount;
     example.require(&OVERFLOW, receiver.balance.fits(32));
-    example.result("new_root", path(receiver), &NEW_ROOT);
+    example.result("new_root", root_with(receiver), &NEW_ROOT);
 }
 
 #[derive(Clone, Copy)]
@@ -124,7 +125,12 @@ fn declare_path(
     let source = example.value(Kind::Fact, &format!("source of {name}"), number);
     let index = source.low() as usize % 4;
     let leaves = accounts.map(Account::leaf);
-    let siblings = [leaves[index ^ 1], poseidon(&leaves[!index & 2..][..2])];
+    let other_pair = if index < 2 {
+        &leaves[2..]
+    } else {
+        &leaves[..2]
+    };
+    let siblings = [leaves[index ^ 1], poseidon(other_pair)];
     let siblings = example.private_array(&format!("{name}_siblings"), siblings);
     let bits = [0, 1].map(|level| Element::from(i128::from(number.low() >> level & 1)));
     (index, move |account| root(account.leaf(), &siblings, &bits))

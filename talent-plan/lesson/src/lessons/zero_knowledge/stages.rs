@@ -8,6 +8,9 @@ use super::circuit::{Circuit, FORGED, Witness};
 use super::statement::{Example, Kind, Rule, Statement};
 use crate::{Failure, Hint, StageResult, Stop, Trial};
 
+/// The number of bits, and of other wires, for which the search for a forgery tries other values.
+const SEARCH_EFFORT: usize = 12;
+
 /// Checks that the circuit has the inputs of the statement, and that exactly the right ones are
 /// public.
 pub(super) fn inputs(trial: &Trial, statement: Statement) -> StageResult {
@@ -71,6 +74,7 @@ pub(super) fn audit_rules(
     let mut others = statement.neighbours(&ordinary);
     others.retain(|example| example.broken.is_empty());
 
+    // First look for wrong results of honest inputs, and then for witnesses of false statements.
     check.solves(&ordinary, &guide, Results::Free, rules)?;
     for example in check.attacks(rules) {
         check.solves(&example, &guide, Results::Fixed, rules)?;
@@ -100,7 +104,9 @@ pub(super) fn audit_rules(
 /// The treatment of an example's results in the search for a forged witness.
 #[derive(Clone, Copy, PartialEq)]
 enum Results {
+    /// The witness must have the results of the example.
     Fixed,
+    /// The search may choose any results.
     Free,
 }
 
@@ -217,7 +223,11 @@ impl Check {
 
         let is_forged = |witness: &[Element]| self.broken_rule(witness, rules).is_some();
         // A guess changes the results, so it rarely helps if they are fixed.
-        let effort = if results == Results::Fixed { 0 } else { 12 };
+        let effort = if results == Results::Fixed {
+            0
+        } else {
+            SEARCH_EFFORT
+        };
         let Some(witness) = self.circuit.system.solve(&fixed, guide, effort, &is_forged) else {
             return Ok(());
         };
@@ -235,6 +245,7 @@ impl Check {
     ) -> StageResult<()> {
         let wires = self.circuit.wires.iter();
         let mut waiting = Vec::from_iter(wires.filter(|&(_, &wire)| first[wire] != second[wire]));
+        // All inputs of a connected group give the same mix, so each group is tried only once.
         while let Some(&(_, &start)) = waiting.first() {
             let mixed = self.circuit.system.mix(first, second, start);
             let taken = waiting.extract_if(.., |&mut (_, &wire)| mixed[wire] == second[wire]);

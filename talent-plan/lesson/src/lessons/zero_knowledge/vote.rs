@@ -59,6 +59,7 @@ fn declare(example: &mut Example) {
     example.require(&CHOICE, vote.fits(1));
     example.require(&RANGE, randomness.fits(32));
 
+    // ElGamal encryption of 5^vote, which is 1 + 4 * vote for the votes 0 and 1.
     let exponent = randomness.low() % (1 << 32);
     let message = Element::ONE + vote * Element::from(4);
     example.result("ephemeral", Element::from(5).power(exponent), &ENCRYPTION);

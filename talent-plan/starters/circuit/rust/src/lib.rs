@@ -40,6 +40,7 @@ impl Inputs {
 
     /// Declares an input that only the prover knows.
     pub fn private(&mut self, name: &str) -> Result<Number> {
+        // In a `.r1cs` file, the private inputs come before all computed wires.
         if self.system.num_witness_variables() != self.private.len() {
             return Err(format!("declare `{name}` before you compute with other inputs").into());
         }
@@ -61,6 +62,7 @@ impl Inputs {
             return Ok(Fr::default());
         }
 
+        // The name `bits[2]` becomes the JSON pointer `/bits/2`.
         let pointer = format!("/{}", name.replace('[', "/").replace(']', ""));
         let text = self.values.pointer(&pointer).and_then(Value::as_str);
         let value = text.and_then(|text| text.parse().ok());

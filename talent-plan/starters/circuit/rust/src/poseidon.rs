@@ -24,6 +24,7 @@ pub fn poseidon(inputs: &[&Number]) -> Result<Number> {
     for (round, constants) in rounds.iter().enumerate() {
         for (index, (number, &constant)) in state.iter_mut().zip(constants).enumerate() {
             *number += constant;
+            // The S-box is x^5. A partial round applies it only to the first element.
             if index == 0 || !partial.contains(&round) {
                 *number = number.square()?.square()? * &*number;
             }
@@ -55,11 +56,14 @@ impl Constants {
         let partial = PARTIAL_ROUNDS[inputs - 1];
 
         // The register starts with the parameters. Each pair is a value and its number of bits.
+        // The first two mean "prime field" and "the S-box is a power"; the last is padding.
         let seed = [(1, 2), (0, 4), (254, 12), (width, 12)].into_iter();
         let seed = seed.chain([(FULL_ROUNDS, 10), (partial, 10), ((1 << 30) - 1, 30)]);
         let mut register = seed.fold(0, |all, (value, bits)| all << bits | value as u128);
 
         let mut step = || {
+            // The register has 80 bits, and bit 79 is the oldest. The paper counts from that end,
+            // so it calls these taps 0, 13, 23, 38, 51 and 62.
             let taps = [79, 66, 56, 41, 28, 17].iter();
             let bit = taps.fold(0, |bit, tap| bit ^ register >> tap & 1);
             register = register << 1 | bit;

@@ -37,6 +37,7 @@ fn compare(_store: &mut dyn Store, _operations: &[Operation]) {}
 fn operations() -> impl Strategy<Value = Vec<Operation>> {
     any::<u64>().prop_map(|mut state| {
         let mut next = || {
+            // A linear congruential generator.
             state = state
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1);

@@ -22,6 +22,7 @@ impl Polynomial {
         Polynomial(coefficients.collect())
     }
 
+    /// Returns the value at `x`, by Horner's method.
     pub fn evaluate(&self, x: F) -> F {
         self.0.iter().rfold(F::ZERO, |sum, &next| sum * x + next)
     }

@@ -19,9 +19,9 @@ fn check() {
             handles.map(|cache| thread::spawn(move || cache.get_or_compute(key, compute)));
         let values = threads.map(|thread| thread.join().unwrap());
 
-        let what = format!("the number of computations when 8 threads ask for {key:?}");
+        let subject = format!("the number of computations when 8 threads ask for {key:?}");
         expect(
-            &what,
+            &subject,
             CALLS.load(SeqCst) - before,
             u64::from(value > before),
         );

@@ -3,8 +3,9 @@ fn check() {
         let left: Vec<_> = (0..first).map(Token).collect();
         let right: Vec<_> = (10..10 + second).map(Token).collect();
         let mut all: Vec<_> = (0..first).chain(10..10 + second).map(Token).collect();
+        // The last digit is the position in its list. The sort is stable, so `left` comes first.
         all.sort_by_key(|token| token.0 % 10);
-        let what = format!("interleave({left:?}, {right:?})");
-        expect(&what, exercise::interleave(left, right), all);
+        let subject = format!("interleave({left:?}, {right:?})");
+        expect(&subject, exercise::interleave(left, right), all);
     }
 }

@@ -15,7 +15,7 @@ fn check() {
         let longest: Option<&str> = exercise::longest(slice);
         let word = position.map(|position| words[position].as_str());
         expect(&format!("longest({slice:?})"), longest, word);
-        let what = "the address of the result, which must be that of the caller's word,";
-        expect(what, longest.map(str::as_ptr), word.map(str::as_ptr));
+        let subject = "the address of the result, which must be that of the caller's word,";
+        expect(subject, longest.map(str::as_ptr), word.map(str::as_ptr));
     }
 }

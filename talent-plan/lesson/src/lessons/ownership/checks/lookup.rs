@@ -15,7 +15,7 @@ fn check() {
             value_or,
             part,
         );
-        let what = "the address of the result, which must be in an argument,";
-        expect(what, value_or.as_ptr(), part.as_ptr());
+        let subject = "the address of the result, which must be in an argument,";
+        expect(subject, value_or.as_ptr(), part.as_ptr());
     }
 }

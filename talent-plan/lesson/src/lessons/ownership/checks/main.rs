@@ -3,9 +3,9 @@
 struct Token(usize);
 
 /// Ends the program if the values differ.
-fn expect<T: PartialEq + std::fmt::Debug>(what: &str, got: T, expected: T) {
+fn expect<T: PartialEq + std::fmt::Debug>(subject: &str, got: T, expected: T) {
     if got != expected {
-        println!("\nexpected: {what} is {expected:?}\ngot: {got:?}");
+        println!("\nexpected: {subject} is {expected:?}\ngot: {got:?}");
         std::process::exit(1);
     }
 }

@@ -16,14 +16,14 @@ fn check() {
             expect(&format!("pop() {after}"), stack.pop(), model.pop());
         }
     }
-    let what = "the size of a Stack in bytes, which must be that of one pointer,";
-    expect(what, size_of::<Stack<[u8; 100]>>(), size_of::<usize>());
+    let subject = "the size of a Stack in bytes, which must be that of one pointer,";
+    expect(subject, size_of::<Stack<[u8; 100]>>(), size_of::<usize>());
 
     let mut large = Stack::new();
     let item = Rc::new(());
     (0..1_000_000).for_each(|_| large.push(Rc::clone(&item)));
     eprintln!("dropping a stack with a million items");
     drop(large);
-    let what = "the number of items that outlive their stack";
-    expect(what, Rc::strong_count(&item) - 1, 0);
+    let subject = "the number of items that outlive their stack";
+    expect(subject, Rc::strong_count(&item) - 1, 0);
 }

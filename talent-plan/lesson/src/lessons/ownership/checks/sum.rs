@@ -8,7 +8,7 @@ fn sum(path: &str) -> Result<u64, (String, Option<String>)> {
     sum.map_err(|error| {
         (
             error.to_string(),
-            Error::source(&error).map(|it| it.to_string()),
+            Error::source(&error).map(|cause| cause.to_string()),
         )
     })
 }

@@ -22,15 +22,15 @@ fn check() {
             *after.get_mut(to).unwrap() += amount;
         }
 
-        let what = format!("transfer({before:?}, {from:?}, {to:?}, {amount})");
-        eprintln!("calling {what}");
+        let subject = format!("transfer({before:?}, {from:?}, {to:?}, {amount})");
+        eprintln!("calling {subject}");
         expect(
-            &what,
+            &subject,
             exercise::transfer(&mut accounts, from, to, amount),
             result,
         );
         expect(
-            &format!("the map after {what}"),
+            &format!("the map after {subject}"),
             BTreeMap::from_iter(accounts),
             after,
         );

@@ -15,8 +15,8 @@ fn check() {
             &parts,
         );
         for (word, part) in got.iter().flatten().zip(parts.iter().flatten()) {
-            let what = "the address of a word, which must be in the text,";
-            expect(what, word.as_ptr(), part.as_ptr());
+            let subject = "the address of a word, which must be in the text,";
+            expect(subject, word.as_ptr(), part.as_ptr());
         }
     }
 }
