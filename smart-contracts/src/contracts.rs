@@ -8,6 +8,11 @@ use std::collections::BTreeMap;
 use alloy_primitives::{U256, hex, keccak256};
 use serde::Deserialize;
 
+/// The data of a revert begins with this many bytes of the hash of the error's signature.
+const SELECTOR_BYTES: usize = 4;
+/// Each argument follows as one word.
+const WORD_BYTES: usize = 32;
+
 /// A contract compiled by solc.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Artifact {
@@ -45,13 +50,16 @@ pub fn describe_revert(data: &[u8]) -> String {
     let mut errors = ALL
         .iter()
         .flat_map(|(_, artifact)| artifact.compiled().errors);
-    let found = errors.find(|(signature, _)| data.starts_with(&keccak256(signature)[..4]));
+    let found =
+        errors.find(|(signature, _)| data.starts_with(&keccak256(signature)[..SELECTOR_BYTES]));
     let Some((signature, meaning)) = found else {
         return format!("unknown error 0x{}", hex::encode(data));
     };
 
     let mut text = signature.split('(').next().unwrap_or_default().to_owned();
-    let words = data[4..].chunks(32).map(U256::from_be_slice);
+    let words = data[SELECTOR_BYTES..]
+        .chunks(WORD_BYTES)
+        .map(U256::from_be_slice);
     let arguments: Vec<_> = words.map(|word| format!("{word:#x}")).collect();
     if !arguments.is_empty() {
         text = format!("{text}({})", arguments.join(", "));
@@ -65,9 +73,9 @@ pub fn describe_revert(data: &[u8]) -> String {
 }
 
 macro_rules! artifacts {
-    ($($name:ident = $file:literal: $what:literal;)*) => {
+    ($($name:ident = $file:literal: $description:literal;)*) => {
         $(
-            #[doc = $what]
+            #[doc = $description]
             pub const $name: Artifact = Artifact { json: include_str!(concat!("../artifacts/", $file, ".json")) };
         )*
         /// All compiled contracts, each with its name in `artifacts/`.

@@ -9,6 +9,7 @@ pub type Checksum = FixedBytes<11>;
 
 /// Returns the checksum of a contract that has emitted exactly these events.
 pub fn event_checksum<'a>(events: impl IntoIterator<Item = &'a Event>) -> Checksum {
+    // The contract begins at 1, so that its first user does not pay for a new storage slot.
     let mut checksum = Checksum::with_last_byte(1);
 
     for Event { log, .. } in events {
@@ -19,6 +20,7 @@ pub fn event_checksum<'a>(events: impl IntoIterator<Item = &'a Event>) -> Checks
         }
         content.update(&log.data.data);
 
+        // Solidity's `abi.encode` pads a `bytes11` on the right.
         let previous = B256::right_padding_from(checksum.as_slice());
         let next = keccak256([previous, content.finalize()].concat());
         checksum = Checksum::from_slice(&next[..Checksum::len_bytes()]);

@@ -49,6 +49,7 @@ pub enum VerifierError {
 /// If a placeholder occurs in the compiled template more or less often than expected. Then the
 /// build is broken, which a test detects.
 pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, VerifierError> {
+    // The key has one point for the constant 1, and one for each public input.
     let inputs = key.ic.len().saturating_sub(1);
     let words = words(key, origin)?;
     let artifact = match inputs {

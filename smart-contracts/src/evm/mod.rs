@@ -379,6 +379,8 @@ impl Evm {
         data: Bytes,
         gas_limit: u64,
     ) -> Result<Receipt, CallError> {
+        // The gas that is due before any code runs. The zeros say that the transaction has no
+        // access list and no authorisations.
         let intrinsic =
             calculate_initial_tx_gas(self.hard_fork, &data, kind.is_create(), 0, 0, 0, None);
         let transaction = self.transaction(from, kind, value, data, gas_limit)?;

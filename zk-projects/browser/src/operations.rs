@@ -124,13 +124,14 @@ fn prepare_login(
     };
 
     let request = parse("the request", request)?;
+    // The wallet's site sends the root from the chain in front of the list.
     let (root, list) = list.split_at_checked(32).ok_or("the list is empty")?;
     let root = read_number(root).ok_or("the list has no root")?;
     let prepared = wallet.prepare(service, &request, (list, root), parse("the time", now)?)?;
     Ok((prepared, request))
 }
 
-fn parse<T: FromStr<Err: Error>>(what: &str, bytes: &[u8]) -> Result<T> {
+fn parse<T: FromStr<Err: Error>>(label: &str, bytes: &[u8]) -> Result<T> {
     let parsed = from_utf8(bytes).unwrap_or_default().parse();
-    parsed.map_err(|error| format!("{what} is invalid: {error}").into())
+    parsed.map_err(|error| format!("{label} is invalid: {error}").into())
 }

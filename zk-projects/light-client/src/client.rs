@@ -62,6 +62,7 @@ impl LightClient {
             return Ok(self.committee.clone());
         }
 
+        // A committee's members are in the handover that its predecessor has signed.
         let handover = cluster.handover(epoch.saturating_sub(1))?;
         let members = handover.unwrap_or_default().members;
         let committee = Committee { epoch, members };

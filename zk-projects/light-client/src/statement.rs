@@ -84,7 +84,9 @@ pub fn inputs(
     let needed = signatures.into_iter().take(quorum(committee.members.len()));
     let private = Private {
         members: committee.members.iter().copied().map(number).collect(),
-        signatures: needed.map(|it| it.words().map(number)).collect(),
+        signatures: needed
+            .map(|signature| signature.words().map(number))
+            .collect(),
     };
     (public, private)
 }
@@ -178,17 +180,19 @@ impl<const SIGNERS: usize> R1csCircuit for QuorumOf<SIGNERS> {
 
         let mut signatures = private.signatures.iter().cycle();
         let mut signers = Vec::new();
-        let mut different = FpVar::zero();
+        let mut distinct_signers = FpVar::zero();
         for _ in 0..SIGNERS {
             let signer = signer(cs, digest, signatures.next().unwrap_or(&[Fr::ZERO; 5]))?;
             // The padding admits no signer, because nobody knows a key whose hash is 0.
             contains(&members, &signer)?.enforce_equal(&Boolean::TRUE)?;
-            different += FpVar::from(!contains(&signers, &signer)?);
+            // Count a signer only at its first signature.
+            distinct_signers += FpVar::from(!contains(&signers, &signer)?);
             signers.push(signer);
         }
 
+        // The signers are a quorum if 3 * signers - 2 * size - 1 is not negative.
         // A negative surplus would be a number near r, which does not fit into these bits.
-        let surplus = different * Fr::from(3) - size * Fr::from(2) - Fr::ONE;
+        let surplus = distinct_signers * Fr::from(3) - size * Fr::from(2) - Fr::ONE;
         range::bits(&surplus, (3 * SIGNERS).ilog2() as usize + 1).map(drop)
     }
 }

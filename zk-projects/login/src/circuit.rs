@@ -24,6 +24,8 @@ use crate::statement::{Credential, Private};
 
 const DAY_BITS: usize = 16;
 const REGION_BITS: usize = 8;
+/// Number of regions in each group of [`bit_at`].
+const GROUP_SIZE: usize = 16;
 
 impl R1csCircuit for Credential {
     fn synthesize(
@@ -66,17 +68,20 @@ impl R1csCircuit for Credential {
 /// bits first, and then a bit of this group. That needs 47 constraints, and a selection among all
 /// bits would need 252.
 fn bit_at(set: &FpVar<Fr>, index: &[Boolean<Fr>]) -> Result<FpVar<Fr>, SynthesisError> {
+    let (index_in_group, group_index) = index.split_at(GROUP_SIZE.ilog2() as usize);
+
     let mut all = bits(set, MAX_REGIONS)?;
     all.resize(1 << REGION_BITS, Boolean::FALSE);
-    let groups = all.chunks(16).map(Boolean::le_bits_to_fp);
-    let group = element_at(groups.collect::<Result<_, _>>()?, &index[4..]);
+    let groups = all.chunks(GROUP_SIZE).map(Boolean::le_bits_to_fp);
+    let group = element_at(groups.collect::<Result<_, _>>()?, group_index);
 
-    let group = bits(&group, 16)?.into_iter().map(FpVar::from);
-    Ok(element_at(group.collect(), &index[..4]))
+    let group = bits(&group, GROUP_SIZE)?.into_iter().map(FpVar::from);
+    Ok(element_at(group.collect(), index_in_group))
 }
 
 /// Returns the element of `list` whose index has the bits `index`, lowest first.
 fn element_at(mut list: Vec<FpVar<Fr>>, index: &[Boolean<Fr>]) -> FpVar<Fr> {
+    // A circuit cannot index by a secret. So each bit keeps one element of every pair.
     for bit in index {
         let halved = list.chunks(2).map(|pair| select(bit, &pair[1], &pair[0]));
         list = halved.collect();

@@ -34,6 +34,7 @@ impl Day {
     #[must_use]
     pub fn born_until(self, age: u8) -> Option<Self> {
         let today = u32::from(self.0);
+        // The inverse of `first_of_year`: the last year that begins on or before this day.
         let year = (4 * today + 3) / DAYS_IN_FOUR_YEARS;
         let birth_year = year.checked_sub(age.into())?;
 
@@ -66,6 +67,7 @@ impl FromStr for Day {
         // From March on, each five months have 153 days.
         let first_of_month = |month: u32| first_of_year(year) + (153 * month + 2) / 5;
         let number = first_of_month(month) + u32::from(day) - 1;
+        // Refuse a day after the end of its month. February ends where the next year begins.
         if number >= first_of_month(month + 1).min(first_of_year(year + 1)) {
             return Err(DayError);
         }

@@ -90,6 +90,8 @@ impl History {
         Policy::from_bytes(&self.masked(nonce, masked))
     }
 
+    /// Encrypts or decrypts: XORs `bytes` with a key stream from seed and nonce. The stream has two
+    /// blocks, because a policy is longer than one hash.
     fn masked(&self, nonce: &[u8], bytes: &[u8]) -> Vec<u8> {
         let mask = [1, 2].map(|block| keccak(&[&self.seed[..], nonce, &[block]].concat()));
         bytes

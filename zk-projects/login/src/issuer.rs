@@ -9,6 +9,9 @@ use crate::protocol::long_name;
 use crate::statement::TREE;
 use crate::wallet::Enrolment;
 
+/// Minimum number of digits of an id with which a revocation names a holder.
+const MIN_ID_DIGITS: usize = 8;
+
 /// The public list, and the id of the holder of each leaf. The issuer does not keep dates of birth
 /// or regions.
 #[derive(Debug, Clone)]
@@ -89,7 +92,8 @@ impl Issuer {
     ///
     /// [`IssuerError::UnknownHolder`] or [`IssuerError::SeveralHolders`].
     pub fn revoke(&mut self, digits: &str) -> Result<Fr, IssuerError> {
-        let has_prefix = |id: &Fr| digits.len() >= 8 && long_name(*id).starts_with(digits);
+        let has_prefix =
+            |id: &Fr| digits.len() >= MIN_ID_DIGITS && long_name(*id).starts_with(digits);
         // A holder can get a new credential after a revocation, so the last entry counts.
         let index = self.holders.iter().rposition(has_prefix);
         let index = index.ok_or(IssuerError::UnknownHolder)?;

@@ -26,6 +26,10 @@ pub const REQUEST_LIFETIME: u64 = 120;
 const MAX_HOST_BYTES: usize = 253;
 const REQUEST_PREFIX: &str = "login-request-1-";
 const ANSWER_PREFIX: &str = "login-answer-1-";
+/// Length of a request: policy, time and challenge.
+const REQUEST_BYTES: usize = Policy::BYTES + 8 + 16;
+/// Length of an answer: time, root, pseudonym and proof.
+const ANSWER_BYTES: usize = 8 + 32 + 32 + 256;
 
 /// The address of a service: scheme, host and port, as a browser writes them. Each service has
 /// exactly one such text.
@@ -186,12 +190,14 @@ impl FromStr for Request {
     type Err = ChecksumTextError;
 
     fn from_str(text: &str) -> Result<Self, ChecksumTextError> {
-        let bytes = decode_checksummed::<57>(REQUEST_PREFIX, text)?;
+        let bytes = decode_checksummed::<REQUEST_BYTES>(REQUEST_PREFIX, text)?;
         let read = || {
+            let (policy, rest) = bytes.split_at(Policy::BYTES);
+            let (created, challenge) = rest.split_first_chunk::<8>()?;
             Some(Self {
-                policy: Policy::from_bytes(&bytes[..33])?,
-                created: u64::from_be_bytes(bytes[33..41].try_into().ok()?),
-                challenge: bytes[41..].try_into().ok()?,
+                policy: Policy::from_bytes(policy)?,
+                created: u64::from_be_bytes(*created),
+                challenge: challenge.try_into().ok()?,
             })
         };
         read().ok_or(ChecksumTextError::Malformed)
@@ -229,13 +235,16 @@ impl FromStr for Answer {
     type Err = ChecksumTextError;
 
     fn from_str(text: &str) -> Result<Self, ChecksumTextError> {
-        let bytes = decode_checksummed::<328>(ANSWER_PREFIX, text)?;
+        let bytes = decode_checksummed::<ANSWER_BYTES>(ANSWER_PREFIX, text)?;
         let read = || {
+            let (created, rest) = bytes.split_first_chunk::<8>()?;
+            let (root, rest) = rest.split_first_chunk::<32>()?;
+            let (pseudonym, proof) = rest.split_first_chunk::<32>()?;
             Some(Self {
-                created: u64::from_be_bytes(bytes[..8].try_into().ok()?),
-                root: read_number(&bytes[8..40])?,
-                pseudonym: read_number(&bytes[40..72])?,
-                proof: read_proof_words(&bytes[72..])?,
+                created: u64::from_be_bytes(*created),
+                root: read_number(root)?,
+                pseudonym: read_number(pseudonym)?,
+                proof: read_proof_words(proof)?,
             })
         };
         read().ok_or(ChecksumTextError::Malformed)

@@ -58,6 +58,7 @@ impl Regions {
     #[must_use]
     pub fn from_number(number: Fr) -> Option<Self> {
         let bits = number.into_bigint();
+        // The known regions are the lowest bits, so any other bit makes the number larger.
         (!bits.is_zero() && bits <= Self::all().0).then_some(Self(bits))
     }
 

@@ -153,6 +153,7 @@ impl Statement for Credential {
                 "is not the hash of private.secret and public.scope",
             )
         } else if public.born_until - Fr::from(private.birth) > Fr::from(u16::MAX) {
+            // As in the circuit, a negative difference wraps around to a number near r.
             ("private.birth", "is after public.born_until")
         } else if regions.num_bits() as usize > MAX_REGIONS {
             ("public.regions", "has more than 253 bits")

@@ -21,7 +21,7 @@ use gadgets::identity::Identity;
 const LEAVES: TreeStore<3> = TreeStore::new("merkle/leaves", TREE);
 /// Maximum number of values that are recorded in one transaction, which then stays within the
 /// limits of every storage engine.
-const PIECE: usize = 1 << 12;
+const VALUES_PER_TRANSACTION: usize = 1 << 12;
 
 /// An error from [`Group`].
 #[derive(Debug, thiserror::Error)]
@@ -266,9 +266,9 @@ impl<E: Engine> Group<E> {
     }
 
     fn mark_as_values(&self, leaves: &[Fr]) -> Result<(), GroupError> {
-        for piece in leaves.chunks(PIECE) {
+        for chunk in leaves.chunks(VALUES_PER_TRANSACTION) {
             let mut transaction = Transaction::new(&self.engine);
-            for leaf in piece {
+            for leaf in chunk {
                 self.values.insert(&mut transaction, *leaf);
             }
             transaction.commit().map_err(StoreError::from)?;

@@ -29,7 +29,7 @@ impl R1csCircuit for Membership {
         let [root, nullifier, scope, signal] = unpack(public);
         let secret = private_input(cs, "secret", || Ok(private.secret))?;
         let leaf = || Ok(leaf_of(private.secret));
-        let path = allocate(cs, leaf, private.position, &private.path)?;
+        let path = allocate_path(cs, leaf, private.position, &private.path)?;
 
         enforce_member(std::slice::from_ref(&secret), &path, root)?;
         let computed = scoped_variables(&secret, scope)?;
@@ -46,7 +46,7 @@ impl R1csCircuit for PublicMembership {
     ) -> Result<(), SynthesisError> {
         let [root, leaf, signal] = unpack(public);
         let hashed = || leaf.value().map(leaf_of_value);
-        let path = allocate(cs, hashed, private.position, &private.path)?;
+        let path = allocate_path(cs, hashed, private.position, &private.path)?;
 
         let tagged = [FpVar::constant(value_tag()), leaf.clone()];
         enforce_member(&tagged, &path, root)?;
@@ -54,7 +54,7 @@ impl R1csCircuit for PublicMembership {
     }
 }
 
-fn allocate(
+fn allocate_path(
     cs: &ConstraintSystemRef<Fr>,
     leaf: impl FnOnce() -> Result<Fr, SynthesisError>,
     position: u64,
@@ -66,6 +66,7 @@ fn allocate(
     })
 }
 
+/// Constrains the hash of `preimage` to be the leaf from which `path` leads to `root`.
 fn enforce_member(
     preimage: &[FpVar<Fr>],
     path: &PathVariables,

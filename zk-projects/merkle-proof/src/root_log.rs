@@ -13,7 +13,7 @@ use storage::{Direction, Engine, KeyRange};
 
 /// Maximum number of leaves in one record, which then stays within the limits of every storage
 /// engine.
-const PIECE: usize = 1 << 12;
+const LEAVES_PER_RECORD: usize = 1 << 12;
 
 /// Records that appending `leaves` to the tree with the root `parent` gives the root `root`.
 pub(crate) fn record(
@@ -22,17 +22,20 @@ pub(crate) fn record(
     leaves: &[Fr],
     root: Fr,
 ) -> Result<(), StoreError> {
-    for (index, piece) in (0_u64..).zip(leaves.chunks(PIECE)) {
+    for (index, piece) in (0_u64..).zip(leaves.chunks(LEAVES_PER_RECORD)) {
         let key = [&added_key(root, parent)[..], &index.to_be_bytes()].concat();
         let value: Vec<u8> = piece.iter().copied().flat_map(number_bytes).collect();
         engine.put(&key, &value)?;
     }
+
+    // Write the parent last: `read` finds the leaves through it, and so never sees only a part.
     Ok(engine.put(&parent_key(root), &number_bytes(parent))?)
 }
 
 /// Follows the recorded parents of `root`. Returns the oldest root that it reaches, and the leaves
 /// that were added since. The caller must verify them.
 pub(crate) fn read(engine: &impl Engine, mut root: Fr) -> Result<(Fr, Vec<Fr>), StoreError> {
+    // The walk goes from the newest root to the oldest, so it collects the leaves backwards.
     let mut reversed = Vec::new();
     loop {
         let key = parent_key(root);

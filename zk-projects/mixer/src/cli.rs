@@ -158,8 +158,9 @@ impl Application for App {
                 let note = read_secret(&note)?;
                 let (public, private) = Withdrawal::open(profile, &payment)?.input(&note)?;
 
+                let test_only = false;
                 let mut report = Report::value("input", "");
-                report.json = proof::input::write::<Withdraw>(&public, &private, false);
+                report.json = proof::input::write::<Withdraw>(&public, &private, test_only);
                 report.text = report.json.clone();
                 report.secret()
             }),

@@ -9,6 +9,7 @@
 //! The checksum detects typing errors. Without it, a changed note would look like one that was
 //! never deposited.
 
+use std::ops::Range;
 use std::str::FromStr;
 
 use ark_bn254::Fr;
@@ -24,7 +25,13 @@ use zeroize::{ZeroizeOnDrop, Zeroizing};
 use crate::statement::{ExtData, Private, Public};
 
 const PREFIX: &str = "keyproof-mixer-1-";
-const CONTENT_BYTES: usize = 8 + 20 + 32 + 32;
+
+// The position of each field in a note's bytes.
+const CHAIN_ID: Range<usize> = 0..8;
+const CONTRACT: Range<usize> = 8..28;
+const NULLIFIER: Range<usize> = 28..60;
+const SECRET: Range<usize> = 60..92;
+const CONTENT_BYTES: usize = SECRET.end;
 
 /// The secrets of a deposit, and the mixer that contains the deposit. Wiped when dropped, never
 /// printed.
@@ -92,19 +99,19 @@ impl Note {
     #[must_use]
     pub fn to_text(&self) -> Zeroizing<String> {
         let mut content = Zeroizing::new([0; CONTENT_BYTES]);
-        content[..8].copy_from_slice(&self.chain_id.to_be_bytes());
-        content[8..28].copy_from_slice(&self.contract);
-        content[28..60].copy_from_slice(&number_bytes(self.nullifier));
-        content[60..].copy_from_slice(&number_bytes(self.secret));
+        content[CHAIN_ID].copy_from_slice(&self.chain_id.to_be_bytes());
+        content[CONTRACT].copy_from_slice(&self.contract);
+        content[NULLIFIER].copy_from_slice(&number_bytes(self.nullifier));
+        content[SECRET].copy_from_slice(&number_bytes(self.secret));
         encode_checksummed(PREFIX, &*content)
     }
 
     fn from_content(content: &[u8; CONTENT_BYTES]) -> Option<Self> {
         Some(Self {
-            chain_id: u64::from_be_bytes(*content.first_chunk()?),
-            contract: *content[8..].first_chunk()?,
-            nullifier: read_number(&content[28..60])?,
-            secret: read_number(&content[60..])?,
+            chain_id: u64::from_be_bytes(*content[CHAIN_ID].first_chunk()?),
+            contract: *content[CONTRACT].first_chunk()?,
+            nullifier: read_number(&content[NULLIFIER])?,
+            secret: read_number(&content[SECRET])?,
         })
     }
 }
@@ -150,7 +157,7 @@ mod tests {
         assert!(Note::from_content(&content) == Some(note));
         let mut r_plus_1 = number_bytes(-Fr::from(1));
         r_plus_1[31] += 2;
-        content[28..60].copy_from_slice(&r_plus_1);
+        content[NULLIFIER].copy_from_slice(&r_plus_1);
         let forged = encode_checksummed(PREFIX, &*content);
         assert_eq!(
             forged.parse::<Note>().unwrap_err(),

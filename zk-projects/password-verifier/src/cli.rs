@@ -275,6 +275,7 @@ impl<'w> Service<'w> {
         let is_free = self.on_chain(credentials.user)?.commitment.is_zero();
         let is_key_missing = key_file.is_some() && credentials.key.is_none();
 
+        // `None` means that an earlier transaction has registered these credentials.
         let gas = if is_free {
             // Without an account that can pay, fail before a key file is created.
             self.profile.sender()?;
@@ -347,10 +348,10 @@ impl<'w> Service<'w> {
             user: B256::from(user_word(SERVICE, credentials.user)),
             commitment: word(registration.commitment),
         };
-        let what = format!("the registration of {}", credentials.user.escape_debug());
+        let description = format!("the registration of {}", credentials.user.escape_debug());
         let receipt = self
             .profile
-            .submit(&what, self.address, U256::ZERO, &call)?;
+            .submit(&description, self.address, U256::ZERO, &call)?;
         Ok(receipt.gas)
     }
 
@@ -394,13 +395,13 @@ impl<'w> Service<'w> {
             action: B256::from(keccak(action.as_bytes())),
             expiry: U256::from(challenge.expiry_s),
         };
-        let what = format!(
+        let description = format!(
             "the login of {} for {action:?}",
             credentials.user.escape_debug()
         );
         let receipt = self
             .profile
-            .submit(&what, self.address, U256::ZERO, &call)?;
+            .submit(&description, self.address, U256::ZERO, &call)?;
         Ok((timed, receipt.gas))
     }
 }

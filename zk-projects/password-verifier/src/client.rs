@@ -69,21 +69,23 @@ pub enum ClientError {
     ShortSalt(usize),
     /// The cost is below the minimum, so that guesses would be cheap.
     #[error(
-        "the registration asks for {found} {what}; at least {least} are needed to make guesses of the password expensive"
+        "the registration asks for {found} {parameter}; at least {least} are needed to make guesses of the password expensive"
     )]
     CheapGuess {
         /// Name of the parameter that is too low.
-        what: &'static str,
+        parameter: &'static str,
         /// The value that the registration asks for.
         found: u32,
         /// The minimum value.
         least: u32,
     },
     /// The cost is above the maximum.
-    #[error("the registration asks for {found} {what}, but this client accepts at most {most}")]
+    #[error(
+        "the registration asks for {found} {parameter}, but this client accepts at most {most}"
+    )]
     Unaffordable {
         /// Name of the parameter that is too high.
-        what: &'static str,
+        parameter: &'static str,
         /// The value that the registration asks for.
         found: u32,
         /// The maximum value.
@@ -250,7 +252,7 @@ impl Secrets {
 fn check_cost(cost: Cost) -> Result<(), ClientError> {
     let least = Cost::MINIMUM;
     let most = Cost::MAXIMUM;
-    for (what, found, least, most) in [
+    for (parameter, found, least, most) in [
         (
             "KiB of memory",
             cost.memory_kib,
@@ -261,10 +263,18 @@ fn check_cost(cost: Cost) -> Result<(), ClientError> {
         ("lanes", cost.lanes, least.lanes, most.lanes),
     ] {
         if found < least {
-            return Err(ClientError::CheapGuess { what, found, least });
+            return Err(ClientError::CheapGuess {
+                parameter,
+                found,
+                least,
+            });
         }
         if found > most {
-            return Err(ClientError::Unaffordable { what, found, most });
+            return Err(ClientError::Unaffordable {
+                parameter,
+                found,
+                most,
+            });
         }
     }
     Ok(())

@@ -31,6 +31,10 @@ use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::ZeroizeOnDrop;
 
+/// The values of the enum `Purpose` in `Registry.sol`.
+const PURPOSE_LOGIN: u128 = 0;
+const PURPOSE_CHANGE: u128 = 1;
+
 /// The statement: the prover knows the secrets behind a user's commitment.
 #[derive(Debug, Clone, Copy)]
 pub struct Login;
@@ -121,8 +125,10 @@ impl Challenge {
     #[must_use]
     pub fn context(&self) -> Fr {
         let (purpose, action) = match self.action {
-            Action::Login(action) => (0, action),
-            Action::Change(commitment) => (1, gadgets::encoding::number_bytes(commitment)),
+            Action::Login(action) => (PURPOSE_LOGIN, action),
+            Action::Change(commitment) => {
+                (PURPOSE_CHANGE, gadgets::encoding::number_bytes(commitment))
+            }
         };
         context::hash(&[
             abi_encode_uint(self.chain_id.into()),

@@ -14,7 +14,7 @@ use chain::{Contract, Event, Snapshot};
 use smart_contracts::abi::Rollup::{self, Request};
 use smart_contracts::words::{number, word};
 
-use crate::operation::{Operation, Order, Transfer, Wallet};
+use crate::operation::{OUTSIDE, Operation, Order, Transfer, Wallet};
 use crate::state::{Accounts, State};
 use crate::statement::Steps;
 
@@ -149,7 +149,7 @@ impl Ledger {
             }
         } else if let Some(Rollup::Batch { operations, .. }) = event.decode(self.contract) {
             let batch = Vec::from_iter(operations.into_iter().map(Operation::from_word));
-            for &operation in batch.iter().filter(|it| it.from != 0) {
+            for &operation in batch.iter().filter(|operation| operation.from != OUTSIDE) {
                 let next_nonce = self.nonce(operation.from) + operation.nonce_step();
                 let debits = self.debits.entry(operation.from).or_default();
                 debits.push(Debit {
@@ -182,6 +182,7 @@ impl Ledger {
     /// Returns all published operations except the empty ones, each with the key of its new account
     /// or two zeros.
     pub fn operations(&self) -> impl Iterator<Item = (Operation, [Fr; 2])> {
+        // Batches follow the order of the queue, so the n-th new account has the n-th opening.
         let mut openings = self.openings.iter();
         let operations = self
             .batches
@@ -237,7 +238,9 @@ impl Ledger {
     /// Returns the wei that wait in the queue for an account.
     #[must_use]
     pub fn waiting_deposits(&self, account: u16) -> u128 {
-        let deposits = self.waiting_operations().filter(|it| it.to == account);
+        let deposits = self
+            .waiting_operations()
+            .filter(|operation| operation.to == account);
         deposits.map(|deposit| deposit.amount).sum()
     }
 
@@ -259,8 +262,8 @@ impl Ledger {
     pub fn is_funded_since_exit(&self, account: u16) -> bool {
         let waiting = self.waiting_operations();
         let newest_first = self.batches.iter().flatten().copied().chain(waiting).rev();
-        let mut since_exit =
-            newest_first.take_while(|it| !(it.is_forced_exit() && it.from == account));
+        let mut since_exit = newest_first
+            .take_while(|operation| !(operation.is_forced_exit() && operation.from == account));
         since_exit.any(|operation| operation.to == account)
     }
 
@@ -281,7 +284,7 @@ impl Ledger {
     #[must_use]
     pub fn openings_of(&self, wallet: &Wallet) -> Vec<&Opening> {
         let user = (wallet.owner(), wallet.public_key().map(word));
-        let is_own = |it: &&Opening| (it.request.sender, it.request.key) == user;
+        let is_own = |opening: &&Opening| (opening.request.sender, opening.request.key) == user;
         self.openings.iter().filter(is_own).collect()
     }
 
@@ -289,7 +292,8 @@ impl Ledger {
     #[must_use]
     pub fn last_exit_block(&self, account: u16) -> Option<u64> {
         let mut debits = self.debits.get(&account)?.iter();
-        Some(debits.rfind(|it| it.operation.is_forced_exit())?.block)
+        let exit = debits.rfind(|debit| debit.operation.is_forced_exit())?;
+        Some(exit.block)
     }
 
     /// Returns the nonce that an account's next transfer in a batch must have.
@@ -305,7 +309,7 @@ impl Ledger {
         let users = [from, to].map(|account| {
             let opening = self.opening(account);
             opening
-                .map(|it| (it.request.sender, it.request.key))
+                .map(|opening| (opening.request.sender, opening.request.key))
                 .unwrap_or_default()
         });
         Fr::from_be_bytes_mod_order(keccak256(users.abi_encode()).as_slice())
@@ -326,7 +330,7 @@ impl Ledger {
     pub fn is_stale(&self, transfer: &Transfer) -> bool {
         transfer
             .parties
-            .is_some_and(|it| it.identity != self.identity(transfer.operation))
+            .is_some_and(|parties| parties.identity != self.identity(transfer.operation))
     }
 
     /// Returns whether a transfer is not stale, and no batch has used its nonce.
@@ -339,8 +343,8 @@ impl Ledger {
     #[must_use]
     pub fn is_signed(&self, transfer: &Transfer) -> bool {
         let sender = self.opening(transfer.operation.from);
-        sender.is_some_and(|it| {
-            let key = it.request.key.map(number);
+        sender.is_some_and(|opening| {
+            let key = opening.request.key.map(number);
             transfer.is_signed_by(key, self.domain)
                 && transfer.has_parties_signed_by(key, self.domain)
         })
@@ -350,7 +354,10 @@ impl Ledger {
     #[must_use]
     pub fn outcome(&self, transfer: &Transfer) -> Option<TransferOutcome> {
         let debits = self.debits.get(&transfer.operation.from)?;
-        let debit = debits.get(debits.partition_point(|it| it.next_nonce <= transfer.nonce))?;
+        // A forced exit skips nonces, so a nonce is not an index. Find the first debit that has
+        // raised the account's nonce beyond the transfer's.
+        let index = debits.partition_point(|debit| debit.next_nonce <= transfer.nonce);
+        let debit = debits.get(index)?;
         Some(TransferOutcome {
             is_executed: debit.operation == transfer.operation,
             block: debit.block,
@@ -361,13 +368,16 @@ impl Ledger {
     #[must_use]
     pub fn is_settled(&self, transfer: &Transfer) -> bool {
         self.outcome(transfer)
-            .is_some_and(|it| it.block <= self.final_block)
+            .is_some_and(|outcome| outcome.block <= self.final_block)
     }
 
     /// Returns whether a final block has frozen the rollup.
     #[must_use]
-    pub fn is_frozen_for_good(&self) -> bool {
-        let mut events = self.events.iter().filter(|it| it.block <= self.final_block);
+    pub fn is_freeze_final(&self) -> bool {
+        let mut events = self
+            .events
+            .iter()
+            .filter(|event| event.block <= self.final_block);
         events.any(|event| event.decode::<Rollup::Frozen>(self.contract).is_some())
     }
 

@@ -20,12 +20,15 @@ use serde::{Deserialize, Serialize};
 use smart_contracts::words::number;
 use zeroize::Zeroizing;
 
+/// The account that stands for the ether outside of the rollup.
+pub(crate) const OUTSIDE: u16 = 0;
+
 /// Position of the lowest bit of each field in an operation's word. The amount has the bits 0 to
 /// 127.
-pub(crate) const FROM: usize = 128;
-pub(crate) const TO: usize = 144;
-pub(crate) const QUEUED: usize = 160;
-pub(crate) const OPENS: usize = 161;
+pub(crate) const FROM_SHIFT: usize = 128;
+pub(crate) const TO_SHIFT: usize = 144;
+pub(crate) const QUEUED_SHIFT: usize = 160;
+pub(crate) const OPENS_SHIFT: usize = 161;
 
 /// A forced exit skips this many nonces. Otherwise the operator could execute an old transfer after
 /// the user's next deposit.
@@ -69,8 +72,8 @@ impl Operation {
     /// The operation that fills an empty place of a batch.
     pub const EMPTY: Self = Self {
         amount: 0,
-        from: 0,
-        to: 0,
+        from: OUTSIDE,
+        to: OUTSIDE,
         queued: true,
         opens: false,
     };
@@ -79,10 +82,10 @@ impl Operation {
     #[must_use]
     pub fn word(&self) -> U256 {
         U256::from(self.amount)
-            | U256::from(self.from) << FROM
-            | U256::from(self.to) << TO
-            | U256::from(self.queued) << QUEUED
-            | U256::from(self.opens) << OPENS
+            | U256::from(self.from) << FROM_SHIFT
+            | U256::from(self.to) << TO_SHIFT
+            | U256::from(self.queued) << QUEUED_SHIFT
+            | U256::from(self.opens) << OPENS_SHIFT
     }
 
     /// Reads the result of [`Self::word`].
@@ -90,17 +93,17 @@ impl Operation {
     pub fn from_word(word: U256) -> Self {
         Self {
             amount: word.wrapping_to(),
-            from: (word >> FROM).wrapping_to(),
-            to: (word >> TO).wrapping_to(),
-            queued: word.bit(QUEUED),
-            opens: word.bit(OPENS),
+            from: (word >> FROM_SHIFT).wrapping_to(),
+            to: (word >> TO_SHIFT).wrapping_to(),
+            queued: word.bit(QUEUED_SHIFT),
+            opens: word.bit(OPENS_SHIFT),
         }
     }
 
     /// Returns whether this is a forced exit.
     #[must_use]
     pub fn is_forced_exit(&self) -> bool {
-        self.queued && self.from != 0
+        self.queued && self.from != OUTSIDE
     }
 
     /// Returns the number by which the operation raises the sender's nonce.

@@ -158,7 +158,8 @@ impl<E: Engine> Store<E> {
         }
 
         let pending = self.pending(ledger, transfer.operation.from)?;
-        if pending.contains(transfer) || ledger.outcome(transfer).is_some_and(|it| it.is_executed) {
+        let outcome = ledger.outcome(transfer);
+        if pending.contains(transfer) || outcome.is_some_and(|outcome| outcome.is_executed) {
             return Ok(());
         }
 
@@ -203,14 +204,15 @@ impl<E: Engine> Store<E> {
     ///
     /// [`OperatorError`].
     pub fn has_work(&self, ledger: &Ledger) -> Result<bool, OperatorError> {
-        Ok(!self.work(ledger)?.is_empty())
+        Ok(!self.actionable_entries(ledger)?.is_empty())
     }
 
     /// Returns the pending transfers, except those that are only kept for a reorganisation.
-    fn work(&self, ledger: &Ledger) -> Result<Vec<Entry>, OperatorError> {
+    fn actionable_entries(&self, ledger: &Ledger) -> Result<Vec<Entry>, OperatorError> {
         let mut pending = self.scan("pending", &[], MAX_READ, read_transfer)?;
         pending.retain(|(_, transfer)| {
-            transfer.is_none_or(|it| ledger.is_pending(&it) || ledger.is_settled(&it))
+            transfer
+                .is_none_or(|transfer| ledger.is_pending(&transfer) || ledger.is_settled(&transfer))
         });
         Ok(pending)
     }
@@ -223,11 +225,11 @@ impl<E: Engine> Store<E> {
     /// [`OperatorError`].
     pub fn plan(&self, ledger: &Ledger) -> Result<Plan, OperatorError> {
         let mut plan = Plan::from_queue(self.state(ledger)?, ledger)?;
-        let mut pending = self.work(ledger)?;
+        let mut pending = self.actionable_entries(ledger)?;
 
         // A node that lags behind may not know the sender yet.
         pending.retain(|(_, transfer)| {
-            transfer.is_none_or(|it| plan.outcome.get(it.operation.from).is_ok())
+            transfer.is_none_or(|transfer| plan.outcome.get(transfer.operation.from).is_ok())
         });
 
         // The senders take turns. In each turn, the sender whose last transfer is the oldest comes
@@ -245,14 +247,14 @@ impl<E: Engine> Store<E> {
 
         // Treat settled and forged transfers like damaged ones, which are removed below.
         for (_, transfer) in &mut pending {
-            transfer.take_if(|it| ledger.is_settled(it) || !ledger.is_signed(it));
+            transfer.take_if(|transfer| ledger.is_settled(transfer) || !ledger.is_signed(transfer));
         }
 
         // A genuine transfer that cannot be applied now stays: a reorganisation may have taken
         // away its ether, or may take away the exit that cancels it.
-        let mut useless = plan.append(pending, self.domain);
-        useless.retain(|(_, transfer)| transfer.is_none());
-        self.write(useless.into_iter().map(|(key, _)| (key, None)).collect())?;
+        let mut discarded = plan.append(pending, self.domain);
+        discarded.retain(|(_, transfer)| transfer.is_none());
+        self.write(discarded.into_iter().map(|(key, _)| (key, None)).collect())?;
         Ok(plan)
     }
 
@@ -294,10 +296,10 @@ impl<E: Engine> Store<E> {
             &nonce.to_be_bytes(),
         ];
 
-        let parties = parties.map(|it| {
+        let parties = parties.map(|parties| {
             [
-                &number_bytes(it.identity)[..],
-                &signature_bytes(&it.signature),
+                &number_bytes(parties.identity)[..],
+                &signature_bytes(&parties.signature),
             ]
             .concat()
         });

@@ -9,7 +9,7 @@
 use alloy_primitives::utils::format_ether;
 
 use crate::ledger::{Ledger, MissingData};
-use crate::operation::{Operation, Transfer};
+use crate::operation::{OUTSIDE, Operation, Transfer};
 
 /// Maximum number of transfers of one sender that wait for a batch.
 pub const MAX_PENDING: usize = 16;
@@ -83,11 +83,11 @@ pub fn next_nonce(
 
     // Do not count on ether from pending transfers: `exit` concludes from the chain that an empty
     // account has signed nothing.
-    let certain = balance.saturating_add(ledger.waiting_deposits(from));
-    let free = pending
+    let funds = balance.saturating_add(ledger.waiting_deposits(from));
+    let spendable = pending
         .iter()
-        .map(|it| it.operation.amount)
-        .fold(certain, u128::saturating_sub);
+        .map(|transfer| transfer.operation.amount)
+        .fold(funds, u128::saturating_sub);
 
     if ledger.frozen {
         Err(Refusal::Frozen)
@@ -97,10 +97,10 @@ pub fn next_nonce(
         Err(Refusal::ExitWaiting)
     } else if pending.len() >= MAX_PENDING {
         Err(Refusal::TooMany)
-    } else if to != 0 && ledger.opening(to).is_none() {
+    } else if to != OUTSIDE && ledger.opening(to).is_none() {
         Err(Refusal::UnknownReceiver)
-    } else if amount > free {
-        Err(Refusal::Balance(free))
+    } else if amount > spendable {
+        Err(Refusal::Balance(spendable))
     } else {
         require_final(ledger, operation)?;
         Ok(nonce)

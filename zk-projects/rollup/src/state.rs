@@ -155,8 +155,8 @@ impl State {
     pub fn apply(&mut self, order: &Order, domain: Fr) -> Result<Step, OperationError> {
         let operation = self.accounts.apply(order, domain)?;
 
-        // Undo the operation on copies of both accounts, in reverse order. Sender and receiver can
-        // be the same account.
+        // Undo the operation on copies of both accounts, in reverse order: the proof needs their
+        // earlier values. Sender and receiver can be the same account.
         let credited = self.accounts.get(operation.to)?;
         let receiver = Account {
             balance: credited.balance - operation.amount,
@@ -177,6 +177,9 @@ impl State {
             Order::Signed(transfer) => transfer.signature,
             Order::Queued(..) => queue_key().sign(operation.message(sender.nonce, domain)),
         };
+
+        // The order of the two `set_leaf` calls matters: the receiver's path belongs to the tree in
+        // which the sender has already paid.
         Ok(Step {
             operation,
             sender,

@@ -21,7 +21,7 @@ use proof::payload::{self, Payload};
 use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 
-use crate::operation::{Operation, Order, Wallet};
+use crate::operation::{OUTSIDE, Operation, Order, Wallet};
 use crate::state::{Accounts, OperationError, State};
 use crate::step::{Step, StepVariables};
 
@@ -229,7 +229,7 @@ impl Statement for HiddenTransfer {
     fn check(public: &Roots, private: &Steps) -> Result<(), InputError> {
         private.check(1)?;
         let operation = private.steps[0].operation;
-        if *public == Roots::of(private) && !operation.queued && operation.to != 0 {
+        if *public == Roots::of(private) && !operation.queued && operation.to != OUTSIDE {
             Ok(())
         } else {
             Err(InputError::new(

@@ -33,12 +33,14 @@ use proof::statement::InputError;
 use serde::{Deserialize, Serialize};
 use smart_contracts::words::number;
 
-use crate::operation::{EXIT_NONCE_STEP, FROM, OPENS, Operation, QUEUED, TO};
+use crate::operation::{
+    EXIT_NONCE_STEP, FROM_SHIFT, OPENS_SHIFT, Operation, QUEUED_SHIFT, TO_SHIFT,
+};
 
 /// Shape of the tree of accounts: 65,536 leaves.
 pub const TREE: Quaternary = Quaternary::new(8);
 /// Position of the nonce's lowest bit in a leaf's third number.
-const NONCE: usize = 160;
+const NONCE_SHIFT: usize = 160;
 
 fn power_of_two(exponent: usize) -> Fr {
     Fr::from(2).pow([exponent as u64])
@@ -74,7 +76,7 @@ impl Account {
 
     /// Returns balance and nonce as one number.
     fn funds(&self) -> Fr {
-        Fr::from(self.balance) + power_of_two(NONCE) * Fr::from(self.nonce)
+        Fr::from(self.balance) + power_of_two(NONCE_SHIFT) * Fr::from(self.nonce)
     }
 }
 
@@ -184,6 +186,7 @@ impl Step {
         })
     }
 
+    /// Returns the receiver's leaf before the credit. For a new account, this is the empty leaf 0.
     fn old_receiver_leaf(&self) -> Fr {
         self.receiver.leaf() * Fr::from(!self.operation.opens)
     }
@@ -264,19 +267,24 @@ impl StepVariables {
         let [queued, opens] = self.flags();
         enforce_bit(&queued)?;
         enforce_bit(&opens)?;
+        // Without this range, a negative amount would take ether from the receiver.
         bits(&self.amount, u128::BITS as usize)?;
         let word = &self.amount
-            + self.sender_path.position() * power_of_two(FROM)
-            + self.receiver_path.position() * power_of_two(TO)
-            + queued * power_of_two(QUEUED)
-            + &opens * power_of_two(OPENS);
+            + self.sender_path.position() * power_of_two(FROM_SHIFT)
+            + self.receiver_path.position() * power_of_two(TO_SHIFT)
+            + queued * power_of_two(QUEUED_SHIFT)
+            + &opens * power_of_two(OPENS_SHIFT);
 
+        // The circuit checks a signature in every step. A queued operation has none from its
+        // sender, so the publicly known key signs it.
         let [x, y] = queue_key().public_key().map(FpVar::constant);
         let signer = PointVariable::select(&self.queued, &PointVariable { x, y }, &self.sender_key);
         let message = hash_variables(&[word.clone(), self.nonce.clone(), domain.clone()])?;
         self.signature.enforce_valid(&signer, &message)?;
 
         let root = self.credit(&self.debit(root)?)?;
+
+        // Publish the receiver's key for a new account, and zeros otherwise.
         let x = &self.receiver_key.x * &opens;
         let y = &self.receiver_key.y * &opens;
         Ok(Applied {
@@ -314,9 +322,10 @@ impl StepVariables {
         let is_forced_exit = select(&is_outside, &FpVar::zero(), &queued);
         is_forced_exit.mul_equals(&rest, &FpVar::zero())?;
 
+        // `Operation::nonce_step` without branches: 1 if signed, 2^32 for a forced exit, else 0.
         let next_nonce =
             &self.nonce + Fr::ONE - queued + is_forced_exit * Fr::from(EXIT_NONCE_STEP);
-        let shift = power_of_two(NONCE);
+        let shift = power_of_two(NONCE_SHIFT);
         let old = leaf(&self.sender_key, &self.balance + &self.nonce * shift)?;
         let new = leaf(&self.sender_key, rest + next_nonce * shift)?;
 

@@ -29,6 +29,8 @@ use zeroize::{ZeroizeOnDrop, Zeroizing};
 use crate::statement::public_key;
 
 const PREFIX: &str = "keyproof-token-2-";
+/// Length of an address: owner, view point, chain id and contract.
+const ADDRESS_BYTES: usize = 32 + 32 + 8 + 20;
 
 /// A shielding contract on a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,7 +130,7 @@ impl FromStr for Address {
     type Err = ChecksumTextError;
 
     fn from_str(text: &str) -> Result<Self, ChecksumTextError> {
-        let content = decode_checksummed::<92>(PREFIX, text)?;
+        let content = decode_checksummed::<ADDRESS_BYTES>(PREFIX, text)?;
         let read = || {
             let (owner, rest) = content.split_first_chunk::<32>()?;
             let (view, rest) = rest.split_first_chunk()?;
@@ -162,7 +164,7 @@ pub(crate) mod tests {
         let foreign = "keyproof-mixer-1-00".parse::<Address>();
         assert_eq!(foreign, Err(ChecksumTextError::Prefix(PREFIX)));
         // The content has a public key that is not below r.
-        let large = encode_checksummed(PREFIX, &[0xff; 92]);
+        let large = encode_checksummed(PREFIX, &[0xff; ADDRESS_BYTES]);
         assert_eq!(large.parse::<Address>(), Err(ChecksumTextError::Malformed));
     }
 

@@ -32,8 +32,9 @@ use crate::statement::{Output, commitment};
 const VALUE_BYTES: usize = 16;
 const CONTENT_BYTES: usize = VALUE_BYTES + 32;
 const POINT_BYTES: usize = 32;
+const TAG_BYTES: usize = 16;
 /// Length of an encrypted note in bytes.
-pub const CIPHERTEXT_BYTES: usize = POINT_BYTES + CONTENT_BYTES + 16;
+pub const CIPHERTEXT_BYTES: usize = POINT_BYTES + CONTENT_BYTES + TAG_BYTES;
 
 /// An amount of tokens that belongs to an owner.
 #[derive(Clone, PartialEq, Eq, ZeroizeOnDrop)]
@@ -152,6 +153,8 @@ pub fn decrypt_note(keys: &Keys, commitment: Fr, ciphertext: &[u8]) -> Option<No
     (note.commitment() == commitment).then_some(note)
 }
 
+/// Derives the cipher of one note. Returns `None` if the other side's point has small order: the
+/// shared secret is then 0, whatever the secret key is.
 fn cipher(shared: &SharedSecret, point: &[u8; 32], view: &[u8; 32]) -> Option<ChaCha20Poly1305> {
     if !shared.was_contributory() {
         return None;

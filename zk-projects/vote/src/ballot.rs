@@ -48,12 +48,13 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 pub const TREE: Quaternary = Quaternary::new(10);
 /// Number of options that have a digit. A vote can have one option more.
 const DIGITS: usize = 8;
+pub(crate) const MAX_OPTIONS: usize = DIGITS + 1;
 
 /// Returns the largest number of voters of a vote with this number of options, or `None` if there
 /// are not 2 to 9 options.
 #[must_use]
 pub fn max_voters(options: usize) -> Option<u64> {
-    if !(2..=DIGITS + 1).contains(&options) {
+    if !(2..=MAX_OPTIONS).contains(&options) {
         return None;
     }
 
@@ -266,6 +267,8 @@ impl R1csCircuit for Ballot {
         public: &[FpVar<Fr>],
         private: &Private,
     ) -> Result<(), SynthesisError> {
+        // The rules are public, although they enter as private inputs: the payload at the end binds
+        // them, and the computed values, to those of the contract.
         let scope = private_input(cs, "scope", || Ok(private.rules.scope))?;
         let key = PointVariable::private_input(cs, "key", || Ok(private.rules.key))?;
         let radix = private_input(cs, "radix", || Ok(private.rules.radix.into()))?;
@@ -285,6 +288,7 @@ impl R1csCircuit for Ballot {
         let multiples = Multiples::new(&key, SCALAR_BITS)?;
         let mut words = vec![root, nullifier, scope, key.x, key.y, radix.clone(), mask];
         for (k, randomness) in randomness.iter().enumerate() {
+            // Horner's rule for `m_k`, whose digits are every second option from k on.
             let mut message = FpVar::zero();
             for digit in chosen[k..].iter().step_by(2).rev() {
                 message = message * &radix + digit;

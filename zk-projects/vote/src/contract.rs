@@ -193,6 +193,7 @@ pub fn share_call(private: &decryption::Private, proof: &Proof) -> Vote::shareCa
     Vote::shareCall {
         proof: proof_words(proof).map(U256::from_be_bytes),
         commitment: word(Payload::of(&words).commitment),
+        // Skip the first word of the payload, which is the context.
         values: std::array::from_fn(|index| word(words[1 + index])),
     }
 }

@@ -49,6 +49,7 @@ impl BallotPaper {
         if tree.append(&self.leaves).is_err() || tree.root() != self.rules.root {
             return Err(PaperError::OtherList);
         }
+        // The last option has no bit in the mask, so the number of bits is the largest index.
         if choice > self.rules.mask.count_ones() as usize {
             return Err(PaperError::NoSuchOption);
         }

@@ -13,7 +13,7 @@ use proof::solidity::read_proof_words;
 use proof::verify::Verifier;
 use serde::{Deserialize, Serialize};
 
-use crate::ballot::{Rules, max_voters};
+use crate::ballot::{MAX_OPTIONS, Rules, max_voters};
 use crate::decryption::{self, Step};
 use crate::trustee::{Committee, Dealing, MAX_TRUSTEES, interpolate};
 
@@ -135,8 +135,8 @@ impl Record {
     ///
     /// [`AuditError::Setup`] or [`AuditError::Dealing`].
     pub fn rules(&self) -> Result<Rules, AuditError> {
-        let most = max_voters(self.options.len()).ok_or(AuditError::Setup)?;
-        let is_possible = u64::from(self.voters) <= most
+        let voter_limit = max_voters(self.options.len()).ok_or(AuditError::Setup)?;
+        let is_possible = u64::from(self.voters) <= voter_limit
             && self.ballots.len() <= self.voters as usize
             && (1..=self.dealings.len()).contains(&self.threshold.into())
             && self.dealings.len() == self.trustees.len()
@@ -150,7 +150,7 @@ impl Record {
             scope: self.scope(),
             key: coordinates(self.key_at(0)?),
             radix: self.voters + 1,
-            mask: u8::MAX >> (9 - self.options.len()),
+            mask: u8::MAX >> (MAX_OPTIONS - self.options.len()),
         })
     }
 
@@ -200,6 +200,7 @@ impl Record {
             }
         }
 
+        // A total is (A, B) = (r G, r Y + m G), and Y = x G. So B - x A = m G.
         let [_, masked] = self.totals()?;
         Ok([0, 1].map(|k| (masked[k] - interpolate(&columns[k])).into()))
     }
@@ -214,9 +215,13 @@ impl Record {
         let radix = u64::from(self.rules()?.radix);
         let ballots = self.ballots.len() as u64;
         let last = self.options.len() - 1;
+
+        // Decryption gives only m G, so search for m. It is largest if all ballots have chosen the
+        // option with the highest weight.
         let largest = ballots * weight(radix, last - 1);
         let messages = logarithms(self.decrypt()?, largest).ok_or(AuditError::Counts)?;
 
+        // Each count is one digit of a message, in base `radix`.
         let count = |option| messages[option % 2] / weight(radix, option) % radix;
         let mut counts: Vec<u64> = (0..last).map(count).collect();
 
@@ -289,6 +294,7 @@ impl Record {
             let context = Step::Share.context(rules.scope, number);
             let words =
                 decryption::words(context, self.key_at(number)?, bases, share.values.read()?);
+            // Ascending numbers keep a trustee from counting twice towards the threshold.
             let is_next = previous < number && usize::from(number) <= self.dealings.len();
             if !is_next || !share.is_valid(trustees, Payload::of(&words)) {
                 return Err(AuditError::Share(number));
@@ -299,6 +305,8 @@ impl Record {
         self.check_counts(rules.radix.into())
     }
 
+    /// Encodes the claimed counts as points, and compares them with the decrypted totals. Unlike
+    /// [`Self::tally`], this needs no search.
     fn check_counts(&self, radix: u64) -> Result<(), AuditError> {
         let decrypted = self.decrypt()?;
         let sum = self

@@ -197,6 +197,7 @@ impl TrusteeKey {
                 .get(usize::from(own) - 1)
                 .ok_or(dishonest)?;
             let share = to_scalar(*encrypted) - self.pad(committee, sender, [sender, own])?;
+            // Feldman's check: the share must lie on the polynomial that the sender has published.
             if dealing.value_at(own) != Some(G * share) {
                 return Err(dishonest);
             }
@@ -256,6 +257,7 @@ impl Dealing {
         };
 
         let [challenge, response] = self.signature.map(to_scalar);
+        // A valid response is nonce + challenge * secret key, so this is the nonce times G.
         let commitment = G * response - key * challenge;
         self.challenge(committee, number, commitment) == challenge
     }
@@ -271,6 +273,7 @@ impl Dealing {
             self.coefficients.as_flattened(),
             &self.encrypted_shares,
         ];
+        // With a fixed seed, this is a hash that every verifier can compute.
         derive_scalar(&[0; 32], "vote dealing", &values.concat())
     }
 
@@ -288,6 +291,9 @@ impl Dealing {
 /// Returns `x * A`, where x is the secret key of the vote. Takes a pair from each of t different
 /// trustees: its number j, and `x_j * A`, where `x_j` is its share of x.
 pub fn interpolate(shares: &[(u8, Point)]) -> ProjectivePoint {
+    // x is the value at 0 of the polynomial through the shares. By Lagrange, it is the sum of all
+    // `x_j`, each times the product of m / (m - j) over the other numbers m. This is linear, so it
+    // also works on the points `x_j * A`, without revealing x.
     let terms = shares.iter().map(|(own, point)| {
         let others = shares.iter().filter(|(other, _)| other != own);
         let others = others.map(|(other, _)| Scalar::from(*other));

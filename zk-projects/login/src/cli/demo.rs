@@ -19,6 +19,7 @@ use crate::region::Regions;
 use crate::statement::{Public, TREE};
 use crate::wallet::Wallet;
 
+const MIN_AGE: u8 = 18;
 const REGIONS: &str = "EU";
 
 /// A service that is a contract.
@@ -34,7 +35,7 @@ impl Blueprint for AdultsOnly {
 
     fn plan(&self, plan: &mut Plan) -> Result<()> {
         let regions = word(REGIONS.parse::<Regions>()?.number());
-        let arguments = (self.verifier, self.list, U256::from(18), regions);
+        let arguments = (self.verifier, self.list, U256::from(MIN_AGE), regions);
         plan.contract("pass", PASS, &arguments.abi_encode())?;
         Ok(())
     }

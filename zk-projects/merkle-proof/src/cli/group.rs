@@ -197,8 +197,8 @@ impl<'p> GroupContract<'p> {
             topic: B256::from(topic),
             message: Bytes::copy_from_slice(message.as_bytes()),
         };
-        let what = format!("the message\n{} {signal}", public.nullifier);
-        let included = route.submit(self.profile, &what, self.contract, &call)?;
+        let description = format!("the message\n{} {signal}", public.nullifier);
+        let included = route.submit(self.profile, &description, self.contract, &call)?;
         Ok(SentSignal {
             timed,
             public,

@@ -52,7 +52,8 @@ fn circom_circuit() -> Result<Circuit> {
 }
 
 fn circom_witness(public: &Public, private: &Private) -> Result<Zeroizing<Vec<Fr>>> {
-    let document = proof::input::write::<Withdraw>(public, private, false);
+    let test_only = false;
+    let document = proof::input::write::<Withdraw>(public, private, test_only);
     let calculator = Calculator::new(WITNESS_PROGRAM, Limits::default())?;
     Ok(calculator.witness(&read_inputs(document.as_bytes())?)?)
 }

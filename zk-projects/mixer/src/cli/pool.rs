@@ -144,20 +144,20 @@ impl<'p> Pool<'p> {
     /// Deposits an existing note, unless that has already happened. The contract accepts each
     /// commitment only once.
     fn complete_deposit(&mut self, file: &Path) -> Result<Report> {
-        let taken = |why| {
+        let name_taken = |reason| {
             Error::file(file)(format!(
-                "the file already exists, and {why}: choose another name"
+                "the file already exists, and {reason}: choose another name"
             ))
         };
         let note = read_secret::<Note>(file).ok();
         let note = note.filter(|note| {
             self.contract.address == note.contract && note.chain_id == self.chain_id
         });
-        let note = note.ok_or_else(|| taken("is not a private note of this mixer"))?;
+        let note = note.ok_or_else(|| name_taken("is not a private note of this mixer"))?;
 
         let mut events = self.events()?;
         if self.withdrawal(&events, note.nullifier_hash()).is_some() {
-            return Err(taken("its deposit was withdrawn"));
+            return Err(name_taken("its deposit was withdrawn"));
         }
 
         if self.index_of(&note, &events).is_none() {
@@ -182,7 +182,7 @@ impl<'p> Pool<'p> {
     }
 
     fn prepare_deposit(&self, file: &Path, note: &Note) -> Result<Prepared> {
-        let what = format!(
+        let description = format!(
             "the deposit of {} ether for {}",
             self.denomination,
             file.display()
@@ -191,7 +191,7 @@ impl<'p> Pool<'p> {
             commitment: word(note.commitment()),
         };
         self.profile.prepare(
-            &what,
+            &description,
             self.contract.address,
             U256::from(self.denomination.0),
             &call,

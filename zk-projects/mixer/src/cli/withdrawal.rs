@@ -165,6 +165,7 @@ impl<'p> Withdrawal<'p> {
                 }
             } else if event.decode::<contract::Withdrawn>(address).is_some() {
                 unspent -= 1;
+                // Once all deposits so far are withdrawn, an observer can rule them out.
                 if unspent == 0 {
                     candidates = 0;
                 }
@@ -184,12 +185,12 @@ impl<'p> Withdrawal<'p> {
             fee: U256::from(self.call.fee),
         };
 
-        let what = format!(
+        let description = format!(
             "the withdrawal\nof {} to {}",
             call.nullifierHash, call.recipient
         );
         self.route
-            .submit(self.pool.profile, &what, self.pool.contract, &call)
+            .submit(self.pool.profile, &description, self.pool.contract, &call)
     }
 
     /// Sends the withdrawal, and reports how well it is hidden. `timed` is `None` for a proof from

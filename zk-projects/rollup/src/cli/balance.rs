@@ -73,7 +73,10 @@ impl Balance {
                 continue;
             }
 
-            total.balance.0 += state.accounts().get(account).map_or(0, |it| it.balance);
+            total.balance.0 += state
+                .accounts()
+                .get(account)
+                .map_or(0, |account| account.balance);
             total.owed.0 += user::owed(&chain, &ledger, account)?.0;
             total.waiting_deposits.0 += ledger.waiting_deposits(account);
             total.exit_waiting |= ledger.has_waiting_exit(account);

@@ -24,6 +24,8 @@ use crate::operation::{Order, Wallet};
 use crate::statement::{HiddenTransfer, Roots, Steps};
 
 const EXIT_DELAY: u32 = 3 * 86_400;
+const ANN_ACCOUNT: u16 = 1;
+const BEN_ACCOUNT: u16 = 2;
 const PAYMENT: Amount = Amount::whole(2);
 
 /// The parameters of the contract that accepts transfers without their data.
@@ -155,7 +157,9 @@ impl Story<'_> {
     /// Submits Ben's payment without its data. Fails if Ann can leave, even with her old path.
     fn without_data(&mut self, hidden: &LoadedProver<HiddenTransfer>) -> Result<()> {
         let ledger = self.deposit()?;
-        let payment = Order::Signed(self.ben.sign([2, 1], PAYMENT.0, 0, ledger.domain));
+        let accounts = [BEN_ACCOUNT, ANN_ACCOUNT];
+        let nonce = 0;
+        let payment = Order::Signed(self.ben.sign(accounts, PAYMENT.0, nonce, ledger.domain));
         let steps = Steps::new(&mut ledger.state()?, &[payment], 1, ledger.domain)?;
         let call = Validium::submitWithoutDataCall {
             proof: proof_argument(&hidden.prove(&Roots::of(&steps), &steps)?.proof),

@@ -121,6 +121,7 @@ impl Blueprint for Parameters {
                 plan.external_verifier(verifier)?;
                 let arguments = (verifier, self.operator, U256::from(batches)).abi_encode();
                 let aggregator = plan.contract(AGGREGATOR, contracts::AGGREGATOR, &arguments)?;
+                // For the rollup, the aggregator is both the verifier and the operator.
                 (aggregator, aggregator)
             }
             _ => {

@@ -11,6 +11,11 @@ use super::deployment::Deployed;
 use crate::ledger::Ledger;
 use crate::operator::Store;
 
+/// The `max_age` with which [`Inbox::ledger`] always asks the chain.
+pub(super) const FRESH: Duration = Duration::ZERO;
+/// The `max_age` with which it never does.
+pub(super) const CACHED: Duration = Duration::MAX;
+
 pub(super) struct Inbox {
     pub(super) rollup: Deployed,
     pub(super) store: StoreHandle,

@@ -54,7 +54,9 @@ impl<'l> Outbox<'l> {
         let last = entries.last().map(|entry| entry.transfer);
         entries.retain(|entry| {
             let transfer = &entry.transfer;
-            let is_executed = ledger.outcome(transfer).is_some_and(|it| it.is_executed);
+            let is_executed = ledger
+                .outcome(transfer)
+                .is_some_and(|outcome| outcome.is_executed);
             let may_be_repeated = !entry.is_finished || last == Some(*transfer);
             ledger.is_stale(transfer)
                 || !ledger.is_settled(transfer)
@@ -71,7 +73,9 @@ impl<'l> Outbox<'l> {
     /// Returns the pending transfers of an account, ordered by nonce.
     pub(super) fn pending(&self, account: u16) -> Vec<Transfer> {
         let mut transfers = Vec::from_iter(self.entries.iter().map(|entry| entry.transfer));
-        transfers.retain(|it| it.operation.from == account && self.ledger.is_pending(it));
+        transfers.retain(|transfer| {
+            transfer.operation.from == account && self.ledger.is_pending(transfer)
+        });
         transfers.sort_by_key(|transfer| transfer.nonce);
         transfers
     }
@@ -84,15 +88,17 @@ impl<'l> Outbox<'l> {
             .into_iter()
             .zip(self.ledger.nonce(account)..);
         numbered
-            .map_while(|(it, nonce)| (it.nonce == nonce).then_some(it))
+            .map_while(|(transfer, nonce)| (transfer.nonce == nonce).then_some(transfer))
             .collect()
     }
 
     /// Returns a warning for each stale transfer.
     pub(super) fn warnings(&self) -> Vec<String> {
         let transfers = self.entries.iter().map(|entry| &entry.transfer);
-        let stale = transfers.filter(|it| self.ledger.is_stale(it));
-        stale.map(|it| warning(self.ledger, it)).collect()
+        let stale = transfers.filter(|transfer| self.ledger.is_stale(transfer));
+        stale
+            .map(|transfer| warning(self.ledger, transfer))
+            .collect()
     }
 
     /// Adds a pending transfer that a copy of the wallet has signed in another directory.
@@ -171,11 +177,14 @@ impl<'l> Outbox<'l> {
 /// Returns whether a stale transfer has a number that is free, so that its user can get it again.
 fn is_on_hold(ledger: &Ledger, transfer: &Transfer) -> bool {
     let Operation { from, to, .. } = transfer.operation;
+    // Accounts are numbered without gaps, so if either one is missing, the higher one is.
     ledger.opening(from.max(to)).is_none() && ledger.outcome(transfer).is_none()
 }
 
 fn warning(ledger: &Ledger, stale: &Transfer) -> String {
-    let is_executed = ledger.outcome(stale).is_some_and(|it| it.is_executed);
+    let is_executed = ledger
+        .outcome(stale)
+        .is_some_and(|outcome| outcome.is_executed);
     let state = if is_executed && ledger.is_signed(stale) {
         "A batch contains it nevertheless: see who was paid with `zk-prove rollup show`"
     } else if is_on_hold(ledger, stale) {

@@ -8,7 +8,7 @@ use application::{Error, Result, parse_address};
 use smart_contracts::words::word;
 
 use crate::ledger::Ledger;
-use crate::operation::Wallet;
+use crate::operation::{OUTSIDE, Wallet};
 
 /// The receiver of a transfer.
 #[derive(Debug, Clone, Copy)]
@@ -56,11 +56,12 @@ impl Receiver {
     /// Returns the number of the receiver's account, which may not be final.
     pub(super) fn account(self, ledger: &Ledger) -> Result<u16> {
         let Self::Owner(owner, wanted) = self else {
-            return Ok(0);
+            return Ok(OUTSIDE);
         };
 
-        let mut openings = ledger.openings().iter().filter(|it| {
-            it.request.sender == owner && wanted.is_none_or(|wanted| wanted == tag(it.request.key))
+        let mut openings = ledger.openings().iter().filter(|opening| {
+            opening.request.sender == owner
+                && wanted.is_none_or(|wanted| wanted == tag(opening.request.key))
         });
         let Some(first) = openings.next() else {
             return Err(Error::new(

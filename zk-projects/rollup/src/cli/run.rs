@@ -16,7 +16,7 @@ use clap::Args;
 use web::{ListenArgs, Origin, Site};
 
 use super::deployment::{Deployed, Parameters};
-use super::inbox::Inbox;
+use super::inbox::{CACHED, FRESH, Inbox};
 use super::prover::BatchProver;
 use super::{NAME, refuse_frozen, service};
 use crate::ledger::Ledger;
@@ -94,6 +94,7 @@ struct Operator {
     prover: BatchProver,
     /// The root for which the store's accounts are known to be up to date.
     stored_root: Option<Fr>,
+    /// The time to wait for enough operations to fill a proof.
     collect: Duration,
     /// The time since which operations have waited for the next proof.
     waiting_since: Option<Instant>,
@@ -122,7 +123,7 @@ impl Operator {
                 sender.address()
             )));
         }
-        refuse_frozen(&*inbox.ledger(Duration::MAX)?)?;
+        refuse_frozen(&*inbox.ledger(CACHED)?)?;
 
         notice("Loading the key ...");
         let prover = BatchProver::load(profile)?;
@@ -149,7 +150,7 @@ impl Operator {
                 Ok(0) => interval,
                 Err(error) => {
                     // A reorganisation can undo a freeze.
-                    if self.inbox.ledger(Duration::MAX)?.is_frozen_for_good() {
+                    if self.inbox.ledger(CACHED)?.is_freeze_final() {
                         return Err(error);
                     }
                     notice(format_args!("The operator will try again: {error}"));
@@ -178,9 +179,10 @@ impl Operator {
     /// Proves and submits the next batches, and returns their number.
     fn work(&mut self) -> Result<usize> {
         self.sender.finish_earlier()?;
-        let ledger = self.inbox.ledger(Duration::ZERO)?;
+        let ledger = self.inbox.ledger(FRESH)?;
         refuse_frozen(&ledger)?;
 
+        // A plan hashes all accounts, so skip it if there is nothing new.
         let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
         let has_work = |engine| Ok(Store::new(engine, &ledger).has_work(&ledger)?);
         if is_quiet && !self.inbox.store.with(has_work)? {

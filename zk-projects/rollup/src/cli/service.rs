@@ -15,7 +15,7 @@ use application::{Error, Result, notice};
 use serde::{Deserialize, Serialize};
 use web::{ClientError, JSON, Method, Request, Response, StatusCode, Url};
 
-use super::inbox::Inbox;
+use super::inbox::{CACHED, FRESH, Inbox};
 use crate::ledger::Ledger;
 use crate::operation::Transfer;
 use crate::operator::OperatorError;
@@ -23,6 +23,8 @@ use crate::pending::Refusal;
 
 /// Time for which the service reuses a ledger for new transfers with a valid signature.
 const MAX_AGE: Duration = Duration::from_millis(500);
+/// The pauses between the attempts of a request, in multiples of [`MAX_AGE`].
+const RETRY_PAUSES: [u32; 8] = [1, 1, 1, 1, 1, 2, 2, 2];
 const MAX_REPLY_BYTES: usize = 16 << 10;
 
 /// The transfers of one sender that wait for a batch.
@@ -70,10 +72,10 @@ fn accept(inbox: &Inbox, body: &[u8]) -> Result<Response> {
         return Ok(web::error(StatusCode::CONFLICT, Refusal::Signature));
     }
 
-    // Anyone can copy a transfer that waits or is executed.
+    // Anyone can copy a transfer that waits or is executed, so a copy must not cause a request to
+    // the node.
     let sender = transfer.operation.from;
-    let waiting =
-        inbox.with_store(Duration::MAX, |store, ledger| store.pending(ledger, sender))??;
+    let waiting = inbox.with_store(CACHED, |store, ledger| store.pending(ledger, sender))??;
     let is_copy = waiting.contains(&transfer) || known.outcome(&transfer).is_some();
     let max_age = if is_copy { idle_age(inbox) } else { MAX_AGE };
 
@@ -102,13 +104,15 @@ impl Client {
     /// transfers, but cannot invent one.
     pub(super) fn pending(&self, ledger: &Ledger, sender: u16) -> Result<Vec<Transfer>> {
         let mut transfers = match self {
-            Self::Local(inbox) => inbox.with_store(Duration::ZERO, |store, ledger| {
-                store.pending(ledger, sender)
-            })??,
+            Self::Local(inbox) => {
+                inbox.with_store(FRESH, |store, ledger| store.pending(ledger, sender))??
+            }
             Self::Remote(url) => download(url, ledger.contract, sender)?,
         };
-        transfers.retain(|it| {
-            it.operation.from == sender && ledger.is_pending(it) && ledger.is_signed(it)
+        transfers.retain(|transfer| {
+            transfer.operation.from == sender
+                && ledger.is_pending(transfer)
+                && ledger.is_signed(transfer)
         });
         Ok(transfers)
     }
@@ -116,9 +120,9 @@ impl Client {
     /// Gives a transfer to the operator. Even after a refusal, the operator has the signature.
     pub(super) fn deliver(&self, transfer: &Transfer) -> Result<()> {
         match self {
-            Self::Local(inbox) => Ok(inbox.with_store(Duration::ZERO, |store, ledger| {
-                store.accept(ledger, transfer)
-            })??),
+            Self::Local(inbox) => {
+                Ok(inbox.with_store(FRESH, |store, ledger| store.accept(ledger, transfer))??)
+            }
             Self::Remote(url) => {
                 let body = serde_json::to_vec(transfer)?;
                 retry(&url.join("transfers"), |url| {
@@ -148,7 +152,7 @@ fn retry(
     url: &Url,
     request: impl Fn(&Url) -> std::result::Result<Vec<u8>, ClientError>,
 ) -> Result<Vec<u8>> {
-    for factor in [1, 1, 1, 1, 1, 2, 2, 2] {
+    for factor in RETRY_PAUSES {
         if let Ok(reply) = request(url) {
             return Ok(reply);
         }

@@ -11,7 +11,7 @@ use smart_contracts::abi::Rollup;
 use super::deployment::Deployed;
 use super::{NAME, user};
 use crate::ledger::Ledger;
-use crate::operation::Operation;
+use crate::operation::{OUTSIDE, Operation};
 use crate::operator::Store;
 
 #[derive(Serialize)]
@@ -99,9 +99,9 @@ fn batch_gas(chain: &Snapshot, ledger: &Ledger) -> Result<Vec<u64>> {
 pub(super) fn describe(operation: &Operation) -> Option<String> {
     let amount = Amount(operation.amount);
     match (operation.from, operation.to) {
-        (0, 0) => None,
-        (0, to) => Some(format!("deposit of {amount} to {to}")),
-        (from, 0) => Some(format!("{amount} from {from} to outside")),
+        (OUTSIDE, OUTSIDE) => None,
+        (OUTSIDE, to) => Some(format!("deposit of {amount} to {to}")),
+        (from, OUTSIDE) => Some(format!("{amount} from {from} to outside")),
         (from, to) => Some(format!("{amount} from {from} to {to}")),
     }
 }

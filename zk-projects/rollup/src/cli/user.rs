@@ -83,14 +83,16 @@ pub(super) fn deposit(
     require_owner(signer, &wallet)?;
 
     // Both calls have the same description, because the repetition of `open` would be `deposit`.
-    let what = format!("the deposit of {amount} ether to {}", address(&wallet));
+    let description = format!("the deposit of {amount} ether to {}", address(&wallet));
     let value = U256::from(amount.0);
     let receipt = if let Some(opening) = ledger.openings_of(&wallet).first() {
-        let prepared = profile.prepare(&what, ledger.contract, value, &opening.deposit_call())?;
+        let call = opening.deposit_call();
+        let prepared = profile.prepare(&description, ledger.contract, value, &call)?;
         profile.send_unlocked(prepared)?
     } else {
         let key = wallet.public_key().map(word);
-        let prepared = profile.prepare(&what, ledger.contract, value, &Rollup::openCall { key })?;
+        let call = Rollup::openCall { key };
+        let prepared = profile.prepare(&description, ledger.contract, value, &call)?;
         if is_new {
             write_secret(path, &wallet.to_text())?;
             notice(format_args!(
@@ -116,7 +118,7 @@ fn credited_account(receipt: &Receipt, contract: Address) -> Result<u16> {
     let event = receipt
         .events
         .iter()
-        .find_map(|it| it.decode::<Rollup::Queued>(contract));
+        .find_map(|event| event.decode::<Rollup::Queued>(contract));
     let event =
         event.ok_or_else(|| Error::new("the node's receipt does not contain the deposit"))?;
     Ok(Operation::from_word(event.request.operation).to)
@@ -211,7 +213,10 @@ pub(super) fn exit(
     let (chain, ledger) = rollup.read()?;
     let own = own_openings(&ledger, signer, wallet)?;
 
-    let mut is_waiting = own.iter().any(|it| ledger.has_waiting_exit(it.account));
+    let mut is_waiting = own
+        .iter()
+        .any(|opening| ledger.has_waiting_exit(opening.account));
+    // The delay counts from the oldest request in the queue, which may be another user's.
     let since = ledger
         .waiting()
         .first()
@@ -272,7 +277,7 @@ fn leave_frozen(profile: &mut Profile, rollup: &Deployed, wallet: Option<&Wallet
 
     for request in ledger.waiting() {
         let Operation { amount, to, .. } = Operation::from_word(request.operation);
-        let is_wanted = wallet.is_none() || own.iter().any(|it| it.account == to);
+        let is_wanted = wallet.is_none() || own.iter().any(|opening| opening.account == to);
         if amount > 0 && is_wanted && request.sender == signer && !ledger.is_paid_out(request) {
             let request = request.clone();
             profile.call(ledger.contract, &Rollup::refundCall { request })?;
@@ -281,7 +286,10 @@ fn leave_frozen(profile: &mut Profile, rollup: &Deployed, wallet: Option<&Wallet
     }
 
     let state = ledger.state()?;
-    for opening in own.iter().filter(|it| !ledger.is_paid_out(&it.request)) {
+    let unpaid = own
+        .iter()
+        .filter(|opening| !ledger.is_paid_out(&opening.request));
+    for opening in unpaid {
         if let Some(call) = escape_call(&state, &opening.request) {
             exit.paid.0 += call.balance + owed(&chain, &ledger, opening.account)?.0;
             exit.escape_gas = Some(profile.call(ledger.contract, &call)?.gas);

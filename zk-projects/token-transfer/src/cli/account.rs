@@ -45,8 +45,8 @@ impl<'p> Account<'p> {
         if_missing: IfMissing,
     ) -> Result<Self> {
         let (pool, token) = pool::open(profile)?;
-        let first = profile.latest()?.view(pool.address, &firstChainIdCall {})?;
-        let chain_id = first.saturating_to();
+        let first_chain_id = profile.latest()?.view(pool.address, &firstChainIdCall {})?;
+        let chain_id = first_chain_id.saturating_to();
         let contract = pool.address.into_array();
 
         let seed = Seed::read(seed_file, if_missing)?;

@@ -53,6 +53,8 @@ impl Decimals {
             )));
         }
 
+        // Dropping the point of the padded number multiplies by 10^places. The leading 0 keeps the
+        // text from being empty, as for `.0` without decimals.
         let units = format!("0{whole}{fraction:0<places$}").parse();
         units.map_err(|_| Error::new("the amount is too large: a note holds less than 2^128 units"))
     }

@@ -71,6 +71,8 @@ impl Attempt {
         self.transaction.nullifiers.map(number)
     }
 
+    /// Derives the state from two facts: which transfer, if any, has used one of the attempt's
+    /// nullifiers, and which root the tree had at the attempt's number of leaves.
     fn state(&self, transfers: &Transfers) -> AttemptState {
         let nullifiers = self.nullifiers();
         let commitments = self.transaction.commitments.map(number);

@@ -113,11 +113,11 @@ impl DepositArgs {
         self.file.run(IfMissing::Create, |account| {
             let units = account.token.decimals.units(&self.amount)?;
             let amount = account.token.decimals.show(units);
-            let what = match source {
+            let summary = match source {
                 Source::Mint => format!("Minted and deposited {amount} tokens"),
                 Source::Account => format!("Deposited {amount} tokens"),
             };
-            Payment::deposit(account, units, source)?.report(account.profile, &what)
+            Payment::deposit(account, units, source)?.report(account.profile, &summary)
         })
     }
 }
@@ -142,7 +142,7 @@ struct SendArgs {
 impl SendArgs {
     fn run(&self) -> Result<Report> {
         // Name no amount: the output may go to a log that others can read.
-        let what = match self.to {
+        let summary = match self.to {
             Recipient::Private(_) => "Sent to a wallet; the chain does not show how much",
             Recipient::Public(_) => "Paid out to the account",
         };
@@ -151,7 +151,7 @@ impl SendArgs {
             let units = account.token.decimals.units(&self.amount)?;
             let max_fee = account.token.decimals.units(&self.max_fee)?;
             let payment = Payment::transfer(account, &self.to, units, &self.route, max_fee)?;
-            payment.report(account.profile, what)
+            payment.report(account.profile, summary)
         })
     }
 }

@@ -51,7 +51,7 @@ impl Payment {
         }
 
         let purpose = format!("deposit {units}");
-        let what = format!("the deposit {}", account.seed.name(&purpose));
+        let description = format!("the deposit {}", account.seed.name(&purpose));
         Self::once(account, &purpose, |payment, account| {
             let is_first = payment.attempts.is_empty();
             if source == Source::Account {
@@ -67,7 +67,8 @@ impl Payment {
             } = payment.attempt(account, request)?;
 
             let profile = &mut *account.profile;
-            profile.refuse_repetition(&what)?;
+            profile.refuse_repetition(&description)?;
+            // An interrupted command may have minted the tokens already.
             if source == Source::Mint && (is_first || token.balance(profile)? < units) {
                 token.mint(profile, units)?;
             }
@@ -77,7 +78,7 @@ impl Payment {
                 proof,
                 t: transaction,
             };
-            let receipt = profile.submit(&what, pool, U256::ZERO, &call)?;
+            let receipt = profile.submit(&description, pool, U256::ZERO, &call)?;
             receipt.try_into()
         })
     }
@@ -104,7 +105,7 @@ impl Payment {
             }
         };
 
-        let what = format!("the transfer {}", account.seed.name(&purpose));
+        let description = format!("the transfer {}", account.seed.name(&purpose));
         Self::once(account, &purpose, |payment, account| {
             if let Recipient::Public(recipient) = to {
                 warn_of_links(&payment.transfers, *recipient, units);
@@ -124,7 +125,7 @@ impl Payment {
                 proof,
                 t: transaction,
             };
-            route.submit(account.profile, &what, account.pool, &call)
+            route.submit(account.profile, &description, account.pool, &call)
         })
     }
 
@@ -230,13 +231,13 @@ impl Payment {
     }
 
     /// Returns the command's result. After it is printed, an equal command is a new payment.
-    pub(super) fn report(&self, profile: &Profile, what: &str) -> Result<Report> {
+    pub(super) fn report(&self, profile: &Profile, summary: &str) -> Result<Report> {
         let text = match &self.included {
-            Some(included) => format!("{what} ({included})."),
+            Some(included) => format!("{summary} ({included})."),
             None => "An earlier attempt at this payment took effect, so it was not paid again. To pay a second time, run the command once more.".to_owned(),
         };
         let gas = self.included.as_ref().and_then(|included| included.gas);
-        let json = json!({ "what": what, "gas": gas, "already_done": self.included.is_none() });
+        let json = json!({ "what": summary, "gas": gas, "already_done": self.included.is_none() });
         let report = match &self.timed {
             Some(timed) => Report::proved(&text, json, timed),
             None => Report::from_parts(text, &json),

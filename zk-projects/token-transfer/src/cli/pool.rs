@@ -97,12 +97,13 @@ impl Transfers {
 
         for event in chain.events(pool)? {
             if let Some(spent) = event.decode::<Spent>(pool.address) {
+                // Keep the last two.
                 nullifiers = [nullifiers[1], number(spent.nullifier)];
-            } else if let Some(made) = event.decode::<NotesCreated>(pool.address) {
-                roots.push(number(made.root));
+            } else if let Some(created) = event.decode::<NotesCreated>(pool.address) {
+                roots.push(number(created.root));
                 notes = Some((
-                    made.commitments.map(number),
-                    made.ciphertexts.map(Vec::from),
+                    created.commitments.map(number),
+                    created.ciphertexts.map(Vec::from),
                 ));
             } else if let Some(moved) = event.decode::<TokensMoved>(pool.address) {
                 let (commitments, ciphertexts) = notes.take().unwrap_or_else(|| no_notes.clone());

@@ -23,12 +23,13 @@ pub fn offer(profile: &mut Profile, fee: &Tokens) -> Result<Offer> {
     let empty_root = word(Tree::new(TREE).root());
 
     let screen = move |data: &[u8], events: &[Event]| {
-        let transactCall { proof, t } = transactCall::abi_decode(data)?;
+        let transactCall { proof, t: transfer } = transactCall::abi_decode(data)?;
 
         // A stranger can prove such calls without having a note.
         let is_reduced = |value| word(number(value)) == value;
-        let is_well_formed = t.commitments.into_iter().all(is_reduced) && is_reduced(t.amountOut);
-        if !is_well_formed || !t.amountIn.is_zero() || t.fee > t.amountOut {
+        let is_well_formed =
+            transfer.commitments.into_iter().all(is_reduced) && is_reduced(transfer.amountOut);
+        if !is_well_formed || !transfer.amountIn.is_zero() || transfer.fee > transfer.amountOut {
             return Err(Doubt::Invalid);
         }
 
@@ -36,17 +37,17 @@ pub fn offer(profile: &mut Profile, fee: &Tokens) -> Result<Offer> {
             chain_id,
             contract: contract.address.into_array(),
             token: token.address.into_array(),
-            recipient: t.recipient.into_array(),
-            relayer: t.relayer.into_array(),
-            fee: t.fee.try_into().map_err(|_| Doubt::Invalid)?,
-            ciphertexts: t.ciphertexts.map(Vec::from),
+            recipient: transfer.recipient.into_array(),
+            relayer: transfer.relayer.into_array(),
+            fee: transfer.fee.try_into().map_err(|_| Doubt::Invalid)?,
+            ciphertexts: transfer.ciphertexts.map(Vec::from),
         };
 
-        let [first, second] = t.nullifiers;
+        let [first, second] = transfer.nullifiers;
         let public = Public {
-            root: number(t.root),
-            pair: hash(&t.commitments.map(number)),
-            spend: hash(&[first, second, t.amountIn, t.amountOut].map(number)),
+            root: number(transfer.root),
+            pair: hash(&transfer.commitments.map(number)),
+            spend: hash(&[first, second, transfer.amountIn, transfer.amountOut].map(number)),
             context: payment.context(),
         };
         require_proof::<JoinSplit>(&verifier, &proof, &public)?;
@@ -54,7 +55,10 @@ pub fn offer(profile: &mut Profile, fee: &Tokens) -> Result<Offer> {
         let leaves = events
             .iter()
             .filter_map(|event| event.decode::<NotesCreated>(contract.address));
-        require_root(t.root, leaves.map(|leaf| leaf.root).chain([empty_root]))
+        require_root(
+            transfer.root,
+            leaves.map(|leaf| leaf.root).chain([empty_root]),
+        )
     };
 
     Ok(Offer {

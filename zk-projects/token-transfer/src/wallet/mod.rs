@@ -57,9 +57,10 @@ use crate::note::{Note, UnsafeAddress, decrypt_note};
 use crate::statement::TREE;
 
 const EVENTS: &[u8] = b"token/event/";
+/// The key that exists while the stored notes may not match the stored events.
 const RESCAN: &[u8] = b"wallet/rescan";
 /// Number of events that are stored with one write.
-const PIECE: usize = 1024;
+const EVENTS_PER_WRITE: usize = 1024;
 
 const TREE_NAME: &str = "token/pairs";
 const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
@@ -304,11 +305,11 @@ impl<E: Engine> Wallet<E> {
     /// Applies the next events with one write.
     fn append(&mut self, events: &[Event]) -> Result<(), WalletError> {
         let mut transaction = Transaction::new(&self.engine);
-        let first = PAIRS.leaves(&transaction)?;
+        let first_leaf = PAIRS.leaves(&transaction)?;
         let mut leaves = Vec::new();
         for event in events {
             transaction.put(event_key(event.index), event.to_bytes());
-            self.apply_event(event, first + leaves.len() as u64, &mut transaction)?;
+            self.apply_event(event, first_leaf + leaves.len() as u64, &mut transaction)?;
             if event.adds_leaf() {
                 leaves.push(hash(&event.commitments));
             }
@@ -371,9 +372,9 @@ impl<E: Engine> Wallet<E> {
             self.rescan()?;
         }
 
-        for piece in new.chunks(PIECE) {
-            progress(piece[0].index);
-            self.append(piece)?;
+        for chunk in new.chunks(EVENTS_PER_WRITE) {
+            progress(chunk[0].index);
+            self.append(chunk)?;
         }
 
         if self.root()? == root {
@@ -406,14 +407,14 @@ impl<E: Engine> Wallet<E> {
         self.engine.write(&batch)?;
 
         let mut leaf = 0;
-        for first in (0..events).step_by(PIECE) {
+        for first in (0..events).step_by(EVENTS_PER_WRITE) {
             let mut transaction = Transaction::new(&self.engine);
-            for index in (first..events).take(PIECE) {
+            for index in (first..events).take(EVENTS_PER_WRITE) {
                 let event = self.event(index)?;
                 self.apply_event(&event, leaf, &mut transaction)?;
                 leaf += u64::from(event.adds_leaf());
             }
-            // Write after every piece. Other users can see when a process waits for the disk, and
+            // Write after every chunk. Other users can see when a process waits for the disk, and
             // must not learn which events are ours.
             transaction.put(RESCAN, Vec::new());
             transaction.commit()?;
@@ -475,6 +476,8 @@ impl<E: Engine> Wallet<E> {
             entry.received = entry.received.saturating_add(note.value);
             concerns_us |= note.value > 0;
 
+            // A transfer publishes only the nullifier of a spent note. Store it now, so that the
+            // loop above recognises it in a later event.
             let nullifier = nullifier::for_note(self.keys.secret_key(), commitment, position);
             let own = OwnNote {
                 position,

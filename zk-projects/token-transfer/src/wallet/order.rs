@@ -114,10 +114,11 @@ impl<E: Engine> Wallet<E> {
             amount_in: amount(request.amount_in),
             amount_out: amount(request.amount_out),
         };
-        self.prepared(request, private, ciphertexts)
+        self.assemble(request, private, ciphertexts)
     }
 
-    /// Returns the notes that a transfer may spend.
+    /// Returns the notes that a transfer may spend: all unspent ones, or only those of the transfer
+    /// that it replaces.
     fn spendable(&self, request: &TransferRequest) -> Result<Vec<OwnNote>, WalletError> {
         let mut notes = self.notes()?;
         let Some(earlier) = request.replaces else {
@@ -132,7 +133,8 @@ impl<E: Engine> Wallet<E> {
 
         let is_known = |nullifier| self.engine.contains(&nullifier_key(nullifier));
         let known = usize::from(is_known(earlier[0])?) + usize::from(is_known(earlier[1])?);
-        // If only one note is spent, an earlier replacement may have paid with it.
+        // The store has the nullifiers of all our notes, and `notes` has only the unspent ones.
+        // Even if only one note is spent, an earlier replacement may have paid with it.
         if known > notes.len() {
             return Err(WalletError::ReplacedIsSpent);
         }
@@ -174,10 +176,11 @@ impl<E: Engine> Wallet<E> {
             amount_in: Fr::ZERO,
             amount_out: amount(request.amount_out),
         };
-        self.prepared(request, private, [Vec::new(), Vec::new()])
+        self.assemble(request, private, [Vec::new(), Vec::new()])
     }
 
-    fn prepared(
+    /// Adds the public inputs, the call and the expected event to the private inputs.
+    fn assemble(
         &self,
         request: &TransferRequest,
         private: Private,

@@ -17,19 +17,19 @@ use crate::record::Record;
 /// machine can see arguments.
 const CHOICE: &str = "ZK_PROVE_CHOICE";
 
-pub(super) fn run(vote: &VoteArgs, voter: &Identity, sending: &RouteArgs) -> Result<Report> {
+pub(super) fn run(vote: &VoteArgs, voter: &Identity, route_args: &RouteArgs) -> Result<Report> {
     let mut profile = vote.place.anonymous().open()?;
     let reader = profile.reader();
     let mut election = Election::find(&mut profile, &vote.deployment())?;
-    let route = election.route(sending)?;
-    check_turn(&election, voter)?;
+    let route = election.route(route_args)?;
+    check_can_vote(&election, voter)?;
     let record = election.published.record.clone();
 
     // Release the directory, because the voter may take a while.
     drop(profile);
     let choice = choose(&record)?;
 
-    sending.run(&vote.place, |profile| {
+    route_args.run(&vote.place, |profile| {
         // A new directory may have a vote with the same name and other options.
         reader.check_directory()?;
         let mut election = Election::find(profile, &vote.deployment())?;
@@ -49,7 +49,7 @@ pub(super) fn run(vote: &VoteArgs, voter: &Identity, sending: &RouteArgs) -> Res
 }
 
 /// Checks that the voter can vote now, and shows the question.
-fn check_turn(election: &Election<'_>, voter: &Identity) -> Result<()> {
+fn check_can_vote(election: &Election<'_>, voter: &Identity) -> Result<()> {
     let record = &election.published.record;
     let status = Status::new(election);
 

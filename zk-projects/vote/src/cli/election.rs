@@ -151,8 +151,8 @@ impl<'d> Election<'d> {
         // Without this key, the trustees could not decrypt the total.
         self.profile.check_key::<Decryption>()?;
         // An earlier attempt may have had another choice, so it must not pass for this one.
-        let what = format!("the ballot\n{}", call.commitment);
-        route.submit(self.profile, &what, self.contract, call)
+        let description = format!("the ballot\n{}", call.commitment);
+        route.submit(self.profile, &description, self.contract, call)
     }
 
     /// Closes the vote, unless it is closed. Returns the number of the block with `close`.
@@ -176,7 +176,7 @@ impl<'d> Election<'d> {
 
     /// Closes the vote, and returns it as a final block has it. Before that, a reorganisation could
     /// change the ballots, and the difference of two decrypted totals would reveal them.
-    fn close_for_good(&mut self) -> Result<Published> {
+    fn close_and_wait_until_final(&mut self) -> Result<Published> {
         loop {
             let block = self.close()?;
             self.profile.wait_until_final(block)?;
@@ -200,7 +200,7 @@ impl<'d> Election<'d> {
             return Ok(());
         }
 
-        self.published = self.close_for_good()?;
+        self.published = self.close_and_wait_until_final()?;
         self.audit_ballots()?;
         approve(&self.published.record)?;
 

@@ -56,6 +56,7 @@ impl Trustee {
         let key = read_number(&bytes[..32])
             .zip(read_number(&bytes[32..]))
             .map(<[Fr; 2]>::from);
+        // In the subgroup, only the neutral element has x = 0. Its secret key is 0.
         let key = key.filter(|key| key[0] != Fr::ZERO && subgroup_point(*key).is_some());
 
         let account = account.map(str::trim).map(parse_address).transpose();

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use application::{Error, Result};
 
+const MAX_TEXT_BYTES: usize = 500;
+
 /// Checks the texts of a new vote, or of one that an organiser has deployed.
 pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
     for text in options.iter().map(String::as_str).chain([question]) {
@@ -16,9 +18,9 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
         }
 
         // A browser shows several blanks as one.
-        if text.len() > 500 || text.split(' ').any(str::is_empty) {
+        if text.len() > MAX_TEXT_BYTES || text.split(' ').any(str::is_empty) {
             return Err(Error::new(format_args!(
-                "{text:?}: expected 1 to 500 bytes, with single blanks only between words"
+                "{text:?}: expected 1 to {MAX_TEXT_BYTES} bytes, with single blanks only between words"
             )));
         }
     }

@@ -80,7 +80,7 @@ impl Driver {
                 Ok(Next::AfterPoll) => interval,
                 Ok(Next::AfterTwoPolls) => 2 * interval,
                 Err(error) => {
-                    self.say(&format!(
+                    self.announce(&format!(
                         "The vote is delayed, and the server keeps trying: {error}"
                     ));
                     interval * errors.min(MAX_POLLS_AFTER_ERROR)
@@ -113,7 +113,7 @@ impl Driver {
         match stage {
             Stage::Opening => self.open(&latest),
             Stage::Voting => {
-                self.say("The vote is open.");
+                self.announce("The vote is open.");
                 Ok(Next::AfterPoll)
             }
             _ => self.count(&vote),
@@ -162,7 +162,7 @@ impl Driver {
         funds::require(latest, self.account, gas)?;
 
         let Some(key) = &self.own_key else {
-            self.say("Waiting for the trustees to run `zk-prove vote join`, and again when all have joined.");
+            self.announce("Waiting for the trustees to run `zk-prove vote join`, and again when all have joined.");
             return Ok(Next::AfterTwoPolls);
         };
 
@@ -185,13 +185,15 @@ impl Driver {
             } else {
                 "This usually takes 13 to 20 minutes"
             };
-            self.say(&format!(
+            self.announce(&format!(
                 "The vote is closed. Waiting until block {block} is final. {hint}."
             ));
         } else if self.own_key.is_some() || has_enough_shares {
             return self.with_election(|election| self.publish(election));
         } else {
-            self.say("The vote is closed. Waiting for the trustees to run `zk-prove vote tally`.");
+            self.announce(
+                "The vote is closed. Waiting for the trustees to run `zk-prove vote tally`.",
+            );
         }
         Ok(Next::AfterPoll)
     }
@@ -231,7 +233,7 @@ impl Driver {
     }
 
     /// Prints a message, unless it is the same as the last one.
-    fn say(&mut self, message: &str) {
+    fn announce(&mut self, message: &str) {
         if self.last_message != message {
             notice(message);
             message.clone_into(&mut self.last_message);

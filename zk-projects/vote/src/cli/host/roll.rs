@@ -33,6 +33,7 @@ pub(super) struct Registration {
     leaf: Fr,
 }
 
+/// The electoral roll: the people who are invited to a vote, and those who have registered.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Roll {
     /// A random text under which browsers store their secrets for this vote.
@@ -176,7 +177,10 @@ impl Roll {
 
     /// Returns the name on the invitation that has this secret.
     pub(super) fn invited_name(&self, secret: &str) -> Option<&str> {
-        let invitation = self.invitations.iter().find(|it| it.matches(secret))?;
+        let invitation = self
+            .invitations
+            .iter()
+            .find(|invitation| invitation.matches(secret))?;
         Some(&invitation.name)
     }
 

@@ -141,7 +141,9 @@ impl VoteSite {
     fn cards(&self) -> Response {
         // Voters must not wait for the roll while the QR codes are computed.
         let invitations = self.shared.roll().invitations.clone();
-        let cards = invitations.iter().map(|it| it.card(&self.url));
+        let cards = invitations
+            .iter()
+            .map(|invitation| invitation.card(&self.url));
         json(&Vec::from_iter(cards))
     }
 
