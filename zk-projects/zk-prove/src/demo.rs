@@ -119,7 +119,8 @@ pub(crate) fn call_verifier(
         number: 1,
         timestamp: 1,
     };
-    let mut chain = Evm::new(1, block);
+    let chain_id = 1;
+    let mut chain = Evm::new(chain_id, block);
     let code = creation_code(key, Origin::Insecure)?;
     let contract = chain.deploy(sender, &code, &[])?.created;
 

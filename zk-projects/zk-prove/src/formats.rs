@@ -20,6 +20,9 @@ use crate::error::CliError;
 use crate::paths;
 use crate::progress::print_log;
 
+/// Length of the beginning of a file from which its kind is guessed.
+const DETECTION_BYTES: usize = 4096;
+
 /// The kinds of files that users can confuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -39,7 +42,7 @@ pub(crate) enum Kind {
 impl Kind {
     /// Guesses the kind of a file from its beginning.
     pub(crate) fn detect(bytes: &[u8]) -> Option<Self> {
-        let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4096)]);
+        let text = String::from_utf8_lossy(&bytes[..bytes.len().min(DETECTION_BYTES)]);
         let text = text.trim_start();
 
         Some(match bytes.get(..4)? {

@@ -48,6 +48,8 @@ const MISUSE: u8 = 2;
 /// Exit code for a command that failed although its transaction took effect, or may do so.
 const TOOK_EFFECT: u8 = 3;
 
+/// Length of a secret of 32 bytes in hexadecimal.
+const SECRET_HEX_DIGITS: usize = 64;
 const PASTED_SECRET: &str = "an argument or a variable ZK_PROVE_* contains a secret, but must be the name of its file. Other users and your shell's history may have seen the secret";
 
 fn main() -> ExitCode {
@@ -85,7 +87,9 @@ fn main() -> ExitCode {
 /// Addresses of wallets look alike, but are public.
 fn contains_secret(text: &str) -> bool {
     text.split("keyproof-").skip(1).any(|rest| {
-        let has_digits = |part: &str| part.bytes().take_while(u8::is_ascii_hexdigit).count() >= 64;
+        let has_digits = |part: &str| {
+            part.bytes().take_while(u8::is_ascii_hexdigit).count() >= SECRET_HEX_DIGITS
+        };
         !rest.starts_with("token-") && rest.split('-').any(has_digits)
     })
 }

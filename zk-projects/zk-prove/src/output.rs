@@ -54,9 +54,9 @@ impl Output {
     }
 
     /// Prints a message about the current step, if standard error is a terminal.
-    pub(crate) fn note(self, what: &str) {
+    pub(crate) fn note(self, message: &str) {
         if !self.json && io::stderr().is_terminal() {
-            eprintln!("{what}");
+            eprintln!("{message}");
         }
     }
 }

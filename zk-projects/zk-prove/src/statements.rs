@@ -79,7 +79,8 @@ impl<S: R1csCircuit + 'static> BuiltIn for Proves<S> {
 
     fn sample(&self) -> Zeroizing<String> {
         let (public, private) = S::example(&mut OsRng);
-        input::write::<S>(&public, &private, true)
+        let test_only = true;
+        input::write::<S>(&public, &private, test_only)
     }
 
     fn circuit(&self) -> Result<Circuit, ProgramError> {

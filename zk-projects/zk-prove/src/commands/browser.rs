@@ -22,6 +22,7 @@ pub(crate) static PROVER: BrowserProver = BrowserProver {
     circom_js: include_str!("../../../browser/package/circom.js"),
 };
 
+const DEFAULT_PORT: u16 = 8003;
 const PAGE: &str = include_str!("../../../browser/page/index.html");
 const SCRIPT: &str = include_str!("../../../browser/page/page.js");
 
@@ -48,7 +49,7 @@ fn example() -> Result<Example, Box<dyn std::error::Error>> {
 /// Serves the page until the process ends.
 pub(super) fn serve(listen: &ListenArgs) -> Result<CommandStatus, CliError> {
     let server = listen
-        .bind("prover", 8003)
+        .bind("prover", DEFAULT_PORT)
         .map_err(application::Error::from)?;
     let url = server.url.clone();
     command_line::print_to_stderr(format_args!(

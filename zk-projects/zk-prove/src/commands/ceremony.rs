@@ -35,7 +35,7 @@ struct Report {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     history: Vec<Contributor>,
     #[serde(skip)]
-    what: &'static str,
+    summary: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     accepted: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -43,11 +43,11 @@ struct Report {
 }
 
 impl Report {
-    fn new(file: &Path, what: &'static str, contributions: usize) -> Self {
+    fn new(file: &Path, summary: &'static str, contributions: usize) -> Self {
         Self {
             file: file.to_owned(),
             contributions,
-            what,
+            summary,
             ..Self::default()
         }
     }
@@ -64,7 +64,7 @@ impl Report {
         Self {
             history: if verdict.is_ok() { history } else { Vec::new() },
             accepted: Some(verdict.is_ok()),
-            what: match verdict {
+            summary: match verdict {
                 Ok(()) => "valid",
                 Err(_) => "REFUSED",
             },
@@ -81,7 +81,7 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}: {}", self.file.display(), self.what)?;
+        write!(out, "{}: {}", self.file.display(), self.summary)?;
         if let Some(reason) = &self.reason {
             write!(out, ": {reason}")?;
         }

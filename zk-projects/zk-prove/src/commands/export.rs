@@ -18,8 +18,8 @@ use crate::output::{self, Output};
 use crate::paths;
 use crate::source::Source;
 
-pub(super) fn run(what: Export, output: Output) -> Result<CommandStatus, CliError> {
-    match what {
+pub(super) fn run(command: Export, output: Output) -> Result<CommandStatus, CliError> {
+    match command {
         Export::Solidity(arguments) => output::text(&verifier_source(&arguments)?),
         Export::Calldata { files, abi } => {
             let proof = read_proof(&files.proof)?;
@@ -48,6 +48,7 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
     let path = &formats::key_file(path)?;
     let (key, proving) = formats::read_verifying_key(path)?;
 
+    // A manifest beside the file counts only if it describes this key.
     let digest = Digest::of(json::write_verifying_key(&key)?.as_bytes());
     let manifest = KeyDirectory::new(path.with_file_name(""))
         .load_manifest(None)
@@ -62,7 +63,9 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
         (None, None) => Origin::Unknown,
     };
 
-    let mut inputs = manifest.as_ref().map(|it| it.public_inputs.clone());
+    let mut inputs = manifest
+        .as_ref()
+        .map(|manifest| manifest.public_inputs.clone());
     if let Some(circuit) = circuit {
         if proving.is_some() && manifest.is_none() {
             circuit.check_key(&formats::parse_key_file(path, &paths::map(path)?)?, path)?;
@@ -71,7 +74,9 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
             let problem = "the key has other public inputs than the circuit: check --keys";
             return Err(application::Error::file(path)(problem).into());
         }
-        if let Some(manifest) = manifest.filter(|it| it.circuit != circuit.r1cs.digest()) {
+        if let Some(manifest) =
+            manifest.filter(|manifest| manifest.circuit != circuit.r1cs.digest())
+        {
             return Err(CliError::OtherStatement {
                 path: path.clone(),
                 found: manifest.statement,
@@ -93,8 +98,8 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
 
     let named = export(inputs.iter().flatten().map(identifier).collect());
     // Number the inputs if their names are unknown, or are not allowed in Solidity.
-    let numbered = |_| export((0..key.public()).map(|at| format!("input{at}")).collect());
-    let source = named.or_else(numbered)?;
+    let numbered = (0..key.public()).map(|index| format!("input{index}"));
+    let source = named.or_else(|_| export(numbered.collect()))?;
 
     Ok(match origin {
         Origin::Insecure => format!(

@@ -94,6 +94,7 @@ fn prove(arguments: &Groth16Prove, output: Output) -> Result<CommandStatus, CliE
     drop(spinner);
 
     let count = key.public();
+    // The public values follow wire 0, which is the constant 1.
     let [proof, public] = save_proof(&arguments.out, &proof, &wires[1..=count])?;
 
     let loading = milliseconds(loaded - began);

@@ -21,6 +21,9 @@ use crate::output::Output;
 use crate::statements::{self, BuiltIn};
 use crate::{paths, source};
 
+/// Limits the search for known secrets to the first powers, so that it is fast for a large file.
+const CHECKED_DOMAIN_LOG2: u32 = 10;
+
 /// The content of a file, in the order in which it is shown.
 #[derive(Serialize)]
 struct Contents {
@@ -74,14 +77,14 @@ impl Contributor {
     /// Returns the contributions to powers of tau, oldest first.
     pub(super) fn of_powers(powers: &Ptau<'_>) -> Vec<Self> {
         let all = (1..).zip(powers.contributions());
-        all.map(|(number, one)| Self::new(number, &one.source, response_hash(one)))
+        all.map(|(number, entry)| Self::new(number, &entry.source, response_hash(entry)))
             .collect()
     }
 
     /// Returns the contributions to a key, oldest first.
     pub(super) fn of_key(key: &ProvingKey) -> Vec<Self> {
         let all = (1..).zip(&key.ceremony.contributions);
-        all.map(|(number, one)| Self::new(number, &one.source, Some(contribution_hash(one))))
+        all.map(|(number, entry)| Self::new(number, &entry.source, Some(contribution_hash(entry))))
             .collect()
     }
 }
@@ -250,7 +253,7 @@ fn describe_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
 fn describe_powers(powers: &Ptau<'_>, bytes: &[u8]) -> Contents {
     Contents {
         contributions: Contributor::of_powers(powers),
-        warning: check_secrets(powers, 10)
+        warning: check_secrets(powers, CHECKED_DOMAIN_LOG2)
             .err()
             .map(|error| error.to_string()),
         ..Contents::new("powers of tau", bytes)

@@ -45,7 +45,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
         Command::Prove(arguments) => statement::prove(&arguments, output),
         Command::Verify(arguments) => statement::verify(&arguments, output),
         Command::Deploy(arguments) => output.finish(contract::deploy(&arguments)?),
-        Command::Export(what) => export::run(what, output),
+        Command::Export(command) => export::run(command, output),
         Command::Audit(arguments) => audit::run(&arguments, output),
         Command::Inspect { circuit } => inspect::run(circuit.as_deref(), output),
         Command::Ptau(command) => ceremony::ptau(command, output),

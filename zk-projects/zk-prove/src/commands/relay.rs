@@ -12,6 +12,8 @@ use super::CommandStatus;
 use crate::error::CliError;
 use crate::output::Output;
 
+const DEFAULT_PORT: u16 = 8004;
+
 pub(crate) const EXAMPLES: &str = r"Examples, on the node in ETH_RPC_URL:
   zk-prove relay mixer-deployment --dir rex --account rex
   zk-prove relay merkle-deployment vote-deployment --budget 0.5ether \
@@ -46,6 +48,7 @@ pub(crate) struct Relay {
 impl Relay {
     /// Serves until the process ends.
     pub(super) fn run(&self, output: Output) -> std::result::Result<CommandStatus, CliError> {
+        // Serve only after `run` has returned, because it keeps the directory locked.
         let mut started = None;
         let report = self.profile.run(|profile| {
             let offers = self
@@ -55,7 +58,7 @@ impl Relay {
             let offers = offers.collect::<Result<_>>()?;
             let relayer = Relayer::start(profile, offers, self.budget)?;
 
-            let site = self.listen.bind("relayer", 8004)?;
+            let site = self.listen.bind("relayer", DEFAULT_PORT)?;
             let report = Self::report(profile, &relayer, &site.api_url());
             started = Some((relayer, site));
             report

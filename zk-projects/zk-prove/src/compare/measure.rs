@@ -25,6 +25,9 @@ use crate::paths;
 const REPEAT_FOR: Duration = Duration::from_secs(10);
 /// Time between two readings of a process's peak memory.
 const POLL: Duration = Duration::from_millis(2);
+/// Sizes of uncompressed points of BN254.
+const G1_BYTES: usize = 64;
+const G2_BYTES: usize = 128;
 
 /// The costs of one system. A value is `None` if it was not measured.
 #[derive(Debug, Default, Serialize)]
@@ -170,7 +173,8 @@ impl<'a> Runner<'a> {
         let zkey = paths::map(&keys.zkey_path(&manifest.statement))?;
         costs.proving_key_bytes = Some(zkey.len() as f64);
         // Uncompressed points: alpha and one for each input in G1; beta, gamma and delta in G2.
-        costs.verifying_key_bytes = Some((64 * (1 + verifier.key().ic.len()) + 3 * 128) as f64);
+        let g1_points = 1 + verifier.key().ic.len();
+        costs.verifying_key_bytes = Some((g1_points * G1_BYTES + 3 * G2_BYTES) as f64);
 
         let (gas, bytes) = crate::demo::call_verifier(verifier.key(), &proof, &public)?;
         costs.gas = Some(gas as f64);
@@ -182,6 +186,7 @@ impl<'a> Runner<'a> {
     fn change_public_input(&self) -> Result<(), CliError> {
         let mut text = paths::read(&self.path("public.json"))?;
         if let Some(digit) = text.iter_mut().rfind(|byte| byte.is_ascii_digit()) {
+            // Swaps 0 with 1, 2 with 3, and so on, so the byte stays a digit.
             *digit ^= 1;
         }
         paths::write(&self.path("changed.json"), &text)
@@ -293,6 +298,7 @@ fn peak_memory_bytes(process: u32) -> Option<f64> {
 fn children_processor_ms() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     let (_, after_name) = stat.rsplit_once(") ")?;
+    // The name is field 2, and may contain spaces. `cutime` and `cstime` are fields 16 and 17.
     let ticks = after_name.split(' ').skip(13).take(2);
     ticks.map(|n| Some(n.parse::<f64>().ok()? * 10.0)).sum()
 }

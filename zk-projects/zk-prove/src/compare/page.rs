@@ -121,12 +121,14 @@ fn on_chain(row: &Row, value: Option<f64>, format: fn(f64) -> String) -> String 
 /// Formats a value in the largest of `units` that fits. Each unit is 1000 times the previous one.
 fn scaled(mut value: f64, units: &[&str]) -> String {
     let mut unit = 0;
+    // From 999.5 on, the value would be printed as 1000.
     while value >= 999.5 && unit + 1 < units.len() {
         value /= 1000.0;
         unit += 1;
     }
 
-    let digits = format!("{value:.*}", usize::from(value < 10.0));
+    let decimals = usize::from(value < 10.0);
+    let digits = format!("{value:.decimals$}");
     format!("{} {}", digits.trim_end_matches(".0"), units[unit])
 }
 
@@ -138,6 +140,7 @@ fn bytes(bytes: f64) -> String {
     scaled(bytes, &["B", "kB", "MB", "GB"])
 }
 
+/// Formats a whole number with commas between the thousands.
 fn count(number: f64) -> String {
     match number as u64 {
         small @ ..1000 => small.to_string(),
@@ -279,6 +282,7 @@ pub(super) fn html(blocks: &[Block]) -> String {
 /// Returns an HTML element with a text.
 fn element(tag: &str, text: &str) -> String {
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;");
+    // Every second part is between backticks.
     let parts = escaped
         .split('`')
         .enumerate()

@@ -51,8 +51,11 @@ fn names_come_from_the_sym_file() {
     assert!(done(at, PROVE).contains("  tag = "));
     assert!(done(at, "export solidity keys").contains("uint256 total, uint256 tag"));
     fs::write(at.join("input.json"), r#"{"price": 1}"#).unwrap();
-    let said = ends_with(1, at, PROVE);
-    assert!(said.contains("inputs are missing: tag, amount"), "{said}");
+    let printed = ends_with(1, at, PROVE);
+    assert!(
+        printed.contains("inputs are missing: tag, amount"),
+        "{printed}"
+    );
 
     fs::write(at.join("circuit.sym"), sym.replace("tag", "address")).unwrap();
     done(at, "setup circuit.r1cs --out reserved");
@@ -121,8 +124,8 @@ fn file_of_the_wrong_kind_is_named_with_a_remedy() {
         ("verify --keys final.zkey", "pass the directory"),
         ("ptau verify final.zkey", "contains a proving key"),
     ] {
-        let said = ends_with(1, place.path(), command);
-        assert!(said.contains(remedy), "{command}: {said}");
+        let printed = ends_with(1, place.path(), command);
+        assert!(printed.contains(remedy), "{command}: {printed}");
     }
 }
 
@@ -131,8 +134,8 @@ fn small_powers_are_refused_before_they_are_prepared() {
     let place = circuit_files();
     let at = place.path();
     done(at, "ptau new 2 small.ptau");
-    let said = ends_with(1, at, "zkey new circuit.r1cs small.ptau 0.zkey");
-    assert!(said.contains("ptau new 5"), "{said}");
+    let printed = ends_with(1, at, "zkey new circuit.r1cs small.ptau 0.zkey");
+    assert!(printed.contains("ptau new 5"), "{printed}");
     assert_eq!(
         json(&done(at, "inspect circuit.r1cs --json"))["needed_power_of_tau"],
         5

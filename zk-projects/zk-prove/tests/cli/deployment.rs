@@ -24,10 +24,10 @@ const KEYS: &str = "password-deployment/keys/password";
 #[track_caller]
 fn assert_output(command: &mut Command, code: i32, expected: &str) -> String {
     let output = command.output().unwrap();
-    let said = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    assert!(said.contains(expected), "{said}");
-    said
+    let printed = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{printed}");
+    assert!(printed.contains(expected), "{printed}");
+    printed
 }
 
 fn command_on(anvil: &Anvil, at: &Path, arguments: &str) -> Command {
@@ -79,6 +79,7 @@ fn attach_refuses_a_changed_record() {
         record[field] = value;
         fs::write(&path, record.to_string()).unwrap();
         attach_is_refused(at, "damaged");
+        // A forger can also compute the digest again.
         record["digest"] = Value::Null;
         record.sort_all_objects();
         record["digest"] = json!(keccak256(record.to_string()));

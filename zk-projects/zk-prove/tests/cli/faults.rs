@@ -81,8 +81,8 @@ impl Scene {
 
     #[track_caller]
     fn fails(&self, arguments: &str, expected: &str) {
-        let said = wait_for_output(self.spawn(arguments), false);
-        assert!(said.contains(expected), "{said}");
+        let printed = wait_for_output(self.spawn(arguments), false);
+        assert!(printed.contains(expected), "{printed}");
     }
 
     /// Runs a command, and kills it when `rule` holds a request. Returns false if it ended before.
@@ -135,8 +135,9 @@ impl Scene {
         let children = Vec::from_iter((0..20).map(|index| self.spawn(&arguments(index))));
         meanwhile();
 
-        let leaf = |said: String| {
-            said.split("leaf ")
+        let leaf = |printed: String| {
+            printed
+                .split("leaf ")
                 .nth(1)?
                 .split(' ')
                 .next()?
@@ -155,10 +156,10 @@ impl Scene {
 #[track_caller]
 fn wait_for_output(child: Child, succeeds: bool) -> String {
     let output = child.wait_with_output().unwrap();
-    let said = stderr(&output) + &stdout(&output);
-    assert_eq!(output.status.success(), succeeds, "{said}");
-    assert!(!said.contains("api-key"), "{said}");
-    said
+    let printed = stderr(&output) + &stdout(&output);
+    assert_eq!(output.status.success(), succeeds, "{printed}");
+    assert!(!printed.contains("api-key"), "{printed}");
+    printed
 }
 
 fn fault_at(method: &'static str, fault: Fault) -> impl FnMut(&Value) -> Option<Fault> {
@@ -177,8 +178,8 @@ fn deposit_survives_a_kill_at_each_request() {
         let rule = move |_: &Value| (requests.next() == Some(step)).then_some(Fault::HoldRequest);
         let was_killed = scene.kill(&deposit(step), rule);
         // This command finds the leaf by the content of the note.
-        let said = scene.run(&deposit(step));
-        assert!(said.contains(&format!("leaf {step} ")), "{said}");
+        let printed = scene.run(&deposit(step));
+        assert!(printed.contains(&format!("leaf {step} ")), "{printed}");
         scene.assert_balances(step + 1, 0);
         if !was_killed {
             break;
@@ -195,8 +196,8 @@ fn withdrawal_and_deployment_survive_a_kill_at_each_stage() {
         assert!(scene.kill(&deposit(index), fault_at(method, fault.clone())));
         scene.run(&deposit(index));
         assert!(scene.kill(&withdraw(index), fault_at(method, fault.clone())));
-        let said = stderr(&scene.command(&withdraw(index)).output().unwrap());
-        assert!(said.contains("took effect in block"), "{said}");
+        let printed = stderr(&scene.command(&withdraw(index)).output().unwrap());
+        assert!(printed.contains("took effect in block"), "{printed}");
         scene.assert_balances(index + 1, index + 1);
 
         let deploy =

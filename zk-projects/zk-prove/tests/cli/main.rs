@@ -74,10 +74,10 @@ fn ends_with(code: i32, directory: &Path, command: &str) -> String {
 /// Like [`ends_with`], for a prepared command.
 fn exits_with(code: i32, command: &mut Command) -> String {
     let output = command.output().unwrap();
-    let said = [output.stderr, output.stdout].concat();
-    let said = String::from_utf8(said).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{command:?}: {said}");
-    said
+    let printed = [output.stderr, output.stdout].concat();
+    let printed = String::from_utf8(printed).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {printed}");
+    printed
 }
 
 fn json(text: &str) -> Value {
@@ -114,8 +114,8 @@ fn proof_needs_a_private_valid_input_and_its_public_inputs() {
     let mut input = json(&sample);
     input["private"]["secret"] = Value::from("hunter2");
     write_private(&path, &input.to_string());
-    let said = ends_with(1, at, prove);
-    assert!(said.contains("private.secret") && !said.contains("hunter2"));
+    let printed = ends_with(1, at, prove);
+    assert!(printed.contains("private.secret") && !printed.contains("hunter2"));
     assert!(!at.join("proof").exists());
 
     write_private(&path, &sample);
@@ -177,8 +177,8 @@ fn command_waits_while_another_uses_its_directory() {
     let mut deposit = command_in(at, "mixer deposit --note note");
     deposit.stdout(Stdio::null()).stderr(Stdio::piped());
     let mut deposit = deposit.spawn().unwrap();
-    let mut said = BufReader::new(deposit.stderr.take().unwrap()).lines();
-    assert!(said.any(|line| line.unwrap().contains("Waiting for another command")));
+    let mut printed = BufReader::new(deposit.stderr.take().unwrap()).lines();
+    assert!(printed.any(|line| line.unwrap().contains("Waiting for another command")));
     assert!(!at.join("note").exists());
     lock.unlock().unwrap();
     assert!(deposit.wait().unwrap().success());
@@ -246,10 +246,10 @@ fn tokens_are_minted_sent_and_withdrawn() {
     let address = done(at, "token address --wallet bob");
     let send = format!("token send --wallet alice --to {}", address.trim());
     let sent = command_in(at, &send).env("ZK_PROVE_AMOUNT", "300").output();
-    let said = String::from_utf8(sent.unwrap().stdout).unwrap();
+    let printed = String::from_utf8(sent.unwrap().stdout).unwrap();
     assert!(
-        said.contains("Sent to") && !said.contains("tokens"),
-        "{said}"
+        printed.contains("Sent to") && !printed.contains("tokens"),
+        "{printed}"
     );
     assert!(!ends_with(1, at, &format!("{send} 701")).contains("70"));
     let log = fs::File::create(at.join("log")).unwrap();

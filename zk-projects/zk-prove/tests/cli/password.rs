@@ -37,12 +37,12 @@ fn interrupted_registration_keeps_its_key_and_salt() {
     );
 
     let register = command("register", "late");
-    let said = shell.run(&format!(
+    let printed = shell.run(&format!(
         "cast rpc evm_setAutomine false
         {register} --timeout 1 || [ $? = 3 ]
         cast rpc evm_mine; cast rpc evm_setAutomine true"
     ));
-    assert!(said.contains("unknown"), "{said}");
+    assert!(printed.contains("unknown"), "{printed}");
     for user in ["killed", "late"] {
         shell.run(&command("login", user));
     }

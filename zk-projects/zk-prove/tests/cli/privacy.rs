@@ -115,13 +115,13 @@ fn user_is_warned_before_linking_a_withdrawal() {
         zk-prove token mint 5 --wallet seed --from {ACCOUNT}
         zk-prove token send 5 --wallet seed --to {ACCOUNT}"
     );
-    let said = Shell::new().run(&script);
+    let printed = Shell::new().run(&script);
 
     for warning in [
         "everyone can link the two",
         "recipient has made a deposit",
         "exactly this amount",
     ] {
-        assert!(said.contains(warning), "{said}");
+        assert!(printed.contains(warning), "{printed}");
     }
 }

@@ -23,16 +23,22 @@ fn mixer_sends_a_proof_that_prove_has_created() {
         at,
         "prove mixer --keys zk-profile/keys/mixer --input input.json --out proof",
     );
-    let said = ends_with(
+    let printed = ends_with(
         1,
         at,
         "mixer withdraw --proof proof --to 0x00000000000000000000000000000000000000c1",
     );
-    assert!(said.contains("another recipient, relayer, fee"), "{said}");
+    assert!(
+        printed.contains("another recipient, relayer, fee"),
+        "{printed}"
+    );
     let send = format!("mixer withdraw --proof proof {payment}");
-    let said = done(at, &send);
-    assert!(said.contains("Paid 1 ether"), "{said}");
-    assert!(said.contains("everyone can see which deposit"), "{said}");
+    let printed = done(at, &send);
+    assert!(printed.contains("Paid 1 ether"), "{printed}");
+    assert!(
+        printed.contains("everyone can see which deposit"),
+        "{printed}"
+    );
     assert!(ends_with(1, at, &send).contains("already withdrawn, to 0x"));
 
     // The first deposit is known to be gone, so it hides no later withdrawal.
@@ -54,8 +60,8 @@ fn profile_with_a_moved_store_is_refused_until_it_is_back() {
     fs::rename(&store, at.join("elsewhere")).unwrap();
     fs::write(&list, r#"{"merkle": "elsewhere"}"#).unwrap();
 
-    let said = ends_with(1, at, "merkle add --leaves leaves");
-    assert!(said.contains("`merkle` is in elsewhere"), "{said}");
+    let printed = ends_with(1, at, "merkle add --leaves leaves");
+    assert!(printed.contains("`merkle` is in elsewhere"), "{printed}");
     assert_eq!(fs::read(at.join(CHAIN)).unwrap(), chain);
     assert!(list.exists() && !store.exists());
 
@@ -119,8 +125,8 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     done(at, "mixer deposit --note first");
 
     let refused = |expected| {
-        let said = ends_with(1, at, "mixer deposit --note second");
-        assert!(said.contains(expected), "{said}");
+        let printed = ends_with(1, at, "mixer deposit --note second");
+        assert!(printed.contains(expected), "{printed}");
         assert!(!at.join("second").exists());
     };
     fs::write(keys.join("mixer.zkey"), "damaged").unwrap();
@@ -162,8 +168,8 @@ fn failure_after_the_transaction_has_its_own_exit_code() {
     let full = || fs::File::create("/dev/full").unwrap();
     let mut deposit = command_in(place.path(), "mixer deposit --note first");
     let output = deposit.stdout(full()).output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("the transaction took effect"), "{said}");
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert!(printed.contains("the transaction took effect"), "{printed}");
     assert_eq!(output.status.code(), Some(3));
     let mut deposit = command_in(place.path(), "mixer deposit --note second");
     let status = deposit.stdout(full()).stderr(full()).status().unwrap();
@@ -268,8 +274,8 @@ fn secret_in_place_of_its_file_is_not_repeated() {
     let at = place.path();
     done(at, "merkle new-identity --secret ann");
     let secret = fs::read_to_string(at.join("ann")).unwrap();
-    let said = ends_with(2, at, &format!("merkle new-identity --secret={secret}"));
-    assert!(said.contains("contains a secret") && !said.contains(&secret));
+    let printed = ends_with(2, at, &format!("merkle new-identity --secret={secret}"));
+    assert!(printed.contains("contains a secret") && !printed.contains(&secret));
     let mut help = command_in(at, "merkle signal --help");
     let output = help.env("ZK_PROVE_SECRET", &secret).output().unwrap();
     assert_eq!((output.status.code(), output.stdout), (Some(2), Vec::new()));
@@ -280,10 +286,10 @@ fn each_directory_has_contracts_with_their_own_addresses() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "mixer deposit --note note");
-    let said = ends_with(
+    let printed = ends_with(
         1,
         at,
         &format!("mixer withdraw --note note --to {ACCOUNT} --dir other"),
     );
-    assert!(said.contains("another chain or contract"), "{said}");
+    assert!(printed.contains("another chain or contract"), "{printed}");
 }

@@ -47,6 +47,7 @@ impl World {
         for note in notes {
             world.expect(0, &format!("deposit --note {note}"), &[]);
         }
+        // A new rule also clears the proxy's list of requests.
         world.proxy.inject(|_| None);
         Some(world)
     }
@@ -71,9 +72,9 @@ impl World {
     #[track_caller]
     fn expect(&self, code: i32, line: &str, texts: &[&str]) {
         let output = self.ann(line).output().unwrap();
-        let said = stdout(&output) + &stderr(&output);
-        assert_eq!(output.status.code(), Some(code), "{said}");
-        assert!(texts.iter().all(|text| said.contains(text)), "{said}");
+        let printed = stdout(&output) + &stderr(&output);
+        assert_eq!(output.status.code(), Some(code), "{printed}");
+        assert!(texts.iter().all(|text| printed.contains(text)), "{printed}");
     }
 
     fn relayer(&self, options: &str) -> (Process, Url) {
@@ -322,6 +323,7 @@ fn relayer_refuses_junk_without_asking_its_provider() {
         return;
     };
     let unpaid = world.intercept("a", 0);
+    // The alias is another number, but modulo r it is the same nullifier.
     let group_order = smart_contracts::words::word(-ark_bn254::Fr::from(1)) + U256::ONE;
     let alias = withdrawCall {
         nullifierHash: unpaid.nullifierHash + group_order,

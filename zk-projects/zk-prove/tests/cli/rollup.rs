@@ -223,6 +223,7 @@ fn lose_replies(service: String) -> (String, Receiver<()>) {
         let mut from = client.try_clone()?;
         let mut to = server.try_clone()?;
         thread::spawn(move || io::copy(&mut from, &mut to));
+        // The first letter tells POST from GET.
         if &first == b"P" {
             server.read_to_end(&mut Vec::new())?;
             let _ = report.send(());

@@ -25,7 +25,8 @@ const COMPILE_NOIR: [&str; 2] = [
     r#"samples="$SOURCES/zk-projects/lib/frontends/noir/samples"; cmp "$samples/age.nr" src/main.nr; install -D "$samples/age.json" target/age.json"#,
 ];
 
-/// The beginning of each script. It stops the script's servers even if a command fails.
+/// The beginning of each script. It stops the script's servers even if a command fails. Its last
+/// line leaves only the trace of bash on standard error, and sends all else to standard output.
 const PRELUDE: &str = r#"
     trap 'kill $(jobs -p) 2> /dev/null || true; wait' EXIT
     refused() { [[ $("${@:2}" 2>&1; echo "code $?") = *$1*"code 1" ]]; }
@@ -58,7 +59,9 @@ fn without_varying_numbers(text: &str) -> Vec<String> {
 /// Returns the section of a page with this heading, and the rest of the page.
 pub(crate) fn split_page(page: &str, heading: &str) -> (String, String) {
     let text = fs::read_to_string(root().join(page)).unwrap();
-    let start = text.find(&format!("\n{heading}\n")).map(|at| at + 1);
+    let start = text
+        .find(&format!("\n{heading}\n"))
+        .map(|newline| newline + 1);
     let (before, rest) = text.split_at(start.unwrap_or(text.len()));
     let (section, after) = rest.split_at(rest.find("\n## ").unwrap_or(rest.len()));
     (section.to_owned(), format!("{before}{after}"))
@@ -68,7 +71,10 @@ pub(crate) fn split_page(page: &str, heading: &str) -> (String, String) {
 fn commands_and_output(markdown: &str) -> (String, String) {
     let mut script = String::new();
     let mut shown = String::new();
-    for (language, block) in markdown.split("```").filter_map(|it| it.split_once('\n')) {
+    for (language, block) in markdown
+        .split("```")
+        .filter_map(|part| part.split_once('\n'))
+    {
         for line in block.replace("\\\n", "").split_inclusive('\n') {
             match (language, line.strip_prefix("$ ")) {
                 ("sh", _) if !SKIPPED.iter().any(|start| line.starts_with(start)) => script += line,
@@ -79,12 +85,14 @@ fn commands_and_output(markdown: &str) -> (String, String) {
         }
     }
     assert!(!script.is_empty(), "the text has no commands");
-    (script.replace(COMPILE_NOIR[0], COMPILE_NOIR[1]), shown)
+    let [compile, copy_sample] = COMPILE_NOIR;
+    (script.replace(compile, copy_sample), shown)
 }
 
 /// Returns the commands in the `sh` and `console` blocks.
 pub(crate) fn commands(markdown: &str) -> String {
-    commands_and_output(markdown).0
+    let (script, _) = commands_and_output(markdown);
+    script
 }
 
 /// Returns the port of the server that this line starts in the background.
@@ -162,20 +170,20 @@ impl Shell {
         let mut bash = self.command("bash");
         bash.args(["-euxo", "pipefail", "-c", &complete]);
         let output = bash.output().unwrap();
-        let said = stdout(&output);
+        let printed = stdout(&output);
         let trace = stderr(&output);
-        assert!(output.status.success(), "{trace}\n{said}");
-        said
+        assert!(output.status.success(), "{trace}\n{printed}");
+        printed
     }
 
     /// Runs the commands in `markdown`, followed by the script `more`. They must print the output
     /// that the `console` blocks show.
     pub(crate) fn follow(&self, markdown: &str, more: &str) {
         let (script, shown) = commands_and_output(markdown);
-        let said = self.run(&(script + more));
-        let printed = without_varying_numbers(&said);
+        let printed = self.run(&(script + more));
+        let masked = without_varying_numbers(&printed);
         for line in without_varying_numbers(&self.with_free_ports(&shown)) {
-            assert!(printed.contains(&line), "`{line}` is not in:\n{said}");
+            assert!(masked.contains(&line), "`{line}` is not in:\n{printed}");
         }
     }
 
@@ -202,7 +210,8 @@ impl Shell {
 
 /// Follows a page without its section [`ON_A_NODE`], and then runs the script `more`.
 pub(crate) fn run_page(page: &str, more: &str) {
-    Shell::new().follow(&split_page(page, ON_A_NODE).1, more);
+    let (_, rest) = split_page(page, ON_A_NODE);
+    Shell::new().follow(&rest, more);
 }
 
 /// Follows the section [`ON_A_NODE`] of a page, and then runs the script `more`. Starts anvil,
@@ -216,7 +225,8 @@ pub(crate) fn run_on_node(page: &str, more: &str) {
         shell.node_url = Some(lagging.url());
 
         let more = format!("export ETH_RPC_URL={url}\n{more}");
-        shell.follow(&split_page(page, ON_A_NODE).0, &more);
+        let (section, _) = split_page(page, ON_A_NODE);
+        shell.follow(&section, &more);
     };
 
     if let Ok(url) = env::var("KEYPROOF_NODE_URL") {

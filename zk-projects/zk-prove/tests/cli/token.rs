@@ -98,8 +98,8 @@ fn killed_and_repeated_payment_is_paid_once() {
     for fault in [Fault::HoldRequest, Fault::HoldReply] {
         for command in [deposit, &send] {
             shell.kill_while_sending(&proxy, fault.clone(), command);
-            let said = shell.run(command);
-            assert!(said.contains(NOT_AGAIN), "{said}");
+            let printed = shell.run(command);
+            assert!(printed.contains(NOT_AGAIN), "{printed}");
         }
     }
     assert_eq!(
@@ -194,8 +194,8 @@ fn wallet_survives_a_reorganisation_that_moves_its_note() {
     shell.run(&send);
     // The journal sends the dropped transfer again, so the repeated command must not pay.
     anvil.reorg(1);
-    let said = shell.run(&format!("{send} || [ $? = 3 ]"));
-    assert!(said.contains("took effect"), "{said}");
+    let printed = shell.run(&format!("{send} || [ $? = 3 ]"));
+    assert!(printed.contains("took effect"), "{printed}");
     assert_eq!(
         [balance(&shell, "ann"), balance(&shell, "ben")],
         ["70", "30"]

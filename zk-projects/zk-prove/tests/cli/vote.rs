@@ -88,7 +88,7 @@ fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
     };
     let olga = anvil.account("olga");
     let log = anvil.home().join("log");
-    let has_said = |text| {
+    let log_contains = |text| {
         fs::read_to_string(&log)
             .unwrap()
             .contains(text)
@@ -103,7 +103,7 @@ fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
         anvil.configure(command.stderr(fs::File::create(&log).unwrap()));
 
         let server = Process::start(command).unwrap();
-        until("the server listens", || has_said("Listening on"));
+        until("the server listens", || log_contains("Listening on"));
         server
     };
 
@@ -120,10 +120,10 @@ fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
     anvil.set_balance(&olga, 10_u128.pow(17));
 
     let server = serve();
-    until("the server asks for ether", || has_said("fill it up"));
+    until("the server asks for ether", || log_contains("fill it up"));
     anvil.set_balance(&olga, 10_u128.pow(20));
     until("the deployment is sent", || {
-        has_said("Sending the deployment")
+        log_contains("Sending the deployment")
     });
     drop(server);
 
@@ -131,7 +131,7 @@ fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
     until("the vote opens, although gas has become expensive", || {
         anvil.rpc("anvil_setNextBlockBaseFeePerGas", json!(["0x400000000"]));
         anvil.mine(1);
-        has_said("The vote is open")
+        log_contains("The vote is open")
     });
 }
 
@@ -165,6 +165,6 @@ fn trustee_refuses_a_second_total() {
     done(at, "vote tally --trustee trustee-1.key");
     fs::write(at.join(CHAIN), backup).unwrap();
     cast();
-    let said = ends_with(1, at, "vote tally --trustee trustee-1.key");
-    assert!(said.contains("already decrypted"), "{said}");
+    let printed = ends_with(1, at, "vote tally --trustee trustee-1.key");
+    assert!(printed.contains("already decrypted"), "{printed}");
 }

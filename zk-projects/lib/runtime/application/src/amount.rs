@@ -6,8 +6,9 @@ use std::str::FromStr;
 use alloy_primitives::utils::format_ether;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The units of ether, with their decimals.
-const UNITS: [(&str, u8); 3] = [("ether", 18), ("gwei", 9), ("wei", 0)];
+const ETHER_DECIMALS: u8 = 18;
+/// The units of ether, with their decimals. `gwei` comes before `wei`, which is its suffix.
+const UNITS: [(&str, u8); 3] = [("ether", ETHER_DECIMALS), ("gwei", 9), ("wei", 0)];
 
 /// An amount of ether or tokens in the smallest unit, 10^-18. Text and JSON show whole units, such
 /// as `1.5`.
@@ -18,7 +19,7 @@ impl Amount {
     /// Returns `count` ether or tokens.
     #[must_use]
     pub const fn whole(count: u32) -> Self {
-        Self(count as u128 * 10_u128.pow(18))
+        Self(count as u128 * 10_u128.pow(ETHER_DECIMALS as u32))
     }
 
     /// Parses an amount that may be 0, such as a fee. For clap's `value_parser`.
@@ -27,7 +28,7 @@ impl Amount {
     ///
     /// If the text is not a number with an optional unit, or has a fraction of a wei.
     pub fn parse_or_zero(text: &str) -> Result<Self, &'static str> {
-        Self::parse(text, 18).ok_or("expected an amount, such as 0, 0.01ether or 3gwei")
+        Self::parse(text, ETHER_DECIMALS).ok_or("expected an amount, such as 0, 0.01ether or 3gwei")
     }
 
     /// Parses an amount whose default unit is wei.
@@ -49,6 +50,7 @@ impl Amount {
             return None;
         }
 
+        // Fill the fraction up to the unit's decimals: 1.5 gwei is 15 followed by 8 zeros.
         let zeros = decimals.checked_sub(fraction.len().try_into().ok()?)?;
         10_u128
             .pow(zeros.into())
@@ -61,7 +63,7 @@ impl FromStr for Amount {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        Self::parse(text, 18)
+        Self::parse(text, ETHER_DECIMALS)
             .filter(|amount| amount.0 > 0)
             .ok_or("expected a positive amount, such as 1.5 or 0.01ether, with at most 18 decimals")
     }

@@ -91,6 +91,7 @@ impl Error {
 
 impl<E: std::error::Error + 'static> From<E> for Error {
     fn from(error: E) -> Self {
+        // A separate `From<chain::Error>` would overlap with this impl, so test the type here.
         let kind = match (&error as &dyn Any).downcast_ref() {
             Some(chain::Error::Reverted { .. }) => ErrorKind::Rejected,
             Some(chain::Error::NonceTaken(_)) => ErrorKind::Replaced,

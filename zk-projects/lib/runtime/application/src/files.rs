@@ -25,7 +25,12 @@ const MAX_LINKS: usize = 40;
 const STICKY: u32 = 0o1000;
 /// The bits of a mode that give access to the group and to other users.
 const GROUP_AND_OTHERS: u32 = 0o077;
+const GROUP_OR_OTHERS_READ: u32 = 0o044;
+const GROUP_OR_OTHERS_WRITE: u32 = 0o022;
+const OTHERS_WRITE: u32 = 0o002;
 const ROOT_UID: u32 = 0;
+/// Length of a secret of 32 bytes in hexadecimal.
+const SECRET_HEX_DIGITS: usize = 64;
 
 /// Reads a file without secrets. The path `-` means standard input.
 ///
@@ -65,7 +70,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
 pub(crate) fn remove(path: &Path) -> Result<()> {
     let removed = match path.symlink_metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Ok(found) if found.is_dir() => fs::remove_dir_all(path),
+        Ok(metadata) if metadata.is_dir() => fs::remove_dir_all(path),
         _ => fs::remove_file(path),
     };
     removed.map_err(Error::file(path))
@@ -127,7 +132,7 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
 pub(crate) fn refuse_mistaken_name(path: &Path) -> Result<()> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let mut numbers = name.split(|byte| !byte.is_ascii_hexdigit());
-    if name == b"-" || numbers.any(|digits| digits.len() >= 64) {
+    if name == b"-" || numbers.any(|digits| digits.len() >= SECRET_HEX_DIGITS) {
         Err(Error::new(
             "expected the name of a file, but got `-`, a secret or an address: pass the file that contains the secret",
         ))
@@ -183,9 +188,9 @@ pub(crate) fn replace_exposed_files(directory: &Path) -> Result<bool> {
     let mut exposed = Vec::new();
     for child in fs::read_dir(directory).map_err(Error::file(directory))? {
         let path = child.map_err(Error::file(directory))?.path();
-        let found = path.symlink_metadata().map_err(Error::file(&path))?;
+        let metadata = path.symlink_metadata().map_err(Error::file(&path))?;
         let is_leftover = path.extension() == Some("unfinished".as_ref());
-        if found.is_file() && found.mode() & GROUP_AND_OTHERS != 0 && !is_leftover {
+        if metadata.is_file() && metadata.mode() & GROUP_AND_OTHERS != 0 && !is_leftover {
             exposed.push(path);
         }
     }
@@ -199,10 +204,10 @@ pub(crate) fn replace_exposed_files(directory: &Path) -> Result<bool> {
 /// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user
 /// could have replaced files.
 pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
-    let found = create_synced(path)
+    let metadata = create_synced(path)
         .and_then(|()| path.metadata())
         .map_err(Error::file(path))?;
-    if found.uid() == geteuid().as_raw() && !others_may_write(path, &found) {
+    if metadata.uid() == geteuid().as_raw() && !others_may_write(path, &metadata) {
         refuse_foreign_path(path)
     } else {
         Err(Error::file(path)(FOREIGN))
@@ -229,12 +234,12 @@ fn create_synced(path: &Path) -> io::Result<()> {
 /// because many systems give each user a group and the umask 002. With an ACL, the group's bits
 /// stand for all users that the ACL names. On macOS the group always counts, because all users
 /// share it; its ACLs are not checked.
-fn others_may_write(path: &Path, found: &Metadata) -> bool {
+fn others_may_write(path: &Path, metadata: &Metadata) -> bool {
     let has_acl = || rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
-    if cfg!(target_os = "linux") && found.gid() == getegid().as_raw() && !has_acl() {
-        found.mode() & 0o002 != 0
+    if cfg!(target_os = "linux") && metadata.gid() == getegid().as_raw() && !has_acl() {
+        metadata.mode() & OTHERS_WRITE != 0
     } else {
-        found.mode() & 0o022 != 0
+        metadata.mode() & GROUP_OR_OTHERS_WRITE != 0
     }
 }
 
@@ -267,14 +272,15 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
 
     while let Some(component) = rest.next() {
         part.push(component);
-        let found = part.symlink_metadata().map_err(Error::file(&part))?;
-        let is_shared =
-            found.is_dir() && others_may_write(&part, &found) && found.mode() & STICKY == 0;
-        if is_shared || !owners.contains(&found.uid()) {
+        let metadata = part.symlink_metadata().map_err(Error::file(&part))?;
+        let is_shared = metadata.is_dir()
+            && others_may_write(&part, &metadata)
+            && metadata.mode() & STICKY == 0;
+        if is_shared || !owners.contains(&metadata.uid()) {
             return Err(Error::file(&part)(FOREIGN));
         }
 
-        if found.is_symlink() {
+        if metadata.is_symlink() {
             let target = part.read_link().map_err(Error::file(&part))?;
             // The shell's `<(command)` gives a link whose target is not a path.
             let is_pipe =
@@ -293,11 +299,12 @@ pub(crate) fn refuse_exposed_output() -> Result<()> {
     // On macOS, the pipe of `|` has mode 0660, but no name by which others could open it.
     let is_unnamed_pipe = cfg!(target_os = "macos") && !output.is_file() && output.nlink() == 0;
     let is_exposed = if output.is_file() || output.file_type().is_fifo() {
-        is_foreign || (output.mode() & 0o044 != 0 && !is_unnamed_pipe)
+        is_foreign || (output.mode() & GROUP_OR_OTHERS_READ != 0 && !is_unnamed_pipe)
     } else {
         is_foreign && io::stdout().is_terminal()
     };
 
+    // systemd sets JOURNAL_STREAM to the device and the inode of its connection to the journal.
     let id = format!("{}:{}", output.dev(), output.ino());
     if is_exposed || std::env::var("JOURNAL_STREAM") == Ok(id) {
         Err(Error::new(
@@ -313,21 +320,23 @@ pub(crate) fn refuse_exposed_output() -> Result<()> {
 /// may still change it. Also checks the content of a directory.
 pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf> {
     let path = directory.join(name);
-    let found = match path.symlink_metadata() {
+    let metadata = match path.symlink_metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(path),
-        found => found.map_err(Error::file(&path))?,
+        metadata => metadata.map_err(Error::file(&path))?,
     };
 
-    if found.is_symlink() {
+    if metadata.is_symlink() {
         return Err(Error::file(&path)(
             "links are not followed: remove this link, or choose another directory",
         ));
     }
-    if ![ROOT_UID, geteuid().as_raw()].contains(&found.uid()) || others_may_write(&path, &found) {
+    if ![ROOT_UID, geteuid().as_raw()].contains(&metadata.uid())
+        || others_may_write(&path, &metadata)
+    {
         return Err(Error::file(&path)(FOREIGN));
     }
 
-    if found.is_dir() {
+    if metadata.is_dir() {
         for child in fs::read_dir(&path).map_err(Error::file(&path))? {
             entry(&path, child.map_err(Error::file(&path))?.file_name())?;
         }

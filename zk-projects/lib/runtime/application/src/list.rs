@@ -206,6 +206,7 @@ impl RootHistory {
         }
     }
 
+    /// Returns the text by which the journal recognises the transaction of this change.
     fn describe(&self, change: usize) -> String {
         format!("change {change} of {}", self.folder)
     }
@@ -260,9 +261,9 @@ impl RootHistory {
     }
 
     fn send(&mut self, profile: &mut Profile, root: Fr) -> Result<u64> {
-        let what = self.describe(self.sent.len());
+        let description = self.describe(self.sent.len());
         let call = Roots::setRootCall { root_: word(root) };
-        let prepared = profile.prepare(&what, self.contract.address, U256::ZERO, &call)?;
+        let prepared = profile.prepare(&description, self.contract.address, U256::ZERO, &call)?;
 
         if self.require_published().is_err() {
             notice(

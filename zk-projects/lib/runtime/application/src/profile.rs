@@ -27,6 +27,7 @@ use crate::{
 
 /// Time after which a command says that it waits for the directory.
 const SILENT_WAIT: Duration = Duration::from_secs(2);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One person's deployments, keys and stores for one chain, and the account that sends to it. Other
 /// commands in the same directory wait until the profile is dropped.
@@ -36,6 +37,7 @@ pub struct Profile {
     pub(crate) account: AccountArgs,
     /// The sender that a demo has chosen.
     pub(crate) actor: Option<Address>,
+    /// True once a transaction that must not happen twice may have left this program.
     pub(crate) has_sent: bool,
     /// True after a transaction that must not happen twice has succeeded.
     pub(crate) took_effect: bool,
@@ -65,7 +67,7 @@ impl Profile {
         let directory = &arguments.dir;
         files::create_private_directory(directory)?;
         let lock = File::open(directory).map_err(Error::file(directory))?;
-        wait_for(&lock, directory)?;
+        lock_directory(&lock, directory)?;
 
         let tentative = Connection::future_files(directory)?;
         let reader = ProfileReader::new(arguments)?;
@@ -123,6 +125,7 @@ impl Profile {
         mut report: Report,
         step: impl FnOnce() + Send + Sync + 'static,
     ) -> Result<Report> {
+        // The copy shares the lock, and keeps it after the profile is dropped.
         let lock = self.lock.try_clone()?;
         report.acknowledgement.push(move || {
             step();
@@ -136,7 +139,7 @@ impl Profile {
         self.tentative.clear();
         self.lock.unlock()?;
         let result = work(self);
-        wait_for(&self.lock, self.reader.directory())?;
+        lock_directory(&self.lock, self.reader.directory())?;
         Ok(result)
     }
 
@@ -251,11 +254,11 @@ impl Profile {
 }
 
 /// Locks a directory. Waits without a limit, because the other command may wait for a block.
-fn wait_for(lock: &File, directory: &Path) -> Result<()> {
+fn lock_directory(lock: &File, directory: &Path) -> Result<()> {
     let began = Instant::now();
     while began.elapsed() < SILENT_WAIT {
         match lock.try_lock() {
-            Err(TryLockError::WouldBlock) => std::thread::sleep(Duration::from_millis(20)),
+            Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_POLL_INTERVAL),
             locked => return locked.map_err(Error::file(directory)),
         }
     }

@@ -80,20 +80,20 @@ impl Profile {
     }
 
     /// Sends a transaction that must not happen twice, such as a payment of `value` wei, and waits
-    /// for its block. `what` describes it, such as "the deposit of 1 ether", and must be the same
-    /// when the user repeats the command.
+    /// for its block. `description` is a text such as "the deposit of 1 ether", and must be the
+    /// same when the user repeats the command.
     ///
     /// # Errors
     ///
     /// As [`Self::prepare`] and [`Self::send`].
     pub fn submit(
         &mut self,
-        what: &str,
+        description: &str,
         to: Address,
         value: U256,
         call: &impl SolCall,
     ) -> Result<Receipt> {
-        let prepared = self.prepare(what, to, value, call)?;
+        let prepared = self.prepare(description, to, value, call)?;
         self.send(prepared)
     }
 
@@ -106,23 +106,23 @@ impl Profile {
     /// [`Self::refuse_repetition`].
     pub fn prepare(
         &self,
-        what: &str,
+        description: &str,
         to: Address,
         value: U256,
         call: &impl SolCall,
     ) -> Result<Prepared> {
-        self.prepare_transaction(Transaction::call(what, to, value, call))
+        self.prepare_transaction(Transaction::call(description, to, value, call))
     }
 
-    /// Checks that no interrupted command has sent the transaction `what`. Call it before checks
-    /// that would fail because of that transaction.
+    /// Checks that no interrupted command has sent the transaction `description`. Call it before
+    /// checks that would fail because of that transaction.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::TookEffect`] if that transaction has succeeded, or is still pending.
-    pub fn refuse_repetition(&self, what: &str) -> Result<()> {
+    pub fn refuse_repetition(&self, description: &str) -> Result<()> {
         let Sender { chain, signer } = self.sender_handle()?;
-        Ok(chain.refuse_repetition(&signer, what)?)
+        Ok(chain.refuse_repetition(&signer, description)?)
     }
 
     /// Sends a prepared transaction, and waits for its block.

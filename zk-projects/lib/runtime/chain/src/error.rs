@@ -104,15 +104,15 @@ impl Error {
         move |error| Self::Other(format!("{}: {error}", path.display()))
     }
 
-    /// Returns whether a node has refused a request with one of these lowercase `words`. Nodes have
-    /// no common error codes.
-    pub(crate) fn says(&self, words: &[&str]) -> bool {
+    /// Returns whether a node has refused a request with one of these lowercase `phrases`. Nodes
+    /// have no common error codes.
+    pub(crate) fn refusal_contains(&self, phrases: &[&str]) -> bool {
         let Self::Refused { message, .. } = self else {
             return false;
         };
 
         let message = message.to_lowercase();
-        words.iter().any(|word| message.contains(word))
+        phrases.iter().any(|phrase| message.contains(phrase))
     }
 
     /// Creates the error for an open transaction that is in the journal.

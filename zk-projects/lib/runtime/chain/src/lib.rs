@@ -136,7 +136,7 @@ pub trait Chain: std::fmt::Debug + Send + Sync {
     /// # Errors
     ///
     /// [`Error::AlreadyDone`] or [`Error::Unknown`].
-    fn refuse_repetition(&self, _signer: &Signer, _what: &str) -> Result<()> {
+    fn refuse_repetition(&self, _signer: &Signer, _description: &str) -> Result<()> {
         Ok(())
     }
 

@@ -27,9 +27,9 @@ pub struct Transaction {
 
 impl Transaction {
     /// Describes a call with `value` wei that must not happen twice. It must emit an event.
-    pub fn call(what: &str, to: Address, value: U256, call: &impl SolCall) -> Self {
+    pub fn call(description: &str, to: Address, value: U256, call: &impl SolCall) -> Self {
         Self {
-            what: what.to_owned(),
+            what: description.to_owned(),
             is_repeatable: false,
             to: Some(to),
             value,
@@ -40,9 +40,9 @@ impl Transaction {
 
     /// Describes the creation of a contract at `sender.create(nonce)`. Take the nonce from
     /// [`next_nonce`](crate::Chain::next_nonce).
-    pub fn create(what: &str, nonce: u64, code: impl Into<Bytes>) -> Self {
+    pub fn create(description: &str, nonce: u64, code: impl Into<Bytes>) -> Self {
         Self {
-            what: what.to_owned(),
+            what: description.to_owned(),
             is_repeatable: false,
             to: None,
             value: U256::ZERO,

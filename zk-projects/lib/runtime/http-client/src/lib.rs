@@ -19,6 +19,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REDIRECTS: u32 = 5;
 /// Maximum number of characters of a server's text that a message shows.
 const MAX_SHOWN: usize = 300;
+/// Length from which a part of a URL may be a key.
+const MIN_KEY_BYTES: usize = 6;
 
 /// An HTTP or HTTPS URL. `Display` and `Debug` show only its scheme, host and port, because the
 /// other parts often contain an API key. It is serialized completely.
@@ -65,7 +67,7 @@ impl Url {
     #[must_use]
     pub fn redact(&self, text: &str) -> String {
         let parts = self.text.split(['/', '?', '&', '=', ':', '@', '#']);
-        let keys = parts.filter(|part| part.len() >= 6 && *part != self.host());
+        let keys = parts.filter(|part| part.len() >= MIN_KEY_BYTES && *part != self.host());
         keys.fold(text.to_owned(), |text, key| text.replace(key, "..."))
     }
 }
@@ -161,6 +163,7 @@ impl Error {
                 "timeout".into(),
                 !matches!(step, Timeout::Resolve | Timeout::Connect),
             ),
+            // `Client::read` gives ureq a limit that is one byte higher than the caller's.
             BodyExceedsLimit(limit) => (
                 format!("the reply is longer than {} bytes", limit - 1),
                 true,
@@ -243,7 +246,8 @@ impl Client {
             .agent(url)
             .post(&*url.parsed)
             .content_type("application/json");
-        self.read(url, configure(request, url, 0).send(json))
+        let redirects = 0;
+        self.read(url, configure(request, url, redirects).send(json))
     }
 
     fn agent(&self, url: &Url) -> &Agent {

@@ -9,7 +9,8 @@ use crate::{StoreError, Transaction};
 
 /// Maximum number of leaves that [`TreeStore::follow`] adds in one transaction. Such a transaction,
 /// which also contains the new inner nodes, stays within the limits of every storage engine.
-const PIECE: usize = 1 << 12;
+const LEAVES_PER_COMMIT: usize = 1 << 12;
+const LEAF_LEVEL: u32 = 0;
 
 /// A Merkle tree in a storage engine. All keys of the tree begin with its name. The tree has no
 /// state in memory: all data is read from the engine.
@@ -75,6 +76,7 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         let count = self.leaves(transaction)?;
         let node = |level, position| self.node(transaction, level, position);
         let nodes = self.shape.append(count, leaves, node)?;
+        // The last changed node is the root. Without new leaves, no node changes.
         let Some(root) = nodes.last().map(|node| node.value) else {
             return Ok((count, self.root(transaction)?));
         };
@@ -105,10 +107,13 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
 
         // Append the last leaf again, which computes the nodes above it. Nodes further to the right
         // stay in the engine, but are not read.
-        let before = count.saturating_sub(1);
-        transaction.put(self.key("leaves", &[]), before.to_be_bytes().to_vec());
+        let last_position = count.saturating_sub(1);
+        transaction.put(
+            self.key("leaves", &[]),
+            last_position.to_be_bytes().to_vec(),
+        );
         if count > 0 {
-            let last = self.existing_node(transaction, 0, before)?;
+            let last = self.existing_node(transaction, LEAF_LEVEL, last_position)?;
             self.append(transaction, &[last])?;
         }
         Ok(())
@@ -151,8 +156,8 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
     ) -> Result<(), StoreError> {
         let mut transaction = Transaction::new(engine);
         self.truncate(&mut transaction, keep as u64)?;
-        for piece in leaves[keep..].chunks(PIECE) {
-            self.append(&mut transaction, piece)?;
+        for chunk in leaves[keep..].chunks(LEAVES_PER_COMMIT) {
+            self.append(&mut transaction, chunk)?;
             transaction.commit()?;
             transaction = Transaction::new(engine);
         }
@@ -191,7 +196,10 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
 
     /// Returns the first `count` stored leaves, or fewer if some are missing.
     fn first_leaves(&self, reader: &impl Reader, count: u64) -> Result<Vec<Fr>, StoreError> {
-        let range = KeyRange::half_open(self.node_key(0, 0), self.node_key(0, count));
+        let range = KeyRange::half_open(
+            self.node_key(LEAF_LEVEL, 0),
+            self.node_key(LEAF_LEVEL, count),
+        );
         let mut leaves = Vec::new();
         for entry in reader.scan(&range, Direction::Forward) {
             let (key, value) = entry?;
@@ -216,6 +224,7 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         let known: Vec<_> = transaction.scan(&range, Direction::Forward).collect();
         for entry in known {
             let (key, leaves) = entry?;
+            // Big-endian bytes compare like their numbers.
             if leaves[..] > count.to_be_bytes()[..] {
                 transaction.delete(key);
             }

@@ -25,7 +25,7 @@ pub(crate) struct Content {
     /// For each contract, the wei for gas that fees have not paid back.
     pub(crate) spent: BTreeMap<Address, u128>,
     pub(crate) pending: Vec<PendingCall>,
-    /// Booked calls that a reorganisation can still make pending again, the oldest first.
+    /// Successful calls that a reorganisation can still make pending again, the oldest first.
     #[serde(default)]
     pub(crate) mined: VecDeque<PendingCall>,
     /// Withdrawals that failed in a block.
@@ -66,7 +66,7 @@ impl Ledger {
     }
 
     /// Replaces a pending call by a loss of this many wei, and saves the ledger.
-    pub(crate) fn book(&mut self, call: &Call, loss: u128) -> Result<()> {
+    pub(crate) fn record_loss(&mut self, call: &Call, loss: u128) -> Result<()> {
         self.forget(call);
 
         let spent = self.content.spent.entry(call.to()).or_default();

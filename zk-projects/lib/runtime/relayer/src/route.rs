@@ -231,6 +231,8 @@ impl Relayed<'_> {
 
         let reply = self.post(&serde_json::to_vec(&self.call)?, profile);
         let timeout = profile.node_options().timeout;
+        // Only the chain shows the outcome. The reply decides how long to wait for it, and which
+        // cause an error names. After a refusal, look once, because the relayer may lie.
         let (timeout, cause) = match reply {
             Ok(_) => (
                 timeout,
@@ -324,6 +326,8 @@ impl Relayed<'_> {
         mut entries: Vec<Entry>,
         events: &[Event],
     ) -> Result<Included> {
+        // The entries with this description and a shared nullifier are the attempts of this
+        // command. One that was already reported does not count as a new success.
         let mut included = None;
         for entry in &mut entries {
             if entry.what == self.what && entry.call.conflicts_with(&self.call) {

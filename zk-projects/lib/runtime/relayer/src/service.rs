@@ -111,6 +111,7 @@ impl Relayer {
     ) -> Result<Arc<Self>, Error> {
         let folder = profile.reader().directory().join(FOLDER);
         application::create_private_directory(&folder)?;
+        // Report a damaged ledger now, and not at the first call.
         Ledger::open(&folder)?;
 
         let mut contracts = Vec::new();
@@ -186,7 +187,7 @@ impl Relayer {
         let read_price = || self.latest()?.gas_price();
         self.gas_price
             .refresh(self.network.block_time(), read_price)?;
-        let cost = two_digits(self.gas_price.get().saturating_mul(QUOTED_GAS));
+        let cost = round_up_to_two_digits(self.gas_price.get().saturating_mul(QUOTED_GAS));
 
         let offers = self.contracts.iter().map(|served| &served.offer);
         let fees = offers.map(|offer| (offer.contract.address, U128::from(offer.fee(cost))));
@@ -235,11 +236,12 @@ impl Relayer {
 
         // A refused call is simulated again only after a block, unless it has another fee.
         let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
-        refused.retain(|it| it.time.elapsed() < self.network.block_time());
+        refused.retain(|earlier| earlier.time.elapsed() < self.network.block_time());
 
         let fee = |call: &Call| call.fee_for(self.sender.address());
-        let is_same =
-            |it: &&RefusedCall| it.call.conflicts_with(call) && fee(&it.call) == fee(call);
+        let is_same = |earlier: &&RefusedCall| {
+            earlier.call.conflicts_with(call) && fee(&earlier.call) == fee(call)
+        };
         if let Some(earlier) = refused.iter().find(is_same) {
             return Err(Refusal::new(StatusCode::TOO_EARLY, &earlier.reason));
         }
@@ -358,6 +360,9 @@ impl Relayer {
         }
     }
 
+    /// Accepts a call if the budget covers its highest cost. While any budget is unspent, also
+    /// accepts a few calls whose fee pays for their gas: these cost the relayer little unless they
+    /// fail.
     fn check_budget(&self, ledger: &Ledger, call: &Call, cost: &Estimate) -> Result<(), Refusal> {
         let is_covered = cost.max_cost() <= self.unreserved(ledger);
         let is_paid = self.income(call) >= cost.cost();
@@ -449,7 +454,7 @@ impl Relayer {
         }
     }
 
-    /// Sends lost transactions again, raises the fees of stuck ones, and books the finished ones.
+    /// Sends lost transactions again, raises the fees of stuck ones, and records the finished ones.
     fn follow(&self) -> Result<(), Error> {
         let chain = self.sender.chain();
         match chain.settle_account(self.sender.signer(), Duration::ZERO) {
@@ -460,6 +465,7 @@ impl Relayer {
         }
 
         let mut ledger = Ledger::open(&self.folder)?;
+        // Forget the mined calls that the journal can no longer send again.
         while let Some(oldest) = ledger.content.mined.front()
             && !self.is_alive(&oldest.call)?
         {
@@ -495,7 +501,7 @@ impl Relayer {
         Ok(matches!(stage, Some(Stage::Open | Stage::Succeeded { .. })))
     }
 
-    /// Books the cost of a call whose transaction has ended, or sends the call again.
+    /// Records the cost of a call whose transaction has ended, or sends the call again.
     fn conclude(
         &self,
         served: &Served,
@@ -516,11 +522,12 @@ impl Relayer {
                 cost
             }
             (_, CallState::Open) => return self.send_again(ledger, call),
+            // Another transaction has taken the nonce, so this one has cost nothing.
             (Some(_), _) => 0,
             // The relayer was stopped, and other commands have emptied the journal meanwhile.
             (None, _) => pending.reserved,
         };
-        ledger.book(call, loss)
+        ledger.record_loss(call, loss)
     }
 
     fn send_again(&self, ledger: &mut Ledger, call: &Call) -> Result<(), Error> {
@@ -528,7 +535,7 @@ impl Relayer {
         match chain.prepare(self.sender.signer(), call.transaction()) {
             Err(error @ chain::Error::Reverted { .. }) => {
                 warn(format_args!("a relayed call is dropped: {error}"));
-                ledger.book(call, 0)
+                ledger.record_loss(call, 0)
             }
             prepared => self.broadcast(ledger, call, prepared?).map(drop),
         }
@@ -548,7 +555,7 @@ fn respond(result: Result<serde_json::Value, Refusal>) -> Response {
 
 /// Rounds up to two significant digits. An exact fee would show on the chain in which block the
 /// user asked for it.
-fn two_digits(wei: u128) -> u128 {
+fn round_up_to_two_digits(wei: u128) -> u128 {
     let step = 10_u128.pow(wei.max(10).ilog10() - 1);
     wei.div_ceil(step).saturating_mul(step)
 }

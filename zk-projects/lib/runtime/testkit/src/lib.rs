@@ -169,6 +169,7 @@ struct Cached {
 }
 
 fn cached<S>() -> &'static Cached {
+    // A static in a generic function is shared by all `S`, so it is a map by the name of the type.
     static ALL: Mutex<BTreeMap<&str, &Cached>> = Mutex::new(BTreeMap::new());
     let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
     let entry = all.entry(std::any::type_name::<S>());
@@ -291,6 +292,7 @@ pub fn changed_public_inputs_are_refused<S: R1csCircuit>() {
     for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
         // Wire 0 is the constant 1.
         let wire = 1 + index;
+        // The last change sets the input to 0.
         for change in [Fr::from(1), -Fr::from(1), -wires[wire]] {
             let mut changed = wires.clone();
             changed[wire] += change;
@@ -319,7 +321,7 @@ pub fn changed_private_inputs_are_refused<S: R1csCircuit>(seed: u64, free: &[&st
     let constraints = shared_constraints::<S>();
 
     let mut fields = Vec::new();
-    leaves(&document, String::new(), &mut fields);
+    collect_pointers(&document, String::new(), &mut fields);
     assert!(!fields.is_empty());
 
     for pointer in fields {
@@ -347,16 +349,16 @@ pub fn changed_private_inputs_are_refused<S: R1csCircuit>(seed: u64, free: &[&st
 }
 
 /// Appends to `found` the JSON pointers of all numbers in a document.
-fn leaves(value: &Value, pointer: String, found: &mut Vec<String>) {
+fn collect_pointers(value: &Value, pointer: String, found: &mut Vec<String>) {
     match value {
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                leaves(item, format!("{pointer}/{index}"), found);
+                collect_pointers(item, format!("{pointer}/{index}"), found);
             }
         }
         Value::Object(fields) => {
             for (name, field) in fields {
-                leaves(field, format!("{pointer}/{name}"), found);
+                collect_pointers(field, format!("{pointer}/{name}"), found);
             }
         }
         _ => found.push(pointer),

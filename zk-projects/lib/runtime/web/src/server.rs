@@ -33,6 +33,7 @@ const HANDLERS: usize = 4;
 const READ_TIME: Duration = Duration::from_secs(5);
 /// Time for a whole connection, including the download of a large list.
 const CONNECTION_TIME: Duration = Duration::from_secs(300);
+const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Headers of every response, unless the handler sets them.
 const HEADERS: [(HeaderName, &str); 5] = [
@@ -190,6 +191,7 @@ fn listen(wanted: SocketAddr) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
         Err(error)
             if error.kind() != io::ErrorKind::AddrInUse
                 && TcpListener::bind((twin, 0)).is_err() => {}
+        // The system has chosen a port that is taken on the other address: let it choose again.
         Err(error) if error.kind() == io::ErrorKind::AddrInUse && wanted.port() == 0 => {
             return listen(wanted);
         }
@@ -273,7 +275,7 @@ async fn accept(
         let permit = permits.clone().acquire_owned().await;
         let Ok((stream, _)) = listener.accept().await else {
             // The process may have no free file descriptor until a connection ends.
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            tokio::time::sleep(ACCEPT_RETRY_PAUSE).await;
             continue;
         };
 

@@ -26,8 +26,10 @@ impl Sources {
     /// Adds each `node_modules` above the file to the libraries.
     pub(super) fn new(main: &Path, libraries: &[PathBuf]) -> Self {
         let absolute = fs::canonicalize(main).unwrap_or_default();
-        let packages = absolute.ancestors().map(|it| it.join("node_modules"));
-        let packages = packages.filter(|it| it.is_dir());
+        let packages = absolute
+            .ancestors()
+            .map(|parent| parent.join("node_modules"));
+        let packages = packages.filter(|path| path.is_dir());
         Self {
             main: main.to_owned(),
             libraries: libraries.iter().cloned().chain(packages).collect(),
@@ -46,7 +48,7 @@ impl Sources {
 
         let mut errors = run_compiler(&main, &libraries, &output, deadline)?;
         // Before 2.0.8, circom does not know the option for libraries.
-        if errors.as_ref().is_some_and(|it| it.contains("'-l'")) {
+        if errors.as_ref().is_some_and(|text| text.contains("'-l'")) {
             errors = run_compiler(&main, &libraries[..self.named], &output, deadline)?;
         }
 

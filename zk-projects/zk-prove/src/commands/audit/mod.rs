@@ -90,7 +90,10 @@ pub(super) fn run(arguments: &Audit, output: Output) -> Result<CommandStatus, Cl
     prepare_output_files(arguments)?;
 
     let sources = Sources::new(&name.with_extension("circom"), &arguments.library);
-    let report = if name.extension().is_some_and(|it| it == "circom") {
+    let report = if name
+        .extension()
+        .is_some_and(|extension| extension == "circom")
+    {
         let temporary = paths::temporary_directory()?;
         let directory = arguments.out.as_deref().unwrap_or(temporary.path());
         paths::create_dir(directory)?;
@@ -215,7 +218,7 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
 
     let program = witness::program(path, &circuit, &options.names, deadline)?;
     let witness = witness.as_deref().map(Vec::as_slice);
-    let program = program.as_ref().map(|it| it as &WitnessProgram<'_>);
+    let program = program.as_ref().map(|run| run as &WitnessProgram<'_>);
     let mut report = audit(&circuit, &options, witness, program, deadline)?;
 
     let is_from_circom = !options.names.is_empty() || source::wasm_path(path).exists();
@@ -237,9 +240,13 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
 
 /// Writes the witnesses of a finding, preferably of one that has two. Returns a note for each file.
 fn write_witnesses(report: &Report, arguments: &Audit) -> Result<Vec<String>, CliError> {
-    let shown = report.findings.iter().filter(|it| it.witness.is_some());
-    let finding = shown.min_by_key(|finding| finding.changes.is_empty());
-    let first = finding.and_then(|it| it.witness.as_deref().map(Vec::from));
+    let with_witness = report
+        .findings
+        .iter()
+        .filter(|finding| finding.witness.is_some());
+    // `false` is less than `true`, so this is the first finding with changes, if there is one.
+    let finding = with_witness.min_by_key(|finding| finding.changes.is_empty());
+    let first = finding.and_then(|finding| finding.witness.as_deref().map(Vec::from));
     let second = finding.and_then(Finding::second_witness);
 
     let mut notes = Vec::new();

@@ -17,10 +17,14 @@ const HELP: &str = "docs/zk-audit.md of keyproof explains each kind of result.";
 pub(super) fn refuse_other_file(path: &Path) -> Result<(), CliError> {
     let is_report = |bytes: Vec<u8>| {
         let document = serde_json::from_slice::<Value>(&bytes);
-        bytes.is_empty() || document.is_ok_and(|it| it["runs"].is_array())
+        bytes.is_empty() || document.is_ok_and(|json| json["runs"].is_array())
     };
 
-    if path.symlink_metadata().is_ok_and(|it| it.is_file()) && is_report(paths::read(path)?) {
+    if path
+        .symlink_metadata()
+        .is_ok_and(|metadata| metadata.is_file())
+        && is_report(paths::read(path)?)
+    {
         return Ok(());
     }
     paths::refuse_existing(path)

@@ -60,12 +60,16 @@ pub(super) fn program(
     // The program takes whole arrays, so the wire `main.path[2][0]` belongs to the signal `path`.
     let signal = |wire: u32| {
         let mut name = names.get(&wire)?.strip_prefix("main.")?;
-        while let Some((array, _)) = name.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
+        while let Some((array, _)) = name
+            .strip_suffix(']')
+            .and_then(|rest| rest.rsplit_once('['))
+        {
             name = array;
         }
         Some(name.to_owned())
     };
 
+    // The wires begin with the constant 1, the outputs, the public inputs and the private inputs.
     let inputs = 1 + circuit.public_outputs..=circuit.public() + circuit.private_inputs;
     let Some(signals) = inputs.map(signal).collect::<Option<Vec<_>>>() else {
         return Ok(None);

@@ -17,7 +17,9 @@ use crate::paths;
 use crate::progress::Bar;
 
 /// Maximum number of hints, names or values in a list of the text.
-const LISTED: usize = 10;
+const MAX_LISTED: usize = 10;
+/// Maximum number of digits of a number that is shown as negative. 2^128 has 39.
+const MAX_NEGATIVE_DIGITS: usize = 39;
 
 #[derive(Serialize)]
 struct Report<'a> {
@@ -130,7 +132,7 @@ fn prove<'a>(program: &'a NoirProgram, answer: &'a SecondAnswer) -> Result<Forge
 /// Formats a field element. Writes r - 42 as -42.
 fn signed(number: Fr) -> String {
     let negated = (-number).to_string();
-    if negated.len() < 40 && negated != "0" {
+    if negated.len() <= MAX_NEGATIVE_DIGITS && negated != "0" {
         format!("-{negated}")
     } else {
         number.to_string()
@@ -138,7 +140,7 @@ fn signed(number: Fr) -> String {
 }
 
 fn list(items: &[String]) -> String {
-    match items.split_at_checked(LISTED) {
+    match items.split_at_checked(MAX_LISTED) {
         Some((first, rest)) if !rest.is_empty() => {
             format!("{}, and {} more", first.join(", "), rest.len())
         }
@@ -168,7 +170,7 @@ impl fmt::Display for Forgery<'_> {
                 Some(honest) => {
                     writeln!(out, "  {name} = {forged} (an honest run returns {honest})")?;
                 }
-                None if index < LISTED
+                None if index < MAX_LISTED
                     || self.changed_inputs.iter().any(|changed| changed == name) =>
                 {
                     writeln!(out, "  {name} = {forged}")?;

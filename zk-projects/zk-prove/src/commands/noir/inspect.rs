@@ -14,9 +14,9 @@ use crate::output::Output;
 const BASE_GAS: usize = 207_000;
 const INPUT_GAS: usize = 6_600;
 /// Maximum number of source lines in the text.
-const LINES: usize = 5;
+const MAX_LINES: usize = 5;
 /// If a parameter has at least this many public inputs, the text recommends packing them.
-const MANY: usize = 16;
+const MANY_INPUTS: usize = 16;
 
 #[derive(Serialize)]
 struct Description<'a> {
@@ -64,7 +64,7 @@ impl fmt::Display for Description<'_> {
             )?;
         }
 
-        let lines = &self.lines[..self.lines.len().min(LINES)];
+        let lines = &self.lines[..self.lines.len().min(MAX_LINES)];
         for (title, costs) in [("kind", &self.opcodes[..]), ("source line", lines)] {
             if !costs.is_empty() {
                 writeln!(out, "\n  constraints  opcodes  {title}")?;
@@ -78,7 +78,8 @@ impl fmt::Display for Description<'_> {
             }
         }
 
-        let is_costly = |parameter: &&Parameter| parameter.public && parameter.elements >= MANY;
+        let is_costly =
+            |parameter: &&Parameter| parameter.public && parameter.elements >= MANY_INPUTS;
         for Parameter { name, elements, .. } in self.parameters.iter().filter(is_costly) {
             let gas = elements * INPUT_GAS;
             writeln!(

@@ -67,12 +67,12 @@ impl Step {
 
     /// Describes a command that serves `$URL`.
     pub(super) fn server(line: impl Display) -> Self {
-        Self::new(format!("{line} --listen ${{URL#http://}}")).of(Kind::Server)
+        Self::new(format!("{line} --listen ${{URL#http://}}")).with_kind(Kind::Server)
     }
 
     /// Declares that the account `sender` must make this call exactly once for this step.
     pub(super) fn once<C: SolCall>(self, sender: &'static str) -> Self {
-        self.of(Kind::Sends(Effect {
+        self.with_kind(Kind::Sends(Effect {
             selector: selector::<C>(),
             sender,
             may_repeat: false,
@@ -81,7 +81,7 @@ impl Step {
 
     /// Like [`Self::once`], for a call whose repetition does no harm.
     pub(super) fn sends<C: SolCall>(self, sender: &'static str) -> Self {
-        self.of(Kind::Sends(Effect {
+        self.with_kind(Kind::Sends(Effect {
             selector: selector::<C>(),
             sender,
             may_repeat: true,
@@ -89,14 +89,14 @@ impl Step {
     }
 
     pub(super) fn off_chain(self) -> Self {
-        self.of(Kind::OffChain)
+        self.with_kind(Kind::OffChain)
     }
 
     pub(super) fn says(self, texts: &'static [&'static str]) -> Self {
         Self { texts, ..self }
     }
 
-    fn of(self, kind: Kind) -> Self {
+    fn with_kind(self, kind: Kind) -> Self {
         Self { kind, ..self }
     }
 }
@@ -110,7 +110,7 @@ pub(super) fn deploy(application: &str, options: &str) -> Step {
     let line = format!(
         "{application} deploy {options} --dir olga --account olga --broadcast --allow-insecure-keys"
     );
-    Step::new(line).of(Kind::Sends(creation))
+    Step::new(line).with_kind(Kind::Sends(creation))
 }
 
 pub(super) fn attach(application: &str, name: &str) -> Step {
@@ -194,6 +194,7 @@ impl Story {
             self.provider.begin_faults();
             self.timeout_s = SHORT_TIMEOUT_S;
 
+            // The seed decides which commands are killed, and after how long.
             let turn = self.seed + count as u64;
             if matches!(steps[count - 1].kind, Kind::Sends(_)) && turn.is_multiple_of(3) {
                 self.kill_after = Some(Duration::from_millis(500 + 350 * (turn % 10)));
@@ -203,7 +204,7 @@ impl Story {
             }
 
             self.end_faults();
-            if self.provider.mined().iter().any(|it| !it.is_canonical) {
+            if self.provider.mined().iter().any(|call| !call.is_canonical) {
                 self.redo(steps, &steps[..count - 1]);
             }
             assert!(
@@ -224,7 +225,7 @@ impl Story {
     /// Returns the calls of this function that are on the chain.
     pub(super) fn calls<C: SolCall>(&self) -> Vec<Mined> {
         let mut mined = self.provider.mined();
-        mined.retain(|it| it.is_canonical && it.input.starts_with(&selector::<C>()));
+        mined.retain(|call| call.is_canonical && call.input.starts_with(&selector::<C>()));
         mined
     }
 
@@ -267,14 +268,14 @@ impl Story {
         }
 
         let before = self.provider.mined();
-        let (is_success, said) = self.run(step);
+        let (is_success, printed) = self.run(step);
         let mut is_done = match step.texts {
             [] => is_success,
-            texts => texts.iter().any(|text| said.contains(text)),
+            texts => texts.iter().any(|text| printed.contains(text)),
         };
 
         self.check_repetitions(begun);
-        self.check_messages(&said);
+        self.check_messages(&printed);
 
         if let Kind::Sends(effect) = &step.kind {
             let wanted = expected_call_count(&begun[..=index], step);
@@ -284,8 +285,8 @@ impl Story {
             );
 
             let is_denied = !is_done
-                && said.contains("did not take effect")
-                && !said.contains("call with the same");
+                && printed.contains("did not take effect")
+                && !printed.contains("call with the same");
             assert!(!is_denied || self.count(effect) < wanted, "false failure");
 
             // A repetition may find that there is nothing left to do.
@@ -303,10 +304,10 @@ impl Story {
             None => step.line.clone(),
         };
         let output = self.command(&line).output().unwrap();
-        let said = stdout(&output);
+        let printed = stdout(&output);
 
-        println!("$ {}\n{said}[{}]", step.line, output.status);
-        (output.status.success(), said)
+        println!("$ {}\n{printed}[{}]", step.line, output.status);
+        (output.status.success(), printed)
     }
 
     fn serve(&mut self, step: &Step) -> bool {
@@ -344,8 +345,9 @@ impl Story {
     fn ever_mined(&self, effect: &Effect) -> Vec<Mined> {
         let sender = self.anvil.account(effect.sender).to_lowercase();
         let mut mined = self.provider.mined();
-        mined.retain(|it| {
-            it.sender == sender && it.input.get(..10).unwrap_or("0x") == effect.selector
+        // A selector has 10 characters: `0x` and four bytes.
+        mined.retain(|call| {
+            call.sender == sender && call.input.get(..10).unwrap_or("0x") == effect.selector
         });
         mined
     }
@@ -353,7 +355,7 @@ impl Story {
     fn count(&self, effect: &Effect) -> usize {
         self.ever_mined(effect)
             .iter()
-            .filter(|it| it.is_canonical)
+            .filter(|call| call.is_canonical)
             .count()
     }
 
@@ -382,14 +384,17 @@ impl Story {
         }
     }
 
-    fn check_messages(&self, said: &str) {
-        assert!(!said.contains("kept data secret") && !said.contains("panicked"));
+    fn check_messages(&self, printed: &str) {
+        assert!(!printed.contains("kept data secret") && !printed.contains("panicked"));
 
         let mined = self.provider.mined();
-        for claim in said.split("took effect in block ").skip(1) {
-            let digits = claim.split(|it: char| !it.is_ascii_digit()).next().unwrap();
+        for claim in printed.split("took effect in block ").skip(1) {
+            let digits = claim
+                .split(|letter: char| !letter.is_ascii_digit())
+                .next()
+                .unwrap();
             assert!(
-                mined.iter().any(|it| it.block.to_string() == digits),
+                mined.iter().any(|call| call.block.to_string() == digits),
                 "false success"
             );
         }

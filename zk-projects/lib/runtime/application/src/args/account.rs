@@ -129,6 +129,7 @@ impl AccountArgs {
     fn keystore_path(&self) -> Result<Option<PathBuf>> {
         let mut settings = self.account.iter().chain(&self.keystore);
         let has_option = self.unlocked || settings.any(Setting::is_explicit);
+        // If there is an option, only options count. Otherwise only variables do.
         let applies = |setting: &&Setting| setting.is_set() && setting.is_explicit() == has_option;
         let account = self.account.as_ref().filter(applies);
         let keystore = self.keystore.as_ref().filter(applies);

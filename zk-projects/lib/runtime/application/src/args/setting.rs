@@ -75,6 +75,7 @@ impl TypedValueParser for Parser {
         })
     }
 
+    /// Like `parse_ref`, but clap also says whether the value is from a variable.
     fn parse_ref_(
         &self,
         command: &Command,

@@ -71,6 +71,8 @@ impl Profile {
         self.check_name(&record)?;
         self.check_creation(&record).map_err(Error::file(folder))?;
 
+        // Plan the deployment again. A CREATE2 address depends on the creation code, so equal
+        // addresses show that the contracts have this program's code.
         let source = Source::Folder(folder.clone());
         let mut plan = Plan::new(self, record.clone(), source, arguments.allow_insecure_keys)?;
         parameters.plan(&mut plan)?;
@@ -136,6 +138,7 @@ impl Profile {
 
         // With a first block in the future, a deposit would succeed, but its event would be hidden.
         let has_begun = record.first_block <= latest.block().number;
+        // `Creator.sol` leaves the digest on the chain as its own code, behind the opcode STOP (0).
         let expected_code = [&[0], record.digest.as_slice()].concat();
         if has_begun && latest.code(record.creator())? == expected_code {
             return Ok(());

@@ -173,8 +173,11 @@ impl Profile {
         let sender = self.sender_handle()?;
         let directory = self.reader.directory();
 
-        let what = description(name);
-        let found = match sender.chain().refuse_repetition(sender.signer(), &what) {
+        let description = description(name);
+        let found = match sender
+            .chain()
+            .refuse_repetition(sender.signer(), &description)
+        {
             Err(chain::Error::AlreadyDone { .. }) => Record::load(directory, name, Stage::Planned)?,
             Err(error) => return Err(error.into()),
             Ok(()) => self.reader.record(name)?,
@@ -267,7 +270,8 @@ impl Profile {
         }
 
         for other in Record::all(directory)? {
-            let differs = |(name, digest)| other.files.get(name).is_some_and(|it| it != digest);
+            let differs =
+                |(name, digest)| other.files.get(name).is_some_and(|known| known != digest);
             if other.application == record.application && record.files.iter().any(differs) {
                 return Err(self.name_is_taken(&other.name));
             }

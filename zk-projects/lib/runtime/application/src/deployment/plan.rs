@@ -101,6 +101,7 @@ impl Plan {
     ///
     /// If the plan already has a contract `name`.
     pub fn creation_code(&mut self, name: &str, code: impl AsRef<[u8]>) -> Result<Address> {
+        // As in `Creator.sol`: the index keeps two contracts with equal code apart.
         let salt = self.record.salt ^ B256::from(U256::from(self.codes.len()));
         let address = self.record.creator().create2_from_code(salt, &code);
 

@@ -111,7 +111,8 @@ pub(super) fn estimate(
 
     let market = Market::read(node)?;
     let fees = market.offer(node.options.gas_price);
-    if fees.max < market.price - market.tip {
+    let base_fee = market.price - market.tip;
+    if fees.max < base_fee {
         return Err(Error::Other(format!(
             "gas costs {} wei now, so nothing was sent: raise --gas-price, or try again later",
             market.price
@@ -134,7 +135,7 @@ fn simulate(node: &Node, sender: Address, transaction: &Transaction, head: &Head
     let call = call_object(sender, transaction);
     let gas_at = |block: Value| match node.rpc.number("eth_estimateGas", &json!([call, block])) {
         // Hardhat 2.29 tries three times the used gas, and then fails at the limit of EIP-7825.
-        Err(error) if error.says(&["greater than the cap"]) => {
+        Err(error) if error.refusal_contains(&["greater than the cap"]) => {
             search_gas(node, call.clone(), &block)
         }
         gas => gas,
@@ -210,6 +211,7 @@ fn max_gas(gas: u64, block_limit: u64) -> u64 {
     }
 }
 
+/// Returns the gas limit for an estimate. The chain's limit cuts only the margin, never `gas`.
 fn with_margin(gas: u64, block_limit: u64) -> u64 {
     let limit = max_gas(gas, block_limit);
     let margin = gas / 100 * MARGIN_PERCENT + MARGIN_GAS + fastrand::u64(..RANDOM_GAS);

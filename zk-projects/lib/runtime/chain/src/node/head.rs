@@ -50,11 +50,11 @@ impl Node {
         };
 
         let lowest = seen.load(Relaxed);
-        let header = match self.rpc.insist(|| ask(self, finality, lowest)) {
+        let header = match self.rpc.until_known(|| ask(self, finality, lowest)) {
             // A developer can roll a local chain back.
             Err(Error::NotKnown(_)) if self.network.is_local() => {
                 seen.store(0, Relaxed);
-                self.rpc.insist(|| ask(self, finality, 0))?
+                self.rpc.until_known(|| ask(self, finality, 0))?
             }
             found => found?,
         };

@@ -170,6 +170,8 @@ impl Journal {
     }
 
     pub(super) fn add(&self, record: Record) -> Result<Entry> {
+        // The leading zeros make the names sort by nonce. The random part keeps two records with
+        // the same nonce apart.
         let name = format!(
             "{}{:08}-{:016x}.jsonl",
             self.prefix,
@@ -206,15 +208,17 @@ impl Journal {
     }
 
     /// Returns the lowest nonce from `first` on that no record needs.
-    pub(super) fn free_nonce(&self, sender: Address, mut first: u64) -> Result<u64> {
+    pub(super) fn free_nonce(&self, sender: Address, first: u64) -> Result<u64> {
+        // One pass is enough, because the records come in the order of their nonces.
+        let mut nonce = first;
         for path in self.paths()? {
             let record = Record::read(&path)?;
             let is_needed = !record.is_refused && !record.is_given_up();
-            if is_needed && record.sender == sender && record.nonce == first {
-                first += 1;
+            if is_needed && record.sender == sender && record.nonce == nonce {
+                nonce += 1;
             }
         }
-        Ok(first)
+        Ok(nonce)
     }
 
     /// Returns the stage of the last transaction that makes the same call as `wanted`.

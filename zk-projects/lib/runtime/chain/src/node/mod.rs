@@ -160,7 +160,8 @@ impl Node {
         Ok(mined.max(self.rpc.number("eth_getTransactionCount", &params)?))
     }
 
-    /// Sleeps before the next question about something that has lasted for `waited` so far.
+    /// Sleeps between two polls. Sleeping as long as the caller has `waited` so far doubles the
+    /// pauses, from a fiftieth of the block time up to a fifth.
     fn pause(&self, waited: Duration) {
         let block_time = self.network.block_time();
         std::thread::sleep(waited.clamp(block_time / 50, block_time / 5));
@@ -234,8 +235,8 @@ impl Chain for Node {
         self.journal()?.stage_of(transaction)
     }
 
-    fn refuse_repetition(&self, signer: &Signer, what: &str) -> Result<()> {
-        settle::refuse_repetition(self, signer, what)
+    fn refuse_repetition(&self, signer: &Signer, description: &str) -> Result<()> {
+        settle::refuse_repetition(self, signer, description)
     }
 
     fn mark_reported(&self) {

@@ -132,7 +132,7 @@ impl State for NodeAtBlock {
 
     fn gas_of(&self, event: &Event) -> Result<Option<u64>> {
         let rpc = &self.node.rpc;
-        let receipt = rpc.insist(|| rpc.receipt_in(event.block, event.transaction))?;
+        let receipt = rpc.until_known(|| rpc.receipt_in(event.block, event.transaction))?;
         Ok(Some(receipt.gas_used))
     }
 
@@ -165,6 +165,7 @@ pub(super) fn wait_until_final(node: &Node, block: u64) -> Result<()> {
         "Waiting until block {block} is final: {duration}."
     ));
 
+    // Finality takes longer than a usual timeout, so give up only if the chain stops growing.
     let bar = progress::bar("waiting for finality", block - first);
     let mut head = 0;
     let mut grew_at = Instant::now();
@@ -209,17 +210,17 @@ pub(super) fn wait_for_final_contract(node: &Node, address: Address) -> Result<(
 
 /// Finds the block that has created a contract which is not final, by a binary search.
 fn first_block_with_code(node: &Node, address: Address, latest: u64) -> Result<u64> {
-    let mut without = node.head(Finality::Finalized)?.number;
-    let mut with = latest;
+    let mut last_without_code = node.head(Finality::Finalized)?.number;
+    let mut first_with_code = latest;
 
-    while without + 1 < with {
-        let probe = without.midpoint(with);
+    while last_without_code + 1 < first_with_code {
+        let probe = last_without_code.midpoint(first_with_code);
         let params = json!([address, format!("{probe:#x}")]);
         if node.rpc.read::<Bytes>("eth_getCode", &params)?.is_empty() {
-            without = probe;
+            last_without_code = probe;
         } else {
-            with = probe;
+            first_with_code = probe;
         }
     }
-    Ok(with)
+    Ok(first_with_code)
 }

@@ -24,6 +24,14 @@ const MAX_REPLY_BYTES: u64 = 32 << 20;
 const REPETITIONS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// Length from which a pause for a rate limit is shown to the user.
+const LONG_PAUSE: Duration = Duration::from_secs(3);
+const HTTP_OK: u16 = 200;
+const HTTP_REQUEST_TIMEOUT: u16 = 408;
+const HTTP_TOO_MANY_REQUESTS: u16 = 429;
+const HTTP_FIRST_SERVER_ERROR: u16 = 500;
+/// An error code of JSON-RPC (EIP-1474).
+const LIMIT_EXCEEDED: i64 = -32005;
 /// Words in the errors that are about the request itself, so that every node would give them.
 const BAD_REQUEST: &[&str] = &[
     "method not found",
@@ -72,7 +80,7 @@ impl Rpc {
 
     /// Repeats a question until its answer is known. Fails with [`Error::NotKnown`] when a lagging
     /// node has had time to catch up.
-    pub(super) fn insist<T>(&self, mut ask: impl FnMut() -> Result<Answer<T>>) -> Result<T> {
+    pub(super) fn until_known<T>(&self, mut ask: impl FnMut() -> Result<Answer<T>>) -> Result<T> {
         let mut patience = self.timeout.min(self.network.max_lag());
         let mut pause = FIRST_PAUSE;
 
@@ -96,7 +104,7 @@ impl Rpc {
         method: &'static str,
         params: &Value,
     ) -> Result<T> {
-        self.insist(|| self.ask(method, params.clone()))
+        self.until_known(|| self.ask(method, params.clone()))
     }
 
     /// Sends a request that changes nothing, and repeats it only if the reply is lost.
@@ -106,7 +114,7 @@ impl Rpc {
         params: Value,
     ) -> Result<Answer<T>> {
         match self.call(method, params, REPETITIONS) {
-            Err(error @ Error::Refused { .. }) if !error.says(BAD_REQUEST) => {
+            Err(error @ Error::Refused { .. }) if !error.refusal_contains(BAD_REQUEST) => {
                 Ok(Answer::not_yet(error))
             }
             answer => answer,
@@ -155,15 +163,15 @@ impl Rpc {
                     return Err(Error::Unreachable(cause));
                 }
                 Err(Failure::Lost(_)) => repetitions -= 1,
-                Err(Failure::Throttled(asked)) if asked >= time_left => {
+                Err(Failure::Throttled(retry_after)) if retry_after >= time_left => {
                     return Err(Error::Other(format!(
                         "{} refuses further requests (HTTP 429 or a rate limit): try again later, or pass another --rpc-url",
                         self.url
                     )));
                 }
-                Err(Failure::Throttled(asked)) => {
-                    pause = pause.max(asked);
-                    if pause.as_secs() >= 3 {
+                Err(Failure::Throttled(retry_after)) => {
+                    pause = pause.max(retry_after);
+                    if pause >= LONG_PAUSE {
                         notice(format_args!(
                             "{} limits requests: waiting {} s",
                             self.url,
@@ -186,7 +194,7 @@ impl Rpc {
         body: &[u8],
     ) -> std::result::Result<Box<RawValue>, Failure> {
         let reply = self.client.post(&self.url, body)?;
-        if reply.status == 429 {
+        if reply.status == HTTP_TOO_MANY_REQUESTS {
             return Err(Failure::Throttled(reply.retry_after.unwrap_or_default()));
         }
 
@@ -196,7 +204,7 @@ impl Rpc {
                 self.url, reply.status
             );
             return Err(match reply.status {
-                200 | 408 | 500.. => Failure::Lost(cause),
+                HTTP_OK | HTTP_REQUEST_TIMEOUT | HTTP_FIRST_SERVER_ERROR.. => Failure::Lost(cause),
                 _ => Failure::Permanent(Error::Unreachable(cause)),
             });
         };
@@ -232,7 +240,7 @@ impl Rpc {
         subject: &Value,
         block: BlockId,
     ) -> Result<T> {
-        self.insist(|| {
+        self.until_known(|| {
             let answer = self.ask(method, json!([subject, {"blockHash": block.hash}]))?;
             if let Answer::NotYet(_) = answer {
                 self.fail_if_reorganised(block)?;
@@ -262,12 +270,14 @@ impl Rpc {
 
     /// Asks for a block by its number or its tag.
     pub(super) fn header(&self, block: impl Serialize) -> Result<Answer<Header>> {
-        self.ask("eth_getBlockByNumber", json!([block, false]))
+        let with_transactions = false;
+        self.ask("eth_getBlockByNumber", json!([block, with_transactions]))
     }
 
     pub(super) fn full_block(&self, number: u64) -> Result<FullBlock> {
-        self.insist(|| {
-            let params = json!([U64::from(number), true]);
+        self.until_known(|| {
+            let with_transactions = true;
+            let params = json!([U64::from(number), with_transactions]);
             let block: FullBlock = known!(self.ask("eth_getBlockByNumber", params)?);
 
             // A pruned node may keep the header, and show it without transactions.
@@ -283,7 +293,7 @@ impl Rpc {
     /// Returns the hash of block 0. Block 1 is asked first, because `anvil --state` shows another
     /// block 0 after a restart.
     pub(super) fn genesis(&self) -> Result<B256> {
-        self.insist(|| match self.header(U64::ONE)? {
+        self.until_known(|| match self.header(U64::ONE)? {
             Answer::Known(first) => Ok(Answer::Known(first.parent_hash)),
             Answer::NotYet(_) => Ok(self.header(U64::ZERO)?.map(|block| block.hash)),
         })
@@ -317,7 +327,9 @@ impl Rpc {
             answer => known!(answer?),
         };
 
-        let found = all.into_iter().find(|it| it.transaction_hash == hash);
+        let found = all
+            .into_iter()
+            .find(|receipt| receipt.transaction_hash == hash);
         let missing = || Answer::NotYet(format!("a receipt of block {block} is missing"));
         Ok(found.map_or_else(missing, Answer::Known))
     }
@@ -336,7 +348,7 @@ impl From<http_client::Error> for Failure {
 fn is_rate_limit(method: &str, error: &ErrorPayload) -> bool {
     // Providers use the code of "limit exceeded" also for a range with too many blocks or logs.
     let is_about_range =
-        method == "eth_getLogs" && error.code == -32005 && !error.message.contains("rate");
+        method == "eth_getLogs" && error.code == LIMIT_EXCEEDED && !error.message.contains("rate");
     // alloy also counts this message, which means that the node lacks a block.
     error.is_retry_err() && !is_about_range && error.message != "header not found"
 }

@@ -22,7 +22,7 @@ use super::{Node, settle};
 use crate::{Error, Finality, Prepared, Receipt, Result, Signer};
 
 /// Words in the errors of a node that already has the transaction.
-const KNOWN: &[&str] = &[
+const ALREADY_KNOWN: &[&str] = &[
     "already known",
     "alreadyknown",
     "already imported",
@@ -49,6 +49,8 @@ pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
     let what = &prepared.transaction.what;
 
     let finalized = node.head(Finality::Finalized)?.number;
+    // The journal stays locked until the end, so no other command in this directory picks the same
+    // nonce.
     let journal = node.journal()?;
     let nonce = journal.free_nonce(sender, node.pending_nonce(sender)?)?;
     if let Some(fixed) = prepared.transaction.nonce.filter(|fixed| *fixed != nonce) {
@@ -60,9 +62,9 @@ pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
     // A node that has the key, like that of a local chain, is the only one behind its URL.
     let is_single_node = node.network.is_local() || entry.record.attempt.signed.is_none();
     let sent = broadcast(node, &mut entry);
-    if let Err(refusal) = sent
+    if let Err(error) = sent
         && is_single_node
-        && refusal.says(INVALID)
+        && error.refusal_contains(INVALID)
     {
         let removed = journal.remove(&entry);
         removed.map_err(|error| Error::unknown(what, error))?;
@@ -71,7 +73,7 @@ pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
             Some(_) => "",
             None => ": --unlocked needs a node that has the key of --from",
         };
-        return Err(Error::Other(format!("{refusal}. Nothing was sent{remedy}")));
+        return Err(Error::Other(format!("{error}. Nothing was sent{remedy}")));
     }
 
     // After any other error, the transaction may be on its way.
@@ -125,9 +127,10 @@ fn sign(node: &Node, signer: &Signer, record: &Record, fees: Fees) -> Attempt {
 /// Sends the current attempt once.
 fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
     let record = &mut entry.record;
+    let repetitions = 0;
     let reply = if let Some(signed) = &record.attempt.signed {
         node.rpc
-            .call::<B256>("eth_sendRawTransaction", json!([signed]), 0)
+            .call::<B256>("eth_sendRawTransaction", json!([signed]), repetitions)
     } else {
         let mut call = call_object(record.sender, &record.transaction);
         call["chainId"] = json!(U64::from(node.network.0));
@@ -135,7 +138,8 @@ fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
         call["gas"] = json!(U64::from(record.gas_limit));
         call["maxFeePerGas"] = json!(U128::from(record.attempt.fees.max));
         call["maxPriorityFeePerGas"] = json!(U128::from(record.attempt.fees.tip));
-        node.rpc.call("eth_sendTransaction", json!([call]), 0)
+        node.rpc
+            .call("eth_sendTransaction", json!([call]), repetitions)
     };
 
     match reply {
@@ -143,7 +147,7 @@ fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
             record.attempt.hash = Some(hash);
             entry.save()
         }
-        Err(error) if !error.says(KNOWN) => Err(error),
+        Err(error) if !error.refusal_contains(ALREADY_KNOWN) => Err(error),
         _ => Ok(()),
     }
 }
@@ -163,7 +167,9 @@ pub(super) fn resend(node: &Node, entry: &mut Entry) -> Result<()> {
     let sent = checked.and_then(|()| broadcast(node, entry));
 
     let is_refused = sent.as_ref().is_err_and(|error| {
-        matches!(error, Error::NoContract(_)) || error.says(TOO_EXPENSIVE) || error.says(INVALID)
+        matches!(error, Error::NoContract(_))
+            || error.refusal_contains(TOO_EXPENSIVE)
+            || error.refusal_contains(INVALID)
     });
     if entry.record.is_refused != is_refused {
         entry.record.is_refused = is_refused;
@@ -179,6 +185,7 @@ pub(super) fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Resul
         return resend(node, entry);
     };
 
+    // The old attempt may still get into a block, so its hash stays in the record.
     let attempt = sign(node, signer, &entry.record, fees);
     let old = mem::replace(&mut entry.record.attempt, attempt);
     entry.record.earlier.push(old.hash);
@@ -191,7 +198,7 @@ pub(super) fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Resul
         )),
         // The sender may be unable to pay the new fee, but able to pay the old one later. If a node
         // has taken the new attempt nevertheless, the search by nonce finds it.
-        Err(error) if error.says(TOO_EXPENSIVE) => {
+        Err(error) if error.refusal_contains(TOO_EXPENSIVE) => {
             entry.record.earlier.pop();
             entry.record.attempt = old;
             entry.save()?;
@@ -203,8 +210,8 @@ pub(super) fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Resul
 
 /// Speeds up an open transaction, and also the abandoned ones behind which it waits.
 fn speed_up_queue(node: &Node, signer: &Signer, entry: &mut Entry, next_nonce: u64) -> Result<()> {
-    let before = next_nonce..entry.record.nonce;
-    if before.is_empty() {
+    let earlier_nonces = next_nonce..entry.record.nonce;
+    if earlier_nonces.is_empty() {
         return speed_up(node, signer, entry);
     }
 
@@ -213,7 +220,7 @@ fn speed_up_queue(node: &Node, signer: &Signer, entry: &mut Entry, next_nonce: u
         let mut other = other?;
         let record = &other.record;
         if record.sender == entry.record.sender
-            && before.contains(&record.nonce)
+            && earlier_nonces.contains(&record.nonce)
             && !record.is_given_up()
         {
             // Its failure is reported when it is settled.
@@ -290,7 +297,8 @@ fn confirmations(node: &Node, outcome: &TransactionOutcome) -> u64 {
     }
 }
 
-/// Waits for the outcome of this command's transaction.
+/// Waits for the outcome of this command's transaction. If another call has taken its nonce, sends
+/// it again with a new one, unless the nonce is fixed.
 pub(super) fn finish(node: &Node, prepared: &Prepared, mut entry: Entry) -> Result<Receipt> {
     loop {
         let outcome = follow(node, &prepared.signer, &mut entry)?;

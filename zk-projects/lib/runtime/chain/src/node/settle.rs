@@ -23,7 +23,7 @@ use super::{Node, reading};
 use crate::{Error, Finality, Receipt, Result, Signer};
 
 /// Number of block times for which a command waits for the open transactions of earlier ones.
-const PATIENCE: u32 = 3;
+const PATIENCE_BLOCKS: u32 = 3;
 /// Number of blocks for which a transaction on a local chain stays in the journal, even if it is
 /// final: `anvil_reorg` also replaces final blocks.
 const LOCAL_DEPTH: u64 = 64;
@@ -43,6 +43,7 @@ fn unreported(node: &Node) -> MutexGuard<'_, Unreported> {
         .unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Keeps an entry locked until [`mark_reported`]. A repeatable one counts as reported at once.
 pub(super) fn keep_until_reported(node: &Node, mut entry: Entry, verdict: Verdict) {
     if entry.record.transaction.is_repeatable {
         // After an error, the next command reports the outcome again.
@@ -70,10 +71,12 @@ pub(super) fn mark_reported(node: &Node) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn refuse_repetition(node: &Node, signer: &Signer, what: &str) -> Result<()> {
+/// Follows each interrupted transaction with this description to its outcome. Succeeds only if all
+/// of them have failed.
+pub(super) fn refuse_repetition(node: &Node, signer: &Signer, description: &str) -> Result<()> {
     let mut failed = BTreeSet::new();
 
-    while let Some(mut entry) = take_interrupted(node, what, &failed)? {
+    while let Some(mut entry) = take_interrupted(node, description, &failed)? {
         let outcome = follow_to_certainty(node, signer, &mut entry)?;
         unreported(node).printed.remove(&entry.path);
 
@@ -87,7 +90,7 @@ pub(super) fn refuse_repetition(node: &Node, signer: &Signer, what: &str) -> Res
 
         keep_until_reported(node, entry, verdict);
         return Err(Error::AlreadyDone {
-            what: what.to_owned(),
+            what: description.to_owned(),
             receipt: Box::new(receipt),
         });
     }
@@ -126,8 +129,13 @@ fn needs_final_failure(node: &Node, record: &Record) -> bool {
     !record.transaction.value.is_zero() && !node.network.is_local()
 }
 
-/// Returns an earlier transaction `what` that may take effect without the user's knowledge.
-fn take_interrupted(node: &Node, what: &str, done: &BTreeSet<PathBuf>) -> Result<Option<Entry>> {
+/// Returns an earlier transaction with this description that may take effect without the user's
+/// knowledge.
+fn take_interrupted(
+    node: &Node,
+    description: &str,
+    done: &BTreeSet<PathBuf>,
+) -> Result<Option<Entry>> {
     if !node.has_journal() {
         return Ok(None);
     }
@@ -139,7 +147,7 @@ fn take_interrupted(node: &Node, what: &str, done: &BTreeSet<PathBuf>) -> Result
         let is_uncertain = record.reported.is_none()
             || (record.is_given_up() && needs_final_failure(node, record));
 
-        if is_uncertain && record.transaction.what == what && !done.contains(&entry.path) {
+        if is_uncertain && record.transaction.what == description && !done.contains(&entry.path) {
             return Ok(Some(entry));
         }
     }
@@ -147,7 +155,7 @@ fn take_interrupted(node: &Node, what: &str, done: &BTreeSet<PathBuf>) -> Result
 }
 
 pub(super) fn settle(node: &Node) -> Result<()> {
-    let patience = node.network.block_time() * PATIENCE;
+    let patience = node.network.block_time() * PATIENCE_BLOCKS;
     for Unsettled { what, cause, .. } in Settling::new(node, None).run(patience)? {
         notice(format_args!(
             "warning: the outcome of {what} is still unknown: {cause}"
@@ -158,7 +166,7 @@ pub(super) fn settle(node: &Node) -> Result<()> {
 
 pub(super) fn settle_account(node: &Node, signer: &Signer, patience: Duration) -> Result<()> {
     let unsettled = Settling::new(node, Some(signer)).run(patience)?;
-    match unsettled.into_iter().find(|it| it.delays_others) {
+    match unsettled.into_iter().find(|open| open.delays_others) {
         Some(Unsettled { what, cause, .. }) => Err(Error::Unknown { what, cause }),
         None => Ok(()),
     }
@@ -230,7 +238,7 @@ impl<'a> Settling<'a> {
 
         loop {
             let unsettled = self.examine_all()?;
-            let is_awaited = |it: &Unsettled| it.delays_others || self.signer.is_none();
+            let is_awaited = |open: &Unsettled| open.delays_others || self.signer.is_none();
             if !unsettled.iter().any(is_awaited) || started.elapsed() > patience {
                 return Ok(unsettled);
             }
@@ -266,6 +274,8 @@ impl<'a> Settling<'a> {
 
     /// Takes the next step for an entry. Returns `None` if its outcome is known.
     fn examine(&mut self, journal: &Journal, entry: &mut Entry) -> Result<Option<Unsettled>> {
+        // A reported outcome holds while its block is in the chain. Ask for finality first:
+        // otherwise the block could be replaced between the two questions.
         if let Some(Verdict { block, .. }) = entry.record.reported {
             let is_final = block.number <= self.safe_block()?;
             if self.is_known_as_canonical(block)? {
@@ -369,6 +379,8 @@ fn announce(node: &Node, entry: &mut Entry, outcome: &TransactionOutcome) -> Res
         Err(error) => notice(format_args!("{occasion}: {what} failed: {error}")),
     }
 
+    // Such an outcome stays unreported until this command ends, so that `refuse_repetition` still
+    // finds it.
     if prevents_repetition {
         Ok(())
     } else {

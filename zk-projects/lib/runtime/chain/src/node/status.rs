@@ -16,6 +16,10 @@ use crate::{Error, Finality, Receipt, Result, Transaction};
 
 /// Number of whole blocks that one step of the search downloads at most.
 const SCAN_BLOCKS: u64 = 128;
+/// The least gas of any transaction, and of each byte of its data (EIP-7623).
+const BASE_GAS: u64 = 21_000;
+const ZERO_BYTE_GAS: u64 = 10;
+const NONZERO_BYTE_GAS: u64 = 40;
 
 /// The state of a transaction on the chain.
 pub(super) enum Status {
@@ -118,6 +122,7 @@ fn block_with_nonce(
     head: u64,
     finalized: u64,
 ) -> Result<Answer<FullBlock>> {
+    // Invariant: the nonce is free after the block `unused`, and taken after the block `used`.
     let mut unused = entry.record.absent_until;
     let mut used = head;
     // Begin with small steps back, because nodes keep only recent states.
@@ -156,6 +161,7 @@ fn scan(node: &Node, entry: &mut Entry, used: u64, finalized: u64) -> Result<Ans
         if number == used || transaction_with_nonce(&block, &entry.record).is_some() {
             return Ok(Answer::Known(block));
         }
+        // A block that is not final may be replaced, so the next call must read it again.
         entry.record.absent_until = number.min(finalized);
     }
 
@@ -221,8 +227,11 @@ fn has_run_no_code(
     transaction: &Transaction,
     receipt: &Receipt,
 ) -> Result<Answer<bool>> {
-    let byte_gas = |byte: &u8| if *byte == 0 { 10 } else { 40 };
-    let minimum = 21_000 + transaction.data.iter().map(byte_gas).sum::<u64>();
+    let byte_gas = |byte: &u8| match byte {
+        0 => ZERO_BYTE_GAS,
+        _ => NONZERO_BYTE_GAS,
+    };
+    let minimum = BASE_GAS + transaction.data.iter().map(byte_gas).sum::<u64>();
     let is_suspect =
         transaction.to.is_some() && receipt.events.is_empty() && receipt.gas <= minimum;
 

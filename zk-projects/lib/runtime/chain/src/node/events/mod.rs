@@ -71,6 +71,7 @@ pub(super) fn read(node: &Node, contract: Contract, until: BlockId) -> Result<Ve
         events => events?,
     };
 
+    // Cache only the events of final blocks, which a reorganisation does not replace.
     if events.len() > history.events.len() || until.number > history.next_block + MAX_CACHE_LAG {
         let next_block = node.head(Finality::Finalized)?.number.min(until.number) + 1;
         if next_block > history.next_block {
@@ -87,6 +88,7 @@ pub(super) fn read(node: &Node, contract: Contract, until: BlockId) -> Result<Ve
 /// time of a deposit. So an anonymous command begins at a block that is the same for all users.
 fn load(node: &Node, contract: Contract, until: BlockId) -> History {
     let cached = path(node, contract).and_then(|path| History::load(&path));
+    // The last checkpoint but one, so at least `CHECKPOINT_BLOCKS` before `until`, or block 0.
     let checkpoint = (until.number / CHECKPOINT_BLOCKS).saturating_sub(1) * CHECKPOINT_BLOCKS;
 
     match cached {
@@ -105,7 +107,7 @@ fn path(node: &Node, contract: Contract) -> Option<PathBuf> {
 /// Returns a contract's checksum, or `None` if the contract does not exist at this block.
 fn checksum_at(node: &Node, contract: Address, block: BlockId) -> Result<Option<Checksum>> {
     let rpc = &node.rpc;
-    rpc.insist(|| {
+    rpc.until_known(|| {
         let returned: Bytes = rpc.state("eth_call", &checksum_call(contract), block)?;
         Ok(match eventChecksumCall::abi_decode_returns(&returned) {
             Ok(checksum) => Answer::Known(Some(checksum)),
@@ -150,7 +152,7 @@ impl Search<'_> {
         let rpc = &self.node.rpc;
         loop {
             let recovered_before = found.recovered_blocks;
-            match rpc.insist(|| self.attempt(&mut found)) {
+            match rpc.until_known(|| self.attempt(&mut found)) {
                 Err(Error::NotKnown(_)) if found.recovered_blocks > recovered_before => {}
                 events => return events,
             }
@@ -165,6 +167,7 @@ impl Search<'_> {
             found.blocks.split_off(&found.first_recent);
         }
 
+        // Between full reads, ask only for the recent blocks, unless old ones were missing too.
         let first = if begins_anew || found.recovered_blocks > 0 {
             found.first_uncached
         } else {
@@ -208,6 +211,7 @@ struct Found {
     /// The events of each block from `first_uncached` on.
     blocks: BTreeMap<u64, Vec<Event>>,
     first_uncached: u64,
+    /// The first block in which lag and reorganisations are expected.
     first_recent: u64,
     attempts: u32,
     /// Number of old blocks that the first attempt has missed. They show that some nodes are

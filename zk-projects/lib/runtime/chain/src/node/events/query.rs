@@ -27,7 +27,9 @@ const MAX_FAILURES: u32 = 4;
 #[derive(Debug)]
 pub(super) struct LogReader {
     next_span: u64,
+    /// The largest span that has worked.
     accepted_span: u64,
+    /// The last span that counted as too large; `u64::MAX` if there is none, or it has expired.
     refused_span: u64,
     replies_since_refusal: u32,
     failures_in_a_row: u32,
@@ -60,6 +62,7 @@ impl LogReader {
         let mut first = start;
         while first <= end {
             let span = self.next_span.min(end - first + 1);
+            // Show no bar if a single query is enough.
             if first + span <= end {
                 bar.set_position(first - start);
             }
@@ -99,6 +102,8 @@ impl LogReader {
         if logs > MANY_LOGS {
             self.next_span = span.div_ceil(2);
         } else if span == self.next_span {
+            // Double the span, but go at most halfway to the refused one: a binary search for the
+            // provider's limit.
             self.next_span = (2 * span).min(span.midpoint(self.refused_span));
         }
     }
@@ -116,7 +121,8 @@ fn ask(rpc: &Rpc, contract: Address, first: u64, span: u64) -> Result<Answer<Vec
     }
 
     // A reply that is lost twice may be too slow or too long.
-    match rpc.call("eth_getLogs", filter, 1) {
+    let repetitions = 1;
+    match rpc.call("eth_getLogs", filter, repetitions) {
         Err(error @ (Error::Refused { .. } | Error::Unreachable(_))) => Ok(Answer::not_yet(error)),
         answer => answer,
     }
