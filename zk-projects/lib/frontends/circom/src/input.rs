@@ -212,6 +212,7 @@ impl<'de> Visitor<'de> for Value<'_> {
             })?;
             indexes.pop();
             if item.is_none() {
+                // An empty list still counts as a given signal.
                 if index == 0 {
                     inputs.0.entry(signal.to_owned()).or_default();
                 }

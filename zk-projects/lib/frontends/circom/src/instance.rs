@@ -7,7 +7,7 @@ use wasmi::{Instance, Module, Store, StoreLimitsBuilder, TypedFunc, WasmParams, 
 use zeroize::Zeroize;
 
 use super::host::{Host, linker};
-use super::{CircomError, Limits, Log, WORDS, failed, native, number_from_words};
+use super::{CircomError, Limits, Log, WORDS, native, number_from_words, run_error};
 
 /// Largest size of a witness program's table of functions. circom needs one element for each
 /// template.
@@ -76,7 +76,7 @@ impl Run {
     ) -> Result<Results, CircomError> {
         self.function(name)?
             .call(&mut self.store, params)
-            .map_err(|error| failed(error, self.limits, &self.store.data().message))
+            .map_err(|error| run_error(error, self.limits, &self.store.data().message))
     }
 
     /// Returns the number in the witness program's shared memory, through which circom passes field
@@ -113,7 +113,7 @@ impl Run {
         let get = self.function::<u32, ()>("getWitness")?;
         for wire in 0..count {
             get.call(&mut self.store, wire)
-                .map_err(|error| failed(error, self.limits, ""))?;
+                .map_err(|error| run_error(error, self.limits, ""))?;
             let number = native::read(self.memory(), shared).and_then(Fr::from_bigint);
             let invalid = || CircomError::Damaged(format!("wire {wire} is not a field element"));
             wires.push(number.ok_or_else(invalid)?);

@@ -194,6 +194,7 @@ impl Calculator {
         config.set_max_stack_height(MAX_STACK_BYTES);
         let engine = Engine::new(&config);
 
+        // If the patch fails or gives an invalid module, the original program runs, only slower.
         let patched = native::patch(wasm).and_then(|wasm| Module::new(&engine, wasm).ok());
         let module = patched
             .map_or_else(|| Module::new(&engine, wasm), Ok)
@@ -334,10 +335,10 @@ fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Resul
 
 /// Converts an error of the interpreter. `message` is the text that the program printed before it
 /// stopped.
-fn failed(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
-    if let Some(exception) = error.downcast_ref::<host::Thrown>() {
+fn run_error(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
+    if let Some(&host::Thrown(exception)) = error.downcast_ref::<host::Thrown>() {
         return CircomError::Refused {
-            exception: exception.0,
+            exception,
             message: message.trim().to_owned(),
         };
     }

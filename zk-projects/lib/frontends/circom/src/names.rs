@@ -21,6 +21,7 @@ pub fn template_names(wasm: &[u8]) -> BTreeMap<u32, String> {
 /// Returns the names of the main component's signals as `input.json` spells them. They are the
 /// first lines of the `.sym` file.
 pub(super) fn main_signals(sym: &[u8]) -> Vec<String> {
+    // Take the template and the name from each line `label,wire,template,name`.
     let lines = sym.split(|byte| *byte == b'\n').map_while(|line| {
         let mut fields = str::from_utf8(line).ok()?.trim_end().splitn(4, ',');
         Some((fields.nth(2)?, fields.next()?.strip_prefix("main.")?))
@@ -30,6 +31,7 @@ pub(super) fn main_signals(sym: &[u8]) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for (_, mut name) in lines.take_while(|(template, _)| main.get_or_insert(*template) == template)
     {
+        // Remove the indexes at the end: `a[0][1]` becomes `a`.
         while let Some((array, _)) = name
             .strip_suffix(']')
             .and_then(|rest| rest.rsplit_once('['))

@@ -89,6 +89,8 @@ fn invert(memory: &mut [u8], [number, modulus, inverse, _]: [u32; 4]) -> Option<
     if read(memory, modulus)? != Fr::MODULUS {
         return None;
     }
+    // This argument is not in the Montgomery form: `element` only reduces it, and `.0` takes the
+    // limbs back unconverted.
     let number = Fr::from_bigint(element(memory, number)?.0)?;
     write(
         memory,
@@ -219,6 +221,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
             Payload::CodeSectionStart { .. } => {
                 let mut code = CodeSection::new();
                 for body in CodeSectionReader::new(BinaryReader::new(&data, 0)).ok()? {
+                    // Imported functions have the first indexes, and no bodies.
                     match slots.get(&code.len().checked_add(imported)?) {
                         Some(slot) => code.function(&native_call(*slot, new_type?, new_table?)),
                         None => code.raw(body.ok()?.as_bytes()),
@@ -267,6 +270,7 @@ pub(super) fn function_names(wasm: &[u8]) -> Option<Vec<(u32, &str)>> {
 fn native_call(slot: u8, new_type: u32, new_table: u32) -> Function {
     let mut function = Function::new([]);
     let mut code = function.instructions();
+    // All native functions have one type with four parameters. The unused ones get 0.
     for index in 0..4 {
         if index < NATIVE[usize::from(slot)].parameters {
             code.local_get(index.into());
@@ -290,6 +294,7 @@ fn export(name: &str, kind: ExportKind, index: u32) -> Vec<u8> {
 
 /// Appends an encoded entry to the content of a section, and returns the entry's index.
 fn append(section: &mut Vec<u8>, entry: &[u8]) -> Option<u32> {
+    // A section begins with its number of entries, in an encoding of variable length.
     let mut reader = BinaryReader::new(section, 0);
     let index = reader.read_var_u32().ok()?;
     let mut count = Vec::new();

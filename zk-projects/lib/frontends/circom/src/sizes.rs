@@ -20,6 +20,9 @@ const ENTRIES: usize = 256;
 const ENTRY_BYTES: usize = 12;
 const COUNTER_OFFSET: usize = 5160;
 
+const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+const FNV_PRIME: u64 = 0x100_0000_01b3;
+
 /// The sizes of a circuit's inputs.
 pub(super) struct InputSizes {
     /// Number of values of all inputs together.
@@ -51,11 +54,12 @@ impl InputSizes {
         for at in (TABLE_OFFSET..).step_by(ENTRY_BYTES).take(ENTRIES) {
             let hash = u64::from_le_bytes(*memory.get(at..)?.first_chunk()?);
             if hash != 0 {
-                starts.insert(hash, word(at + 8)?);
+                starts.insert(hash, word(at + size_of::<u64>())?);
             }
         }
 
         let mut bounds: BTreeSet<u32> = starts.values().copied().collect();
+        // The last input ends `total` signals after the start of the first.
         bounds.insert(bounds.first().unwrap_or(&0).checked_add(total)?);
         let size = |(hash, start): (u64, u32)| {
             let end = bounds.range(start..).nth(1).unwrap_or(&start);
@@ -80,8 +84,8 @@ impl InputSizes {
 
 /// Returns the FNV-1a hash of a name.
 fn hash(name: &str) -> u64 {
-    name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+    name.bytes().fold(FNV_OFFSET_BASIS, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
     })
 }
 

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::fs;
 
 use ark_ff::Field;
-use wasm_encoder::{Encode, RawSection};
+use wasm_encoder::{Encode, RawSection, SectionId};
 
 use super::*;
 use proof::files::{r1cs, wtns};
@@ -238,37 +238,53 @@ fn log_has_one_line_for_each_call() {
     assert_eq!(LOG.take(), ["total: 27 é", "", minus_one]);
 }
 
-/// Returns a WebAssembly module with these sections, each with its number.
-fn wasm(sections: &[(u8, Vec<u8>)]) -> Vec<u8> {
+/// Returns a WebAssembly module with these sections.
+fn wasm(sections: &[(SectionId, Vec<u8>)]) -> Vec<u8> {
     let mut module = wasm_encoder::Module::new();
     for (id, data) in sections {
-        module.section(&RawSection { id: *id, data });
+        module.section(&RawSection {
+            id: *id as u8,
+            data,
+        });
     }
     module.finish()
 }
 
+/// The functions that a test program imports.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Imports {
+    Nothing,
+    /// One function that circom's programs do not need.
+    Unknown,
+}
+
 /// Returns a program with a memory of `pages` pages and one function, `getVersion`, with the code
-/// `body`. If `import` is true, the program needs a function that circom's programs do not need.
-fn program(body: &[u8], import: bool, pages: u32) -> Vec<u8> {
+/// `body`.
+fn program(body: &[u8], imports: Imports, pages: u32) -> Vec<u8> {
+    // An imported function takes the index 0.
+    let function_index = u8::from(imports == Imports::Unknown);
     let mut memory = vec![0x01, 0x00];
     pages.encode(&mut memory);
     let length = u8::try_from(body.len() + 1).expect("short");
     let mut sections = vec![
-        (1, vec![1, 0x60, 0, 1, 0x7f]),
-        (3, vec![1, 0]),
-        (5, memory),
+        (SectionId::Type, vec![1, 0x60, 0, 1, 0x7f]),
+        (SectionId::Function, vec![1, 0]),
+        (SectionId::Memory, memory),
         (
-            7,
-            [b"\x01\x0agetVersion\0", &[u8::from(import)][..]].concat(),
+            SectionId::Export,
+            [b"\x01\x0agetVersion\0", &[function_index][..]].concat(),
         ),
-        (10, [&[1, length, 0], body].concat()),
+        (SectionId::Code, [&[1, length, 0], body].concat()),
     ];
-    if import {
-        sections.insert(1, (2, b"\x01\x03env\x04exec\0\0".to_vec()));
+    if imports == Imports::Unknown {
+        sections.insert(1, (SectionId::Import, b"\x01\x03env\x04exec\0\0".to_vec()));
     }
     wasm(&sections)
 }
 
+const TRAP: &[u8] = &[0x00, 0x0b];
+const CALL_ITSELF: &[u8] = &[0x10, 0, 0x0b];
+const RETURN_ONE: &[u8] = &[0x41, 1, 0x0b];
 const RETURN_TWO: &[u8] = &[0x41, 2, 0x0b];
 const LOOP_FOREVER: &[u8] = &[0x03, 0x40, 0x0c, 0, 0x0b, 0x00, 0x0b];
 
@@ -285,13 +301,13 @@ fn witness_error(wasm: &[u8]) -> CircomError {
 
 #[test]
 fn endless_witness_program_is_stopped() {
-    let error = witness_error(&program(LOOP_FOREVER, false, 1));
+    let error = witness_error(&program(LOOP_FOREVER, Imports::Nothing, 1));
     assert!(matches!(error, CircomError::TooLong(1_000_000)), "{error}");
 }
 
 #[test]
 fn endless_recursion_is_stopped() {
-    let calls_itself = program(&[0x10, 0, 0x0b], false, 1);
+    let calls_itself = program(CALL_ITSELF, Imports::Nothing, 1);
     let calculator = Calculator::new(&calls_itself, Limits::default()).expect("it is a program");
     let result = calculator.witness(&read_inputs(b"{}").expect("empty"));
     assert!(matches!(result, Err(CircomError::TooDeep)), "{result:?}");
@@ -299,22 +315,22 @@ fn endless_recursion_is_stopped() {
 
 #[test]
 fn witness_program_that_needs_too_much_memory_is_refused() {
-    let error = witness_error(&program(RETURN_TWO, false, 17));
+    let error = witness_error(&program(RETURN_TWO, Imports::Nothing, 17));
     assert!(matches!(error, CircomError::TooLarge(_)), "{error}");
     // With less memory the program starts, but is refused because it lacks circom's functions.
-    let error = witness_error(&program(RETURN_TWO, false, 16));
+    let error = witness_error(&program(RETURN_TWO, Imports::Nothing, 16));
     assert!(matches!(error, CircomError::Program(_)), "{error}");
 }
 
 #[test]
 fn witness_program_of_another_circom_version_is_refused() {
-    let error = witness_error(&program(&[0x41, 1, 0x0b], false, 1));
+    let error = witness_error(&program(RETURN_ONE, Imports::Nothing, 1));
     assert!(matches!(error, CircomError::Version(1)), "{error}");
 }
 
 #[test]
 fn witness_program_with_unknown_imports_is_refused() {
-    let error = witness_error(&program(RETURN_TWO, true, 1));
+    let error = witness_error(&program(RETURN_TWO, Imports::Unknown, 1));
     assert!(matches!(error, CircomError::Program(_)), "{error}");
     assert!(error.to_string().contains("exec"), "{error}");
 }
@@ -323,7 +339,11 @@ fn witness_program_with_unknown_imports_is_refused() {
 fn import_of_circom_2_2_0_is_accepted() {
     let types = b"\x01\x60\x01\x7f\0".to_vec();
     let imports = b"\x01\x07runtime\x0aprintDebug\0\0".to_vec();
-    let error = witness_error(&wasm(&[(1, types), (2, imports)])).to_string();
+    let error = witness_error(&wasm(&[
+        (SectionId::Type, types),
+        (SectionId::Import, imports),
+    ]))
+    .to_string();
     assert!(error.contains("function getVersion"), "{error}");
 }
 
@@ -331,21 +351,24 @@ fn import_of_circom_2_2_0_is_accepted() {
 fn message_within_a_message_is_an_error() {
     // One function is both exports. It prints a message, for which the host calls it again.
     let error = witness_error(&wasm(&[
-        (1, b"\x02\x60\0\x01\x7f\x60\0\0".to_vec()),
-        (2, b"\x01\x07runtime\x11printErrorMessage\0\x01".to_vec()),
-        (3, vec![1, 0]),
+        (SectionId::Type, b"\x02\x60\0\x01\x7f\x60\0\0".to_vec()),
         (
-            7,
+            SectionId::Import,
+            b"\x01\x07runtime\x11printErrorMessage\0\x01".to_vec(),
+        ),
+        (SectionId::Function, vec![1, 0]),
+        (
+            SectionId::Export,
             b"\x02\x0agetVersion\0\x01\x0egetMessageChar\0\x01".to_vec(),
         ),
-        (10, vec![1, 6, 0, 0x10, 0, 0x41, 2, 0x0b]),
+        (SectionId::Code, vec![1, 6, 0, 0x10, 0, 0x41, 2, 0x0b]),
     ]));
     assert!(error.to_string().contains("within a message"), "{error}");
 }
 
 #[test]
 fn crash_of_the_witness_program_is_an_error() {
-    let error = witness_error(&program(&[0x00, 0x0b], false, 1));
+    let error = witness_error(&program(TRAP, Imports::Nothing, 1));
     assert!(matches!(error, CircomError::Failed(_)), "{error}");
 }
 
@@ -368,11 +391,14 @@ fn printing_program(character: u8) -> Vec<u8> {
         b"\x02\x07runtime\x10exceptionHandler\0\x02\x07runtime\x11printErrorMessage\0\x01";
     let exports = b"\x02\x0agetVersion\0\x02\x0egetMessageChar\0\x03";
     wasm(&[
-        (1, types.to_vec()),
-        (2, imports.to_vec()),
-        (3, vec![2, 0, 0]),
-        (7, exports.to_vec()),
-        (10, [&[2, body_length], &body[..], &next_character].concat()),
+        (SectionId::Type, types.to_vec()),
+        (SectionId::Import, imports.to_vec()),
+        (SectionId::Function, vec![2, 0, 0]),
+        (SectionId::Export, exports.to_vec()),
+        (
+            SectionId::Code,
+            [&[2, body_length], &body[..], &next_character].concat(),
+        ),
     ])
 }
 

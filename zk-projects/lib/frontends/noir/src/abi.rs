@@ -19,6 +19,8 @@ use crate::error::NoirError;
 
 /// The name of the returned value, as in `Prover.toml`.
 const RETURN: &str = "return";
+/// Maximum length of a number as text. A field element has at most 77 decimal digits.
+const MAX_NUMBER_BYTES: usize = 100;
 
 pub(crate) const DATA_BUS: &str =
     "the data bus exists only in Aztec's proof system; use `pub` parameters and a `pub` result";
@@ -262,6 +264,7 @@ impl Type {
         match self {
             Self::Field | Self::Boolean | Self::Integer { .. } => each(name),
             Self::String { length } => (0..*length).for_each(|i| each(&format!("{name}[{i}]"))),
+            // The size does not limit the length of such an array, so do not loop over it.
             Self::Array { element, .. } if element.size() == 0 => {}
             Self::Array { length, element } => {
                 (0..*length).for_each(|i| element.visit(&format!("{name}[{i}]"), each));
@@ -346,7 +349,7 @@ impl Type {
         let bounds = self.bounds()?;
         let text = match value {
             Value::Number(number) => number.to_string(),
-            Value::String(text) if text.len() <= 100 => text.clone(),
+            Value::String(text) if text.len() <= MAX_NUMBER_BYTES => text.clone(),
             _ => return None,
         };
 

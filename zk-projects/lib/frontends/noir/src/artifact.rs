@@ -25,20 +25,21 @@ pub(crate) struct Artifact {
 
 impl Artifact {
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, NoirError> {
-        let other = |reason: &str| NoirError::NotAnArtifact(reason.to_owned());
-        let json: Value = serde_json::from_slice(bytes).map_err(|_| other("it is not JSON"))?;
+        let not_artifact = |reason: &str| NoirError::NotAnArtifact(reason.to_owned());
+        let json: Value =
+            serde_json::from_slice(bytes).map_err(|_| not_artifact("it is not JSON"))?;
 
         // The version comes first: other versions have other formats, and would only be reported as
         // damaged.
         let version = json["noir_version"].as_str();
-        let version = version.ok_or_else(|| other("it has no `noir_version`"))?;
+        let version = version.ok_or_else(|| not_artifact("it has no `noir_version`"))?;
         let version = version.split('+').next().unwrap_or_default().to_owned();
         if !is_supported(&version) {
             return Err(NoirError::Version(version));
         }
 
         let bytecode = json["bytecode"].as_str();
-        let bytecode = bytecode.ok_or_else(|| other("it has no `bytecode`"))?;
+        let bytecode = bytecode.ok_or_else(|| not_artifact("it has no `bytecode`"))?;
         let program = decode(bytecode)
             .ok_or_else(|| NoirError::Malformed("cannot decode `bytecode`".to_owned()))?;
 

@@ -106,6 +106,7 @@ impl Builder {
         let value = self.value(sum);
         let inverse = self.wire(value.inverse().unwrap_or_default());
         let is_zero = self.wire(Fr::from(value.is_zero()));
+        // If the sum is 0, the first constraint forces the result 1. If not, the second forces 0.
         self.push(sum, &inverse, &is_zero.complement());
         self.push(sum, &is_zero, &Sum::default());
         is_zero

@@ -66,6 +66,7 @@ pub enum NoirError {
 /// Runs code of Noir's libraries, which panic on some malformed programs and values. Returns `None`
 /// after a panic, and does not print the panic's message, because it can contain secret values.
 pub(crate) fn without_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
+    // The panic hook belongs to the whole process, so it stays silent only for guarded threads.
     thread_local!(static IS_GUARDED: Cell<bool> = const { Cell::new(false) });
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

@@ -12,7 +12,7 @@ use bn254_blackbox_solver::Bn254BlackBoxSolver;
 
 use crate::artifact::is_small_gzip;
 use crate::error::{NoirError, without_panic};
-use crate::source::OpcodeId;
+use crate::source::{MAIN, OpcodeId};
 use crate::{Opcode, Program, Values};
 
 type Vm<'a> = ACVM<'a, FieldElement, Bn254BlackBoxSolver>;
@@ -84,12 +84,13 @@ impl Machine<'_> {
             self.spend(steps(opcode))?;
 
             let status = without_panic(|| self.step(&mut vm, place));
+            // The first `?` is for a panic of the VM, the second for a stop within the step.
             match status.ok_or_else(|| Stop::Failure(failure(place, None)))?? {
                 ACVMStatus::InProgress | ACVMStatus::Solved => {}
                 ACVMStatus::Failure(error) => {
                     let failure = failure(place, Some(&error));
                     return Err(match residue(opcode, vm.witness_map()) {
-                        Some(residue) if index == 0 => Stop::Equation(failure, residue),
+                        Some(residue) if index == MAIN => Stop::Equation(failure, residue),
                         _ => Stop::Failure(failure),
                     });
                 }
@@ -203,7 +204,7 @@ impl Run {
             return Err(error("cannot decode it"));
         };
 
-        let run = Self::pop(program, 0, &mut stack).filter(|_| stack.length() == 0);
+        let run = Self::pop(program, MAIN, &mut stack).filter(|_| stack.length() == 0);
         run.ok_or_else(|| error("its functions or parameters differ"))
     }
 

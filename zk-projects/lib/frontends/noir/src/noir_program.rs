@@ -16,7 +16,7 @@ use crate::abi::{Element, Parameter, Role};
 use crate::artifact::Artifact;
 use crate::error::NoirError;
 use crate::machine::{Failure, Machine, Run, Stop};
-use crate::source::OpcodeId;
+use crate::source::{MAIN, OpcodeId};
 use crate::translate::translate;
 
 /// The first bytes of a witness file, which is compressed with gzip. No TOML or JSON document
@@ -184,7 +184,7 @@ impl NoirProgram {
             program: &self.artifact.program,
             steps: u64::MAX,
         };
-        let run = machine.run(0, inputs.into(), None);
+        let run = machine.run(MAIN, inputs.into(), None);
         let run = run.map_err(|stop| self.explain(stop))?;
 
         // The inputs may state the returned value too.

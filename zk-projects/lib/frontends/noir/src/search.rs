@@ -18,7 +18,7 @@ use crate::abi::Role;
 use crate::audit::Hint;
 use crate::machine::{Change, Machine, Run, Stop};
 use crate::noir_program::{Execution, NoirProgram, witnesses};
-use crate::source::OpcodeId;
+use crate::source::{MAIN, OpcodeId};
 use crate::translate::hint_witnesses;
 
 /// Maximum work of a search, in the steps of [`Machine`]. It takes a few seconds.
@@ -63,7 +63,7 @@ pub enum SearchEnd {
 /// Noir itself.
 pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAnswer, SearchEnd> {
     let hints = noir.hints.iter().copied();
-    let mut places: Vec<_> = hints.filter(|place| place.function == 0).collect();
+    let mut places: Vec<_> = hints.filter(|place| place.function == MAIN).collect();
     places.sort_by_cached_key(|place| noir.hint(*place).built_in);
 
     let mut search = Search {
@@ -153,6 +153,7 @@ impl Search<'_> {
             RunEnd::Equation(place, residue) => (place, residue),
             RunEnd::Failed => return Ok(None),
         };
+        // An input is the last repair. This ends the recursion.
         if changes.iter().any(|(witness, _)| self.is_input(*witness)) {
             return Ok(None);
         }
@@ -178,9 +179,13 @@ impl Search<'_> {
             // One of the two directions can leave the range of the witness.
             for step in [FieldElement::one(), -FieldElement::one()] {
                 let new = match self.run(&with(old + step), HintResults::Forged)? {
-                    RunEnd::Equation(same, moved) if same == place && moved == residue => break,
-                    RunEnd::Equation(same, moved) if same == place => {
-                        old - step * residue / (moved - residue)
+                    // The witness has no effect on this equation.
+                    RunEnd::Equation(at, new_residue) if at == place && new_residue == residue => {
+                        break;
+                    }
+                    // The secant method: the zero of the line through both residues.
+                    RunEnd::Equation(at, new_residue) if at == place => {
+                        old - step * residue / (new_residue - residue)
                     }
                     RunEnd::Equation(..) | RunEnd::Solved(_) => old + step,
                     RunEnd::Failed => continue,
@@ -218,7 +223,7 @@ impl Search<'_> {
             |(witness, new): &Change| (self.value(*witness, &[]).into_repr(), new.into_repr());
         Ok(Some(SecondAnswer {
             hint: self.noir.hint(OpcodeId {
-                function: 0,
+                function: MAIN,
                 opcode: self.call,
             }),
             replaced: results.iter().map(pair).collect(),
@@ -238,7 +243,7 @@ impl Search<'_> {
             HintResults::Forged => Some((self.call, &results[..])),
         };
 
-        match self.machine.run(0, inputs.into(), forgery) {
+        match self.machine.run(MAIN, inputs.into(), forgery) {
             Ok(run) => Ok(RunEnd::Solved(run)),
             Err(Stop::Equation(failure, residue)) => Ok(RunEnd::Equation(failure.place, residue)),
             Err(Stop::Failure(_)) => Ok(RunEnd::Failed),

@@ -13,7 +13,10 @@ use crate::artifact::MAX_INFLATED;
 /// The beginning of the paths in Noir's standard library.
 const LIBRARY: &str = "std/";
 
-/// The position of an opcode in a program. Function 0 is `main`.
+/// The index of `main` among the functions of a program.
+pub(crate) const MAIN: usize = 0;
+
+/// The position of an opcode in a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OpcodeId {
     pub(crate) function: usize,
@@ -116,7 +119,7 @@ impl Sources {
     /// Returns the source line of an opcode, or its number if the line is unknown.
     pub(crate) fn location(&self, place: OpcodeId) -> String {
         self.line(place).unwrap_or_else(|| match place.function {
-            0 => format!("opcode {} of main", place.opcode),
+            MAIN => format!("opcode {} of main", place.opcode),
             function => format!("opcode {} of function {function}", place.opcode),
         })
     }

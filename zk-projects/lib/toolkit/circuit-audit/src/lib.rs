@@ -27,6 +27,10 @@
 //!                    b * i = 1            now b is never zero:              q and i unique
 //! ```
 //!
+//! In names, a wire is *open* while it is not known to be unique, or while a solver has no value
+//! for it. `lc` is a linear combination, `k` a coefficient, and r the order of the field. Wire 0 is
+//! the constant 1. The outputs follow, then the public inputs, the private inputs, and all others.
+//!
 //! Read the modules in this order: `system` (the constraints, and facts about all their witnesses),
 //! `uniqueness`, `search`, `lints` and `report`.
 //!
@@ -203,7 +207,10 @@ pub fn audit_in(
 
     let mut notes = Vec::from_iter(lints::idle(&original));
     if options.removed_inputs > 0 {
-        notes.push(removed_inputs(options.removed_inputs, !findings.is_empty()));
+        notes.push(removed_inputs_note(
+            options.removed_inputs,
+            !findings.is_empty(),
+        ));
         findings = as_suspicions(&original, findings);
     }
 
@@ -271,7 +278,7 @@ impl Analysis {
         clock.report("deriving ranges", 0, 1);
         let system = simplify::simplified(original, clock);
         let mut facts = Facts::new(&system, &[], clock);
-        let given: Vec<(u32, BigUint)> = given(&system, options, &facts).collect();
+        let given: Vec<(u32, BigUint)> = verifier_bounds(&system, options, &facts).collect();
         if !given.is_empty() {
             facts = Facts::new(&system, &given, clock);
         }
@@ -327,6 +334,7 @@ fn suspicions(
     let mut findings = lints::selectors(system, facts, clock);
     findings.extend(lints::not_computed(&options.computed, &analysis.computed));
     if !options.ranges.is_empty() {
+        // `facts` may rely on the declared ranges, so it cannot show that they are enforced.
         let own_facts = Facts::new(system, &[], clock);
         if !clock.has_stopped_work() {
             findings.extend(lints::ranges(options.ranges.iter(), &own_facts));
@@ -377,7 +385,7 @@ fn as_suspicions(original: &System, findings: Vec<Finding>) -> Vec<Finding> {
     findings.into_iter().map(suspicion).collect()
 }
 
-fn removed_inputs(count: u32, has_second_witness: bool) -> String {
+fn removed_inputs_note(count: u32, has_second_witness: bool) -> String {
     let effect = if has_second_witness {
         "A second witness exists, but it may belong to other values of these inputs. To decide this"
     } else {
@@ -427,7 +435,7 @@ fn check_witness(r1cs: &R1cs, witness: &[Fr]) -> Result<(), AuditError> {
 /// Returns the ranges that the verifier checks, as bounds. Leaves out ranges that are looser than
 /// the bounds from the constraints, because [`Facts::new`] does not always lower a bound that it
 /// was given.
-fn given(
+fn verifier_bounds(
     system: &System,
     options: &AuditOptions,
     own_facts: &Facts,
@@ -474,11 +482,11 @@ fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
                 | FindingKind::UnusedWire
         )
     };
-    let moving = findings
+    let changes = findings
         .iter()
         .filter(is_free)
         .flat_map(|finding| &finding.changes);
-    let free: BTreeSet<u32> = moving
+    let free: BTreeSet<u32> = changes
         .map(|change| change.wire)
         .filter(|wire| undecided.contains(wire))
         .collect();

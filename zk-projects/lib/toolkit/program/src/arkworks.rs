@@ -48,6 +48,7 @@ pub fn write_r1cs(
     let labels = Labels::identity(&r1cs);
     write_file(path.as_ref(), |out| r1cs::write(&r1cs, &labels, out))?;
     write_file(&path.as_ref().with_extension("sym"), |out| {
+        // A line is `label,wire,template,name`. Wire 0, the constant, has none.
         for (wire, name) in names.iter().enumerate().skip(1) {
             writeln!(out, "{wire},{wire},0,main.{}", name.escape_debug())?;
         }

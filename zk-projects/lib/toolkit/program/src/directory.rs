@@ -200,10 +200,10 @@ impl KeyDirectory {
         key.check().map_err(invalid(&path))?;
 
         let mut bytes = Vec::new();
-        zkey::write(key, &mut bytes).map_err(failed(&path))?;
+        zkey::write(key, &mut bytes).map_err(io_error(&path))?;
         circuit.check_key(&KeyFile::parse(&bytes).map_err(invalid(&path))?, &path)?;
 
-        fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
+        fs::create_dir_all(&self.directory).map_err(io_error(&self.directory))?;
         let text = json::write_verifying_key(&key.verifying).map_err(invalid(&path))?;
         let manifest = Manifest {
             format: FORMAT,
@@ -282,7 +282,7 @@ impl KeyDirectory {
             io::ErrorKind::NotADirectory => {
                 KeyDirectoryError::NotADirectory(self.directory.clone())
             }
-            _ => failed(&path)(source),
+            _ => io_error(&path)(source),
         })?;
         let manifest: Manifest = json::read_document("manifest", &bytes).map_err(invalid(&path))?;
         check_equal(&path, "format", &manifest.format, &FORMAT)?;
@@ -375,7 +375,7 @@ fn check_equal<T: PartialEq + Display>(
 }
 
 /// Returns a function that adds the path to an error of the operating system.
-pub(crate) fn failed(path: &Path) -> impl FnOnce(io::Error) -> KeyDirectoryError {
+pub(crate) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> KeyDirectoryError {
     let path = path.to_owned();
     |source| match source.kind() {
         io::ErrorKind::AlreadyExists => KeyDirectoryError::Exists(path),
@@ -394,7 +394,7 @@ pub(crate) fn invalid<E: Into<InvalidFile>>(path: &Path) -> impl FnOnce(E) -> Ke
 
 /// Reads a file, and checks that it has the given digest.
 fn read_file(path: &Path, digest: &Digest) -> Result<Vec<u8>, KeyDirectoryError> {
-    let bytes = fs::read(path).map_err(failed(path))?;
+    let bytes = fs::read(path).map_err(io_error(path))?;
     check_digest(path, &Digest::of(&bytes), digest)?;
     Ok(bytes)
 }
@@ -413,5 +413,5 @@ fn write_new(path: &Path, bytes: &[u8]) -> Result<(), KeyDirectoryError> {
         file.write_all(bytes)?;
         file.sync_all()
     };
-    write().map_err(failed(path))
+    write().map_err(io_error(path))
 }

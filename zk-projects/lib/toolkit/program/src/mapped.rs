@@ -51,6 +51,7 @@ impl MappedFile {
     pub(crate) fn digest(&self) -> Digest {
         let starts = (0..self.len()).step_by(HASHED_AT_ONCE);
         Digest::of_pieces(starts.map(|start| {
+            // The previous piece is hashed by now.
             self.release(start.saturating_sub(HASHED_AT_ONCE)..start);
             &self[start..self.len().min(start + HASHED_AT_ONCE)]
         }))

@@ -17,7 +17,7 @@ use proof::statement::{PublicInput, Range};
 use proof::verify::Proof;
 use zeroize::Zeroizing;
 
-use crate::directory::{check_digest, failed, invalid};
+use crate::directory::{check_digest, invalid, io_error};
 use crate::{
     CheckedKeyCache, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput, MappedFile,
 };
@@ -190,7 +190,7 @@ impl KeyDirectory {
         let circuit = program.circuit();
         let manifest = self.load_manifest(circuit)?;
         let path = &self.zkey_path(&manifest.statement);
-        let file = MappedFile::open(path).map_err(failed(path))?;
+        let file = MappedFile::open(path).map_err(io_error(path))?;
 
         let release = |range| file.release(range);
         let check_key = || -> Result<_, KeyDirectoryError> {

@@ -40,8 +40,8 @@ pub(crate) fn decompose(builder: &mut Builder, sum: &Sum, count: usize) -> Bits 
 
     // The highest bit is the rest of the sum. This saves the constraint that would compare the sum
     // with its bits.
-    let half = Fr::from(Fr::MODULUS_MINUS_ONE_DIV_TWO) + Fr::one();
-    bits.push((sum - pack(&bits)) * half.pow([top as u64]));
+    let inverse_of_two = Fr::from(Fr::MODULUS_MINUS_ONE_DIV_TWO) + Fr::one();
+    bits.push((sum - pack(&bits)) * inverse_of_two.pow([top as u64]));
     bits.iter().for_each(|bit| builder.enforce_bit(bit));
     bits
 }
@@ -64,8 +64,8 @@ pub(crate) fn enforce_at_most(builder: &mut Builder, bits: &[Sum], limit: impl F
 
 /// Returns the sum of numbers below 2^32, modulo 2^32.
 pub(crate) fn add32(builder: &mut Builder, numbers: &[Sum]) -> Bits {
-    let carry = numbers.len().next_power_of_two().ilog2() as usize;
-    let mut bits = decompose(builder, &Sum::total(numbers), 32 + carry);
+    let carry_bits = numbers.len().next_power_of_two().ilog2() as usize;
+    let mut bits = decompose(builder, &Sum::total(numbers), 32 + carry_bits);
     bits.truncate(32);
     bits
 }
@@ -85,6 +85,7 @@ pub(crate) fn xor(builder: &mut Builder, a: &[Sum], b: &[Sum]) -> Bits {
 }
 
 fn xor_bit(builder: &mut Builder, a: &Sum, b: &Sum) -> Sum {
+    // a + b - 2 a b
     builder.multiply_add(&(a * -Fr::from(2)), b, &(a + b))
 }
 

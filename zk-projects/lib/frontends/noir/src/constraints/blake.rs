@@ -9,6 +9,7 @@ use crate::builder::{Builder, Sum};
 
 const BLOCK_BYTES: usize = 64;
 const CHUNK_BYTES: usize = 1024;
+const BLAKE3_ROUNDS: usize = 7;
 
 /// The order of the message words in each round of BLAKE2s.
 const SIGMA: [[usize; 16]; 10] = [
@@ -45,6 +46,7 @@ pub(crate) fn blake2s(builder: &mut Builder, bytes: &[Bits]) -> Vec<Bits> {
     for (block, is_last) in blocks(bytes) {
         length += block.len() as u32;
         let mut lower = iv.clone();
+        // The words 12 and 14 of `v` take the byte counter and the flag of the last block.
         lower[4] ^= length;
         lower[6] ^= if is_last { u32::MAX } else { 0 };
 
@@ -69,6 +71,7 @@ pub(crate) fn blake3(builder: &mut Builder, bytes: &[Bits]) -> Vec<Bits> {
 fn subtree(builder: &mut Builder, bytes: &[Bits], chunk: u32, root: u32) -> Vec<Bits> {
     let mut state = words(&gadgets::sha256::initial_state());
     if bytes.len() > CHUNK_BYTES {
+        // The left subtree takes the largest power of two that leaves a chunk for the right one.
         let left_chunks = bytes.len().div_ceil(CHUNK_BYTES).next_power_of_two() / 2;
         let (left, right) = bytes.split_at(left_chunks * CHUNK_BYTES);
         let left = subtree(builder, left, chunk, 0);
@@ -99,7 +102,7 @@ fn compress3(
 
     let message = message(block);
     let mut order = SIGMA[0];
-    for _ in 0..7 {
+    for _ in 0..BLAKE3_ROUNDS {
         round(builder, &mut v, &message, order);
         order = PERMUTATION.map(|i| order[i]);
     }
@@ -109,6 +112,8 @@ fn compress3(
 /// Applies the function G to the columns and then to the diagonals of the state.
 fn round(builder: &mut Builder, v: &mut [Bits], message: &[Sum], order: [usize; 16]) {
     for step in 0..8 {
+        // `v` is a 4 x 4 matrix. From step 4 on, each row is read one column further right than the
+        // row above.
         let [a, b, c, d] = [0, 1, 2, 3].map(|row| 4 * row + (step + step / 4 * row) % 4);
         for (word, first, second) in [(order[2 * step], 16, 12), (order[2 * step + 1], 8, 7)] {
             v[a] = add32(builder, &[pack(&v[a]), pack(&v[b]), message[word].clone()]);

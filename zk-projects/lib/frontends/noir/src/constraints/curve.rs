@@ -62,6 +62,7 @@ pub(crate) fn add(builder: &mut Builder, a: &Point, b: &Point) -> Point {
     let a_is_infinity = builder.is_zero(&a.y);
     let b_is_infinity = builder.is_zero(&b.y);
     let same_x = builder.is_zero(&(&b.x - &a.x));
+    // The line is the tangent if both x are equal, and otherwise the chord.
     let tangent_rise = builder.multiply(&(&a.x * Fr::from(3)), &a.x);
     // If both points are infinity, this is 1 instead of 0, so that the slope is determined.
     let tangent_run = Sum::total([&a.y, &a.y, &a_is_infinity]);
@@ -69,6 +70,7 @@ pub(crate) fn add(builder: &mut Builder, a: &Point, b: &Point) -> Point {
     let run = builder.multiply_add(&same_x, &tangent_run, &(&b.x - &a.x));
     let sum = along_line(builder, a, b, &rise, &run);
 
+    // Replace the result in the cases that the line does not cover.
     let opposite_y = builder.is_zero(&(&a.y + &b.y));
     let are_opposite = builder.multiply(&same_x, &opposite_y);
     let sum = sum.only_if(builder, &are_opposite.complement());
@@ -104,6 +106,7 @@ pub(crate) fn multiply(builder: &mut Builder, point: &Point, bits: &[Sum]) -> Po
     let mut power = base.clone();
     let mut total: Option<Point> = None;
     for bit in &bits[1..] {
+        // `bit - (1 - bit)` is the sign s(i), and negating y negates a point.
         let term = Point {
             x: power.x.clone(),
             y: builder.multiply(&(bit - bit.complement()), &power.y),

@@ -14,6 +14,7 @@ pub(crate) fn index_width(length: usize) -> usize {
 pub(crate) fn enforce_in_bounds(builder: &mut Builder, index: &[Sum], length: usize) {
     match length.checked_sub(1) {
         Some(last) => enforce_at_most(builder, index, |i| last >> i & 1 == 1),
+        // An empty array has no valid index: add the constraint 1 = 0.
         None => builder.enforce_zero(&Sum::constant(1)),
     }
 }
@@ -26,6 +27,7 @@ pub(crate) fn read(builder: &mut Builder, cells: &[Sum], index: &[Sum]) -> Sum {
     };
 
     let (low, high) = cells.split_at(cells.len().min(1 << rest.len()));
+    // The bit is known if it is constant, or if the bounds check forces it to 0.
     if high.is_empty() || *top == Sum::default() {
         return read(builder, low, rest);
     }

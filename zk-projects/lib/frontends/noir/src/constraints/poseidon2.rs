@@ -40,6 +40,7 @@ pub(crate) fn permute(builder: &mut Builder, state: &[Sum; 4]) -> [Sum; 4] {
 
     let mut state = external(state);
     for (round, constants) in CONSTANTS.iter().enumerate() {
+        // The S-box x^5. A partial round has one constant, so `zip` stops after the first word.
         for (word, constant) in state.iter_mut().zip(constants) {
             let x = &*word + Sum::constant(*constant);
             let square = builder.multiply(&x, &x);

@@ -37,6 +37,7 @@ impl Frame<'_, '_> {
             *linear.entry(*witness).or_default() += coefficient.into_repr();
         }
         linear.retain(|_, coefficient| !coefficient.is_zero());
+        // Without products, solve the equation for a witness that no opcode has used yet.
         let mut unused = linear.keys().filter(|w| !self.witnesses.contains_key(w));
         let defined = unused.next_back().copied().filter(|_| products.is_empty());
         let defined = defined.and_then(|witness| linear.remove_entry(&witness));
@@ -44,6 +45,7 @@ impl Frame<'_, '_> {
             parts.push(self.sum(witness) * coefficient);
         }
 
+        // One product fits into the final constraint. Each other one needs a wire.
         let last = products.pop();
         for (first, second) in products {
             parts.push(self.builder().multiply(&first, &second));

@@ -133,7 +133,7 @@ impl Frame<'_, '_> {
         inputs: &[Input],
         outputs: &[Witness; 32],
     ) -> Result<(), NoirError> {
-        self.reserve(inputs.len().saturating_mul(BYTE_COST))?;
+        self.check_room_for(inputs.len().saturating_mul(BYTE_COST))?;
         let message = self.words(inputs, 8);
         let digest = function(self.builder(), &message);
         self.assign_words(outputs, digest);
@@ -172,11 +172,13 @@ impl Frame<'_, '_> {
         if points.len() != scalars.len() || !points.len().is_multiple_of(2) {
             return Err(self.malformed("has different numbers of points and scalars"));
         }
-        self.reserve((points.len() / 2).saturating_mul(PRODUCT_COST))?;
+        self.check_room_for((points.len() / 2).saturating_mul(PRODUCT_COST))?;
 
         let predicate = self.predicate(predicate);
         let mut total: Option<Point> = None;
-        for (point, scalar) in points.as_chunks().0.iter().zip(scalars.chunks(2)) {
+        // Two inputs make a point (x and y), and two make a scalar (its low and its high half).
+        let (points, _) = points.as_chunks::<2>();
+        for (point, scalar) in points.iter().zip(scalars.chunks(2)) {
             let mut point = self.point(*point);
             if !point.is_valid_constant() {
                 point = point.only_if(self.builder(), &predicate);

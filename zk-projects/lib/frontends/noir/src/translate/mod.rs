@@ -22,7 +22,7 @@ use crate::constraints::bits::{self, Bits};
 use crate::constraints::memory;
 use crate::error::NoirError;
 use crate::machine::Run;
-use crate::source::{OpcodeId, Sources};
+use crate::source::{MAIN, OpcodeId, Sources};
 use crate::{Function, Opcode, Program};
 
 /// Maximum number of constraints, of wires and of opcodes. A key of this size has about 10 GB.
@@ -66,7 +66,7 @@ pub(crate) fn translate(
     };
 
     // A witness gets its wire at its first use, so the parameters are used first.
-    let mut main = Frame::new(&mut shared, 0, 0, run)?;
+    let mut main = Frame::new(&mut shared, MAIN, 0, run)?;
     let private = &main.function.private_parameters;
     for witness in public.iter().chain(private) {
         main.sum(*witness);
@@ -159,7 +159,7 @@ impl<'a, 'b> Frame<'a, 'b> {
             self.opcode(opcode)?;
             let constraints = self.shared.builder.r1cs.constraints();
             self.shared.origins.push((self.place, constraints));
-            self.reserve(0)?;
+            self.check_room_for(0)?;
         }
 
         // The results of a hint have wires only after later opcodes have used them.
@@ -301,7 +301,7 @@ impl<'a, 'b> Frame<'a, 'b> {
     }
 
     /// Fails if the translation would be too large with `more` further constraints.
-    fn reserve(&self, more: usize) -> Result<(), NoirError> {
+    fn check_room_for(&self, more: usize) -> Result<(), NoirError> {
         let Builder { r1cs, wires } = &self.shared.builder;
         let size = r1cs.constraints().max(wires.len());
         if size.max(self.shared.origins.len()).saturating_add(more) > MAX_SIZE {

@@ -311,6 +311,7 @@ impl<'a> Comparisons<'a> {
             .filter(|found| !self.is_range_check(found))
         {
             let number = self.operands(found);
+            // A positive constant is taken for the offset `2^n` of a comparison.
             if signed(number.coefficient(0)) > BigInt::zero() {
                 let wires = number.into_iter().filter(|(wire, _)| seen.insert(*wire));
                 compared.extend(wires.map(|(wire, _)| (wire, found.relation)));
@@ -385,7 +386,7 @@ fn is_range(relation: &Relation) -> bool {
 /// A check that the wire is a bit does not count if the relation computes a bit from bits.
 fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
     // For each wire, the number of relations that only say that it is a bit.
-    let mut checks = vec![0; system.wires as usize];
+    let mut bit_checks = vec![0; system.wires as usize];
     for relation in system
         .relations
         .iter()
@@ -393,12 +394,13 @@ fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
     {
         let (wire, _) = relation.wires()[0];
         let bit = Range::covering(&[Fr::zero(), Fr::ONE]);
-        checks[wire as usize] += usize::from(facts.range_from(relation, wire) == bit);
+        bit_checks[wire as usize] += usize::from(facts.range_from(relation, wire) == bit);
     }
 
     let results: BTreeSet<u32> = facts.zero_tests.iter().map(|test| test.result).collect();
     let computes_bit = |relation: &Relation, wire: u32| {
-        let is_bit = |(other, _): &(u32, _)| checks[*other as usize] > 0 || results.contains(other);
+        let is_bit =
+            |(other, _): &(u32, _)| bit_checks[*other as usize] > 0 || results.contains(other);
         relation.wires().iter().all(is_bit)
             && facts
                 .range_from(relation, wire)
@@ -406,20 +408,23 @@ fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
     };
 
     let mut unused = HashMap::new();
-    let mut left: Vec<usize> = system.uses.iter().map(Vec::len).collect();
+    let mut remaining_uses: Vec<usize> = system.uses.iter().map(Vec::len).collect();
     let mut queue: Vec<u32> = (system.inputs.end..system.wires).collect();
     while let Some(wire) = queue.pop() {
-        if wire < system.inputs.end || left[wire as usize] != 1 + checks[wire as usize] {
+        if wire < system.inputs.end
+            || remaining_uses[wire as usize] != 1 + bit_checks[wire as usize]
+        {
             continue;
         }
         let mut uses = system.uses[wire as usize].iter();
         let last = uses.find(|(index, at)| !unused.contains_key(index) && !at.a && !at.b);
         if let Some(&(index, _)) = last
-            && (checks[wire as usize] == 0 || computes_bit(&system.relations[index as usize], wire))
+            && (bit_checks[wire as usize] == 0
+                || computes_bit(&system.relations[index as usize], wire))
         {
             unused.insert(index, wire);
             for (other, _) in system.relations[index as usize].wires() {
-                left[other as usize] -= 1;
+                remaining_uses[other as usize] -= 1;
                 queue.push(other);
             }
         }

@@ -145,6 +145,7 @@ pub(crate) fn unsatisfiable(system: &System) -> Vec<Finding> {
 /// Returns a note about constraints that always hold or repeat an earlier one. They cost time, but
 /// are not a fault.
 pub(crate) fn idle(system: &System) -> Option<String> {
+    // The default is the form of `0 = 0`, so a constraint that always holds counts as repeated.
     let mut seen = HashSet::from([Default::default()]);
     let relations = (0..).zip(&system.relations);
     let idle = relations.filter(|(_, relation)| !seen.insert(relation.normalised()));
@@ -246,6 +247,8 @@ fn weighted_choice(system: &System, selector: u32) -> Option<u32> {
         _ => None,
     };
 
+    // Search for a sum that adds the result of a product of one kind to a product of the other
+    // kind: either to its result, or within its own constraint.
     let both = [Fr::zero(), Fr::ONE].map(products);
     [[0, 1], [1, 0]].into_iter().find_map(|[one, other]| {
         let others: HashSet<u32> = both[other].values().filter_map(result).collect();
@@ -285,35 +288,36 @@ fn is_choice(
     // Let `out` be a wire of `result`, `k` its coefficient, and `rest` the other terms. Then `out`
     // is `(selector * difference - rest) / k`. Search for a wire `out` that is a selection
     // between two values.
-    let here = outside.clone().any(|&(_, k)| {
+    let selects_here = outside.clone().any(|&(_, k)| {
         k.inverse()
-            .is_some_and(|k| is_mixed(&(difference * k), &(result * -k)))
+            .is_some_and(|k| cancels_partly(&(difference * k), &(result * -k)))
     });
 
     let [(product, k)] = *result.as_slice() else {
-        return here;
+        return selects_here;
     };
     let difference = difference * k.inverse().expect("no coefficient is zero");
     let mut users = system.uses[product as usize]
         .iter()
         .filter(|(user, _)| *user != index);
-    here || users.any(|(user, _)| {
-        system.relations[*user as usize].combinations().any(|lc| {
-            let k = lc.coefficient(product).inverse();
-            k.is_some_and(|k| is_mixed(&difference, &(lc * k)))
+    selects_here
+        || users.any(|(user, _)| {
+            system.relations[*user as usize].combinations().any(|lc| {
+                let k = lc.coefficient(product).inverse();
+                k.is_some_and(|k| cancels_partly(&difference, &(lc * k)))
+            })
         })
-    })
 }
 
 /// Returns whether `rest` cancels at least one but not all terms of `difference`.
-fn is_mixed(difference: &LinearCombination, rest: &LinearCombination) -> bool {
-    let taken_back = |(wire, k): &&(u32, Fr)| rest.coefficient(*wire) == -*k;
+fn cancels_partly(difference: &LinearCombination, rest: &LinearCombination) -> bool {
+    let is_cancelled = |(wire, k): &&(u32, Fr)| rest.coefficient(*wire) == -*k;
     let wires = difference
         .iter()
-        .filter(taken_back)
+        .filter(is_cancelled)
         .filter(|(wire, _)| *wire != 0)
         .count();
-    wires > 0 && difference.iter().any(|term| !taken_back(&term))
+    wires > 0 && difference.iter().any(|term| !is_cancelled(&term))
 }
 
 /// The linear combination `slope * wire + offset`.

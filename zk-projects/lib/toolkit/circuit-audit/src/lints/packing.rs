@@ -175,6 +175,7 @@ fn too_wide(
 
     let digits = Digits::new(sum, &facts.ranges).filter(|digits| !digits.are_unique())?;
     let total = sum.evaluate(&search.solver.old);
+    // The witness may hold the digits of x or those of x + r, so try both.
     let changes = (0..2).find_map(|wraps| {
         let changes = search.with_inputs(&digits.decompose(total, wraps)?)?;
         let is_hidden = changes.iter().all(|change| !system.is_public(change.wire));
@@ -193,6 +194,7 @@ fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[LinearCombination]) 
     let mut pairs = Vec::new();
     let mut seen = HashSet::new();
     for sum in sums {
+        // Pair each term with all later ones in a short sum, and only with the next in a long one.
         let reach = if sum.len() <= MAX_UNORDERED {
             sum.len()
         } else {
@@ -204,6 +206,7 @@ fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[LinearCombination]) 
             let (first_wire, first_weight) = first;
             let (second_wire, second_weight) = second;
             let are_bits = facts.is_bit(first_wire) && facts.is_bit(second_wire);
+            // Equal squares mean weights that differ at most in their sign.
             let is_new = !are_bits
                 && first_weight.square() != second_weight.square()
                 && seen.len() < MAX_PAIRS
@@ -227,23 +230,25 @@ fn digits(sum: &[(u32, Fr)], (low, k): (u32, Fr), (high, l): (u32, Fr)) -> Optio
     let ratio = l * unit;
     let base = signed(l * unit);
     let is_power = |radix: u32| {
+        // A power of the radix is written as a 1 followed by zeros.
         let text = base.to_str_radix(radix);
         text.len() > 1 && text.trim_end_matches('0') == "1"
     };
-    let has_third = || {
+    let has_third_digit = || {
         sum.iter()
             .any(|(_, weight)| *weight == l * ratio || *weight * ratio == k)
     };
 
     let is_small = base.sign() == Sign::Plus && base.bits() <= u32::BITS.into();
     let is_round = is_power(2) || is_power(10);
-    let is_base = is_round && base >= BigInt::from(8) || (is_round || is_small) && has_third();
+    let is_base =
+        is_round && base >= BigInt::from(8) || (is_round || is_small) && has_third_digit();
 
     let is_between = |(_, other): &(u32, Fr)| {
         let weight = signed(*other * unit);
         weight > BigInt::from(1) && weight < base
     };
-    let is_large = is_power(2) && base > BYTE.into() && has_third();
+    let is_large = is_power(2) && base > BYTE.into() && has_third_digit();
     let is_clear = (base == BYTE.into() || is_large) && !sum.iter().any(is_between);
 
     is_base.then_some(Pair {

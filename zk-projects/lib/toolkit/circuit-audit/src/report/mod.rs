@@ -409,8 +409,8 @@ impl Report {
             let numbers = alike.iter().flat_map(numbers).copied();
             Vec::from_iter(numbers.filter(|number| seen.insert(*number)))
         };
-        let wires = all(|it| &it.wires);
-        let constraints = all(|it| &it.constraints);
+        let wires = all(|finding| &finding.wires);
+        let constraints = all(|finding| &finding.constraints);
 
         let label = match finding.certainty {
             Certainty::Confirmed => "",

@@ -17,6 +17,12 @@ const MAX_PER_GAP: usize = 3;
 const MAX_FLAGS: usize = 64;
 /// Number of entries of [`edge`].
 const EDGE_VALUES: usize = 8;
+/// Number of these entries that are tried for all inputs at once.
+const COMMON_EDGES: usize = 3;
+/// Largest number of outputs that [`unusual`] sets to true.
+const MAX_TRUE_OUTPUTS: usize = 2;
+/// Number of sets of ordinary inputs that [`unusual`] tries.
+const SEEDS: u64 = 3;
 
 /// Returns small values for the inputs, within their ranges. Each seed gives other values.
 pub(crate) fn ordinary(analysis: &Analysis, seed: u64) -> Vec<(u32, Fr)> {
@@ -40,6 +46,7 @@ pub(crate) fn ordinary(analysis: &Analysis, seed: u64) -> Vec<(u32, Fr)> {
 pub(crate) fn promising<'a>(gaps: &'a [Gap], templates: &BTreeMap<u32, String>) -> Vec<&'a Gap> {
     let mut counts = BTreeMap::new();
     let mut gaps: Vec<&Gap> = gaps.iter().collect();
+    // The key is the number of earlier gaps with the same template and rule.
     gaps.sort_by_cached_key(|gap| {
         let count = counts.entry((templates.get(&gap.wires[0]), gap.rule));
         *count.and_modify(|count| *count += 1).or_insert(0)
@@ -59,6 +66,8 @@ pub(crate) fn at_gap(analysis: &Analysis, gap: &Gap) -> Vec<Goal> {
     };
 
     if gap.rule == MissingRule::WideBits {
+        // Make the number small, so that adding r still fits: set the highest few digits to their
+        // least values, or else all digits.
         let highest = gap.wires.iter().rev().map(|wire| (*wire, ends(*wire)[0]));
         let counts = [gap.wires.len().div_ceil(32), gap.wires.len()];
         return Vec::from(counts.map(|count| with_values(highest.clone().take(count).collect())));
@@ -126,12 +135,16 @@ pub(crate) fn unusual(analysis: &Analysis) -> impl Iterator<Item = Goal> {
         ..Goal::default()
     };
     let at_edge = |wire: u32, kind| (wire, edge(facts.ranges.get(wire), kind));
-    let all = move |kind| system.inputs.clone().map(|w| at_edge(w, kind)).collect();
+    let all_at_edge = move |kind| system.inputs.clone().map(|w| at_edge(w, kind)).collect();
 
     let flags = (1..system.inputs.start).filter(|output| facts.is_bit(*output));
-    let flags = flags.take(2).map(|output| vec![(output, Fr::ONE)]);
-    let varied = (1..4).map(|seed| ordinary(analysis, seed));
-    let all = flags.chain((0..3).map(all)).chain(varied);
+    let flags = flags
+        .take(MAX_TRUE_OUTPUTS)
+        .map(|output| vec![(output, Fr::ONE)]);
+    let varied = (1..=SEEDS).map(|seed| ordinary(analysis, seed));
+    let all = flags
+        .chain((0..COMMON_EDGES).map(all_at_edge))
+        .chain(varied);
 
     // Each round takes every input, each with another edge.
     let round = move |round: usize| {

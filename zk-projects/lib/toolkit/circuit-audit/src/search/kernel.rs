@@ -95,16 +95,18 @@ fn settle_single(
         }
     }
 
-    let mut left: Vec<usize> = rows.iter().map(|row| row.len()).collect();
-    let mut ready: Vec<usize> = (0..rows.len()).filter(|index| left[*index] == 1).collect();
+    let mut open_counts: Vec<usize> = rows.iter().map(|row| row.len()).collect();
+    let mut ready: Vec<usize> = (0..rows.len())
+        .filter(|index| open_counts[*index] == 1)
+        .collect();
     while let Some(index) = ready.pop() {
         let Some((wire, _)) = rows[index].iter().find(|(wire, _)| open.contains(wire)) else {
             continue;
         };
         open.remove(wire);
         for user in &uses[wire] {
-            left[*user] -= 1;
-            if left[*user] == 1 {
+            open_counts[*user] -= 1;
+            if open_counts[*user] == 1 {
                 ready.push(*user);
             }
         }
@@ -127,6 +129,7 @@ struct Pivot {
 /// Brings the rows into echelon form. Returns the pivots in order (no row contains an earlier
 /// pivot). Returns `None` if this takes too much work.
 fn eliminate(mut rows: Vec<LinearCombination>, clock: &Clock<'_>) -> Option<Vec<Pivot>> {
+    // The length and the index of each row, so that the shortest comes first.
     let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
     let mut uses: BTreeMap<u32, BTreeSet<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {
@@ -186,6 +189,7 @@ fn eliminate(mut rows: Vec<LinearCombination>, clock: &Clock<'_>) -> Option<Vec<
 fn direction(free: u32, pivots: &[Pivot]) -> Direction {
     let mut vector = BTreeMap::from([(free, Fr::one())]);
     let at = |vector: &BTreeMap<u32, Fr>, wire: u32| vector.get(&wire).copied().unwrap_or_default();
+    // Back substitution: besides its own pivot, a row has only later pivots and free wires.
     for Pivot { wire: pivot, row } in pivots.iter().rev() {
         let others = row.iter().filter(|(wire, _)| wire != pivot);
         let rest: Fr = others.map(|&(wire, k)| k * at(&vector, wire)).sum();

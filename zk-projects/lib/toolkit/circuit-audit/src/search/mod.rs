@@ -47,6 +47,8 @@ const MIN_TRIALS: usize = 4;
 const MAX_TRIALS: usize = 100;
 /// Within these limits, the witnesses for unusual inputs have about so many wires together.
 const TRIED_WIRES: usize = 200_000;
+/// Number of the integers `x`, `x + r`, `x + 2 r`, ... whose digits are tried.
+const TRIED_ALIASES: u8 = 3;
 
 /// The source of the first witness.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -112,17 +114,17 @@ impl<'a> Search<'a> {
         let ordinary = goals::ordinary(self.analysis, 0);
 
         // Start from ordinary inputs, then from zeros, then from ones.
-        for all in [None, Some(Fr::zero()), Some(Fr::ONE)] {
+        for fill in [None, Some(Fr::zero()), Some(Fr::ONE)] {
             self.solver.old = vec![Fr::zero(); self.analysis.system.wires as usize];
             self.solver.old[0] = Fr::ONE;
             for &(wire, value) in &ordinary {
-                self.solver.old[wire as usize] = all.unwrap_or(value);
+                self.solver.old[wire as usize] = fill.unwrap_or(value);
             }
 
             if let Some(witness) = self.reach(&Goal::default()) {
                 return Some(witness);
             }
-            if let Answer::Witness(witness) = self.run(&self.solver.old)
+            if let Answer::Witness(witness) = self.run_program(&self.solver.old)
                 && self.is_valid(&witness)
             {
                 return Some(witness.into());
@@ -156,11 +158,15 @@ impl<'a> Search<'a> {
     }
 
     /// Runs the witness program with the inputs among the wires.
-    fn run(&self, wires: &[Fr]) -> Answer {
+    fn run_program(&self, wires: &[Fr]) -> Answer {
         let program = self.program.filter(|_| !self.clock.is_over());
         match program.map(|program| program(self.inputs(wires))) {
-            Some(Answer::Witness(it)) if it.len() != self.r1cs.wires as usize => Answer::Unknown,
-            Some(Answer::Witness(it)) if self.inputs(&it) != self.inputs(wires) => Answer::Unknown,
+            Some(Answer::Witness(witness)) if witness.len() != self.r1cs.wires as usize => {
+                Answer::Unknown
+            }
+            Some(Answer::Witness(witness)) if self.inputs(&witness) != self.inputs(wires) => {
+                Answer::Unknown
+            }
             None | Some(Answer::Unknown) => Answer::Unknown,
             Some(answer) => {
                 self.has_program_answered.set(true);
@@ -394,7 +400,7 @@ impl<'a> Search<'a> {
         valid: Option<Arc<[Fr]>>,
     ) -> Option<Arc<[Fr]>> {
         let is_new = |kind| self.found.findings.iter().all(|old| old.kind != kind);
-        let finding = match (self.run(wires), valid.clone()) {
+        let finding = match (self.run_program(wires), valid.clone()) {
             (Answer::Refused(reason), Some(valid)) if is_new(FindingKind::ProgramRefuses) => {
                 let explanation = format!(
                     "the constraints accept these inputs, but the witness program refuses them. Either a check is only an `assert`, or an honest prover cannot prove a true statement. The program says: {reason}"
@@ -453,7 +459,7 @@ impl<'a> Search<'a> {
         let is_cause = |input: &u32| {
             let mut wires = wires.to_vec();
             wires[*input as usize] = self.first[*input as usize];
-            matches!(self.run(&wires), Answer::Witness(_))
+            matches!(self.run_program(&wires), Answer::Witness(_))
         };
         let changed = inputs
             .clone()
@@ -463,6 +469,7 @@ impl<'a> Search<'a> {
     }
 
     fn has_free_output(&self) -> bool {
+        // Outputs have the lowest numbers, and a second witness changes no input.
         let first = self.found.changed.first();
         first.is_some_and(|wire| self.analysis.system.is_public(*wire))
     }
@@ -492,7 +499,7 @@ impl<'a> Search<'a> {
     fn aliases(&self, gap: &Gap) -> Vec<Vec<(u32, Fr)>> {
         let digits = Digits::new(&gap.digits, &self.analysis.facts.ranges);
         let total = gap.digits.evaluate(&self.solver.old);
-        let all = (0..3).filter_map(|wraps| digits.as_ref()?.decompose(total, wraps));
+        let all = (0..TRIED_ALIASES).filter_map(|wraps| digits.as_ref()?.decompose(total, wraps));
         all.filter(|alias| alias.iter().any(|&(w, x)| self.value(w) != x))
             .collect()
     }
@@ -521,7 +528,7 @@ impl<'a> Search<'a> {
         };
 
         let mut wires: Vec<u32> = changes.iter().map(|change| change.wire).collect();
-        let needs_output = must_change == MustChange::Output && system.inputs.start > 1;
+        let needs_output = must_change == MustChange::Output && system.has_outputs();
         let has_effect = wires.iter().any(|wire| system.is_public(*wire))
             || (!needs_output && !self.is_switched_off(&changes, other));
         let is_new = gap.is_some() || self.found.wants(&wires);
@@ -653,7 +660,7 @@ impl<'a> Search<'a> {
     /// output depends on the sign.
     pub(crate) fn second_secrets(&mut self) -> Vec<Finding> {
         let system = &self.analysis.system;
-        if system.inputs.start == 1 || system.public_inputs.is_empty() {
+        if !system.has_outputs() || system.public_inputs.is_empty() {
             return Vec::new();
         }
 
@@ -671,6 +678,7 @@ impl<'a> Search<'a> {
         let system = &self.analysis.system;
         let old = self.value(secret);
         let changes = self.with_inputs(&[(secret, -old)])?;
+        // If an unrelated value fits too, more than the sign of the secret is free.
         let next = old + Fr::ONE;
         if old.is_zero()
             || !changes.iter().any(|change| system.is_public(change.wire))

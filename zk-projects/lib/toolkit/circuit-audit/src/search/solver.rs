@@ -36,6 +36,12 @@ const ATTEMPT_WITHOUT_CONFLICTS: u8 = 2;
 const ATTEMPT_WITHOUT_COMPARED: u8 = 3;
 /// The cost of a division, in terms.
 const DIVISION_COST: usize = 50;
+/// The cost of computing one digit of a number, in terms.
+const DIGIT_COST: usize = 8;
+/// The cost of finding the roots of a polynomial, in terms for each unit of its squared degree.
+const ROOTS_COST: usize = 200;
+/// Number of terms that [`Solver::allow_work`] adds for each relation.
+const WORK_PER_RELATION: usize = 100;
 
 /// Conditions for a witness whose inputs may differ from the old ones.
 #[derive(Debug, Clone, Default)]
@@ -98,7 +104,7 @@ impl<'a> Solver<'a> {
     /// witness a few times.
     pub(crate) fn allow_work(&mut self, terms: usize) {
         self.work = 0;
-        self.limit = terms + 100 * self.is_queued.len();
+        self.limit = terms + WORK_PER_RELATION * self.is_queued.len();
     }
 
     /// Returns whether the allowed work or the time is used up. All further attempts then fail.
@@ -191,6 +197,7 @@ impl<'a> Solver<'a> {
             && uses.next().is_none()
     }
 
+    /// Ends an attempt: returns its witness if it has one, and undoes its assignments.
     fn finish(&mut self, is_solved: bool) -> Option<Vec<Fr>> {
         let found = is_solved.then(|| self.values.iter().copied().collect());
         self.forget(0);
@@ -296,6 +303,7 @@ impl<'a> Solver<'a> {
         result.is_ok()
     }
 
+    /// Undoes all assignments of this attempt except the first `count`.
     fn forget(&mut self, count: usize) {
         for wire in self.trail.drain(count..) {
             self.values[wire as usize] = None;
@@ -363,7 +371,7 @@ impl<'a> Solver<'a> {
     /// Returns whether too many wires of a relation have no values. This test is quick, because the
     /// last wires of a long sum usually get their values last.
     fn must_wait(&self, relation: &Relation) -> bool {
-        let open = |lc: &'_ LinearCombination| {
+        let last_two_open = |lc: &'_ LinearCombination| {
             let mut wires = lc.iter().rev().map(|(wire, _)| *wire);
             [(); 2].map(|()| wires.find(|wire| self.values[*wire as usize].is_none()))
         };
@@ -376,7 +384,7 @@ impl<'a> Solver<'a> {
 
         let RelationParts { a, b, c } = relation.parts();
         has_open(a) && has_open(b)
-            || matches!(open(c), [Some(x), Some(y)] if has_no_range(x) || has_no_range(y))
+            || matches!(last_two_open(c), [Some(x), Some(y)] if has_no_range(x) || has_no_range(y))
     }
 
     /// Sets the wires that the relation determines, or checks it if all its wires have values.
@@ -394,6 +402,7 @@ impl<'a> Solver<'a> {
             [] => Err(Conflict),
             [(wire, _)] if total.is_zero() => self.set(wire, total),
             [(wire, k)] => {
+                // The inverses of 1 and -1 need no division.
                 self.work += usize::from(k.square() != Fr::ONE) * DIVISION_COST;
                 self.set(wire, total * inverse(k))
             }
@@ -403,7 +412,7 @@ impl<'a> Solver<'a> {
                     let values = ranges.at_extreme(&open, total).unwrap_or_default();
                     return values.into_iter().try_for_each(|(w, x)| self.set(w, x));
                 };
-                self.work += DIVISION_COST + 8 * open.len();
+                self.work += DIVISION_COST + DIGIT_COST * open.len();
                 let values = digits.decompose(total, 0).ok_or(Conflict)?;
                 values.into_iter().try_for_each(|(w, x)| self.set(w, x))
             }
@@ -424,6 +433,8 @@ impl<'a> Solver<'a> {
     /// Returns the roots of the nearest equation in which the wire is the only variable.
     fn roots(&mut self, wire: u32) -> Option<Vec<Fr>> {
         let system = &self.analysis.system;
+        // The wire is the variable x. Express its neighbours as rational functions of x, until a
+        // relation has no further wire to solve for. That relation is the equation.
         let mut functions = HashMap::new();
         let mut queue = VecDeque::new();
         let mut next = Some((wire, Fraction::polynomial(&[Fr::ZERO, Fr::ONE])));
@@ -451,7 +462,7 @@ impl<'a> Solver<'a> {
                 Some(wire) => next = Some((wire, function)),
                 None if function.numerator.is_zero() => {}
                 None => {
-                    self.work += 200 * degree * degree;
+                    self.work += ROOTS_COST * degree * degree;
                     return Some(function.numerator.roots());
                 }
             }
@@ -489,6 +500,7 @@ impl<'a> Solver<'a> {
             wires.dedup();
         }
 
+        // With the open wire moved to one side, `factor * other = c` is `rest = weight * wire`.
         let rest = || factor.times(&known(other)).plus(-Fr::ONE, &known(c));
         match *wires.as_slice() {
             [] => Some((None, rest())),

@@ -60,18 +60,18 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
         .map(Relation::parts)
         .filter(|parts| parts.c.is_empty());
     let factors = zero_products.flat_map(|parts| [parts.a, parts.b]);
-    let in_zero_products: HashSet<u32> = factors.filter_map(|lc| Some(root(lc)?.0)).collect();
+    let in_zero_products: HashSet<u32> = factors.filter_map(root).map(|(wire, _)| wire).collect();
 
     // The products `x * inverse = 1 - result` by `x` and `result`. To keep this map small, it has
     // only results that are a factor of zero.
-    let mut seconds = HashMap::new();
+    let mut inverse_products = HashMap::new();
     for (index, relation) in (0..).zip(&system.relations) {
         if let Relation::Product { a, b, c } = relation
             && let Some((result, if_zero)) = root(c)
             && in_zero_products.contains(&result)
         {
             for (x, hint) in [(a, b), (b, a)] {
-                seconds
+                inverse_products
                     .entry((x.monic(), result))
                     .or_insert((index, hint, if_zero));
             }
@@ -80,7 +80,7 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
 
     let test = |first: u32, x: &LinearCombination, other: &LinearCombination| {
         let (result, if_not_zero) = root(other)?;
-        let &(second, hint, if_zero) = seconds.get(&(x.monic(), result))?;
+        let &(second, hint, if_zero) = inverse_products.get(&(x.monic(), result))?;
         Some(ZeroTest {
             result,
             inverse: root(hint).map(|(wire, _)| wire),
@@ -176,6 +176,7 @@ impl Facts {
         let wires = relation.combinations().flatten().map(|(wire, _)| *wire);
         let numbers = wires.filter(|wire| *wire != 0 && !self.is_bit(*wire) && may_change(*wire));
         let mut numbers: Vec<u32> = numbers.collect();
+        // Wires whose range wraps around r come first.
         numbers.sort_by_key(|wire| self.bound(*wire).is_some());
 
         numbers.into_iter().take(MAX_NARROWED).find_map(|wire| {
@@ -267,6 +268,7 @@ pub(crate) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr)
     let (a0, a1) = split(a);
     let (b0, b1) = split(b);
     let (c0, c1) = split(c);
+    // (a0 + a1 x) (b0 + b1 x) - (c0 + c1 x)
     Polynomial::new(vec![a0 * b0 - c0, a0 * b1 + a1 * b0 - c1, a1 * b1])
 }
 
@@ -280,6 +282,7 @@ fn range_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<Range
             if is_set { Fr::one() } else { Fr::zero() }
         };
         let polynomial = polynomial(relation, wire, value);
+        // The zero polynomial allows every value of the wire.
         if polynomial.is_zero() {
             return None;
         }

@@ -205,8 +205,8 @@ impl System {
     pub(crate) fn new(r1cs: &R1cs, options: &AuditOptions) -> Result<Self, AuditError> {
         let first = 1 + u64::from(r1cs.public_outputs);
         let end = first + u64::from(r1cs.public_inputs) + u64::from(r1cs.private_inputs);
-        let is_square = r1cs.b.len() == r1cs.a.len() && r1cs.c.len() == r1cs.a.len();
-        if end > u64::from(r1cs.wires) || !is_square {
+        let has_equal_lengths = r1cs.b.len() == r1cs.a.len() && r1cs.c.len() == r1cs.a.len();
+        if end > u64::from(r1cs.wires) || !has_equal_lengths {
             return Err(AuditError::Malformed);
         }
         let mut terms = [&r1cs.a, &r1cs.b, &r1cs.c]
@@ -223,7 +223,7 @@ impl System {
         let mut relations: Vec<Relation> = rows
             .map(|((a, b), c)| Relation::new(combination(a), combination(b), combination(c)))
             .collect();
-        let added = name_bits(&mut relations, r1cs.wires)?;
+        let added = add_bit_wires(&mut relations, r1cs.wires)?;
         let wires = r1cs.wires + u32::try_from(added.len()).map_err(|_| AuditError::Malformed)?;
         let uses = uses(&relations, wires);
 
@@ -275,6 +275,11 @@ impl System {
         self.public_inputs.end..self.inputs.end
     }
 
+    /// Returns whether the circuit has outputs. They lie between the constant and the inputs.
+    pub(crate) fn has_outputs(&self) -> bool {
+        self.inputs.start > 1
+    }
+
     /// Returns whether the verifier knows the wire: it is an output, a public input or the
     /// constant.
     pub(crate) fn is_public(&self, wire: u32) -> bool {
@@ -315,7 +320,7 @@ fn uses(relations: &[Relation], wires: u32) -> Vec<Vec<(u32, Places)>> {
 }
 
 /// Adds a wire for each sum that is constrained to be a bit.
-fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<AddedBit>, AuditError> {
+fn add_bit_wires(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<AddedBit>, AuditError> {
     let mut added = Vec::new();
     let mut sums = Vec::new();
     for (index, relation) in (0..).zip(relations.iter_mut()) {
@@ -358,6 +363,7 @@ fn abbreviate(
     definition: &LinearCombination,
 ) {
     // One of the wires may also occur beside the sum, so try two.
+    // The first term may be the constant, and the last is the new wire: skip both.
     let pivots = [definition[1], definition[definition.len() - 2]].map(|(wire, _)| wire);
     let shortest = |lc: &LinearCombination| {
         let forms = pivots.map(|pivot| lc.eliminated(pivot, definition));

@@ -61,6 +61,7 @@ impl Range {
     pub(crate) fn normalised(self) -> Option<Self> {
         let width = self.width();
         let low = match self.low.bits() {
+            // Such a number is below r / 2 in magnitude, so it is already nearest to zero.
             ..=250 => self.low,
             _ => signed(element(&self.low)),
         };
@@ -75,6 +76,7 @@ impl Range {
         let low = &self.high - reduced(&(&self.high - &other.low));
         let high = &low + other.width();
 
+        // If the copy before it overlaps `self` too, the intersection is not one interval.
         let is_only_overlap = high >= self.low && &high - &*MODULUS < self.low;
         let new = if is_only_overlap {
             Self {
@@ -134,6 +136,7 @@ impl Ranges {
     pub(crate) fn usual_bases(&self) -> Vec<Fr> {
         let mut counts: BTreeMap<BigInt, usize> = BTreeMap::new();
         for range in self.0.iter().flatten() {
+            // `high + 1` is a power of two if all bits of `high` are ones.
             if range.low.is_zero()
                 && !range.is_bit()
                 && range.high.magnitude().count_ones() == range.high.bits()
@@ -156,6 +159,7 @@ impl Ranges {
         let interval = self.interval(terms).filter(|sum| sum.width() < *MODULUS)?;
         let end = interval.ends().iter().position(|end| *end == total)?;
         let value = |&(wire, k): &(u32, Fr)| {
+            // A wire with a negative weight is at the opposite end of its own range.
             let is_negative = signed(k).sign() == Sign::Minus;
             Some((wire, self.get(wire)?.ends()[end ^ usize::from(is_negative)]))
         };
@@ -171,6 +175,7 @@ impl Ranges {
 
 /// Returns whether `low..=high` contains a multiple of the positive number `step`.
 pub(crate) fn has_multiple(low: &BigInt, high: &BigInt, step: &BigInt) -> bool {
+    // Round `high` down to a multiple. A single `%` would round negative numbers up.
     high - (high % step + step) % step >= *low
 }
 

@@ -26,6 +26,7 @@ pub(crate) struct Table<T> {
 impl<T> Table<T> {
     /// Returns the entry for a row of a table over `bits`, which must include this table's bits.
     pub(crate) fn at(&self, bits: &[u32], row: usize) -> &T {
+        // Pick this table's bits out of `row`, and pack them into an index.
         let own = bits.iter().enumerate();
         let own = own.filter(|(_, bit)| self.bits.contains(bit)).enumerate();
         let index: usize = own.map(|(to, (from, _))| (row >> from & 1) << to).sum();
@@ -45,11 +46,11 @@ impl Tables {
             rows: vec![Fr::ONE],
         });
 
-        let mut left = Vec::new();
+        let mut without_table = Vec::new();
         let mut found = Vec::new();
         for relation in &system.relations {
             let wires = relation.wires();
-            left.push(wires.len());
+            without_table.push(wires.len());
             match (relation, wires.as_slice()) {
                 (Relation::Product { .. }, &[(bit, _)]) if facts.is_bit(bit) => {
                     let bits = vec![bit];
@@ -70,8 +71,8 @@ impl Tables {
                 }
                 tables.0[wire as usize] = Some(table);
                 for (index, relation) in system.relations_of(wire) {
-                    left[index as usize] -= 1;
-                    if left[index as usize] == 1 {
+                    without_table[index as usize] -= 1;
+                    if without_table[index as usize] == 1 {
                         ready.push(relation);
                     }
                 }

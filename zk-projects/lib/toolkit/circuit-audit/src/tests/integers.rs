@@ -1,5 +1,6 @@
 //! Comparisons, divisions and roots of integers.
 
+use super::ProductForm::{Inline, OwnWire};
 use super::*;
 
 /// Adds circomlib's `LessThan(bits)`, and returns its result.
@@ -15,12 +16,12 @@ fn assert_less(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) {
     circuit.assert(wire(is_less), one(), one());
 }
 
-/// Returns a circuit for 1000 / 7 with the quotient 3 and the remainder 4. It accepts remainders
-/// below `divisor + slack`.
-fn division(divisor: &Sum, quotient_bits: usize, slack: i64, in_one: bool) -> Circuit {
+/// Returns a circuit for 1000 / 7 with the quotient in wire 3 and the remainder in wire 4. It
+/// accepts remainders below `divisor + slack`.
+fn division(divisor: &Sum, quotient_bits: usize, slack: i64, form: ProductForm) -> Circuit {
     let mut circuit = Circuit::new(&[1000, 7], &[]);
     let [quotient, rest] = [142_u8, 6].map(|value| wire(circuit.hint(Fr::from(value))));
-    if in_one {
+    if form == Inline {
         circuit.assert(quotient.clone(), divisor.clone(), minus(&wire(1), &rest));
     } else {
         let product = wire(circuit.product(&quotient, divisor));
@@ -35,24 +36,24 @@ fn division(divisor: &Sum, quotient_bits: usize, slack: i64, in_one: bool) -> Ci
 
 #[test]
 fn division_is_unique_only_if_the_remainder_is_less_than_the_divisor() {
-    for in_one in [true, false] {
-        assert!(division(&wire(2), 16, 0, in_one).audit().is_clean());
-        assert!(free_wires(&division(&wire(2), 16, 1, in_one).audit()).contains(&3));
+    for form in [Inline, OwnWire] {
+        assert!(division(&wire(2), 16, 0, form).audit().is_clean());
+        assert!(free_wires(&division(&wire(2), 16, 1, form).audit()).contains(&3));
     }
-    assert!(division(&number(7), 16, 0, true).audit().is_clean());
-    assert!(free_wires(&division(&number(7), 16, 1, true).audit()).contains(&3));
+    assert!(division(&number(7), 16, 0, Inline).audit().is_clean());
+    assert!(free_wires(&division(&number(7), 16, 1, Inline).audit()).contains(&3));
 }
 
 #[test]
 fn division_whose_product_can_overflow_is_not_proved_unique() {
-    assert!(division(&wire(2), 245, 0, true).audit().is_clean());
-    let report = division(&wire(2), 246, 0, true).audit();
+    assert!(division(&wire(2), 245, 0, Inline).audit().is_clean());
+    let report = division(&wire(2), 246, 0, Inline).audit();
     assert_eq!(report.gaps[0].rule, MissingRule::Remainder);
 }
 
 #[test]
 fn second_quotient_is_shown_and_satisfies_the_constraints() {
-    assert!(free_wires(&division(&wire(2), 16, 100, true).audit()).contains(&3));
+    assert!(free_wires(&division(&wire(2), 16, 100, Inline).audit()).contains(&3));
     let mut circuit = Circuit::new(&[1000, 7], &[]);
     let [quotient, rest] = [142_u8, 6].map(|value| wire(circuit.hint(Fr::from(value))));
     circuit.assert(quotient, wire(2), minus(&wire(1), &rest));

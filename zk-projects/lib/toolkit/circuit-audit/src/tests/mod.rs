@@ -31,6 +31,15 @@ struct Circuit {
     rows: Vec<(Sum, Sum, Sum)>,
 }
 
+/// The place of a product that is part of a longer formula.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProductForm {
+    /// One constraint holds the whole formula.
+    Inline,
+    /// The product has its own wire and constraint.
+    OwnWire,
+}
+
 fn one() -> Sum {
     vec![(0, Fr::one())]
 }

@@ -2,16 +2,21 @@
 
 use super::*;
 
-/// Audits a circuit with the selection `out = left + selector * (right - left)`. `selector_is_bit`
-/// adds the constraint that the selector is 0 or 1. The selection is one constraint if `in_one` is
-/// true, else two.
-fn choice(selector_is_bit: bool, in_one: bool) -> Report {
+/// The values that the constraints allow for a selector.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Selector {
+    Bit,
+    Unconstrained,
+}
+
+/// Audits a circuit with the selection `out = left + selector * (right - left)`.
+fn choice(selector: Selector, form: ProductForm) -> Report {
     let mut circuit = Circuit::new(&[], &[1, 30, 40]);
-    if selector_is_bit {
+    if selector == Selector::Bit {
         circuit.make_bit(1);
     }
     let difference = minus(&wire(3), &wire(2));
-    if in_one {
+    if form == ProductForm::Inline {
         let out = circuit.hint(Fr::from(40_u8));
         circuit.assert(wire(1), difference, minus(&wire(out), &wire(2)));
     } else {
@@ -24,9 +29,9 @@ fn choice(selector_is_bit: bool, in_one: bool) -> Report {
 
 #[test]
 fn selector_without_a_bit_constraint_is_reported() {
-    for in_one in [true, false] {
-        assert!(choice(true, in_one).is_clean());
-        let report = choice(false, in_one);
+    for form in [ProductForm::Inline, ProductForm::OwnWire] {
+        assert!(choice(Selector::Bit, form).is_clean());
+        let report = choice(Selector::Unconstrained, form);
         assert_eq!(finding_kinds(&report), [FindingKind::SelectorNotBoolean]);
         assert_eq!(report.findings[0].wires, [1]);
     }

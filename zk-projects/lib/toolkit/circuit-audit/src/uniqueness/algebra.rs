@@ -39,6 +39,14 @@ const MAX_BITS: usize = 6;
 const MAX_SPLITS: usize = 24;
 /// Largest number of terms that one proof may handle for each relation of its part.
 const MAX_WORK: usize = 2000;
+/// Largest number of nested splits.
+const MAX_DEPTH: usize = 2;
+/// Largest distance that one relation adds in [`around`].
+const MAX_STEP: usize = 9;
+/// The cost of copying a product into a new case, in terms.
+const COPY_COST: usize = 4;
+/// The cost of normalising and factoring a product, in terms.
+const FACTORING_COST: usize = 20;
 
 /// The prover, with its answers so far.
 #[derive(Clone, Default)]
@@ -88,6 +96,7 @@ impl Algebra {
             tried = near.len();
 
             let mut relations = Vec::new();
+            // Each relation gets a spare wire, numbered after the differences.
             for (new_wire, relation) in (2 * system.wires..).zip(near) {
                 relations.extend(differences(relation, &relation.map(difference), new_wire));
                 relations.push(relation.clone());
@@ -116,7 +125,7 @@ impl Algebra {
                 limit: MAX_WORK * part.relations.len(),
             };
             let is_refuted = Case::new(part).map_or(true, |case| {
-                (1..=2).any(|depth| prover.split(case.clone(), depth).is_err())
+                (1..=MAX_DEPTH).any(|depth| prover.split(case.clone(), depth).is_err())
             });
             *work += prover.work;
             is_refuted
@@ -160,7 +169,8 @@ fn around<'a>(
             // Assertions and linear relations say more about a wire than the products that use it.
             let RelationParts { a, c, .. } = relation.parts();
             let is_use = !a.is_empty() && c.as_constant().is_none();
-            nearest.push(Reverse((distance + (new * new).min(9), is_use, index)));
+            let step = (new * new).min(MAX_STEP);
+            nearest.push(Reverse((distance + step, is_use, index)));
         }
 
         let mut next = std::iter::from_fn(|| nearest.pop());
@@ -195,6 +205,7 @@ fn differences(relation: &Relation, changes: &Relation, new_wire: u32) -> Vec<Re
     } else if db.is_empty() {
         vec![product(da, b, dc)]
     } else if a.ratio_to(b).is_some() {
+        // `a` is a multiple of `b`, so a Δb = Δa b, and Δ(a b) = Δa (2 b + Δb).
         vec![product(da, &(b * Fr::ONE.double() + db), dc)]
     } else {
         // Δ(a b) = a Δb + Δa (b + Δb)
@@ -297,6 +308,7 @@ fn factors(
     c: &LinearCombination,
 ) -> Option<Vec<LinearCombination>> {
     let minus = |lc: &LinearCombination, k: Fr| lc - LinearCombination::constant(k);
+    // Write `b = in_b a + other` and `c = in_c a + rest`.
     let (pivot, _) = a[0];
     let in_b = b.coefficient(pivot);
     let in_c = c.coefficient(pivot);
@@ -344,7 +356,7 @@ impl Prover<'_> {
                 .filter_map(|product| product.cases.as_ref());
             let mut attempts = splits.take(MAX_SPLITS).flat_map(|[x, y]| [(x, y), (y, x)]);
             let forced = attempts.find(|(tried, _)| {
-                self.work += 4 * case.products.len();
+                self.work += COPY_COST * case.products.len();
                 let case = || case.clone().with_zero((*tried).clone());
                 self.work < self.limit && self.split(case(), depth).is_err()
             });
@@ -414,10 +426,11 @@ impl Prover<'_> {
 
         // A changed product is added again, because it may now be linear, or factor.
         let is_changed = |product: &mut Product| {
+            // `|` does not short-circuit: all three parts must lose the wire.
             replace(&mut product.a) | replace(&mut product.b) | replace(&mut product.c)
         };
         let changed: Vec<Product> = case.products.extract_if(.., is_changed).collect();
-        self.work += 20 * changed.len();
+        self.work += FACTORING_COST * changed.len();
         changed
             .iter()
             .try_for_each(|product| case.add(&product.a, &product.b, &product.c))

@@ -49,11 +49,13 @@ pub(crate) fn examine(
         })
         .collect();
 
-    let if_zero = follow(unique, |found| {
+    // Each product is `factor * other = c`. If the factor is zero, it says `c = 0`.
+    let if_zero = fixed_point(unique, |found| {
         let sums = products.iter().map(|(_, c)| only_open(unique, found, &[c]));
         sums.flatten().collect()
     });
-    let if_not = follow(unique, |found| {
+    // Otherwise it determines its only open wire, unless that is on both sides and may cancel.
+    let if_nonzero = fixed_point(unique, |found| {
         let open = products.iter().filter_map(|(other, c)| {
             let wire = only_open(unique, found, &[other, c])?;
             let is_once = other.coefficient(wire).is_zero() || c.coefficient(wire).is_zero();
@@ -71,8 +73,8 @@ pub(crate) fn examine(
                 .all(|(index, places)| constraints.contains(index) && !places.c)
     };
     DecidedWires {
-        unique: if_zero.intersection(&if_not).copied().collect(),
-        harmless: if_not
+        unique: if_zero.intersection(&if_nonzero).copied().collect(),
+        harmless: if_nonzero
             .difference(&if_zero)
             .filter(is_harmless)
             .copied()
@@ -81,7 +83,7 @@ pub(crate) fn examine(
 }
 
 /// Repeats a step until it finds no new wires. Returns all wires that it found.
-fn follow(unique: &Unique, step: impl Fn(&BTreeSet<u32>) -> Vec<u32>) -> BTreeSet<u32> {
+fn fixed_point(unique: &Unique, step: impl Fn(&BTreeSet<u32>) -> Vec<u32>) -> BTreeSet<u32> {
     let mut found = BTreeSet::new();
     loop {
         let new = step(&found);

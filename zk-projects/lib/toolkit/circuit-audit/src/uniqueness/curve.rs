@@ -53,6 +53,8 @@ const ORDER: Fr =
 const MAX_MULTIPLE: u32 = 16;
 /// Largest number of points that are tried as G. Each takes some milliseconds.
 const MAX_BASES: usize = 128;
+/// Number of doublings that multiply a point by the cofactor of the curve, 8.
+const COFACTOR_DOUBLINGS: usize = 3;
 
 /// The coordinates of a point other than the point at infinity.
 pub(crate) type Point = [Fr; 2];
@@ -157,6 +159,8 @@ pub(crate) fn nonzero(system: &System, facts: &Facts, tables: &Tables) -> Vec<Li
             && !p.overlaps(&q)
         {
             nonzero.push(&second.x - &first.x);
+            // `y3` is not zero if the base has odd order, or if l never divides the sum of the two
+            // `k`.
             if matches!(p.base, Base::Fixed(_)) || !p.overlaps(&q.negated()) {
                 nonzero.push(result.y.clone());
             }
@@ -223,7 +227,7 @@ fn choices(system: &System, facts: &Facts, point: &PointVar) -> Option<[PointVar
 
 /// Returns the first Edwards coordinate of the point `[u, v]` if the constraints convert a point of
 /// the Edwards curve to it: `u (1 - y) = 1 + y` and `v x = u`, where `x` is never zero.
-fn converted(
+fn edwards_x(
     system: &System,
     facts: &Facts,
     algebra: &mut Algebra,
@@ -238,6 +242,8 @@ fn converted(
         .into_iter()
         .find_map(|(factor, c)| Some(factor * LinearCombination::wire(u).ratio_to(c)?))?;
 
+    // Prove by contradiction that `(x, y)` is on the Edwards curve. Three new wires hold the
+    // products in its equation.
     let [xx, yy, xxyy] = [0, 1, 2].map(|new| LinearCombination::wire(system.wires + new));
     let product = |a: &LinearCombination, b: &LinearCombination, c: &LinearCombination| {
         Relation::new(a.clone(), b.clone(), c.clone())
@@ -286,6 +292,7 @@ fn slope_products(
     LinearCombination,
     [(LinearCombination, &LinearCombination); 2],
 )> {
+    // A slope occurs in the three equations, and nowhere else.
     if system.uses[slope as usize].len() != 3 {
         return None;
     }
@@ -302,6 +309,9 @@ fn slope_products(
 ///
 /// The coordinates are defined so that the three relations are the three equations of the module's
 /// documentation. Only the factor `x2 - x1` remains to be checked.
+///
+/// Up to a scale for each product, `run` is `x2 - x1`, `rise` is `y2 - y1`, `back` is `x1 - x3`,
+/// and `height` is `y1 + y3`.
 fn addition(
     square: &LinearCombination,
     (run, rise): &(LinearCombination, &LinearCombination),
@@ -405,12 +415,13 @@ impl KnownPoints<'_> {
         let mut nonzero = Vec::new();
         for first in operands.filter(|operand| !results.contains(operand)) {
             let powers = std::iter::successors(Some(first), |point| doubled.get(point).copied());
+            // `take` ends a cycle of doublings.
             let powers: Vec<&PointVar> = powers.take(doublings.len() + 1).collect();
             if let [(u, k)] = first.x.as_slice()
                 && let [(v, l)] = first.y.as_slice()
                 && [*k, *l] == [Fr::ONE; 2]
-                && powers.len() > 3
-                && let Some(x) = converted(self.system, self.facts, &mut algebra, [*u, *v])
+                && powers.len() > COFACTOR_DOUBLINGS
+                && let Some(x) = edwards_x(self.system, self.facts, &mut algebra, [*u, *v])
             {
                 nonzero.push(x);
                 for (exponent, point) in powers.into_iter().enumerate() {
@@ -540,6 +551,7 @@ fn logarithms(base: Point) -> HashMap<Point, BigInt> {
         return found;
     }
 
+    // Double and add. l is prime, so the order is l exactly if `l base` is infinity.
     let times_order = (0..order.bits()).rev().fold(None, |total, bit| {
         add(add(total, total), order.bit(bit).then_some(base))
     });

@@ -65,6 +65,7 @@ impl Digits {
             return None;
         }
 
+        // If no scale makes the digits unique, the result is the candidate with the least span.
         let mut wide = Self::scaled(terms, ranges, Fr::ONE);
         if wide.as_ref().is_some_and(Self::are_unique) {
             return wide;
@@ -139,6 +140,8 @@ impl Digits {
             .sum();
         let mut rest = reduced(&(signed(total * self.scale) - least)) + &*MODULUS * wraps;
 
+        // Each weight exceeds the span of all lower terms, so a division gives the only possible
+        // digit.
         let mut values = Vec::with_capacity(self.places.len());
         for place in self.places.iter().rev() {
             let step = place.step();

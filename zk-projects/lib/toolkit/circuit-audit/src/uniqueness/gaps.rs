@@ -107,14 +107,14 @@ impl Gaps {
                 widen(&mut propagation, &mut gap);
             }
 
-            let before = propagation.unique.harmless.len();
+            let harmless_before = propagation.unique.harmless.len();
             propagation.assume(match gap.rule {
                 MissingRule::WideBits => &gap.wires,
                 _ => &gap.wires[..1],
             });
             let own = propagation.order[seen..].iter();
             gap.signals = own.filter(|wire| **wire < system.own_wires).count();
-            gap.signals += propagation.unique.harmless.len() - before;
+            gap.signals += propagation.unique.harmless.len() - harmless_before;
             match gaps.last_mut() {
                 Some(last) if last.relation == gap.relation && !is_by_number => {
                     last.signals += gap.signals;
@@ -126,6 +126,7 @@ impl Gaps {
         let mut order = propagation.order;
         order.extend(propagation.unique.harmless);
         let mut positions = vec![order.len(); system.wires as usize];
+        // Backwards, so that a wire that is both unique and harmless keeps its first position.
         for (position, wire) in order.iter().enumerate().rev() {
             positions[*wire as usize] = position;
         }
@@ -247,6 +248,7 @@ fn at_relation(propagation: &Propagation<'_>, index: u32) -> Option<Gap> {
     let relation = &system.relations[index as usize];
     let mut open = relation.wires();
     open.retain(|(wire, _)| !propagation.unique.is_decided(*wire));
+    // The likely hints come first: bits, and then wires inside a factor.
     open.sort_by_key(|(wire, places)| (!facts.is_bit(*wire), !places.a && !places.b));
     let mut wires: Vec<u32> = open.iter().map(|(wire, _)| *wire).collect();
 

@@ -53,9 +53,11 @@ impl Systems {
         relation: u32,
     ) -> SolvedSystem {
         let mut result = SolvedSystem::default();
+        // Try a small system first: only relations whose open wires all occur in this one.
         for more_wires in [0, MAX_MORE_WIRES] {
             let rows = around(system, unique, relation, more_wires, &mut self.answers.work);
-            let (relations, rows): (Vec<u32>, Vec<Relation>) = useful(rows, &facts.ranges).unzip();
+            let (relations, rows): (Vec<u32>, Vec<Relation>) =
+                without_free_rows(rows, &facts.ranges).unzip();
             let (part, wires) = Part::new(&rows, &[], facts);
             let Solution { unique, wide } = self.answers.get(part, solution);
 
@@ -102,6 +104,7 @@ fn around(
         let row = unique.open(c);
         let new = row.wires();
         let new: Vec<u32> = new.filter(|wire| !wires.contains(wire)).collect();
+        // The first row sets the limit: its own wires, and `more_wires` others.
         if wires.len() + new.len() > *limit.get_or_insert(new.len() + more_wires) {
             continue;
         }
@@ -123,7 +126,7 @@ fn around(
 
 /// Removes each row with a wire that has neither a range nor another row: any values of its other
 /// wires satisfy such a row.
-fn useful(
+fn without_free_rows(
     mut rows: BTreeMap<u32, LinearCombination>,
     ranges: &Ranges,
 ) -> impl Iterator<Item = (u32, Relation)> {
@@ -188,12 +191,13 @@ pub(crate) fn consequences(
 
     let mut solved = Vec::<LinearCombination>::new();
     let mut found = Vec::new();
-    for removed in [Class::Unbounded, Class::Number, Class::Bit] {
+    for pivot_class in [Class::Unbounded, Class::Number, Class::Bit] {
         let pivot = |row: &LinearCombination| {
             let mut terms = row.iter().copied();
-            terms.find(|(wire, _)| *wire != 0 && class(*wire) == removed)
+            terms.find(|(wire, _)| *wire != 0 && class(*wire) == pivot_class)
         };
         let mut waiting = Vec::new();
+        // Pop the shortest rows first: they add the fewest terms to the others.
         rows.sort_by_key(|row| std::cmp::Reverse(row.len()));
         while let Some(row) = rows.pop() {
             let Some((wire, k)) = pivot(&row) else {
@@ -213,6 +217,7 @@ pub(crate) fn consequences(
             }
             solved.push(row);
         }
+        // The rows without a pivot have no wire of this class or of an earlier one.
         found.extend(waiting.iter().cloned());
         rows = waiting;
     }

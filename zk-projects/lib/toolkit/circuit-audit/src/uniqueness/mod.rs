@@ -62,6 +62,8 @@ const FAILED_WORK_PER_RELATION: usize = 50;
 /// Sums with more undecided wires than this are skipped, to keep the audit's time linear. Bit
 /// decompositions stay below the limit.
 const MAX_OPEN: u32 = 512;
+/// Number of unique wires between two reports of progress.
+const WIRES_PER_REPORT: usize = 4096;
 
 /// Number of wires in a constraint that are not yet known to be unique.
 #[derive(Debug, Clone, Copy, Default)]
@@ -128,7 +130,8 @@ pub(crate) struct Propagation<'a> {
     pub(crate) order: Vec<u32>,
     /// For each wire that the rule *single* decided, its relation.
     definitions: Vec<Option<&'a Relation>>,
-    left: Vec<OpenWires>,
+    /// One entry for each relation. The counts show which rules can apply to it.
+    open_counts: Vec<OpenWires>,
     queue: VecDeque<u32>,
     is_queued: Vec<bool>,
     /// For each factor, the constraints that contain the factor or a multiple of it.
@@ -154,11 +157,11 @@ impl<'a> Propagation<'a> {
         chains: &'a HashMap<u32, Chain>,
         clock: &'a Clock<'a>,
     ) -> Self {
-        let mut left = vec![OpenWires::default(); system.relations.len()];
+        let mut open_counts = vec![OpenWires::default(); system.relations.len()];
         let mut by_factor: HashMap<LinearCombination, Vec<u32>> = HashMap::new();
         for (index, relation) in (0_u32..).zip(&system.relations) {
             for (wire, places) in relation.wires() {
-                left[index as usize].update(facts, wire, places, |n| *n += 1);
+                open_counts[index as usize].update(facts, wire, places, |n| *n += 1);
             }
             if let Relation::Product { a, b, .. } = relation {
                 let a = a.monic();
@@ -183,11 +186,11 @@ impl<'a> Propagation<'a> {
             },
             order: vec![0],
             definitions: vec![None; system.wires as usize],
-            queue: (0..).take(left.len()).collect(),
-            is_queued: vec![true; left.len()],
+            queue: (0..).take(open_counts.len()).collect(),
+            is_queued: vec![true; open_counts.len()],
             stalled: Vec::new(),
-            is_changed: vec![false; left.len()],
-            left,
+            is_changed: vec![false; open_counts.len()],
+            open_counts,
             by_factor,
             algebra: Algebra::default(),
             systems: Systems::default(),
@@ -198,7 +201,7 @@ impl<'a> Propagation<'a> {
 
     /// Enables the expensive rules, for a limited amount of work without success.
     pub(crate) fn allow_work(&mut self) {
-        self.allowed_work = MAX_FAILED_WORK + FAILED_WORK_PER_RELATION * self.left.len();
+        self.allowed_work = MAX_FAILED_WORK + FAILED_WORK_PER_RELATION * self.open_counts.len();
     }
 
     /// Takes the wires as unique, and finds the wires that are then unique too.
@@ -232,14 +235,15 @@ impl<'a> Propagation<'a> {
 
     /// Applies an expensive rule to a relation. Returns whether it has found a unique wire.
     fn examine_stalled(&mut self, index: u32) -> bool {
-        let left = self.left[index as usize];
-        if left.all == 0 {
+        let counts = self.open_counts[index as usize];
+        if counts.all == 0 {
             return false;
         }
 
         let work = |this: &Self| this.algebra.answers.work + this.systems.answers.work;
         let before = work(self);
-        let found = if left.in_a + left.in_b == 0 {
+        // The rule *linear* if both factors are known, and otherwise the rule *algebra*.
+        let found = if counts.in_a + counts.in_b == 0 {
             let solved = self.linear_system(index);
             if let Some(&first) = solved.solution.unique.first() {
                 self.solved_systems.insert(first, solved.relations);
@@ -272,7 +276,7 @@ impl<'a> Propagation<'a> {
 
     /// Returns the number of wires of a relation that are not known to be unique.
     pub(crate) fn open_wires(&self, index: u32) -> usize {
-        self.left[index as usize].all as usize
+        self.open_counts[index as usize].all as usize
     }
 
     /// Marks a wire as unique, and adds its constraints to the queue.
@@ -282,14 +286,14 @@ impl<'a> Propagation<'a> {
         }
 
         self.order.push(wire);
-        if self.order.len().is_multiple_of(4096) {
+        if self.order.len().is_multiple_of(WIRES_PER_REPORT) {
             let total = self.system.wires as usize;
             self.clock
                 .report("proving uniqueness", self.order.len(), total);
         }
 
         for &(index, places) in &self.system.uses[wire as usize] {
-            self.left[index as usize].update(self.facts, wire, places, |n| *n -= 1);
+            self.open_counts[index as usize].update(self.facts, wire, places, |n| *n -= 1);
             self.is_changed[index as usize] = true;
             self.enqueue(index);
         }
@@ -304,18 +308,18 @@ impl<'a> Propagation<'a> {
 
     /// Applies the cheap rules to a relation.
     fn examine(&mut self, index: u32) {
-        let left = self.left[index as usize];
+        let counts = self.open_counts[index as usize];
         let relation = &self.system.relations[index as usize];
-        if left.all == 0 {
+        if counts.all == 0 {
             return;
         }
 
         // The rules *single*, *quotient* and *root*.
-        if left.all == 1 {
+        if counts.all == 1 {
             let wires = relation.wires().into_iter();
             let wire = wires.map(|(w, _)| w).find(|w| !self.unique.is_known(*w));
             let wire = wire.expect("one wire is left");
-            if left.in_a == 0 && left.in_b == 0 {
+            if counts.in_a == 0 && counts.in_b == 0 {
                 self.definitions[wire as usize] = Some(relation);
                 return self.mark_unique(wire);
             }
@@ -335,7 +339,7 @@ impl<'a> Propagation<'a> {
         }
 
         // The rule *remainder*.
-        if left.all == 2
+        if counts.all == 2
             && let Some(wires) = self.division(relation)
         {
             return wires.into_iter().for_each(|wire| self.mark_unique(wire));
@@ -344,35 +348,35 @@ impl<'a> Propagation<'a> {
         // The rules *digits* and *decoder*.
         let sum = match relation {
             Relation::Linear(lc) => Some(lc),
-            Relation::Product { c, .. } => (left.in_a == 0 && left.in_b == 0).then_some(c),
+            Relation::Product { c, .. } => (counts.in_a == 0 && counts.in_b == 0).then_some(c),
         };
         if let Some(sum) = sum
-            && left.all <= MAX_OPEN
+            && counts.all <= MAX_OPEN
         {
             let terms = self.unique.open(sum);
-            if self.decides(index, &terms, left.without_range == 0) {
+            if self.decides(index, &terms, counts.without_range == 0) {
                 return terms.iter().for_each(|(wire, _)| self.mark_unique(*wire));
             }
         }
 
         // The rule *cases*.
         if let Relation::Product { a, b, .. } = relation {
-            for (left, factor) in [(left.in_a, a), (left.in_b, b)] {
-                if left == 0 {
+            for (open_in_factor, factor) in [(counts.in_a, a), (counts.in_b, b)] {
+                if open_in_factor == 0 {
                     self.examine_cases(&factor.monic());
                 }
             }
         }
 
         // Leave the relation to the expensive rules.
-        let has_known_factor = left.in_a == 0 || left.in_b == 0 || left.all == 1;
+        let has_known_factor = counts.in_a == 0 || counts.in_b == 0 || counts.all == 1;
         let limit = if sum.is_some() {
             MAX_OPEN
         } else {
             MAX_OPEN_IN_PRODUCT
         };
         if has_known_factor
-            && left.all <= limit
+            && counts.all <= limit
             && std::mem::take(&mut self.is_changed[index as usize])
         {
             self.stalled.push(index);
@@ -428,8 +432,8 @@ impl<'a> Propagation<'a> {
         let open = self.unique.open(lc).into_iter();
         let neighbours = open.flat_map(|(wire, _)| self.system.relations_of(wire));
         let mut products = neighbours.filter(|(index, _)| {
-            let left = self.left[*index as usize];
-            left.all == 2 && left.in_a + left.in_b == 1
+            let counts = self.open_counts[*index as usize];
+            counts.all == 2 && counts.in_a + counts.in_b == 1
         });
         products.find_map(|(_, product)| decided(product))
     }

@@ -33,9 +33,11 @@ impl Part {
         wires.sort_unstable();
         wires.dedup();
 
-        let own = |wire: u32| wires.partition_point(|other| *other < wire) as u32;
+        let number_in_part = |wire: u32| wires.partition_point(|other| *other < wire) as u32;
         let renamed = |lc: &LinearCombination| -> LinearCombination {
-            lc.iter().map(|&(wire, k)| (own(wire), k)).collect()
+            lc.iter()
+                .map(|&(wire, k)| (number_in_part(wire), k))
+                .collect()
         };
         let ranges = wires.iter().map(|wire| facts.ranges.get(*wire).cloned());
         let part = Self {

@@ -45,19 +45,20 @@ fn with_named_operands<'a>(
     dividend: &LinearCombination,
     definition: &impl Fn(u32) -> Option<&'a Relation>,
 ) -> Option<BTreeMap<u32, Relation>> {
+    // The four new wires get the highest numbers, far from those of the circuit.
     const FIRST_NEW: u32 = u32::MAX - 4;
-    let [(0, _), (all, _)] = *divisor.as_slice() else {
+    let [(0, _), (stuv, _)] = *divisor.as_slice() else {
         return None;
     };
-    let outer = definition(all)?.parts();
-    let [(left, _)] = *outer.a.as_slice() else {
+    let outer = definition(stuv)?.parts();
+    let [(st, _)] = *outer.a.as_slice() else {
         return None;
     };
-    let [(right, _)] = *outer.b.as_slice() else {
+    let [(uv, _)] = *outer.b.as_slice() else {
         return None;
     };
-    let RelationParts { a: s, b: t, .. } = definition(left)?.parts();
-    let RelationParts { a: u, b: v, .. } = definition(right)?.parts();
+    let RelationParts { a: s, b: t, .. } = definition(st)?.parts();
+    let RelationParts { a: u, b: v, .. } = definition(uv)?.parts();
 
     // Each entry replaces an old wire, with the equation `operand - new wire = 0`.
     let mut equations: Vec<(u32, LinearCombination)> = Vec::new();
@@ -75,7 +76,7 @@ fn with_named_operands<'a>(
         }
     }
 
-    let wires = dividend.wires().chain([left, right]);
+    let wires = dividend.wires().chain([st, uv]);
     let named = wires.filter_map(|wire| {
         let RelationParts { a, b, c } = definition(wire)?.parts();
         let a = renamed(a, &equations);
@@ -84,9 +85,10 @@ fn with_named_operands<'a>(
         let is_definition = a.iter().chain(&b).all(|(other, _)| *other != wire);
         is_definition.then_some((wire, Relation::Product { a, b, c }))
     });
-    Some(named.chain([(all, definition(all)?.clone())]).collect())
+    Some(named.chain([(stuv, definition(stuv)?.clone())]).collect())
 }
 
+/// Expands both combinations step by step, and tries the rules on each pair of their forms.
 fn have_no_common_root<'a>(
     divisor: &LinearCombination,
     dividend: &LinearCombination,
@@ -98,12 +100,12 @@ fn have_no_common_root<'a>(
     };
     let dividends = forms(dividend);
     forms(divisor).iter().any(|p| {
-        let excludes = |q| has_no_common_root(p, q) || has_no_common_root(q, p);
+        let excludes = |q| is_refuted_by_a_rule(p, q) || is_refuted_by_a_rule(q, p);
         dividends.iter().any(excludes)
     })
 }
 
-fn has_no_common_root(p: &Polynomial, q: &Polynomial) -> bool {
+fn is_refuted_by_a_rule(p: &Polynomial, q: &Polynomial) -> bool {
     differs_by_a_constant(p, q) || is_constant_at_roots(p, q) || needs_missing_root(p, q)
 }
 
@@ -126,6 +128,7 @@ fn is_constant_at_roots(p: &Polynomial, q: &Polynomial) -> bool {
         return false;
     };
     let vanishes = |monomial: &Monomial| wires.iter().all(|wire| monomial.contains(wire));
+    // The constant sorts first, so `skip(1)` leaves the other terms.
     p.contains_key(&Monomial::new()) && p.keys().skip(1).all(vanishes)
 }
 
@@ -159,6 +162,7 @@ fn expanded<'a>(
         let Some(RelationParts { a, b, c }) = definition(wire).map(Relation::parts) else {
             return Some(polynomial(&LinearCombination::wire(wire)));
         };
+        // Solve `a b = c` for the wire: it equals `k (a b - c)` without its own term.
         let k = inverse(c.coefficient(wire));
         let mut value = product(&polynomial(&(a * k)), &polynomial(b))?;
         for (monomial, coefficient) in polynomial(&(c * -k)) {

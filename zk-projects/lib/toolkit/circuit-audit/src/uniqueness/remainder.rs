@@ -36,7 +36,7 @@ pub(crate) fn decided(
         (_, &[(wire, k)]) if unique.open(a).is_empty() => (wire, k, a),
         _ => return None,
     };
-    let most = BigInt::from(facts.bound(quotient)?.clone());
+    let max_quotient = BigInt::from(facts.bound(quotient)?.clone());
     let [(result, _)] = *unique.open(c) else {
         return None;
     };
@@ -51,7 +51,7 @@ pub(crate) fn decided(
         // The relation is now `quotient * divisor + rest = known`.
         let divisor = factor * (-k * inverse(weight));
         let Range { low, high } = facts.ranges.interval(&divisor)?;
-        let largest = &most * high + BigInt::from(facts.bound(rest)?.clone());
+        let largest = &max_quotient * high + BigInt::from(facts.bound(rest)?.clone());
         let is_exact = rest != quotient && low >= BigInt::zero() && largest < *MODULUS;
         (is_exact && is_below(system, facts, rest, &divisor)).then_some([quotient, rest])
     })
@@ -62,7 +62,7 @@ pub(crate) fn decided(
 /// Rewrites `gap = divisor - rest - 1` with linear relations, until its bounds show `gap >= 0` and
 /// `rest + 1 + gap < r`. That sum is then the divisor as an integer.
 fn is_below(system: &System, facts: &Facts, rest: u32, divisor: &LinearCombination) -> bool {
-    let Some(most) = facts.bound(rest).cloned().map(BigInt::from) else {
+    let Some(max_rest) = facts.bound(rest).cloned().map(BigInt::from) else {
         return false;
     };
 
@@ -71,7 +71,8 @@ fn is_below(system: &System, facts: &Facts, rest: u32, divisor: &LinearCombinati
     let mut queue = VecDeque::from([(gap, vec![rest])]);
     while let Some((gap, new_wires)) = queue.pop_front() {
         let interval = facts.ranges.interval(&gap);
-        if interval.is_some_and(|gap| gap.low >= BigInt::zero() && gap.high + &most + 1 < *MODULUS)
+        if interval
+            .is_some_and(|gap| gap.low >= BigInt::zero() && gap.high + &max_rest + 1 < *MODULUS)
         {
             return true;
         }

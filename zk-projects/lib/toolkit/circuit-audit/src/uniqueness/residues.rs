@@ -36,17 +36,19 @@ impl Congruence {
         let mut low = BigInt::zero();
         let mut high = BigInt::zero();
         for Table { bits, rows } in &self.terms {
-            let mut given = 0;
-            let mut ones = 0;
+            let mut known_mask = 0;
+            let mut known_ones = 0;
             for (at, bit) in bits.iter().enumerate() {
                 if let Some(value) = values.get(bit) {
-                    given |= 1 << at;
-                    ones |= usize::from(!value.is_zero()) << at;
+                    known_mask |= 1 << at;
+                    known_ones |= usize::from(!value.is_zero()) << at;
                 }
             }
 
+            // The index of a row holds the values of the bits. Keep the rows that agree with
+            // `values`.
             let possible = rows.iter().enumerate();
-            let possible = possible.filter(|(row, _)| row & given == ones);
+            let possible = possible.filter(|(row, _)| row & known_mask == known_ones);
             let possible = possible.map(|(_, value)| value);
             low += possible.clone().min().expect("one row has these bits");
             high += possible.max().expect("one row has these bits");
@@ -65,6 +67,8 @@ pub(crate) fn equations(system: &System, tables: &Tables, bits: &[u32]) -> Vec<E
         let is_of_bits = |table: &Table<Fr>| table.bits.iter().any(|bit| bits.contains(bit));
         !bits.contains(&wire) && tables.get(wire).is_some_and(is_of_bits)
     };
+    // Go from the bits to their parts, and from the parts to their sums. The limit of the length
+    // skips the decomposition itself.
     let relations = bits.iter().flat_map(|bit| system.relations_of(*bit));
     let neighbours = relations.filter(|(_, relation)| relation.parts().c.len() < bits.len());
     let neighbours = neighbours.flat_map(|(_, relation)| relation.parts().c);
@@ -140,6 +144,7 @@ impl Equation {
         let half = BigInt::from(1) << exponent;
         let modulus: BigInt = &half * 2;
         let mask = &modulus - 1;
+        // The residue in `-half..half`.
         let nearest = |value: &BigInt| ((value + &half) & &mask) - &half;
         let reduce = |term: &Table<BigInt>| Table {
             bits: term.bits.clone(),

@@ -134,10 +134,12 @@ fn sign(system: &System, equations: &[Equation], bits: &[u32]) -> Option<u32> {
     let half = Fr::MODULUS_MINUS_ONE_DIV_TWO;
     let above = (Fr::from(half) + Fr::ONE).into_bigint();
     equations.iter().find_map(|equation| {
+        // A sign has a use besides its bit constraint and the sum that it belongs to.
         let is_used = |(bit, _): &(u32, u64)| system.uses[*bit as usize].len() > 2;
         let mut candidates = equation.bits().filter(is_used).take(MAX_SIGNS);
         let found = candidates.find(|&(bit, exponent)| {
             let congruence = [equation.up_to(exponent)];
+            // The value 0 must exclude the upper half of the field, and 1 the lower half.
             let cases = [(Fr::ZERO, half, Side::Above), (Fr::ONE, above, Side::Below)];
             cases.into_iter().all(|(value, limit, side)| {
                 let mut assumed = Assumptions::new(system);
@@ -160,6 +162,7 @@ enum Side {
 struct Assumptions<'a> {
     system: &'a System,
     values: HashMap<u32, Fr>,
+    /// The wires of `values` in the order in which they were set, for backtracking.
     order: Vec<u32>,
 }
 
@@ -191,6 +194,8 @@ impl<'a> Assumptions<'a> {
         bits: &[u32],
         congruences: &[Congruence],
     ) -> bool {
+        // A number beyond the limit shares its highest bits, and then differs towards `side`.
+        // Refute this at each position, then assume the bit of the limit and go on.
         let is_above = side == Side::Above;
         for (index, bit) in bits.iter().enumerate().rev() {
             if limit.get_bit(index) != is_above {
@@ -241,7 +246,7 @@ impl<'a> Assumptions<'a> {
         Ok(())
     }
 
-    fn known(&self, lc: &LinearCombination) -> PartialSum {
+    fn partial_sum(&self, lc: &LinearCombination) -> PartialSum {
         let mut known = PartialSum {
             value: Fr::zero(),
             open: LinearCombination::new(),
@@ -256,6 +261,7 @@ impl<'a> Assumptions<'a> {
         known
     }
 
+    /// Sets the wire that the relation determines, or checks it if all its wires have values.
     fn follow(&mut self, relation: &Relation) -> Result<(), Contradiction> {
         let is_open = |(wire, _): &&(u32, Fr)| *wire != 0 && !self.values.contains_key(wire);
         if matches!(relation, Relation::Linear(lc) if lc.iter().filter(is_open).nth(1).is_some()) {
@@ -266,11 +272,15 @@ impl<'a> Assumptions<'a> {
             Relation::Linear(lc) => {
                 return self.solve(
                     Fr::ZERO,
-                    &self.known(&LinearCombination::new()),
-                    &self.known(lc),
+                    &self.partial_sum(&LinearCombination::new()),
+                    &self.partial_sum(lc),
                 );
             }
-            Relation::Product { a, b, c } => (self.known(a), self.known(b), self.known(c)),
+            Relation::Product { a, b, c } => (
+                self.partial_sum(a),
+                self.partial_sum(b),
+                self.partial_sum(c),
+            ),
         };
         match (a.open.is_empty(), b.open.is_empty()) {
             (true, _) => self.solve(a.value, &b, &c),
