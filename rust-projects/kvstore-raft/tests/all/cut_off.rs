@@ -30,7 +30,7 @@ fn cut_off_leader_sends_its_clients_away() {
 
     // The connections to paused nodes stay open, as in a network that drops packets.
     for other in (1..=3).filter(|&other| other != id) {
-        cluster.node(other).pause(true);
+        cluster.node(other).pause();
     }
     players.play(
         "
@@ -49,7 +49,7 @@ fn cut_off_leader_sends_its_clients_away() {
     assert!(exchange(port, "SUBSCRIBE news\n").ends_with("news\r\n:1\r\n"));
 
     for id in 1..=3 {
-        cluster.node(id).pause(false);
+        cluster.node(id).resume();
     }
     cluster.ask(id, &["SENTINEL", "MASTERS"]);
 }

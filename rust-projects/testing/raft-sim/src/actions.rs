@@ -31,6 +31,7 @@ impl Cluster {
                 // A process that continues after a pause may process its timers or the received
                 // messages first, so the order is random.
                 later += self.random.micros(0, 1000);
+                // Move the planned time too, or `tick` would ignore the event as replaced.
                 let tick_at = &mut self.node_mut(id).tick_at;
                 if *tick_at == Some(at) {
                     *tick_at = Some(later);
@@ -300,9 +301,9 @@ impl Cluster {
     /// Returns the point at which the server crashes in this step, if a crash is planned.
     fn crash_point(&mut self, id: NodeId, actions: &Actions) -> Option<(CrashPoint, Stop)> {
         let has_work = actions.write.is_some() || !actions.messages.is_empty();
-        let among = |point| has_work && !matches!(point, CrashPoint::Staging(_));
+        let is_in_step = |point| has_work && !matches!(point, CrashPoint::Staging(_));
         let armed = &mut self.node_mut(id).crash_point;
-        armed.take_if(|(point, _)| among(*point))
+        armed.take_if(|(point, _)| is_in_step(*point))
     }
 
     /// Starts a write to the server's disk. Returns false if the disk has failed. The server is
@@ -322,7 +323,7 @@ impl Cluster {
             && first == Some(installed + 1)
         {
             node.installed = None;
-            self.counters.add(Sometimes::WentOnBehindSnapshot);
+            self.counters.add(Sometimes::AppendedAfterSnapshot);
         }
 
         self.begin_sync(id);
@@ -380,7 +381,7 @@ impl Cluster {
     }
 
     fn count_answer(&mut self, answer: &Answer) {
-        let what = match answer {
+        let event = match answer {
             Answer::Unknown => Sometimes::AnsweredUnknown,
             Answer::NoLeader => Sometimes::AnsweredNoLeader,
             Answer::Refused(_) | Answer::MembershipError(_) | Answer::Stale => {
@@ -392,7 +393,7 @@ impl Cluster {
             | Answer::Done(_)
             | Answer::Leads(_) => return,
         };
-        self.counters.add(what);
+        self.counters.add(event);
     }
 }
 
@@ -400,7 +401,7 @@ impl Cluster {
 fn count(seen: &ObservedStep<'_>, ends_job: bool, counters: &mut crate::counters::Counters) {
     let ObservedStep { before, after, .. } = seen;
     let configuration = seen.replica.core().configuration().membership;
-    let mut when = |condition, what| counters.add_many(what, u64::from(condition));
+    let mut when = |condition, event| counters.add_many(event, u64::from(condition));
     when(seen.newly_leads(), Sometimes::LeaderElected);
 
     let executed = ends_job && after.last != before.last;
@@ -420,8 +421,8 @@ fn count(seen: &ObservedStep<'_>, ends_job: bool, counters: &mut crate::counters
 
     let deposed = before.role == Role::Leader && after.role != Role::Leader;
     when(deposed, Sometimes::LeaderDeposed);
-    let left = deposed && before.term == after.term && !configuration.is_voter(seen.node);
-    when(left, Sometimes::LeaderRemoved);
+    let was_removed = deposed && before.term == after.term && !configuration.is_voter(seen.node);
+    when(was_removed, Sometimes::LeaderRemoved);
 
     let (old_index, was_joint) = before.configuration;
     let (new_index, is_joint) = after.configuration;

@@ -72,6 +72,7 @@ pub(crate) struct Clients {
     random: Random,
     /// Time of each client's next request; `None` while the client waits for an answer.
     next: Vec<Option<Time>>,
+    /// Maximum pause between an answer and the client's next request, in microseconds.
     think_us: u64,
     retired: bool,
     waiting: BTreeMap<Client, Waiting>,
@@ -81,7 +82,7 @@ pub(crate) struct Clients {
     current: Vec<usize>,
     /// Number of requests and answers so far. It serves as the time in the histories, and as a
     /// unique value for each write.
-    moments: u64,
+    logical_time: u64,
     exactly_once: ExactlyOnce,
     monotonic_reads: MonotonicReads,
     /// Number of linearizable histories.
@@ -128,7 +129,7 @@ impl Clients {
             waiting: BTreeMap::new(),
             keys: Vec::new(),
             current: Vec::new(),
-            moments: 0,
+            logical_time: 0,
             exactly_once: ExactlyOnce::default(),
             monotonic_reads: MonotonicReads::default(),
             linearizable: 0,
@@ -143,6 +144,8 @@ impl Clients {
         all
     }
 
+    /// Adds a key and returns its position. Its name begins with `c` for a counter or `r` for a
+    /// register. Every third key is stored in a collection.
     fn new_key(&mut self, slot: usize) -> usize {
         let kind = if is_counter(slot) { 'c' } else { 'r' };
         let suffix = match (self.keys.len() % 3, is_counter(slot)) {
@@ -301,11 +304,11 @@ impl Clients {
         }
         let key = self.current[slot];
 
-        self.moments += 1;
+        self.logical_time += 1;
         let operation = match (reads || self.random.chance(100), is_counter(slot)) {
             (true, _) => Operation::Get,
             (false, true) => Operation::Increment,
-            (false, false) => Operation::Set(i64::try_from(self.moments).unwrap_or(0)),
+            (false, false) => Operation::Set(i64::try_from(self.logical_time).unwrap_or(0)),
         };
 
         let name = &self.keys[key].name;
@@ -329,7 +332,7 @@ impl Clients {
         known.open += 1;
         known.calls.push(Call {
             operation,
-            called: self.moments,
+            called: self.logical_time,
             returned: None,
         });
 
@@ -383,7 +386,7 @@ impl Clients {
             self.next[waiting.client] = Some(now + think);
         }
 
-        self.moments += 1;
+        self.logical_time += 1;
         for (position, part) in waiting.parts.iter().enumerate() {
             match answer {
                 Answer::Replies(replies) => {
@@ -417,13 +420,13 @@ impl Clients {
         let key = &mut self.keys[part.key];
         key.open -= 1;
         let call = &mut key.calls[part.call];
-        let told = match call.operation {
+        let response = match call.operation {
             Operation::Set(_) => Response::Done,
             // A missing value is read as 0, which no client writes.
             Operation::Get => Response::Value((value != 0).then_some(value)),
             Operation::Increment | Operation::Delete => Response::Number(value),
         };
-        call.returned = Some((self.moments, told));
+        call.returned = Some((self.logical_time, response));
 
         match call.operation {
             Operation::Set(_) | Operation::Delete => return Ok(()),
@@ -509,6 +512,6 @@ fn value(reply: Option<&Reply>) -> Stepped<i64> {
     };
     value.ok_or_else(|| Violation {
         invariant: "replies",
-        what: format!("a client received the unexpected reply {reply:?}"),
+        description: format!("a client received the unexpected reply {reply:?}"),
     })
 }

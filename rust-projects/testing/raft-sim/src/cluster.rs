@@ -139,7 +139,7 @@ pub struct Cluster {
     pub counters: Counters,
     /// The hash of all events and, if recorded, their descriptions.
     pub trace: Trace,
-    clients: Client,
+    last_client: Client,
     pub(crate) steps: u64,
 }
 
@@ -181,7 +181,7 @@ impl Cluster {
             } else {
                 Trace::default()
             },
-            clients: 0,
+            last_client: 0,
             steps: 0,
         }
     }
@@ -200,9 +200,9 @@ impl Cluster {
             .push(at, ScheduledEvent::Local { node, boot, event });
     }
 
-    pub(crate) fn note(&mut self, node: NodeId, what: impl FnOnce() -> String) {
+    pub(crate) fn note(&mut self, node: NodeId, description: impl FnOnce() -> String) {
         self.trace
-            .line(self.steps, self.now, node, || (what(), None));
+            .line(self.steps, self.now, node, || (description(), None));
     }
 }
 
@@ -227,8 +227,8 @@ impl Cluster {
     /// Sends the request of a new client to a server. A paused server receives the request after
     /// its pause.
     fn ask(&mut self, id: NodeId, event: impl FnOnce(Client) -> Event) -> Stepped<Client> {
-        self.clients += 1;
-        let client = self.clients;
+        self.last_client += 1;
+        let client = self.last_client;
         let event = event(client);
 
         let node = self.node(id);
@@ -256,7 +256,8 @@ impl Cluster {
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
     pub fn read(&mut self, id: NodeId, request: Vec<Request>) -> Stepped<Client> {
-        let next = self.clients + 1;
+        // `ask` will give this id to the client.
+        let next = self.last_client + 1;
         if let Some(running) = &mut self.node_mut(id).running {
             running.replica.prepare_read(next, request);
         }
@@ -336,9 +337,9 @@ impl Cluster {
     /// Checks that the entry with the id `done` was applied. A server has reported that this entry
     /// completed a client's request.
     pub(crate) fn check_done(&self, id: NodeId, client: Client, done: LogId) -> Stepped {
-        self.invariants.check_done(done).map_err(|what| Violation {
+        self.invariants.check_done(done).map_err(|why| Violation {
             invariant: "completed requests were applied",
-            what: format!("server {id} sent client {client} a wrong answer: {what}"),
+            description: format!("server {id} sent client {client} a wrong answer: {why}"),
         })
     }
 }

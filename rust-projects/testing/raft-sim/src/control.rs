@@ -39,11 +39,11 @@ impl Cluster {
         let opened = Replica::open(settings, engine, recovered, node.boot, node.now(now), seed);
         let (replica, log_base) = opened.map_err(|error| Violation {
             invariant: "restart",
-            what: format!("server {id} does not start: {error}"),
+            description: format!("server {id} does not start: {error}"),
         })?;
 
         if let Some(snapshot) = &log_base {
-            self.counters.add(Sometimes::LogAnew);
+            self.counters.add(Sometimes::LogReplaced);
             if let Err(failed) = node.disk.restart(snapshot) {
                 self.disk_failed(id, failed);
                 return Ok(());
@@ -78,20 +78,20 @@ impl Cluster {
     /// is not running.
     pub fn stop(&mut self, id: NodeId, how: Stop) {
         if let Some(running) = &self.node(id).running {
-            let led = running.replica.is_leader();
+            let was_leader = running.replica.is_leader();
             self.counters
-                .add_many(Sometimes::RestartedLeader, u64::from(led));
+                .add_many(Sometimes::RestartedLeader, u64::from(was_leader));
             self.go_down(id, how);
         }
     }
 
     /// Stops a server because its disk failed.
     pub(crate) fn disk_failed(&mut self, id: NodeId, failed: DiskFailed) {
-        let (what, how) = match failed {
+        let (event, how) = match failed {
             DiskFailed::Full => (Sometimes::DiskFull, Stop::Kill),
             DiskFailed::PowerLost => (Sometimes::PowerLostOnDisk, Stop::PowerLoss),
         };
-        self.counters.add(what);
+        self.counters.add(event);
         self.go_down(id, how);
     }
 

@@ -38,7 +38,7 @@ sometimes! {
     SnapshotBrokenOff "sender crashed or was disconnected while it sent a snapshot",
     CrashWhileStaging "receiver crashed while it received a snapshot",
     CrashBeforeSwitch "receiver crashed between the end of a snapshot and its installation",
-    WentOnBehindSnapshot "entry written directly after an installed snapshot",
+    AppendedAfterSnapshot "entry written directly after an installed snapshot",
     EntriesLoaded "compacted entries read from the disk for a follower",
     CommittedAcrossTerms "entry committed by the leader of a later term",
     EnteredJoint "membership change started",
@@ -57,7 +57,7 @@ sometimes! {
     WatchHeld "transaction executed after WATCH",
     WatchAborted "transaction aborted after WATCH",
     ChangesApplied "changes of a transaction applied",
-    ChangesUnasked "changes of a transaction computed without asking a majority first",
+    ChangesUnconfirmed "changes of a transaction computed without asking a majority first",
     ChangesStale "changes of a transaction not applied, because the region had changed",
     ChangesUnknown "outcome of a transaction unknown",
     AnsweredUnknown "client told that the outcome is unknown",
@@ -70,7 +70,7 @@ sometimes! {
     PowerLostOnDisk "power lost during a disk operation",
     LogWriteLost "log write lost in a power failure",
     EngineRolledBack "state machine lost changes in a power failure",
-    LogAnew "log replaced after a crash during the installation of a snapshot",
+    LogReplaced "log replaced after a crash during the installation of a snapshot",
     RestartedLeader "leader crashed",
     Paused "server paused",
     ClockRateChanged "clock made fast or slow",
@@ -100,19 +100,19 @@ impl Default for Counters {
 
 impl Counters {
     /// Counts an event.
-    pub fn add(&mut self, what: Sometimes) {
-        self.add_many(what, 1);
+    pub fn add(&mut self, event: Sometimes) {
+        self.add_many(event, 1);
     }
 
     /// Counts an event that has happened several times.
-    pub fn add_many(&mut self, what: Sometimes, times: u64) {
-        self.0[what as usize] += times;
+    pub fn add_many(&mut self, event: Sometimes, times: u64) {
+        self.0[event as usize] += times;
     }
 
     /// Returns how often an event has happened.
     #[must_use]
-    pub fn count(&self, what: Sometimes) -> u64 {
-        self.0[what as usize]
+    pub fn count(&self, event: Sometimes) -> u64 {
+        self.0[event as usize]
     }
 
     /// Adds the counts of another simulation to these counts.
@@ -126,15 +126,15 @@ impl Counters {
     #[must_use]
     pub fn missing(&self) -> Vec<Sometimes> {
         let all = Sometimes::ALL.iter().copied();
-        all.filter(|&what| self.count(what) == 0).collect()
+        all.filter(|&event| self.count(event) == 0).collect()
     }
 }
 
 /// Prints a table with one line for each event.
 impl fmt::Display for Counters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for &what in Sometimes::ALL {
-            writeln!(f, "{:>12}  {}", self.count(what), what.text())?;
+        for &event in Sometimes::ALL {
+            writeln!(f, "{:>12}  {}", self.count(event), event.text())?;
         }
         Ok(())
     }

@@ -22,9 +22,9 @@ use simulation::Random;
 
 /// The current engine of a server. It survives a restart of the server.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SimStates(Arc<Mutex<Arc<SimEngine>>>);
+pub(crate) struct CurrentEngine(Arc<Mutex<Arc<SimEngine>>>);
 
-impl SimStates {
+impl CurrentEngine {
     /// Returns the current engine.
     pub(crate) fn engine(&self) -> Arc<SimEngine> {
         Arc::clone(&self.live())
@@ -57,7 +57,7 @@ impl SimStates {
 }
 
 struct StagedEngine {
-    states: SimStates,
+    states: CurrentEngine,
     engine: Arc<SimEngine>,
     shared: Arc<dyn StateEngine>,
 }
@@ -77,7 +77,7 @@ impl Staging for StagedEngine {
 struct Disk {
     durable: MemoryEngine,
     durable_to: Seq,
-    since: VecDeque<Batch>,
+    unsynced: VecDeque<Batch>,
 }
 
 /// A storage engine in memory, and the part of its data that is durable.
@@ -99,7 +99,7 @@ impl SimEngine {
     pub(crate) fn make_durable(&self, position: Seq) -> Result<()> {
         let mut disk = self.disk();
         while disk.durable_to < position
-            && let Some(batch) = disk.since.pop_front()
+            && let Some(batch) = disk.unsynced.pop_front()
         {
             disk.durable.submit(&batch)?;
             disk.durable_to += 1;
@@ -114,7 +114,7 @@ impl SimEngine {
     /// Errors of the engine, which do not occur in a simulation.
     pub(crate) fn restarted(&self, power_lost: bool, random: &mut Random) -> Result<(Self, u64)> {
         let disk = self.disk();
-        let unsynced = disk.since.len() as u64;
+        let unsynced = disk.unsynced.len() as u64;
         let kept = if power_lost {
             random.below(unsynced + 1)
         } else {
@@ -128,7 +128,11 @@ impl SimEngine {
         }
         let engine = Self::default();
         engine.submit(&all)?;
-        for batch in disk.since.iter().take(usize::try_from(kept).unwrap_or(0)) {
+        for batch in disk
+            .unsynced
+            .iter()
+            .take(usize::try_from(kept).unwrap_or(0))
+        {
             engine.submit(batch)?;
         }
 
@@ -184,7 +188,7 @@ impl Durability for SimEngine {
     fn submit(&self, batch: &Batch) -> Result<Seq> {
         let position = self.live.submit(batch)?;
         if !batch.is_empty() {
-            self.disk().since.push_back(batch.clone());
+            self.disk().unsynced.push_back(batch.clone());
         }
         Ok(position)
     }

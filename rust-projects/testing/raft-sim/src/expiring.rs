@@ -141,6 +141,7 @@ impl ExpiryClient {
             return Ok(());
         };
 
+        // PTTL is negative if the key does not exist.
         let remaining = u64::try_from(ms).ok().map(Time::from_millis);
         if key.was_reported_expired {
             self.key = None;
@@ -160,15 +161,17 @@ impl ExpiryClient {
             cluster.counters.add(Sometimes::TtlCheckedAfterJump);
         }
 
+        // The server read the TTL between `sent` and `now`. Each comparison assumes the time that
+        // is most favourable to the server.
         let (earliest, latest) = key.expires;
         if now + remaining.unwrap_or_default() < earliest
             || remaining.is_some_and(|rest| sent + rest > latest)
         {
-            let what = format!(
+            let description = format!(
                 "ttl.{} must expire between {earliest:?} and {latest:?}, but PTTL returns {ms} at {now:?}",
                 self.keys
             );
-            return broken("duration of TTLs", what);
+            return broken("duration of TTLs", description);
         }
         Ok(())
     }

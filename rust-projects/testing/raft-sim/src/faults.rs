@@ -6,7 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use raft::{NodeId, Time};
-use simulation::{Queue, Random, TRUE_RATE};
+use simulation::{Network, Queue, Random, TRUE_RATE};
 
 use crate::cluster::{Cluster, Stepped};
 use crate::counters::Sometimes;
@@ -136,6 +136,7 @@ impl Faults {
                     cluster.set_disk_speed(id, DiskSpeed::default());
                 }
                 ScheduledEvent::Fault(fault) => {
+                    // Each fault plans the next one of its kind.
                     self.plan(cluster, 1000, 2 * self.every_us, planned);
                     self.inject_one(fault, cluster)?;
                 }
@@ -154,7 +155,7 @@ impl Faults {
         network.loss = 0;
         network.duplicate = 0;
         network.straggle = 0;
-        network.delay_high_us = 1500;
+        network.delay_high_us = Network::default().delay_high_us;
     }
 
     fn plan(&mut self, cluster: &Cluster, low_us: u64, high_us: u64, planned: ScheduledEvent) {
@@ -195,8 +196,8 @@ impl Faults {
                     CrashPoint::AfterWrite,
                     CrashPoint::AmongMessages,
                     CrashPoint::BeforeAnswers,
-                    CrashPoint::Staging(false),
-                    CrashPoint::Staging(true),
+                    CrashPoint::DURING_TRANSFER,
+                    CrashPoint::BEFORE_INSTALL,
                 ];
                 let point = self.random.pick(&points).unwrap_or(points[0]);
                 let how = self.random_stop();
@@ -221,7 +222,7 @@ impl Faults {
             Fault::Loss | Fault::Duplicate | Fault::Reorder | Fault::Old => {
                 self.disturb_network(fault, cluster);
             }
-            Fault::ClockRate if self.random.chance(300) => self.leave_behind(cluster),
+            Fault::ClockRate if self.random.chance(300) => self.isolate_slow_leader(cluster),
             Fault::ClockRate => {
                 let rate = self.random.between(TRUE_RATE / 2, TRUE_RATE * 2);
                 cluster.set_clock_rate(id, rate);
@@ -257,22 +258,23 @@ impl Faults {
 
     fn partition(&mut self, fault: Fault, cluster: &mut Cluster) {
         let ids: Vec<_> = cluster.ids().collect();
-        let alone = cluster.leader().filter(|_| self.random.chance(400));
-        let (here, there): (Vec<_>, Vec<_>) = ids.iter().partition(|&&id| match alone {
-            Some(leader) => id == leader,
-            None => self.random.chance(500),
-        });
+        let isolated_leader = cluster.leader().filter(|_| self.random.chance(400));
+        let (side_a, side_b): (Vec<_>, Vec<_>) =
+            ids.iter().partition(|&&id| match isolated_leader {
+                Some(leader) => id == leader,
+                None => self.random.chance(500),
+            });
 
         if fault == Fault::Partition {
-            cluster.partition(&[&here, &there]);
+            cluster.partition(&[&side_a, &side_b]);
         } else {
-            for &from in &here {
-                for &to in &there {
+            for &from in &side_a {
+                for &to in &side_b {
                     cluster.network.block(from, to);
                 }
             }
             cluster.note(0, || {
-                format!("messages from {here:?} to {there:?} are lost")
+                format!("messages from {side_a:?} to {side_b:?} are lost")
             });
         }
 
@@ -281,7 +283,7 @@ impl Faults {
 
     /// Isolates the leader and slows its clock down, so that it does not step down before the other
     /// servers elect a new leader.
-    fn leave_behind(&mut self, cluster: &mut Cluster) {
+    fn isolate_slow_leader(&mut self, cluster: &mut Cluster) {
         let Some(leader) = cluster.leader() else {
             return;
         };
@@ -309,7 +311,7 @@ impl Faults {
             Fault::Old => network.old = 1 + per_mille / 20,
             _ => {
                 network.straggle = per_mille;
-                network.delay_high_us = 1500 + 100 * per_mille;
+                network.delay_high_us = Network::default().delay_high_us + 100 * per_mille;
             }
         }
 
@@ -318,11 +320,11 @@ impl Faults {
     }
 
     fn jump_wall_clocks(&mut self, id: NodeId, cluster: &mut Cluster) {
-        let most = self
+        let max_jump_ms = self
             .random
             .pick(&[50, 5000, 3_600_000, 86_400_000])
             .unwrap_or(50);
-        let by = i64::try_from(self.random.between(1, most)).unwrap_or(1);
+        let by = i64::try_from(self.random.between(1, max_jump_ms)).unwrap_or(1);
         let (by, direction) = if self.random.chance(500) {
             (by, Sometimes::WallJumpedAhead)
         } else {
@@ -356,6 +358,7 @@ impl Faults {
         let mut voters = BTreeSet::new();
         let mut learners = BTreeSet::new();
         for id in cluster.ids() {
+            // A server becomes a voter in 6 of 10 cases, and a learner in 2.
             match self.random.below(10) {
                 0..=5 => {
                     voters.insert(id);

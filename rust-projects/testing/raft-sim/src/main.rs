@@ -105,7 +105,7 @@ fn run(arguments: &Arguments) -> Vec<String> {
     }
     if arguments.seeds >= MANY_SEEDS {
         let missing = total.counters.missing().into_iter();
-        findings.extend(missing.map(|what| format!("never happened: {}", what.text())));
+        findings.extend(missing.map(|event| format!("never happened: {}", event.text())));
     }
     findings
 }

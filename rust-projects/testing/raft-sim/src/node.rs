@@ -6,7 +6,7 @@ use replica::{Event, Now, Settings};
 use simulation::Clock;
 
 use crate::disk::LogDisk;
-use crate::engine::SimStates;
+use crate::engine::CurrentEngine;
 use crate::invariants::NodeSummary;
 
 /// The durations of syncs on a server's disk.
@@ -47,6 +47,11 @@ pub enum CrashPoint {
     Staging(bool),
 }
 
+impl CrashPoint {
+    pub(crate) const DURING_TRANSFER: Self = Self::Staging(false);
+    pub(crate) const BEFORE_INSTALL: Self = Self::Staging(true);
+}
+
 /// The way in which a server stops without warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
@@ -66,7 +71,7 @@ pub(crate) struct Running {
 pub(crate) struct Node {
     pub(crate) settings: Settings,
     pub(crate) running: Option<Running>,
-    pub(crate) states: SimStates,
+    pub(crate) states: CurrentEngine,
     pub(crate) disk: Box<dyn LogDisk>,
     pub(crate) clock: Clock,
     pub(crate) disk_speed: DiskSpeed,
@@ -95,7 +100,7 @@ impl Node {
         Self {
             settings,
             running: None,
-            states: SimStates::default(),
+            states: CurrentEngine::default(),
             disk,
             clock: Clock::new(),
             disk_speed: DiskSpeed::default(),
@@ -126,7 +131,8 @@ impl Node {
     }
 }
 
-/// Returns a number that identifies the kind of event, for the hash of the trace.
+/// Returns a number that identifies the kind of event, for the hash of the trace. The lowest byte
+/// is an arbitrary tag, and the higher bits contain details of the event.
 pub(crate) fn kind(event: &Event) -> u64 {
     match event {
         Event::Tick => 1,

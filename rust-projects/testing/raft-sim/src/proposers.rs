@@ -103,7 +103,7 @@ impl TransactionClients {
         let at_least = self.monotonic_reads.begin(COUNTER);
         match self.presumed_lead(node, cluster) {
             Some(lead) if self.random.chance(500) => {
-                cluster.counters.add(Sometimes::ChangesUnasked);
+                cluster.counters.add(Sometimes::ChangesUnconfirmed);
                 self.propose(node, &lead, at_least, cluster)
             }
             _ => {
@@ -239,6 +239,7 @@ impl TransactionClients {
                 let seen = value - 1;
                 self.monotonic_reads
                     .end(COUNTER, transaction.at_least, seen)?;
+                // Record the new value as the minimum for later reads.
                 self.monotonic_reads.end(COUNTER, 0, *value)
             }
             (Stage::Proposed(_), Answer::Unknown) => {
@@ -268,9 +269,9 @@ impl TransactionClients {
 }
 
 fn counter(reader: &dyn Reader) -> Stepped<i64> {
-    let violation = |what| Violation {
+    let violation = |description| Violation {
         invariant: "a counter is a number",
-        what,
+        description,
     };
     let found = reader.get(KEY);
     let Some(found) = found.map_err(|error| violation(error.to_string()))? else {

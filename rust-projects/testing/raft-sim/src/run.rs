@@ -102,7 +102,7 @@ pub fn run(options: &Options) -> RunReport {
         Ok(ended) => ended.err(),
         Err(panic) => Some(Violation {
             invariant: "no panic",
-            what: message(&*panic),
+            description: message(&*panic),
         }),
     };
 

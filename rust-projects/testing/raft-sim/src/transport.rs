@@ -78,8 +78,8 @@ impl Cluster {
         }
 
         let (arrivals, last_is_old) = self.network.arrivals(&mut self.random);
-        let soon = arrivals.len() - usize::from(last_is_old);
-        match soon {
+        let timely_copies = arrivals.len() - usize::from(last_is_old);
+        match timely_copies {
             0 => {
                 self.counters.add(Sometimes::MessageLost);
                 self.lose(from, to, packet);
@@ -107,7 +107,7 @@ impl Cluster {
                 from,
                 to,
                 packet: packet.clone(),
-                old: position == soon,
+                old: position == timely_copies,
             };
             self.queue.push(self.now + after, planned);
         }
@@ -169,7 +169,7 @@ impl Cluster {
         let from = transfer.envelope.from;
         let to = transfer.to;
 
-        self.crash_in_staging(to, false);
+        self.crash_in_staging(to, CrashPoint::DURING_TRANSFER);
         if !self.runs_since(to, transfer.receiver_boot) {
             self.counters.add(Sometimes::CrashWhileStaging);
             self.report_snapshot(from, transfer.sender_boot, to, false);
@@ -186,7 +186,9 @@ impl Cluster {
 
         let failed = |error: replica::StateMachineError| Violation {
             invariant: "snapshot",
-            what: format!("server {to} cannot receive a snapshot from server {from}: {error}"),
+            description: format!(
+                "server {to} cannot receive a snapshot from server {from}: {error}"
+            ),
         };
         let Some(mut receiving) = transfer.receiving.take() else {
             return Ok(());
@@ -212,7 +214,7 @@ impl Cluster {
         let from = transfer.envelope.from;
         let to = transfer.to;
 
-        self.crash_in_staging(to, true);
+        self.crash_in_staging(to, CrashPoint::BEFORE_INSTALL);
         let arrived = self.runs_since(to, transfer.receiver_boot);
         self.report_snapshot(from, transfer.sender_boot, to, arrived);
         if !arrived {
@@ -228,11 +230,10 @@ impl Cluster {
         self.feed(to, Event::Snapshot(transfer.envelope, staged))
     }
 
-    fn crash_in_staging(&mut self, id: NodeId, complete: bool) {
+    fn crash_in_staging(&mut self, id: NodeId, reached: CrashPoint) {
         let armed = &mut self.node_mut(id).crash_point;
-        let here = CrashPoint::Staging(complete);
-        if let Some((_, how)) = armed.take_if(|(point, _)| *point == here) {
-            self.note(id, || format!("crash {here:?}"));
+        if let Some((_, how)) = armed.take_if(|(point, _)| *point == reached) {
+            self.note(id, || format!("crash {reached:?}"));
             self.stop(id, how);
         }
     }

@@ -135,16 +135,22 @@ impl Process {
         child.wait().is_ok()
     }
 
-    /// Pauses the program with SIGSTOP, or continues it with SIGCONT. Returns false if the program
-    /// is not running, or is already in the requested state.
-    pub fn pause(&mut self, pause: bool) -> bool {
-        if pause == self.is_paused {
+    /// Pauses the program with SIGSTOP. Returns false if it is not running, or is already paused.
+    pub fn pause(&mut self) -> bool {
+        if self.is_paused {
             return false;
         }
-        let signal = if pause { Signal::STOP } else { Signal::CONT };
-        let sent = self.signal(signal);
-        self.is_paused = pause && sent;
-        sent
+        self.is_paused = self.signal(Signal::STOP);
+        self.is_paused
+    }
+
+    /// Continues the program with SIGCONT. Returns false if it is not running, or is not paused.
+    pub fn resume(&mut self) -> bool {
+        if !self.is_paused {
+            return false;
+        }
+        self.is_paused = false;
+        self.signal(Signal::CONT)
     }
 
     /// Sends a signal to the program. Returns false if the program is not running.
@@ -159,7 +165,7 @@ impl Process {
     /// # Errors
     /// Returns an error if the program does not end within [`DEADLINE`].
     pub fn terminate(&mut self) -> Result<ExitStatus> {
-        self.pause(false);
+        self.resume();
         self.signal(Signal::TERM);
         self.wait()
     }
@@ -244,13 +250,10 @@ mod tests {
             let stat = fs::read_to_string(&stat).unwrap();
             stat.rsplit(") ").next().unwrap().starts_with('T')
         };
-        assert!(process.pause(true));
-        assert!(
-            !process.pause(true),
-            "a paused process cannot be paused again"
-        );
+        assert!(process.pause());
+        assert!(!process.pause(), "a paused process cannot be paused again");
         until("the process stops", || is_stopped().then_some(()));
-        assert!(process.pause(false));
+        assert!(process.resume());
         until("the process continues", || (!is_stopped()).then_some(()));
     }
 }

@@ -76,12 +76,12 @@ impl Scene {
 
     #[track_caller]
     fn run(&self, arguments: &str) -> String {
-        wait_for_output(self.spawn(arguments), true)
+        wait_for_output(self.spawn(arguments), Exit::Success)
     }
 
     #[track_caller]
     fn fails(&self, arguments: &str, expected: &str) {
-        let printed = wait_for_output(self.spawn(arguments), false);
+        let printed = wait_for_output(self.spawn(arguments), Exit::Failure);
         assert!(printed.contains(expected), "{printed}");
     }
 
@@ -99,7 +99,12 @@ impl Scene {
         });
 
         child.kill().unwrap();
-        wait_for_output(child, !is_held);
+        let expected = if is_held {
+            Exit::Failure
+        } else {
+            Exit::Success
+        };
+        wait_for_output(child, expected);
         self.proxy.inject(|_| None);
         is_held
     }
@@ -146,15 +151,22 @@ impl Scene {
         };
         let leaves = children
             .into_iter()
-            .filter_map(|child| leaf(wait_for_output(child, true)));
+            .filter_map(|child| leaf(wait_for_output(child, Exit::Success)));
         assert_eq!(BTreeSet::from_iter(leaves).len(), 20);
         assert_eq!(self.anvil.balance(&self.mixer), before + 20 * ETHER);
     }
 }
 
-/// Waits for a command, and returns all that it has printed.
+#[derive(Clone, Copy, PartialEq)]
+enum Exit {
+    Success,
+    Failure,
+}
+
+/// Waits for a command, checks its exit status, and returns all that it has printed.
 #[track_caller]
-fn wait_for_output(child: Child, succeeds: bool) -> String {
+fn wait_for_output(child: Child, expected: Exit) -> String {
+    let succeeds = expected == Exit::Success;
     let output = child.wait_with_output().unwrap();
     let printed = stderr(&output) + &stdout(&output);
     assert_eq!(output.status.success(), succeeds, "{printed}");
@@ -381,7 +393,7 @@ fn https_works_only_with_a_trusted_certificate() {
     let mut trusting = scene.command(&arguments);
     wait_for_output(
         trusting.env("SSL_CERT_FILE", "root.pem").spawn().unwrap(),
-        true,
+        Exit::Success,
     );
     scene.assert_balances(1, 0);
 }

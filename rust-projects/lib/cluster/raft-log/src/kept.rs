@@ -32,7 +32,9 @@ impl Kept {
         for run in runs {
             let last = run.last.min(last);
             match self.runs.back_mut() {
+                // The purge drops no needed entry of this run.
                 _ if last < run.first.max(first) => {}
+                // An earlier purge has kept the preceding entries of the same segment.
                 Some(before) if before.segment == run.segment && before.last + 1 >= run.first => {
                     before.last = last;
                 }

@@ -267,7 +267,7 @@ impl RaftLog {
             });
         }
 
-        let room_for = if changes.iter().any(grows) {
+        let room_for = if changes.iter().any(adds_entries) {
             RoomFor::Entries
         } else {
             RoomFor::Metadata
@@ -333,6 +333,7 @@ impl RaftLog {
     /// Changes to the next segment. The arguments are those of [`RaftLog::make_room`].
     pub(crate) fn rotate(&mut self, len: usize, room_for: RoomFor) -> Result<()> {
         if let Err(error) = self.prepare_spare(len, room_for) {
+            // On a full disk, try once more if old segments can be removed.
             let is_full = matches!(error, Error::DiskFull { .. });
             if !is_full || self.remove_unneeded()? == 0 {
                 return Err(error);
@@ -363,6 +364,7 @@ impl RaftLog {
         let reserved = self.active.reserve_footer();
         self.or_full(reserved)?;
 
+        // The segment's header, a state frame, the new frame, and a footer.
         let needed = (HEADER_LEN + self.state_len() + len + FRAME_LEN) as u64;
         match self.spares.first_mut() {
             Some(spare) => {
@@ -414,6 +416,6 @@ fn change(write: &Write) -> Change<'_> {
 
 /// Returns true if the change adds entries to the log. On a full disk such changes must leave room
 /// for votes and purges.
-fn grows(change: &Change<'_>) -> bool {
+fn adds_entries(change: &Change<'_>) -> bool {
     matches!(change, Change::Write { entries, .. } if !entries.is_empty())
 }

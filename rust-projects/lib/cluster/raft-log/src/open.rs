@@ -15,7 +15,7 @@ use storage::log::{HEADER_LEN, SegmentHeader, save_segment, tail_candidates};
 
 use crate::record::Content;
 use crate::replay::Replay;
-use crate::segments::{Closed, Directory, Found, Part, Segment, scan};
+use crate::segments::{Closed, Directory, Part, Segment, SegmentFile, scan};
 use crate::{CutTail, Damage, Result};
 
 /// The content and the segments that were read from the directory of a log.
@@ -58,9 +58,12 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
 }
 
 impl Opened {
-    fn read(&mut self, found: &Found, is_tail: bool) -> Result<()> {
+    /// Replays one segment. `is_tail` is true if the log may end in it, so that a crash may have
+    /// torn its last frames.
+    fn read(&mut self, found: &SegmentFile, is_tail: bool) -> Result<()> {
         match &found.header {
             Ok(header) => self.read_frames(found, *header, is_tail)?,
+            // The file is too short to contain a frame, so its bad header hides no batch.
             Err(what) if found.len <= HEADER_LEN as u64 => {
                 self.replay.damage.push(Damage::new(&found.path, 0, what));
                 self.unusable.push(found.id);
@@ -78,7 +81,12 @@ impl Opened {
         Ok(())
     }
 
-    fn read_frames(&mut self, found: &Found, header: SegmentHeader, is_tail: bool) -> Result<()> {
+    fn read_frames(
+        &mut self,
+        found: &SegmentFile,
+        header: SegmentHeader,
+        is_tail: bool,
+    ) -> Result<()> {
         let mut bytes = vec![0; found.len as usize];
         found.file.read_exact_at(&mut bytes, 0)?;
         let (parts, durable) = scan(&bytes, header.salt);

@@ -10,6 +10,9 @@ use crate::{RaftLog, Result};
 /// Minimum size in bytes at which the active segment is ended early, because nearly all of its
 /// entries are purged.
 const EARLY_END_BYTES: u64 = 512 << 10;
+/// The active segment ends early only if it is more than this many times as large as all entries
+/// that are not purged.
+const EARLY_END_RATIO: u64 = 16;
 
 impl RaftLog {
     /// Removes the segments whose entries are all purged, and returns their number. Call this
@@ -27,8 +30,9 @@ impl RaftLog {
             .runs
             .iter()
             .any(|run| run.segment == self.active.id());
-        if !keeps_active && self.active.position > EARLY_END_BYTES.max(16 * self.stats().live_bytes)
-        {
+        let early_end = EARLY_END_BYTES.max(EARLY_END_RATIO * self.stats().live_bytes);
+        if !keeps_active && self.active.position > early_end {
+            // The rotation closes one more segment, and then removes the unneeded ones.
             let before = self.closed.len() + 1;
             self.rotate(0, RoomFor::Metadata)?;
             removed += before - self.closed.len();

@@ -11,7 +11,7 @@ use raft::{Entry, Index};
 use storage::log::{HEADER_LEN, RawFrame};
 
 use crate::record::Content;
-use crate::segments::Found;
+use crate::segments::SegmentFile;
 use crate::state::{Change, LogState};
 use crate::{Damage, Error, Result};
 
@@ -59,12 +59,13 @@ impl Replay {
     /// [`Error::Damaged`] if the frame breaks a rule of Raft.
     pub(crate) fn read_frame(
         &mut self,
-        segment: &Found,
+        segment: &SegmentFile,
         raw: &RawFrame<'_>,
         content: Content,
     ) -> Result<()> {
-        let here = |what: String| Damage::new(&segment.path, raw.offset, what);
+        let damage_here = |what: String| Damage::new(&segment.path, raw.offset, what);
         let seq = raw.head.seq;
+        // A batch has the next number. A state or a footer repeats the number of the last batch.
         let expected = match content {
             Content::Batch(_) => self.seq + 1,
             // The log begins with this frame, because earlier files were removed.
@@ -73,12 +74,15 @@ impl Replay {
         };
 
         if seq < expected {
-            self.skip(here(format!("batch {seq} comes after batch {}", self.seq)));
+            self.skip(damage_here(format!(
+                "batch {seq} comes after batch {}",
+                self.seq
+            )));
             return Ok(());
         }
         if seq > expected {
             if self.unreadable.is_none() {
-                self.skip(here(format!(
+                self.skip(damage_here(format!(
                     "batches after batch {} are missing",
                     self.seq
                 )));
@@ -94,7 +98,7 @@ impl Replay {
                 // Valid changes need not fit a state that is partly unknown.
                 if !self.unknown.any() {
                     let checked = self.state.check(&changes);
-                    checked.map_err(|rule| Error::Damaged(here(rule.to_owned())))?;
+                    checked.map_err(|rule| Error::Damaged(damage_here(rule.to_owned())))?;
                 }
                 for change in changes {
                     self.apply(change, segment.id);
@@ -160,6 +164,7 @@ impl Replay {
                 }
                 if let Some(first) = entries.first() {
                     self.unknown.last = false;
+                    // The new entries replace the old ones from their first index on.
                     self.entries.split_off(&first.id.index);
                 }
                 for entry in entries.into_owned() {

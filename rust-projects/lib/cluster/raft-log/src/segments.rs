@@ -11,6 +11,9 @@ use storage::log::{
 use crate::record::{Content, LAYOUT, SEGMENT, decode};
 use crate::{Options, Result};
 
+/// Disk space that a new segment reserves, unless a full segment is smaller.
+const INITIAL_BYTES: u64 = 64 << 10;
+
 /// The directory of the segments.
 #[derive(Debug)]
 pub(crate) struct Directory {
@@ -21,7 +24,7 @@ pub(crate) struct Directory {
 
 /// A segment file found when the log is opened.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct SegmentFile {
     pub(crate) id: u32,
     pub(crate) path: PathBuf,
     pub(crate) file: Arc<dyn File>,
@@ -33,7 +36,7 @@ pub(crate) struct Found {
 impl Directory {
     /// Returns the disk space that is allocated for an empty segment, in bytes.
     pub(crate) fn initial_bytes(&self) -> u64 {
-        self.options.segment_bytes.min(64 << 10)
+        self.options.segment_bytes.min(INITIAL_BYTES)
     }
 
     /// Creates a segment file with room for at least `needed` bytes. The file survives a power
@@ -51,13 +54,13 @@ impl Directory {
 
     /// Removes the temporary files that remain when the creation of a segment is interrupted.
     /// Returns the segments, sorted by id.
-    pub(crate) fn list(&self) -> Result<Vec<Found>> {
+    pub(crate) fn list(&self) -> Result<Vec<SegmentFile>> {
         let mut found = Vec::new();
         for path in self.files.list(&self.path)? {
             if log::is_temporary(&path) {
                 self.files.remove(&path)?;
             } else if let Some(id) = segment_id(&path) {
-                found.push(self.find(id, path)?);
+                found.push(self.open_segment(id, path)?);
             }
         }
 
@@ -68,7 +71,7 @@ impl Directory {
         Ok(found)
     }
 
-    fn find(&self, id: u32, path: PathBuf) -> Result<Found> {
+    fn open_segment(&self, id: u32, path: PathBuf) -> Result<SegmentFile> {
         let file = self.files.open(&path)?;
         let len = file.len()?;
         let mut bytes = vec![0; len.min(HEADER_LEN as u64) as usize];
@@ -84,7 +87,7 @@ impl Directory {
             ))
         });
 
-        Ok(Found {
+        Ok(SegmentFile {
             id,
             path,
             file,

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Base;
 
+/// Approximate size of an encoded entry without its command.
+const ENTRY_OVERHEAD_BYTES: u64 = 8;
+
 /// The change that a record makes to the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change<'a> {
@@ -104,7 +107,8 @@ impl LogState {
                 if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
                     self.clip_runs(0, first.id.index - 1);
                     self.last = last.id;
-                    self.add_run(first.id.index, last.id.index, segment, size_of(entries));
+                    let bytes = stored_bytes(entries);
+                    self.add_run(first.id.index, last.id.index, segment, bytes);
                 }
             }
             Change::Purge(base) => {
@@ -182,10 +186,10 @@ fn check_entries(entries: &[Entry], purged: Index, last: Index) -> Result<(), &'
 }
 
 /// Returns the approximate size of the entries in a file, in bytes.
-fn size_of(entries: &[Entry]) -> u64 {
+fn stored_bytes(entries: &[Entry]) -> u64 {
     let size = |entry: &Entry| match &entry.payload {
-        Payload::Command(command) => 8 + command.len() as u64,
-        Payload::Noop | Payload::Configuration(_) => 8,
+        Payload::Command(command) => ENTRY_OVERHEAD_BYTES + command.len() as u64,
+        Payload::Noop | Payload::Configuration(_) => ENTRY_OVERHEAD_BYTES,
     };
     entries.iter().map(size).sum()
 }

@@ -116,6 +116,7 @@ pub fn attested_value(
         execute(&request, &view, &Budget::default(), &mut Effects::default()).or_else(error_reply)
     };
 
+    // Check the length first, so that GET never returns a value that is too long.
     if matches!(read("STRLEN")?, Reply::Integer(len) if len > MAX_ATTESTED_BYTES as i64) {
         return Ok(Err(format!(
             "ERR only values of up to {MAX_ATTESTED_BYTES} bytes can be attested: store the hash of a longer value"

@@ -22,6 +22,8 @@ use crate::writes::{LongRequests, Removed, Writer, can_be_slow, decode_replies, 
 const ROUND_BYTES: usize = 16 * SHORT_BYTES;
 /// Time between two reports of a follower about the keys that its clients have read.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+/// Number of bits below the term in an executor's epoch.
+const EPOCH_COUNTER_BITS: u32 = 32;
 
 /// An answer with decoded replies. There can be fewer replies than requests, but at least one: the
 /// other requests were not executed.
@@ -297,6 +299,7 @@ impl RedisReplica {
                 self.finish_job(result, *writer, epoch);
             }
             Done::Reads(executed, mut rest) => {
+                // The reads that the task did not reach stay ahead of those that came later.
                 rest.append(&mut self.long_reads);
                 self.long_reads = rest;
                 self.has_read_task = false;
@@ -318,9 +321,9 @@ impl RedisReplica {
         let current = self
             .executor
             .take()
-            .filter(|_| self.epoch >> 32 == job.term());
+            .filter(|_| self.epoch >> EPOCH_COUNTER_BITS == job.term());
         let executor = current.unwrap_or_else(|| {
-            self.epoch = (self.epoch + 1).max(job.term() << 32);
+            self.epoch = (self.epoch + 1).max(job.term() << EPOCH_COUNTER_BITS);
             Executor::new(Arc::clone(&self.local), self.epoch, self.budget.clock)
                 .listed_in(self.running_scripts.clone())
         });
@@ -368,6 +371,7 @@ impl RedisReplica {
     }
 
     fn finish_job(&mut self, result: JobResult, writer: Writer, epoch: u64) {
+        // A newer executor may have replaced this one while its job ran on another thread.
         if epoch == self.epoch {
             self.executor = Some(writer.executor);
             self.is_next_job_long = writer.has_postponed;
@@ -425,6 +429,7 @@ impl RedisReplica {
             ReadOutcome::NeedsBarrier => {
                 let barrier = vec![(read.client, replica::Request::Barrier)];
                 self.work.push(Work::Step(Event::Write(barrier)));
+                // The read is repeated at a time that is in the log, so one barrier is enough.
                 read.checks_expiry = false;
                 self.reads.insert(read.client, read);
             }

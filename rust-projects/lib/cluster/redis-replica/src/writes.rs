@@ -42,6 +42,7 @@ pub fn encode(requests: &[Request]) -> replica::Request {
     let can_be_slow = bytes > JOB_BYTES || requests.iter().any(Request::can_be_slow);
 
     let mut out = Vec::with_capacity(bytes);
+    // The first byte lets the leader choose a thread without decoding the requests.
     out.push(can_be_slow.into());
     requests.iter().for_each(|request| request.encode(&mut out));
     replica::Request::Execute(out.into())
@@ -120,6 +121,8 @@ impl Writer {
         (result, effects)
     }
 
+    /// Adds `effects` to the log entry. The executor has already recorded them for eviction, so
+    /// eviction starts again if they are refused.
     fn write(
         &mut self,
         effects: Effects,
@@ -145,7 +148,9 @@ impl Writer {
 
         let (result, executed) = self.run(request, budget, transaction);
         let reply = match result {
-            Err(commands::Error::OverBudget(_)) if must_be_short => return Err(self.turn_away()),
+            Err(commands::Error::OverBudget(_)) if must_be_short => {
+                return Err(self.postpone_or_refuse());
+            }
             result => result.or_else(error_reply)?,
         };
 
@@ -167,7 +172,7 @@ impl Writer {
     }
 
     /// Returns the failure for a long request that this job must not execute.
-    fn turn_away(&self) -> Failure {
+    fn postpone_or_refuse(&self) -> Failure {
         match self.long_requests {
             LongRequests::Postpone => Failure::Postponed,
             LongRequests::Execute | LongRequests::Refuse => Refused::Busy.into(),
@@ -198,7 +203,7 @@ impl Writer {
     }
 
     /// Removes the keys that earlier writes have made due, as far as the disks allow.
-    fn catch_up(&mut self, transaction: &mut Transaction<'_>) -> storage::Result<()> {
+    fn remove_due_keys(&mut self, transaction: &mut Transaction<'_>) -> storage::Result<()> {
         while let Some(step) = self.executor.next_maintenance() {
             match self.remove_keys(&step, transaction) {
                 Err(Failure::Engine(error)) => return Err(error),
@@ -228,7 +233,7 @@ impl Application for Writer {
         transaction: &mut Transaction<'_>,
     ) -> Result<(), Failure> {
         if can_be_slow(encoded) && self.long_requests != LongRequests::Execute {
-            return Err(self.turn_away());
+            return Err(self.postpone_or_refuse());
         }
 
         let mut has_replies = false;
@@ -240,7 +245,7 @@ impl Application for Writer {
                 return Ok(transaction.write(reply_only(&reply))?);
             };
 
-            self.catch_up(transaction)?;
+            self.remove_due_keys(transaction)?;
             match self.serve(&request, transaction) {
                 // The client's server sends the remaining requests again.
                 Err(Failure::Postponed) if has_replies => return Ok(()),
@@ -264,7 +269,7 @@ impl Application for Writer {
                 break;
             }
         }
-        self.catch_up(transaction)?;
+        self.remove_due_keys(transaction)?;
 
         // While keys have TTLs, an empty entry saves the time for the next start.
         let now = transaction.now;

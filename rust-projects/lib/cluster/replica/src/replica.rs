@@ -81,7 +81,7 @@ pub struct Replica {
     /// The list of members and their addresses that was last returned to the caller.
     reported_registry: Arc<Registry>,
     /// Term and leader after the last step, to notice a change.
-    followed: Option<(Term, NodeId)>,
+    known_leader: Option<(Term, NodeId)>,
 }
 
 impl Replica {
@@ -142,7 +142,7 @@ impl Replica {
             stopping: Stopping::default(),
             server: Server::new(settings, boot, now, core, machine),
             reported_registry,
-            followed: None,
+            known_leader: None,
         };
         Ok((replica, snapshot))
     }
@@ -332,11 +332,11 @@ impl Replica {
         let server = &mut self.server;
         let term = server.core.hard_state().term;
         let leader = server.core.leader().map(|leader| (term, leader));
-        if leader == self.followed {
+        if leader == self.known_leader {
             return Ok(());
         }
 
-        self.followed = leader;
+        self.known_leader = leader;
         self.proposals.leader_changed(server);
         self.requests.try_again(server.now.time);
         self.reads.try_again(server.now.time);
@@ -392,6 +392,8 @@ impl Replica {
         self.announcement.retry_announcement(server)?;
         self.admin.finish_admin_commands(server)?;
 
+        // A leader forwards its own requests to itself. The first delivery queues them, and the
+        // second one returns the refusals in the same step.
         self.deliver_own_messages()?;
         self.proposals.keep_deadlines(&mut self.server)?;
         self.deliver_own_messages()?;
@@ -465,14 +467,14 @@ impl Replica {
     /// `members` are the members at the entry.
     #[must_use]
     pub fn end_of_attestation(&self, members: Configuration) -> Option<Payload> {
-        let switches = |entry: &Entry| match &entry.payload {
+        let sets_attestation = |entry: &Entry| match &entry.payload {
             Payload::Command(command) => {
                 Record::decode(command).is_ok_and(|record| matches!(record.body, Body::Attest(..)))
             }
             _ => false,
         };
         let may_be_on = self.server.machine.attestation().prefix.is_some()
-            || self.server.core.entries().any(switches);
+            || self.server.core.entries().any(sets_attestation);
         let body = Body::Attest(None, 0, members);
         may_be_on.then(|| Payload::Command(Record { stamp_ms: 0, body }.encode()))
     }

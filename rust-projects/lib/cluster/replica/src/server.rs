@@ -228,11 +228,11 @@ impl Server {
     /// Sends the messages that waited until write `number` was durable.
     pub(crate) fn release(&mut self, number: raft::WriteNumber) {
         let held = std::mem::take(&mut self.held);
-        let (free, held): (Vec<_>, Vec<_>) = held
+        let (sendable, held): (Vec<_>, Vec<_>) = held
             .into_iter()
             .partition(|outgoing| outgoing.after.is_none_or(|after| after <= number));
         self.held = held;
-        for outgoing in free {
+        for outgoing in sendable {
             self.send(outgoing.envelope);
         }
     }
@@ -305,7 +305,7 @@ impl Server {
             self.install(&meta)?;
         }
         if let Some(write) = out.write {
-            self.join_write(write);
+            self.merge_write(write);
         }
 
         for outgoing in out.messages {
@@ -326,7 +326,7 @@ impl Server {
 
     /// Merges a write into the earlier writes of this step. Its entries replace earlier ones with
     /// the same index.
-    fn join_write(&mut self, write: raft::Write) {
+    fn merge_write(&mut self, write: raft::Write) {
         let Some(before) = &mut self.actions.write else {
             self.actions.write = Some(write);
             return;
@@ -360,7 +360,8 @@ impl Server {
     fn install(&mut self, meta: &SnapshotMeta) -> Result<(), StateMachineError> {
         let staged = self.staged.take();
         let staged = staged.filter(|staged| staged.last() == meta.last);
-        self.machine.install(staged.ok_or(StreamError::Other)?)?;
+        self.machine
+            .install(staged.ok_or(StreamError::WrongState)?)?;
 
         // Drop the old snapshot. It is older than the new one, and belongs to the replaced engine.
         self.snapshot = None;

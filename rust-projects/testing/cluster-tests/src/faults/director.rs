@@ -407,14 +407,14 @@ impl Director {
                 }
                 // A node needs some disk space to start.
                 NodeState::Running if self.full_disks.contains(id) => {
-                    node.pause(false);
+                    node.resume();
                 }
                 NodeState::Running => {
                     node.restart()?;
-                    node.pause(false);
+                    node.resume();
                 }
                 NodeState::Paused => {
-                    node.pause(true);
+                    node.pause();
                 }
             }
         }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::collections::{self, Totals};
 use super::locked;
-use super::record::{Outcome, Recorder, Ticket, Verdicts, name, outcome};
+use super::record::{CallResult, Recorder, Ticket, Verdicts, name, outcome};
 use test_support::Resp;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -139,7 +139,7 @@ async fn run_client(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, time
         let ticket = shared.recorder.begin(&mut rng);
         let (outcome, node) = send_request(&shared, node, &ticket, time_limit).await;
         connection = node;
-        let is_good = matches!(outcome, Outcome::Response(_));
+        let is_good = matches!(outcome, CallResult::Response(_));
         if let Some((key, calls)) = shared.recorder.end(&ticket, outcome) {
             let shared = Arc::clone(&shared);
             tokio::task::spawn_blocking(move || {
@@ -159,10 +159,10 @@ async fn send_request(
     mut node: Resp,
     ticket: &Ticket,
     time_limit: Duration,
-) -> (Outcome, Option<Resp>) {
+) -> (CallResult, Option<Resp>) {
     let words: Vec<_> = ticket.words.iter().map(Vec::as_slice).collect();
     let Ok(Ok(reply)) = timeout(time_limit, node.call(&words)).await else {
-        return (Outcome::Unknown, None);
+        return (CallResult::Unknown, None);
     };
     if matches!(&reply, resp::Reply::Error(error) if error.contains("disk full")) {
         shared.refused_by_full_disk.fetch_add(1, Ordering::Relaxed);
@@ -171,11 +171,11 @@ async fn send_request(
     match outcome(ticket.operation, &reply) {
         // Keep the connection only if the node has executed the request. Otherwise the client
         // connects to another node.
-        Ok(outcome @ Outcome::Response(_)) => (outcome, Some(node)),
+        Ok(outcome @ CallResult::Response(_)) => (outcome, Some(node)),
         Ok(outcome) => (outcome, None),
         Err(what) => {
             shared.report_violation(what);
-            (Outcome::Unknown, None)
+            (CallResult::Unknown, None)
         }
     }
 }
@@ -214,7 +214,7 @@ async fn read_once(shared: &Shared, addr: SocketAddr, key: usize) -> bool {
     let ticket = shared.recorder.begin_last_read(key);
     let (outcome, _) = send_request(shared, node, &ticket, TIME_LIMITS[1]).await;
     shared.recorder.end(&ticket, outcome);
-    matches!(outcome, Outcome::Response(_))
+    matches!(outcome, CallResult::Response(_))
 }
 
 /// Checks the histories of all keys, on all processor cores.

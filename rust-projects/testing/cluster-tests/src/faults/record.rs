@@ -36,9 +36,9 @@ pub(crate) struct Ticket {
     pub(crate) words: Vec<Vec<u8>>,
 }
 
-/// The outcome of an operation.
+/// The result of a call, as far as its client knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum CallResult {
     Response(Response),
     /// The outcome is unknown: the operation may have taken effect, or may still do so.
     Unknown,
@@ -169,30 +169,30 @@ impl Recorder {
 
     /// Records the outcome of an operation. If this was the last operation on a key that is not
     /// used any more, returns the key and its history.
-    pub(crate) fn end(&self, ticket: &Ticket, outcome: Outcome) -> Option<(usize, Vec<Call>)> {
+    pub(crate) fn end(&self, ticket: &Ticket, outcome: CallResult) -> Option<(usize, Vec<Call>)> {
         let mut inner = self.inner();
         let now = self.now();
         let is_read = ticket.operation == Operation::Get;
         match outcome {
-            Outcome::Response(_) => inner.counts.answered += 1,
-            Outcome::Unknown => inner.counts.unknown += 1,
-            Outcome::NotDone => inner.counts.not_done += 1,
+            CallResult::Response(_) => inner.counts.answered += 1,
+            CallResult::Unknown => inner.counts.unknown += 1,
+            CallResult::NotDone => inner.counts.not_done += 1,
         }
 
         let key = &mut inner.keys[ticket.key];
         key.in_flight -= 1;
         let call = &mut key.calls[ticket.call];
         match outcome {
-            Outcome::Response(response) => call.returned = Some((nanos(now), response)),
-            Outcome::Unknown => {}
+            CallResult::Response(response) => call.returned = Some((nanos(now), response)),
+            CallResult::Unknown => {}
             // Replace an operation without effect by a read without a result. Such a read fits into
             // every history.
-            Outcome::NotDone => call.operation = Operation::Get,
+            CallResult::NotDone => call.operation = Operation::Get,
         }
 
         let is_done = key.is_retired && key.in_flight == 0;
         let history = is_done.then(|| (ticket.key, key.calls.clone()));
-        if !is_read && matches!(outcome, Outcome::Response(_)) {
+        if !is_read && matches!(outcome, CallResult::Response(_)) {
             inner.acknowledged(now);
         }
         history
@@ -276,14 +276,14 @@ fn nanos(time: Duration) -> u64 {
 
 /// Returns the outcome of an operation, given the node's reply. Returns an error if no correct node
 /// sends this reply.
-pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, String> {
+pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<CallResult, String> {
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
     let response = match (operation, reply) {
-        (_, Reply::Error(error)) if error.starts_with("UNKNOWN") => return Ok(Outcome::Unknown),
+        (_, Reply::Error(error)) if error.starts_with("UNKNOWN") => return Ok(CallResult::Unknown),
         (_, Reply::Error(error))
             if error.contains("nothing was done") || error.starts_with("LOADING") =>
         {
-            return Ok(Outcome::NotDone);
+            return Ok(CallResult::NotDone);
         }
         (Operation::Set(_), Reply::Simple(text)) if text == "OK" => Some(Response::Done),
         (Operation::Set(_), Reply::Integer(0 | 1)) => Some(Response::Done),
@@ -299,7 +299,7 @@ pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, St
         _ => None,
     };
     response
-        .map(Outcome::Response)
+        .map(CallResult::Response)
         .ok_or_else(|| format!("unexpected reply to {operation:?}: {reply:?}"))
 }
 
@@ -400,11 +400,11 @@ mod tests {
             |text: &'static str| outcome(Operation::Increment, &Reply::error(text));
         assert_eq!(
             outcome_of_error("UNKNOWN outcome: read first"),
-            Ok(Outcome::Unknown)
+            Ok(CallResult::Unknown)
         );
         assert_eq!(
             outcome_of_error("BUSY too much; nothing was done, try again"),
-            Ok(Outcome::NotDone)
+            Ok(CallResult::NotDone)
         );
         assert!(outcome_of_error("ERR syntax error").is_err());
         assert!(outcome(Operation::Set(1), &Reply::Null).is_err());
@@ -415,18 +415,18 @@ mod tests {
     fn history_contains_only_writes_that_may_have_been_executed() {
         let recorder = Recorder::new();
         for (key, end) in [
-            (COUNTERS, Outcome::NotDone),
-            (COUNTERS + 1, Outcome::Unknown),
+            (COUNTERS, CallResult::NotDone),
+            (COUNTERS + 1, CallResult::Unknown),
         ] {
             let ticket = recorder
                 .inner()
                 .call(key, Operation::Set(5), recorder.now());
             recorder.end(&ticket, end);
             let read = recorder.begin_last_read(key);
-            recorder.end(&read, Outcome::Response(Response::Value(Some(5))));
+            recorder.end(&read, CallResult::Response(Response::Value(Some(5))));
             let verdict = search(&recorder.history(key), 1000);
             let expected = match end {
-                Outcome::NotDone => Verdict::Impossible,
+                CallResult::NotDone => Verdict::Impossible,
                 _ => Verdict::Linearizable,
             };
             assert_eq!(verdict, expected, "{end:?}");

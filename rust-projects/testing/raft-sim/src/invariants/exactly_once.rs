@@ -10,7 +10,7 @@ use super::{Checked, broken};
 #[derive(Debug, Default)]
 struct Counter {
     /// The values that increments have returned.
-    given: BTreeSet<i64>,
+    acknowledged: BTreeSet<i64>,
     /// Number of increments with an unknown outcome.
     unknown: i64,
 }
@@ -28,7 +28,7 @@ impl ExactlyOnce {
     /// Returns an error if another increment has returned the same value.
     pub(crate) fn incremented(&mut self, counter: &str, value: i64) -> Checked {
         let known = self.counters.entry(counter.to_owned()).or_default();
-        if !known.given.insert(value) {
+        if !known.acknowledged.insert(value) {
             return broken(
                 "exactly once",
                 format!("two increments of {counter} both gave {value}"),
@@ -49,14 +49,14 @@ impl ExactlyOnce {
     /// Returns an error if the value does not match the number of increments.
     pub(crate) fn ended(&self, counter: &str, value: i64) -> Checked {
         let known = self.counters.get(counter);
-        let given = known.map_or(0, |known| known.given.len() as i64);
+        let acknowledged = known.map_or(0, |known| known.acknowledged.len() as i64);
         let unknown = known.map_or(0, |known| known.unknown);
 
-        if value < given || value > given + unknown {
+        if value < acknowledged || value > acknowledged + unknown {
             return broken(
                 "exactly once",
                 format!(
-                    "{counter} has the value {value} after {given} successful increments and {unknown} with unknown outcome"
+                    "{counter} has the value {value} after {acknowledged} successful increments and {unknown} with unknown outcome"
                 ),
             );
         }

@@ -7,8 +7,8 @@ use super::{Checked, ObservedStep, broken};
 
 pub(super) fn check(seen: &ObservedStep<'_>) -> Checked {
     let ObservedStep { before, after, .. } = seen;
-    let leads_on = before.role == Role::Leader && after.role == Role::Leader;
-    if !leads_on || before.term != after.term {
+    let stays_leader = before.role == Role::Leader && after.role == Role::Leader;
+    if !stays_leader || before.term != after.term {
         return Ok(());
     }
 

@@ -25,7 +25,7 @@ impl LeaderCompleteness {
         for index in seen.before.committed + 1..=seen.after.committed {
             self.commit(seen, index, counters)?;
         }
-        check_counted(seen)
+        check_commits_own_term(seen)
     }
 
     fn known(&self, index: Index) -> Option<(Term, Term)> {
@@ -36,14 +36,14 @@ impl LeaderCompleteness {
     fn check_leader(&self, seen: &ObservedStep<'_>) -> Checked {
         let core = seen.replica.core();
         for index in core.compacted().index + 1..=self.committed.len() as u64 {
-            let Some((entry, committer)) = self.known(index) else {
+            let Some((entry_term, commit_term)) = self.known(index) else {
                 break;
             };
-            if committer < seen.after.term && core.term_at(index) != Some(entry) {
+            if commit_term < seen.after.term && core.term_at(index) != Some(entry_term) {
                 return broken(
                     NAME,
                     format!(
-                        "server {} leads term {} without entry {index} of term {entry}, committed in term {committer}",
+                        "server {} leads term {} without entry {index} of term {entry_term}, committed in term {commit_term}",
                         seen.node, seen.after.term
                     ),
                 );
@@ -93,14 +93,14 @@ impl LeaderCompleteness {
 }
 
 /// Checks that a leader advances its commit index only to an entry of its own term.
-fn check_counted(seen: &ObservedStep<'_>) -> Checked {
+fn check_commits_own_term(seen: &ObservedStep<'_>) -> Checked {
     let ObservedStep { before, after, .. } = seen;
     if after.role != Role::Leader || after.committed == before.committed {
         return Ok(());
     }
 
-    let entry = seen.replica.core().term_at(after.committed);
-    if entry.is_some_and(|entry| entry != after.term) {
+    let entry_term = seen.replica.core().term_at(after.committed);
+    if entry_term.is_some_and(|entry_term| entry_term != after.term) {
         return broken(
             NAME,
             format!(

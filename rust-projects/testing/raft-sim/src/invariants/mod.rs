@@ -19,28 +19,28 @@ pub(crate) use monotonic_reads::MonotonicReads;
 
 /// A violated invariant, or another failure of a simulation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invariant `{invariant}` is violated: {what}")]
+#[error("invariant `{invariant}` is violated: {description}")]
 pub struct Violation {
     /// Name of the violated invariant.
     pub invariant: &'static str,
     /// Description of the observation that violates the invariant.
-    pub what: String,
+    pub description: String,
 }
 
 /// The result of checking an invariant.
 pub(crate) type Checked = Result<(), Violation>;
 
-pub(crate) fn broken(invariant: &'static str, what: impl Into<String>) -> Checked {
+pub(crate) fn broken(invariant: &'static str, description: impl Into<String>) -> Checked {
     Err(Violation {
         invariant,
-        what: what.into(),
+        description: description.into(),
     })
 }
 
 pub(crate) fn must_stop(id: NodeId) -> impl Fn(replica::StateMachineError) -> Violation {
     move |error| Violation {
         invariant: "machine",
-        what: format!("server {id} must stop: {error}"),
+        description: format!("server {id} must stop: {error}"),
     }
 }
 

@@ -104,23 +104,23 @@ impl Server {
     /// Makes the oldest `count` writes durable. Returns the messages that can be sent now. The
     /// second result is false if the log on disk has a gap.
     pub(super) fn sync(&mut self, count: usize) -> (Vec<Outgoing>, bool) {
-        let mut whole = true;
+        let mut has_no_gap = true;
         for write in self.unsynced.drain(..count) {
             self.unreported = Some(write.number);
-            whole &= self.disk.write(write);
+            has_no_gap &= self.disk.write(write);
         }
 
         let done = self.unreported.unwrap_or(0);
         let held = std::mem::take(&mut self.held).into_iter();
-        let (free, held) = held.partition(|held| held.after.is_none_or(|after| after <= done));
+        let (sendable, held) = held.partition(|held| held.after.is_none_or(|after| after <= done));
         self.held = held;
-        (free, whole)
+        (sendable, has_no_gap)
     }
 
     /// Crashes and restarts the server. The oldest `survive` writes become durable, and all later
     /// ones are lost. Returns false if the log on disk has a gap.
     pub(super) fn crash(&mut self, survive: usize, max_message_bytes: usize) -> bool {
-        let whole = self
+        let has_no_gap = self
             .unsynced
             .drain(..survive)
             .all(|write| self.disk.write(write));
@@ -136,7 +136,7 @@ impl Server {
         self.unsynced.clear();
         self.held.clear();
         self.unreported = None;
-        whole
+        has_no_gap
     }
 
     /// Takes a snapshot of the state machine, and deletes the log entries up to the snapshot from

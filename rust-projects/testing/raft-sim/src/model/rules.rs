@@ -146,6 +146,7 @@ pub(super) fn logs_match(a: &Server, b: &Server) -> bool {
         return true;
     };
 
+    // Go backwards. From the first entry with the same id in both logs on, all must be equal.
     let mut shared = false;
     for entry in a.core.entries().rev() {
         let other = entry

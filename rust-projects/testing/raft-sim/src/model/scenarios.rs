@@ -213,7 +213,7 @@ fn figure_8() -> RaftModel {
     model.start.left.commands = 1;
     model.start.left.heartbeats = 3;
     model.max_term = 4;
-    model.one_entry_a_message();
+    model.one_entry_per_message();
 
     let mut script = Script::new(model);
     script.elect(1, &[1, 2, 3]);
@@ -404,7 +404,7 @@ fn begin(servers: NodeId, left: Budget) -> RaftModel {
 }
 
 impl RaftModel {
-    fn one_entry_a_message(&mut self) {
+    fn one_entry_per_message(&mut self) {
         self.max_message_bytes = 0;
         for id in self.start.ids() {
             let configuration = self.start.server(id).disk.configuration.clone();
@@ -450,10 +450,10 @@ impl Script {
         self.model.input(&mut self.state, leader, input);
     }
 
-    /// Returns the message on the network for which `is` returns true. The script will not deliver
-    /// this message.
-    fn hold(&mut self, is: impl Fn(&Sent) -> bool) -> Sent {
-        let found = self.state.wire.iter().find(|sent| is(sent)).cloned();
+    /// Returns the message on the network for which `predicate` returns true. The script will not
+    /// deliver this message.
+    fn hold(&mut self, predicate: impl Fn(&Sent) -> bool) -> Sent {
+        let found = self.state.wire.iter().find(|sent| predicate(sent)).cloned();
         let sent = found.expect("the message is on the network");
         self.held.push(Sent::clone(&sent));
         sent
@@ -470,10 +470,10 @@ impl Script {
         self.settle_until(among, |_| false);
     }
 
-    /// Carries out writes and delivers messages until there are none left, or until `enough`
+    /// Carries out writes and delivers messages until there are none left, or until `is_reached`
     /// returns true. Messages from and to servers outside of `among` are lost.
-    fn settle_until(&mut self, among: &[NodeId], enough: impl Fn(&State) -> bool) {
-        while !enough(&self.state) {
+    fn settle_until(&mut self, among: &[NodeId], is_reached: impl Fn(&State) -> bool) {
+        while !is_reached(&self.state) {
             let state = &self.state;
             let mut ids = among.iter().copied();
             if let Some(id) = ids.find(|&id| !state.server(id).unsynced.is_empty()) {

@@ -12,6 +12,9 @@ use crate::model::rules::{
 };
 use crate::model::state::{Committed, Sent, State};
 
+/// The id of a read is its server's id, followed by a number with this many bits.
+const READ_NUMBER_BITS: u32 = 8;
+
 /// An action that leads from one state to the next.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
@@ -106,9 +109,9 @@ impl RaftModel {
                 state.record_violation(Rule::ReadSafety);
                 continue;
             };
-            let (_, seen) = state.reads.remove(at);
+            let (_, min_index) = state.reads.remove(at);
             match read.index {
-                Some(index) if index < seen => state.record_violation(Rule::ReadSafety),
+                Some(index) if index < min_index => state.record_violation(Rule::ReadSafety),
                 Some(_) => self.seen.note(Event::ReadAnswered),
                 None => self.seen.note(Event::ReadFailed),
             }
@@ -198,8 +201,9 @@ impl RaftModel {
             self.seen.note(elected(term));
             let configuration = core.configuration().membership;
             let votes = |node| {
-                let held = state.server(node).disk.hard_state;
-                held.term > term || held.term == term && held.voted_for == Some(id)
+                // A server in a later term can no longer vote in this one, so it counts too.
+                let durable = state.server(node).disk.hard_state;
+                durable.term > term || durable.term == term && durable.voted_for == Some(id)
             };
             // The configuration that elected the leader is still the current one, because a
             // leader's first entry contains no configuration.
@@ -280,13 +284,13 @@ impl RaftModel {
 
     fn sync(&self, state: &mut State, id: NodeId, count: usize) {
         let mut server = state.server(id).clone();
-        let (free, whole) = server.sync(count);
+        let (sendable, has_no_gap) = server.sync(count);
         state.put(server);
 
-        for outgoing in free {
+        for outgoing in sendable {
             state.send(outgoing.envelope);
         }
-        if !whole {
+        if !has_no_gap {
             state.record_violation(Rule::NoGap);
         }
         if !self.late_completions {
@@ -322,7 +326,9 @@ impl RaftModel {
         let snapshot = server.snapshot.clone();
         state.put(server);
         // Forget the reads of this server's clients. The clients repeat their reads with new ids.
-        state.reads.retain(|&(read, _)| read >> 8 != id);
+        state
+            .reads
+            .retain(|&(read, _)| read >> READ_NUMBER_BITS != id);
         if let Some(snapshot) = snapshot {
             self.input(state, id, Input::SnapshotTaken(snapshot));
         }
@@ -475,7 +481,7 @@ impl Model for RaftModel {
                 }
             }
             Action::Read(id) => {
-                let read = id << 8 | u64::from(state.left.reads);
+                let read = id << READ_NUMBER_BITS | u64::from(state.left.reads);
                 state.left.reads -= 1;
                 state.reads.push((read, state.committed.len() as u64));
                 self.input(&mut state, id, Input::Read { id: read });
@@ -489,22 +495,47 @@ impl Model for RaftModel {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        /// Returns whether the rule number `RULE` in the list of [`Rule`] holds in this state.
+        /// Returns whether the rule number `RULE` holds in this state. A property is a function
+        /// pointer, so it cannot capture its rule.
         fn holds<const RULE: usize>(_: &RaftModel, state: &State) -> bool {
             state.broken.is_none_or(|rule| rule as usize != RULE)
         }
 
         vec![
-            Property::always("Election Safety", holds::<0>),
-            Property::always("Leader Append-Only", holds::<1>),
-            Property::always("Log Matching", holds::<2>),
-            Property::always("Leader Completeness", holds::<3>),
-            Property::always("State Machine Safety", holds::<4>),
-            Property::always("committed entries never change", holds::<5>),
-            Property::always("committed entries are durable", holds::<6>),
-            Property::always("votes are durable", holds::<7>),
-            Property::always("reads see all entries committed before", holds::<8>),
-            Property::always("logs have no gaps", holds::<9>),
+            Property::always(
+                "Election Safety",
+                holds::<{ Rule::ElectionSafety as usize }>,
+            ),
+            Property::always(
+                "Leader Append-Only",
+                holds::<{ Rule::LeaderAppendOnly as usize }>,
+            ),
+            Property::always("Log Matching", holds::<{ Rule::LogMatching as usize }>),
+            Property::always(
+                "Leader Completeness",
+                holds::<{ Rule::LeaderCompleteness as usize }>,
+            ),
+            Property::always(
+                "State Machine Safety",
+                holds::<{ Rule::StateMachineSafety as usize }>,
+            ),
+            Property::always(
+                "committed entries never change",
+                holds::<{ Rule::CommittedNeverUndone as usize }>,
+            ),
+            Property::always(
+                "committed entries are durable",
+                holds::<{ Rule::CommittedIsDurable as usize }>,
+            ),
+            Property::always(
+                "votes are durable",
+                holds::<{ Rule::VotesAreDurable as usize }>,
+            ),
+            Property::always(
+                "reads see all entries committed before",
+                holds::<{ Rule::ReadSafety as usize }>,
+            ),
+            Property::always("logs have no gaps", holds::<{ Rule::NoGap as usize }>),
         ]
     }
 }

@@ -41,13 +41,13 @@ impl Events {
     pub(super) fn new(calls: &[Call]) -> Self {
         let mut moments = Vec::with_capacity(calls.len() * 2);
         for (number, call) in calls.iter().enumerate() {
-            moments.push((call.called, 0, Event::Called(number)));
+            moments.push((call.called, Event::Called(number)));
             if let Some((at, _)) = call.returned {
                 // An answer before its call would be an error of the clock, not of the store.
-                moments.push((at.max(call.called), 1, Event::Returned(number)));
+                moments.push((at.max(call.called), Event::Returned(number)));
             }
         }
-        moments.sort_by_key(|&(at, kind, _)| (at, kind));
+        moments.sort_by_key(|&(at, event)| (at, matches!(event, Event::Returned(_))));
 
         let unlinked = OperationNodes {
             call: END,
@@ -55,7 +55,7 @@ impl Events {
         };
         let mut operations = vec![unlinked; calls.len()];
         let mut answers = 0;
-        for (position, &(_, _, event)) in moments.iter().enumerate() {
+        for (position, &(_, event)) in moments.iter().enumerate() {
             match event {
                 Event::Called(number) => operations[number].call = position + 1,
                 Event::Returned(number) => {
@@ -67,7 +67,7 @@ impl Events {
 
         let nodes = moments.len() + 1;
         Self {
-            events: moments.into_iter().map(|(_, _, event)| event).collect(),
+            events: moments.into_iter().map(|(_, event)| event).collect(),
             next: (0..nodes).map(|node| (node + 1) % nodes).collect(),
             previous: (0..nodes).map(|node| (node + nodes - 1) % nodes).collect(),
             operations,
@@ -117,6 +117,8 @@ impl Events {
         self.link(call);
     }
 
+    /// Removes a node from the list. The node keeps its own links, so that `link` can put it back,
+    /// if nodes are put back in the reverse order of their removal.
     fn unlink(&mut self, node: usize) {
         let previous = self.previous[node];
         let next = self.next[node];

@@ -16,7 +16,7 @@ pub(super) struct Reduced {
 
 /// Simplifies a history. Returns `None` if an answer contains a value that was never written.
 pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
-    let increments = calls
+    let has_increments = calls
         .iter()
         .any(|call| call.operation == Operation::Increment);
     let mut writers: BTreeMap<i64, usize> = BTreeMap::new();
@@ -25,11 +25,11 @@ pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
             *writers.entry(value).or_default() += 1;
         }
     }
-    let values_are_unique = !increments && writers.values().all(|&count| count == 1);
+    let values_are_unique = !has_increments && writers.values().all(|&count| count == 1);
 
     let mut first_seen = BTreeMap::new();
-    for (value, at) in calls.iter().filter_map(seen) {
-        if !increments && !writers.contains_key(&value) {
+    for (value, at) in calls.iter().filter_map(value_read) {
+        if !has_increments && !writers.contains_key(&value) {
             return None;
         }
         let first = first_seen.entry(value).or_insert(at);
@@ -42,7 +42,9 @@ pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
     });
     let mut calls: Vec<_> = relevant.copied().collect();
     if values_are_unique {
-        calls.iter_mut().for_each(|call| bound(call, &first_seen));
+        for call in &mut calls {
+            end_at_first_read(call, &first_seen);
+        }
     }
     Some(Reduced {
         calls,
@@ -52,7 +54,7 @@ pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
 
 /// Returns the value that a read found, and the time of the answer. `None` if the call is not a
 /// read, has no answer, or found no value.
-fn seen(call: &Call) -> Option<(i64, u64)> {
+fn value_read(call: &Call) -> Option<(i64, u64)> {
     match (call.operation, call.returned) {
         (Operation::Get, Some((at, Response::Value(Some(value))))) => Some((value, at)),
         _ => None,
@@ -61,7 +63,7 @@ fn seen(call: &Call) -> Option<(i64, u64)> {
 
 /// Gives an unanswered write an end time: the time at which a read first returned its value. The
 /// value must have no other writer.
-fn bound(call: &mut Call, first_seen: &BTreeMap<i64, u64>) {
+fn end_at_first_read(call: &mut Call, first_seen: &BTreeMap<i64, u64>) {
     if let (Operation::Set(value), None) = (call.operation, call.returned)
         && let Some(&at) = first_seen.get(&value)
     {

@@ -22,7 +22,7 @@ pub fn search(calls: &[Call], max_states: usize) -> Verdict {
 /// Kinds of unanswered operations that are interchangeable. The search only needs to try the
 /// earliest one of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Alike {
+enum Interchangeable {
     Increment,
     Delete,
     /// A write of a value that no operation reads.
@@ -40,7 +40,7 @@ struct Taken {
 
 struct Search {
     calls: Vec<Call>,
-    alike: Vec<Option<Alike>>,
+    interchangeable: Vec<Option<Interchangeable>>,
     /// For each value, the number of reads that returned it and are not in the order yet. Empty if
     /// a value may have several writers.
     reads_left: HashMap<i64, usize>,
@@ -49,7 +49,7 @@ struct Search {
     done: Vec<u64>,
     state: State,
     /// The visited pairs of `done` and `state`.
-    seen: HashSet<(Box<[u64]>, State)>,
+    visited: HashSet<(Box<[u64]>, State)>,
     stack: Vec<Taken>,
 }
 
@@ -72,16 +72,16 @@ impl Search {
             }
         }
 
-        let alike = calls.iter().map(|call| match call.operation {
+        let interchangeable = calls.iter().map(|call| match call.operation {
             _ if call.returned.is_some() => None,
-            Operation::Increment => Some(Alike::Increment),
-            Operation::Delete => Some(Alike::Delete),
+            Operation::Increment => Some(Interchangeable::Increment),
+            Operation::Delete => Some(Interchangeable::Delete),
             // If values are unique, no read returned this value: `reduce` has added an answer to
             // each unanswered write whose value was read.
-            Operation::Set(_) if values_are_unique => Some(Alike::Set),
+            Operation::Set(_) if values_are_unique => Some(Interchangeable::Set),
             Operation::Set(_) | Operation::Get => None,
         });
-        let alike = alike.collect();
+        let interchangeable = interchangeable.collect();
         if !values_are_unique {
             reads_left.clear();
         }
@@ -90,9 +90,9 @@ impl Search {
             events: Events::new(&calls),
             done: vec![0; calls.len().div_ceil(64)],
             state: None,
-            seen: HashSet::new(),
+            visited: HashSet::new(),
             stack: Vec::new(),
-            alike,
+            interchangeable,
             reads_left,
             calls,
         }
@@ -110,7 +110,7 @@ impl Search {
                     if self.events.all_answered_are_taken() {
                         return Verdict::Linearizable;
                     }
-                    if self.seen.len() > max_states {
+                    if self.visited.len() > max_states {
                         return Verdict::Inconclusive;
                     }
                     next = self
@@ -154,15 +154,17 @@ impl Search {
             })
     }
 
-    /// Returns the first candidate after node `behind` that leads to an unvisited state, or
+    /// Returns the first candidate after node `start` that leads to an unvisited state, or
     /// [`Next::GoBack`].
-    fn next_unvisited(&mut self, behind: usize) -> Next {
-        let candidates: Vec<_> = self.candidates(behind).collect();
+    fn next_unvisited(&mut self, start: usize) -> Next {
+        let candidates: Vec<_> = self.candidates(start).collect();
         for number in candidates {
             if let Some(state) = self.state_after(number) {
                 let mut done = self.done.clone();
                 done[number / 64] |= 1 << (number % 64);
-                if self.seen.insert((done.into(), state)) {
+                // Two orders of the same operations that end in the same value have the same
+                // continuations, so only the first one is searched.
+                if self.visited.insert((done.into(), state)) {
                     return Next::Take(Taken {
                         number,
                         before: self.state,
@@ -175,9 +177,9 @@ impl Search {
     }
 
     /// Returns the operations that can come next: those that start before any remaining operation
-    /// returns. Skips the list of events up to and including position `behind`.
-    fn candidates(&self, behind: usize) -> impl Iterator<Item = usize> {
-        let mut node = behind;
+    /// returns. Skips the list of events up to and including position `start`.
+    fn candidates(&self, start: usize) -> impl Iterator<Item = usize> {
+        let mut node = start;
         std::iter::from_fn(move || {
             node = self.events.after(node);
             if node == END {
@@ -202,8 +204,8 @@ impl Search {
             return None;
         }
 
-        match self.alike[number] {
-            Some(alike) if !self.is_of_use(alike, number) => None,
+        match self.interchangeable[number] {
+            Some(kind) if !self.is_worth_trying(kind, number) => None,
             _ => Some(state),
         }
     }
@@ -217,16 +219,16 @@ impl Search {
 
     /// Returns true if this unanswered operation is worth trying next: it has a visible effect, and
     /// it is the earliest candidate of its kind.
-    fn is_of_use(&self, alike: Alike, number: usize) -> bool {
-        let changes_something = match alike {
-            Alike::Increment => true,
-            Alike::Delete => self.state.is_some(),
+    fn is_worth_trying(&self, kind: Interchangeable, number: usize) -> bool {
+        let changes_something = match kind {
+            Interchangeable::Increment => true,
+            Interchangeable::Delete => self.state.is_some(),
             // No operation reads the written value. The write only matters because a later delete
             // can report that the key existed.
-            Alike::Set => self.state.is_none(),
+            Interchangeable::Set => self.state.is_none(),
         };
         let mut earlier = self.candidates(END).take_while(|&other| other != number);
-        changes_something && !earlier.any(|other| self.alike[other] == Some(alike))
+        changes_something && !earlier.any(|other| self.interchangeable[other] == Some(kind))
     }
 
     fn take(&mut self, taken: Taken) {

@@ -105,7 +105,7 @@ pub enum Anomaly {
     },
     /// A forbidden cycle. Each transaction depends on the one before it for the given reason, and
     /// the first one on the last.
-    Circle(Vec<(Writer, Dependency)>),
+    Cycle(Vec<(Writer, Dependency)>),
 }
 
 impl fmt::Display for Anomaly {
@@ -132,9 +132,9 @@ impl fmt::Display for Anomaly {
                 "T{} and T{} both overwrote the same version of key {key}",
                 writers[0], writers[1]
             ),
-            Self::Circle(circle) => {
+            Self::Cycle(cycle) => {
                 f.write_str("a circle:")?;
-                for (writer, dependency) in circle {
+                for (writer, dependency) in cycle {
                     match dependency {
                         Dependency::Key(key) => write!(f, " --{key}-> T{writer}")?,
                         Dependency::Anti(key) => write!(f, " ~~{key}~> T{writer}")?,
@@ -163,14 +163,14 @@ pub struct Checked {
 /// # Errors
 /// The first [`Anomaly`] that was found.
 pub fn check(history: &[Transaction]) -> Result<Checked, Box<Anomaly>> {
-    let happened = happened(history)?;
-    let graph = Graph::new(history, &happened)?;
-    match graph.circle() {
-        Some(circle) => Err(Box::new(Anomaly::Circle(circle))),
+    let committed = find_committed(history)?;
+    let graph = Graph::new(history, &committed)?;
+    match graph.forbidden_cycle() {
+        Some(cycle) => Err(Box::new(Anomaly::Cycle(cycle))),
         None => Ok(Checked {
-            committed: happened.iter().filter(|happened| **happened).count(),
-            told_by_others: (history.iter().zip(&happened))
-                .filter(|(transaction, happened)| transaction.fate == Fate::Unknown && **happened)
+            committed: committed.iter().filter(|committed| **committed).count(),
+            told_by_others: (history.iter().zip(&committed))
+                .filter(|(transaction, committed)| transaction.fate == Fate::Unknown && **committed)
                 .count(),
             dependencies: graph.dependencies,
         }),
@@ -178,21 +178,21 @@ pub fn check(history: &[Transaction]) -> Result<Checked, Box<Anomaly>> {
 }
 
 /// Returns all versions that a transaction read, as key and writer.
-fn seen(transaction: &Transaction) -> impl Iterator<Item = (u64, Option<Writer>)> {
+fn versions_read(transaction: &Transaction) -> impl Iterator<Item = (u64, Option<Writer>)> {
     let reads = transaction.reads.iter().chain(&transaction.writes);
     reads.copied()
 }
 
 /// Returns for each transaction whether it was committed. Fails if a transaction read a value that
 /// no committed transaction wrote.
-fn happened(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
-    let mut happened: Vec<_> = history
+fn find_committed(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
+    let mut committed: Vec<_> = history
         .iter()
         .map(|transaction| matches!(transaction.fate, Fate::Committed(_)))
         .collect();
 
     for (reader, transaction) in history.iter().enumerate() {
-        for (key, writer) in seen(transaction) {
+        for (key, writer) in versions_read(transaction) {
             let Some(writer) = writer else { continue };
             let wrote = history.get(writer).filter(|wrote| {
                 let mut writes = wrote.writes.iter();
@@ -201,7 +201,7 @@ fn happened(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
             let anomaly = match wrote.map(|wrote| wrote.fate) {
                 Some(Fate::Committed(_)) => continue,
                 Some(Fate::Unknown) => {
-                    happened[writer] = true;
+                    committed[writer] = true;
                     continue;
                 }
                 Some(Fate::Aborted) => Anomaly::AbortedRead {
@@ -218,7 +218,7 @@ fn happened(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
             return Err(Box::new(anomaly));
         }
     }
-    Ok(happened)
+    Ok(committed)
 }
 
 /// The graph of dependencies. Its nodes are the transactions, followed by one node for each time at
@@ -226,17 +226,17 @@ fn happened(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
 struct Graph {
     transactions: usize,
     /// For each node, the nodes that depend on it.
-    follows: Vec<Vec<(usize, Dependency)>>,
+    edges: Vec<Vec<(usize, Dependency)>>,
     dependencies: usize,
 }
 
 impl Graph {
-    fn new(history: &[Transaction], happened: &[bool]) -> Result<Self, Box<Anomaly>> {
+    fn new(history: &[Transaction], committed: &[bool]) -> Result<Self, Box<Anomaly>> {
         // For each version of a key, the transaction that overwrote it.
-        let mut next = HashMap::new();
-        for (writer, transaction) in history.iter().enumerate().filter(|(at, _)| happened[*at]) {
-            for &(key, over) in &transaction.writes {
-                if let Some(other) = next.insert((key, over), writer) {
+        let mut overwriters = HashMap::new();
+        for (writer, transaction) in history.iter().enumerate().filter(|(id, _)| committed[*id]) {
+            for &(key, replaced) in &transaction.writes {
+                if let Some(other) = overwriters.insert((key, replaced), writer) {
                     let writers = [other, writer];
                     return Err(Box::new(Anomaly::LostUpdate { key, writers }));
                 }
@@ -245,63 +245,65 @@ impl Graph {
 
         let mut graph = Self {
             transactions: history.len(),
-            follows: vec![Vec::new(); history.len()],
+            edges: vec![Vec::new(); history.len()],
             dependencies: 0,
         };
-        for (at, transaction) in history.iter().enumerate() {
-            for (key, writer) in seen(transaction) {
+        for (id, transaction) in history.iter().enumerate() {
+            for (key, writer) in versions_read(transaction) {
                 if let Some(writer) = writer {
-                    graph.depends(writer, at, Dependency::Key(key));
+                    graph.add_edge(writer, id, Dependency::Key(key));
                 }
-                match next.get(&(key, writer)) {
-                    Some(&over) if over != at => graph.depends(at, over, Dependency::Anti(key)),
+                match overwriters.get(&(key, writer)) {
+                    Some(&overwriter) if overwriter != id => {
+                        graph.add_edge(id, overwriter, Dependency::Anti(key));
+                    }
                     _ => {}
                 }
             }
         }
 
-        graph.add_moments(history);
+        graph.add_time_nodes(history);
         Ok(graph)
     }
 
-    fn depends(&mut self, first: usize, then: usize, how: Dependency) {
-        self.follows[first].push((then, how));
+    fn add_edge(&mut self, from: usize, to: usize, reason: Dependency) {
+        self.edges[from].push((to, reason));
         self.dependencies += 1;
     }
 
     /// Adds the dependencies on time. A chain of nodes for the end times needs far fewer edges than
     /// one for each pair of transactions.
-    fn add_moments(&mut self, history: &[Transaction]) {
+    fn add_time_nodes(&mut self, history: &[Transaction]) {
         let mut moments = BTreeMap::<u64, Vec<usize>>::new();
-        for (at, transaction) in history.iter().enumerate() {
+        for (id, transaction) in history.iter().enumerate() {
             if let Fate::Committed(moment) = transaction.fate {
-                moments.entry(moment).or_default().push(at);
+                moments.entry(moment).or_default().push(id);
             }
         }
 
         let mut nodes = BTreeMap::new();
         for (moment, ended) in moments {
-            let node = self.follows.len();
-            self.follows.push(Vec::new());
+            let node = self.edges.len();
+            self.edges.push(Vec::new());
             nodes.insert(moment, node);
             if node > self.transactions {
-                self.depends(node - 1, node, Dependency::Time);
+                self.add_edge(node - 1, node, Dependency::Time);
             }
-            for at in ended {
-                self.depends(at, node, Dependency::Time);
+            for id in ended {
+                self.add_edge(id, node, Dependency::Time);
             }
         }
 
-        for (at, transaction) in history.iter().enumerate() {
+        for (id, transaction) in history.iter().enumerate() {
             if let Some((_, &node)) = nodes.range(..transaction.called).next_back() {
-                self.depends(node, at, Dependency::Time);
+                self.add_edge(node, id, Dependency::Time);
             }
         }
     }
 
     /// Returns a cycle without two successive anti-dependencies, if there is one. Searches depth
     /// first, without recursion because paths are long.
-    fn circle(&self) -> Option<Vec<(Writer, Dependency)>> {
+    fn forbidden_cycle(&self) -> Option<Vec<(Writer, Dependency)>> {
         /// A node, and whether the search reached it by an anti-dependency.
         type State = (usize, bool);
         #[derive(Clone, Copy, PartialEq)]
@@ -311,9 +313,11 @@ impl Graph {
             Done,
         }
 
+        // Each node has two marks, because the edges that may leave it depend on how it was
+        // reached.
         let index = |(node, by_anti): State| 2 * node + usize::from(by_anti);
-        let mut marks = vec![Mark::New; 2 * self.follows.len()];
-        for start in 0..self.follows.len() {
+        let mut marks = vec![Mark::New; 2 * self.edges.len()];
+        for start in 0..self.edges.len() {
             if marks[index((start, false))] != Mark::New {
                 continue;
             }
@@ -325,30 +329,31 @@ impl Graph {
             marks[index((start, false))] = Mark::OnPath;
             while let Some((state, _, tried)) = path.last_mut() {
                 let (node, by_anti) = *state;
-                let Some(&(then, how)) = self.follows[node].get(*tried) else {
+                let Some(&(to, reason)) = self.edges[node].get(*tried) else {
                     marks[index((node, by_anti))] = Mark::Done;
                     path.pop();
                     continue;
                 };
                 *tried += 1;
 
-                let is_anti = matches!(how, Dependency::Anti(_));
+                let is_anti = matches!(reason, Dependency::Anti(_));
                 if by_anti && is_anti {
                     continue;
                 }
 
-                let state = (then, is_anti);
+                let state = (to, is_anti);
                 match marks[index(state)] {
                     Mark::Done => {}
                     Mark::New => {
                         marks[index(state)] = Mark::OnPath;
-                        path.push((state, how, 0));
+                        path.push((state, reason, 0));
                     }
                     Mark::OnPath => {
                         let from = path.iter().position(|(on_path, ..)| *on_path == state)?;
-                        let mut circle = vec![(then, how)];
-                        circle.extend(path[from + 1..].iter().map(|((at, _), how, _)| (*at, *how)));
-                        return Some(self.without_moments(circle));
+                        let mut cycle = vec![(to, reason)];
+                        let rest = &path[from + 1..];
+                        cycle.extend(rest.iter().map(|((id, _), reason, _)| (*id, *reason)));
+                        return Some(self.without_time_nodes(cycle));
                     }
                 }
             }
@@ -356,8 +361,8 @@ impl Graph {
         None
     }
 
-    fn without_moments(&self, circle: Vec<(usize, Dependency)>) -> Vec<(Writer, Dependency)> {
-        let writers = circle.into_iter();
+    fn without_time_nodes(&self, cycle: Vec<(usize, Dependency)>) -> Vec<(Writer, Dependency)> {
+        let writers = cycle.into_iter();
         writers
             .filter(|(node, _)| *node < self.transactions)
             .collect()
@@ -422,12 +427,12 @@ mod tests {
             concurrent(&[], &[(X, None), (Y, None)]),
             concurrent(&[(X, Some(0)), (Y, None)], &[]),
         ];
-        let Anomaly::Circle(circle) = anomaly(&history) else {
+        let Anomaly::Cycle(cycle) = anomaly(&history) else {
             panic!("{:?}", anomaly(&history));
         };
-        assert_eq!(circle.len(), 2);
-        assert!(circle.contains(&(1, Dependency::Key(X))));
-        assert!(circle.contains(&(0, Dependency::Anti(Y))));
+        assert_eq!(cycle.len(), 2);
+        assert!(cycle.contains(&(1, Dependency::Key(X))));
+        assert!(cycle.contains(&(0, Dependency::Anti(Y))));
     }
 
     #[test]
@@ -438,7 +443,7 @@ mod tests {
             concurrent(&[(X, Some(0)), (Y, None)], &[]),
             concurrent(&[(X, None), (Y, Some(1))], &[]),
         ];
-        assert!(matches!(anomaly(&history), Anomaly::Circle(circle) if circle.len() == 4));
+        assert!(matches!(anomaly(&history), Anomaly::Cycle(cycle) if cycle.len() == 4));
     }
 
     #[test]
@@ -450,7 +455,7 @@ mod tests {
         );
         history[0].fate = Fate::Committed(10);
         history[1].called = 11;
-        assert!(matches!(anomaly(&history), Anomaly::Circle(_)));
+        assert!(matches!(anomaly(&history), Anomaly::Cycle(_)));
         history[1].called = 10;
         assert!(
             check(&history).is_ok(),
@@ -468,7 +473,7 @@ mod tests {
         history[0].fate = Fate::Committed(10);
         history[1].fate = Fate::Committed(20);
         history[2].called = 30;
-        assert!(matches!(anomaly(&history), Anomaly::Circle(_)));
+        assert!(matches!(anomaly(&history), Anomaly::Cycle(_)));
     }
 
     #[test]
@@ -513,6 +518,6 @@ mod tests {
             concurrent(&[(Y, None)], &[(X, Some(0))]),
         ];
         history[1].fate = Fate::Aborted;
-        assert!(matches!(anomaly(&history), Anomaly::Circle(_)));
+        assert!(matches!(anomaly(&history), Anomaly::Cycle(_)));
     }
 }

@@ -291,8 +291,8 @@ impl<'a> Bank<'a> {
                 writers.to_vec(),
                 "Of two transactions that overwrite the same value, only one may commit.",
             ),
-            Anomaly::Circle(circle) => (
-                circle.iter().map(|(number, _)| *number).collect(),
+            Anomaly::Cycle(cycle) => (
+                cycle.iter().map(|(number, _)| *number).collect(),
                 "A transaction has missed a write that belongs to its snapshot. The circle ends where it begins.\n\
                  A --1-> B: B read A's write of key 1. A ~~1~> B: A did not see B's write of key 1. A --time-> B: B began after A.",
             ),

@@ -48,10 +48,12 @@ impl SigningKey {
     #[must_use]
     pub fn sign(&self, cluster: u128, message: &Hash) -> Signature {
         let digest = digest(cluster, message);
+        // The nonce depends on the digest, because one nonce for two digests would reveal the key.
         let nonce = derive_scalar(&self.seed, &digest);
         let r = G.times(&nonce.retrieve()).affine();
         let h = Scalar::new(&challenge(r, self.public, &digest));
-        let s = nonce + Scalar::new(&U256::from_u8(8)) * h * derive_scalar(&self.seed, b"key");
+        let cofactor = Scalar::new(&U256::from_u8(8));
+        let s = nonce + cofactor * h * derive_scalar(&self.seed, b"key");
 
         let coordinates = self.public.iter().chain(&r).map(Element::retrieve);
         let mut bytes = [0; 160];
@@ -84,7 +86,8 @@ impl Signature {
     #[must_use]
     pub fn signer(&self, cluster: u128, message: &Hash) -> Option<Address> {
         let [coordinates @ .., s] = self.words().map(U256::from_be_bytes);
-        if s >= GroupOrder::MODULUS || coordinates.iter().any(|it| *it >= FieldOrder::MODULUS) {
+        let is_unreduced = |coordinate: &U256| *coordinate >= FieldOrder::MODULUS;
+        if s >= GroupOrder::MODULUS || coordinates.iter().any(is_unreduced) {
             return None;
         }
 
@@ -106,8 +109,12 @@ impl Signature {
 
 /// Returns the chain of Poseidon hashes over `members`. As in the circuit, 0 is not a member.
 pub(crate) fn hash_members<'a>(members: impl Iterator<Item = &'a Address>) -> Hash {
-    let members = members.map(element).filter(|it| *it != Element::ZERO);
-    let hash = members.fold(Element::ZERO, |hash, it| poseidon::hash2([hash, it]));
+    let members = members
+        .map(element)
+        .filter(|member| *member != Element::ZERO);
+    let hash = members.fold(Element::ZERO, |hash, member| {
+        poseidon::hash2([hash, member])
+    });
     hash.retrieve().to_be_bytes()
 }
 

@@ -9,15 +9,19 @@ use crypto_bigint::modular::constant_mod::ResidueParams;
 use super::curve::{Element, FieldOrder};
 
 const FULL_ROUNDS: usize = 8;
+const HASH2_PARTIAL_ROUNDS: usize = 57;
+const HASH5_PARTIAL_ROUNDS: usize = 60;
 const FIELD_BITS: usize = 254;
 
 pub(super) fn hash2([a, b]: [Element; 2]) -> Element {
-    static PERMUTATION: LazyLock<Permutation<3>> = LazyLock::new(|| Permutation::new(57));
+    static PERMUTATION: LazyLock<Permutation<3>> =
+        LazyLock::new(|| Permutation::new(HASH2_PARTIAL_ROUNDS));
     PERMUTATION.apply([Element::ZERO, a, b])[0]
 }
 
 pub(super) fn hash5([a, b, c, d, e]: [Element; 5]) -> Element {
-    static PERMUTATION: LazyLock<Permutation<6>> = LazyLock::new(|| Permutation::new(60));
+    static PERMUTATION: LazyLock<Permutation<6>> =
+        LazyLock::new(|| Permutation::new(HASH5_PARTIAL_ROUNDS));
     PERMUTATION.apply([Element::ZERO, a, b, c, d, e])[0]
 }
 
@@ -74,7 +78,7 @@ impl Grain {
             (width, 12),
             (FULL_ROUNDS, 10),
             (partial_rounds, 10),
-            (0x3fff_ffff, 30),
+            (0x3fff_ffff, 30), // ones, to fill the 80 bits
         ] {
             grain.0 = grain.0 << bits | value as u128;
         }
@@ -101,6 +105,7 @@ impl Grain {
             .fold(U256::ZERO, |number, bit| number << 1 | bit)
     }
 
+    /// Returns a field element by rejection sampling. A reduction would favour small elements.
     fn uniform(&mut self) -> Element {
         loop {
             let number = self.number();

@@ -104,7 +104,7 @@ fn added_server_catches_up_and_votes_after_promotion() {
     assert!(matches!(promoted, Answer::Done(_)), "{promoted:?}");
     assert_eq!(
         cluster.admin_command(AdminCommand::Promote(4)),
-        Answer::MembershipError(MembershipError::Votes(4))
+        Answer::MembershipError(MembershipError::AlreadyVoter(4))
     );
 
     let configuration = cluster.servers[&4].core().configuration().membership;
@@ -444,10 +444,10 @@ fn leadership_is_transferred_to_the_chosen_or_best_voter() {
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     assert_eq!(cluster.leader(), other);
 
-    let not_taken = Answer::MembershipError(MembershipError::NotTaken(first));
+    let timed_out = Answer::MembershipError(MembershipError::TransferTimedOut(first));
     assert_eq!(
         cluster.admin_command(AdminCommand::Transfer(Some(first))),
-        not_taken
+        timed_out
     );
 }
 

@@ -80,6 +80,7 @@ impl DiskAlarm {
         } else if purpose == Purpose::Essential && bytes <= self.emergency {
             self.emergency -= bytes;
         } else if bytes <= limit {
+            // The effects alone would fit, and the next measurement computes `spent` anew.
             return Err(Refused::Busy);
         } else {
             self.has_refused = true;

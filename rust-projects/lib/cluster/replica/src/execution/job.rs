@@ -251,6 +251,8 @@ impl Executed {
                     Err(Failure::Postponed) => return Err(Failure::Postponed),
                     outcome => separate_refusal(outcome)?,
                 };
+                // Effects from before a refusal are already in the pending state, so they must get
+                // into the log.
                 match (transaction.written.take(), outcome) {
                     (None, Err(why)) => return Err(why.into()),
                     (written, _) => Body::Write(source, written.unwrap_or_default()),

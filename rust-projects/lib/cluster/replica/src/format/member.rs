@@ -23,7 +23,7 @@ pub struct Member {
 impl Member {
     /// Returns whether `other` names the same data directory as this entry. Always true if the data
     /// directory of this entry is not known yet.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_directory(&self, other: &Self) -> bool {
         self.incarnation == 0 || self.incarnation == other.incarnation
     }
 }

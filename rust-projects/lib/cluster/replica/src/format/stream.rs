@@ -32,7 +32,11 @@ const MAGIC: &[u8; 6] = b"KPSNAP";
 /// Version of this encoding. The state inside of a snapshot has the version [`FORMAT`].
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 8;
-const CHUNK_HEAD_BYTES: usize = 9;
+const CHECKSUM_BYTES: usize = 4;
+/// Size of the length before a payload, a key or a value.
+const LENGTH_BYTES: usize = 4;
+/// Size of the checksum, the length and the kind of a chunk.
+const CHUNK_HEAD_BYTES: usize = CHECKSUM_BYTES + LENGTH_BYTES + 1;
 /// Maximum number of bytes of key-value pairs in a chunk.
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum size of a chunk that the decoder accepts, in bytes.
@@ -50,7 +54,7 @@ pub enum StreamError {
     #[error(
         "the snapshot has version {version} and state format {format}, but this program supports only version {VERSION} and format {FORMAT}"
     )]
-    Foreign {
+    UnsupportedVersion {
         /// Version of the snapshot's encoding.
         version: u8,
         /// Version of the state in the snapshot.
@@ -61,7 +65,7 @@ pub enum StreamError {
     Damaged(u64),
     /// The snapshot ends before its last chunk. Contains the number of the missing chunk.
     #[error("the snapshot is incomplete: chunk {0} is missing")]
-    Short(u64),
+    Truncated(u64),
     /// The numbers in the last chunk do not match the received pairs, or there are more bytes after
     /// the last chunk.
     #[error("the last chunk of the snapshot does not match the chunks before it")]
@@ -69,7 +73,7 @@ pub enum StreamError {
     /// The snapshot does not end with the log entry that the sender has announced, or does not
     /// contain the id of its last log entry.
     #[error("the snapshot does not contain the state that its sender announced")]
-    Other,
+    WrongState,
 }
 
 /// The number, size and checksum of all key-value pairs, which the last chunk of a snapshot
@@ -116,7 +120,7 @@ pub struct Encoder<'a> {
     pairs: Entries<'a>,
     chunk_bytes: usize,
     /// Encoded pairs that are not in a chunk yet.
-    waiting: BytesMut,
+    pair_bytes: BytesMut,
     next: u64,
     totals: Totals,
     stage: Stage,
@@ -137,7 +141,7 @@ impl<'a> Encoder<'a> {
         Self {
             pairs,
             chunk_bytes: chunk_bytes.clamp(1, CHUNK_BYTES),
-            waiting: BytesMut::new(),
+            pair_bytes: BytesMut::new(),
             next: 0,
             totals: Totals::default(),
             stage: Stage::Header,
@@ -152,40 +156,41 @@ impl<'a> Encoder<'a> {
 
     fn chunk(&mut self, kind: u8, payload: &[u8]) -> Bytes {
         let mut out = Vec::with_capacity(CHUNK_HEAD_BYTES + payload.len());
+        // A placeholder for the checksum, which covers the bytes after it.
         out.put_u32_le(0);
         let len = u32::try_from(payload.len()).expect("chunks are bounded far below 4 GiB");
         out.put_u32_le(len);
         out.put_u8(kind);
         out.put_slice(payload);
 
-        let check = checksum(self.next, &out[4..]);
-        out[..4].copy_from_slice(&check.to_le_bytes());
+        let check = checksum(self.next, &out[CHECKSUM_BYTES..]);
+        out[..CHECKSUM_BYTES].copy_from_slice(&check.to_le_bytes());
 
         self.next += 1;
         out.into()
     }
 
     fn next_chunk(&mut self) -> storage::Result<Bytes> {
-        while self.waiting.len() < self.chunk_bytes
+        while self.pair_bytes.len() < self.chunk_bytes
             && let Some(pair) = self.pairs.next()
         {
             let (key, value) = pair?;
             for part in [key, value] {
                 let len = u32::try_from(part.len()).expect("the engine's limits are below 4 GiB");
-                self.waiting.put_u32_le(len);
-                self.waiting.put_slice(&part);
+                self.pair_bytes.put_u32_le(len);
+                self.pair_bytes.put_slice(&part);
             }
             self.totals.pairs += 1;
         }
 
-        if self.waiting.is_empty() {
+        if self.pair_bytes.is_empty() {
             self.stage = Stage::Ended;
             let totals = self.totals.encode();
             return Ok(self.chunk(END, &totals));
         }
 
-        let len = self.waiting.len().min(self.chunk_bytes);
-        let piece = self.waiting.split_to(len);
+        let len = self.pair_bytes.len().min(self.chunk_bytes);
+        let piece = self.pair_bytes.split_to(len);
         self.totals.add(&piece);
         Ok(self.chunk(DATA, &piece))
     }
@@ -218,9 +223,9 @@ impl Iterator for Encoder<'_> {
 pub(crate) struct Decoder {
     has_header: bool,
     /// Received bytes of a header or chunk that is not complete yet.
-    held: BytesMut,
+    partial_chunk: BytesMut,
     /// Received bytes of a key-value pair that is not complete yet.
-    waiting: BytesMut,
+    pair_bytes: BytesMut,
     next: u64,
     totals: Totals,
     has_ended: bool,
@@ -237,12 +242,12 @@ impl Decoder {
         bytes: &[u8],
         mut pair: impl FnMut(Bytes, Bytes) -> Result<(), E>,
     ) -> Result<(), E> {
-        self.held.extend_from_slice(bytes);
+        self.partial_chunk.extend_from_slice(bytes);
         if !self.has_header {
-            if self.held.len() < HEADER_BYTES {
+            if self.partial_chunk.len() < HEADER_BYTES {
                 return Ok(());
             }
-            read_header(&self.held.split_to(HEADER_BYTES))?;
+            read_header(&self.partial_chunk.split_to(HEADER_BYTES))?;
             self.has_header = true;
         }
 
@@ -253,7 +258,7 @@ impl Decoder {
             }
 
             self.totals.add(&payload);
-            self.waiting.unsplit(payload);
+            self.pair_bytes.unsplit(payload);
             while let Some((key, value)) = self.next_pair() {
                 self.totals.pairs += 1;
                 pair(key, value)?;
@@ -264,26 +269,26 @@ impl Decoder {
 
     fn next_chunk(&mut self) -> Result<Option<(u8, BytesMut)>, StreamError> {
         let damaged = StreamError::Damaged(self.next);
-        if self.has_ended && !self.held.is_empty() {
+        if self.has_ended && !self.partial_chunk.is_empty() {
             return Err(StreamError::Miscounted);
         }
-        if self.held.len() < CHUNK_HEAD_BYTES {
+        if self.partial_chunk.len() < CHUNK_HEAD_BYTES {
             return Ok(None);
         }
 
-        let mut header = &self.held[..CHUNK_HEAD_BYTES];
+        let mut header = &self.partial_chunk[..CHUNK_HEAD_BYTES];
         let expected = header.get_u32_le();
         let len = usize::try_from(header.get_u32_le()).unwrap_or(usize::MAX);
         let kind = header.get_u8();
         if len > MAX_CHUNK_BYTES || !matches!(kind, DATA | END) {
             return Err(damaged);
         }
-        if self.held.len() < CHUNK_HEAD_BYTES + len {
+        if self.partial_chunk.len() < CHUNK_HEAD_BYTES + len {
             return Ok(None);
         }
 
-        let mut chunk = self.held.split_to(CHUNK_HEAD_BYTES + len);
-        if checksum(self.next, &chunk[4..]) != expected {
+        let mut chunk = self.partial_chunk.split_to(CHUNK_HEAD_BYTES + len);
+        if checksum(self.next, &chunk[CHECKSUM_BYTES..]) != expected {
             return Err(damaged);
         }
 
@@ -294,24 +299,25 @@ impl Decoder {
 
     fn next_pair(&mut self) -> Option<(Bytes, Bytes)> {
         let len_at = |at: usize| -> Option<usize> {
-            let bytes = self.waiting.get(at..)?.first_chunk()?;
+            let bytes = self.pair_bytes.get(at..)?.first_chunk()?;
             usize::try_from(u32::from_le_bytes(*bytes)).ok()
         };
         let key_len = len_at(0)?;
-        let value_len = len_at(4_usize.checked_add(key_len)?)?;
-        if self.waiting.len() < 8_usize.checked_add(key_len)?.checked_add(value_len)? {
+        let value_len = len_at(LENGTH_BYTES.checked_add(key_len)?)?;
+        let data_len = key_len.checked_add(value_len)?;
+        if self.pair_bytes.len() < data_len.checked_add(2 * LENGTH_BYTES)? {
             return None;
         }
 
         let mut take = |len| {
-            self.waiting.advance(4);
-            self.waiting.split_to(len).freeze()
+            self.pair_bytes.advance(LENGTH_BYTES);
+            self.pair_bytes.split_to(len).freeze()
         };
         Some((take(key_len), take(value_len)))
     }
 
     fn end(&mut self, payload: &[u8]) -> Result<(), StreamError> {
-        if payload != self.totals.encode() || !self.waiting.is_empty() {
+        if payload != self.totals.encode() || !self.pair_bytes.is_empty() {
             return Err(StreamError::Miscounted);
         }
         self.has_ended = true;
@@ -326,7 +332,7 @@ impl Decoder {
         if self.has_ended {
             Ok(())
         } else {
-            Err(StreamError::Short(self.next))
+            Err(StreamError::Truncated(self.next))
         }
     }
 }
@@ -356,7 +362,7 @@ impl SnapshotCheck {
 fn read_header(header: &[u8]) -> Result<(), StreamError> {
     match header {
         [magic @ .., VERSION, FORMAT] if magic == MAGIC => Ok(()),
-        [magic @ .., version, format] if magic == MAGIC => Err(StreamError::Foreign {
+        [magic @ .., version, format] if magic == MAGIC => Err(StreamError::UnsupportedVersion {
             version: *version,
             format: *format,
         }),
@@ -477,7 +483,7 @@ mod tests {
         for (at, (version, format)) in [(6, (9, FORMAT)), (7, (VERSION, 9))] {
             let mut foreign = bytes.clone();
             foreign[at] = 9;
-            let expected = StreamError::Foreign { version, format };
+            let expected = StreamError::UnsupportedVersion { version, format };
             assert_eq!(decode(&foreign, 3), Err(expected));
         }
         assert_eq!(decode(b"something else", 3), Err(StreamError::NoSnapshot));

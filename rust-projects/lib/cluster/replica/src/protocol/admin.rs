@@ -254,7 +254,7 @@ impl Admin {
         }
 
         let Some(to) = to.or_else(|| server.successor()) else {
-            decline(server, client, MembershipError::NobodyElse);
+            decline(server, client, MembershipError::NoSuccessor);
             return Ok(());
         };
         match server.propose(Input::Transfer(to))? {
@@ -299,7 +299,7 @@ fn decline(server: &mut Server, client: Client, why: MembershipError) {
 fn promotion(server: &Server, node: NodeId, round: u64) -> Result<Input, MembershipError> {
     let (mut voters, mut learners) = server.members();
     if voters.contains(&node) {
-        return Err(MembershipError::Votes(node));
+        return Err(MembershipError::AlreadyVoter(node));
     }
     if !learners.remove(&node) {
         return Err(MembershipError::NotAMember(node));
@@ -401,7 +401,9 @@ fn outcome(server: &Server, admin_command: &PendingCommand) -> Option<Answer> {
         },
         Goal::Leads(node) => match server.core.leader() {
             Some(leader) if leader == node => Some(Answer::Done(server.machine.applied())),
-            Some(_) if is_late => Some(Answer::MembershipError(MembershipError::NotTaken(node))),
+            Some(_) if is_late => Some(Answer::MembershipError(MembershipError::TransferTimedOut(
+                node,
+            ))),
             None if is_late => Some(Answer::Unknown),
             _ => None,
         },

@@ -82,6 +82,7 @@ impl ProposedChanges {
             // Answer the clients later, when their changes are applied.
             Ok(last) => {
                 self.term = last.term;
+                // Each client has one entry, and these entries end at `last`.
                 let first = last.index + 1 - clients.len() as u64;
                 self.pending.extend((first..).zip(clients));
             }

@@ -126,6 +126,7 @@ impl Clocks {
                     .filter(|&ms| ms < 2 * MAX_TIME_MS)
                     .map(|ms| ClockBounds {
                         lower: SteadyClock::new(now, ms),
+                        // Add 1, because the reported time was rounded down.
                         upper: SteadyClock::new(request.sent, ms + 1),
                     });
                 self.reports.insert(
@@ -166,6 +167,8 @@ impl Clocks {
             all.push(server.core.leader().and_then(bounds).unwrap_or(own_bounds));
         }
 
+        // Each clock lies between its bounds, so the true median lies between the median of the
+        // lower bounds and the median of the upper bounds.
         let middle = all.len() / 2;
         all.sort_by_key(|bounds| bounds.lower.read(now));
         let lower = all[middle].lower;

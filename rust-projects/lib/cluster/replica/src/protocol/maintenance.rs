@@ -107,20 +107,20 @@ impl Maintenance {
     /// and not among the latest entries that are usually kept.
     fn compaction_end(&mut self, server: &Server) -> Option<LogId> {
         let durable = self.flushed.min(server.core.applied());
-        let mut usual = None;
+        let mut regular_end = None;
         if self.log_bytes >= server.settings.compact_bytes {
             let mut tail_bytes = 0;
             for entry in server.core.entries().rev() {
                 tail_bytes += entry.size();
                 if tail_bytes > server.settings.keep_bytes && entry.id.index <= durable {
-                    usual = Some(entry.id.index);
+                    regular_end = Some(entry.id.index);
                     break;
                 }
             }
         }
 
-        let early = self.trim_to.take().map(|last| last.min(durable));
-        let end = usual.max(early)?;
+        let trim_end = self.trim_to.take().map(|last| last.min(durable));
+        let end = regular_end.max(trim_end)?;
         let term = server.core.term_at(end)?;
         (end > server.core.compacted().index).then(|| LogId::new(term, end))
     }

@@ -60,7 +60,7 @@ pub(crate) struct Proposals {
     /// or earlier ones.
     started_in: Term,
     /// The latest attempt from each server: its boot, and the number of the attempt.
-    seen: BTreeMap<NodeId, (u64, u64)>,
+    latest_attempts: BTreeMap<NodeId, (u64, u64)>,
     /// Each server limits its own unanswered requests, and so the size of this queue.
     queue: VecDeque<Attempt>,
     running: Option<RunningJob>,
@@ -103,11 +103,11 @@ impl Proposals {
             return;
         }
 
-        let seen = self.seen.entry(from).or_default();
-        if (origin.boot, number) <= *seen || term <= self.started_in {
+        let latest = self.latest_attempts.entry(from).or_default();
+        if (origin.boot, number) <= *latest || term <= self.started_in {
             return;
         }
-        *seen = (origin.boot, number);
+        *latest = (origin.boot, number);
 
         let attempt = Attempt {
             task,
@@ -186,6 +186,8 @@ impl Proposals {
             return Ok(None);
         };
 
+        // Reuse the pending state until the entries that it was read from are applied. Then read it
+        // again, to free the applied changes.
         let pending = match self.pending.take() {
             Some(pending) if server.machine.applied().index < pending.read_up_to => pending,
             _ => PendingState::read(&server.core, &server.machine)?,
@@ -216,7 +218,11 @@ impl Proposals {
             alarm: server.alarm,
             maintains,
             offset_ms: self.offset_ms.take_if(|_| maintains),
-            tasks: running.attempts.iter().map(|it| it.task.clone()).collect(),
+            tasks: running
+                .attempts
+                .iter()
+                .map(|attempt| attempt.task.clone())
+                .collect(),
         }))
     }
 
@@ -281,6 +287,8 @@ impl Proposals {
         }
 
         let delayed_until = server.core.delayed_until();
+        // Refuse well before the sender's timeout, after which its client would only learn that the
+        // outcome is unknown.
         let max_wait = server.settings.request_timeout * 3 / 5;
         let is_old = |attempt: &Attempt| attempt.arrived.max(delayed_until) + max_wait < now;
         let old = self.queue.partition_point(is_old);

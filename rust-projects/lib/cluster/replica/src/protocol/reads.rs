@@ -17,6 +17,10 @@ use crate::event::{Answer, Client, Lead};
 use crate::server::Server;
 use crate::state::error::StateMachineError;
 
+/// Number of low bits in the id of a question that count the questions. The other 24 bits contain
+/// the number of the server's start.
+const QUESTION_BITS: u32 = 40;
+
 /// A client's question that needs a majority to confirm the leader.
 #[derive(Debug)]
 pub(crate) enum Question {
@@ -40,7 +44,7 @@ struct WaitingRead {
 #[derive(Debug)]
 struct OpenQuestion {
     id: u64,
-    again: Time,
+    retry_at: Time,
 }
 
 /// All reads that are not answered yet.
@@ -61,7 +65,7 @@ impl Reads {
         Self {
             // Ids of questions to the leader must differ from those before the restart, because
             // answers to old questions may still arrive.
-            last_id: boot << 40,
+            last_id: boot << QUESTION_BITS,
             waiting: Vec::new(),
             asked: None,
             ready: Vec::new(),
@@ -80,18 +84,18 @@ impl Reads {
 
     pub(crate) fn deadline(&self) -> Option<Time> {
         let deadline = self.all().map(|waiting| waiting.deadline).min();
-        let again = match &self.asked {
-            Some(asked) => Some(asked.again),
+        let retry_at = match &self.asked {
+            Some(asked) => Some(asked.retry_at),
             None if self.waiting.is_empty() => None,
             None => Some(self.not_before),
         };
-        [deadline, again].into_iter().flatten().min()
+        [deadline, retry_at].into_iter().flatten().min()
     }
 
     pub(crate) fn try_again(&mut self, now: Time) {
         self.not_before = now;
         if let Some(asked) = &mut self.asked {
-            asked.again = now;
+            asked.retry_at = now;
         }
     }
 
@@ -124,13 +128,14 @@ impl Reads {
         self.refuse_to_lead(server);
         self.take_answers(server);
 
-        self.asked.take_if(|asked| asked.again <= now);
+        // Stop waiting for an overdue answer, so that a new question can be asked.
+        self.asked.take_if(|asked| asked.retry_at <= now);
         let may_ask = self.asked.is_none() && self.not_before <= now;
         if may_ask && !self.waiting.is_empty() {
             self.last_id += 1;
             let id = self.last_id;
-            let again = now + server.settings.retry;
-            self.asked = Some(OpenQuestion { id, again });
+            let retry_at = now + server.settings.retry;
+            self.asked = Some(OpenQuestion { id, retry_at });
             server.drive(Input::Read { id })?;
             self.take_answers(server);
         }

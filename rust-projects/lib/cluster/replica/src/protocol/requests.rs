@@ -25,7 +25,7 @@ struct PendingRequest {
     request: Request,
     /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may
     /// be in the log now or later.
-    open: BTreeSet<u64>,
+    open_attempts: BTreeSet<u64>,
     /// Term and leader of the last attempt; `None` before the first attempt, and after a refused
     /// attempt.
     sent_to: Option<(Term, NodeId)>,
@@ -72,6 +72,7 @@ impl Requests {
         u32::try_from(1 + bytes / BYTES_PER_RETRY).unwrap_or(u32::MAX)
     }
 
+    /// Returns the number of the oldest unanswered request, counting `sequence` as unanswered.
     fn oldest(&self, sequence: u64) -> u64 {
         self.pending
             .keys()
@@ -124,7 +125,7 @@ impl Requests {
             let pending = PendingRequest {
                 client,
                 request,
-                open: BTreeSet::new(),
+                open_attempts: BTreeSet::new(),
                 sent_to: None,
                 next_try: server.now.time,
                 deadline: server.now.time + timeout,
@@ -164,7 +165,7 @@ impl Requests {
             pending.sent_to = Some((term, leader));
             self.attempts += 1;
             let attempt = self.attempts;
-            pending.open.insert(attempt);
+            pending.open_attempts.insert(attempt);
             pending.next_try = server.now.time + retry;
 
             let request = pending.request.clone();
@@ -207,9 +208,9 @@ impl Requests {
             return;
         };
 
-        pending.open.remove(&attempt);
+        pending.open_attempts.remove(&attempt);
         pending.sent_to = None;
-        if !pending.open.is_empty() {
+        if !pending.open_attempts.is_empty() {
             return;
         }
 
@@ -236,7 +237,7 @@ impl Requests {
             .extract_if(.., |_, pending| pending.deadline <= now);
         for (_, pending) in expired {
             // An attempt that was not refused may still be committed.
-            let answer = if pending.open.is_empty() {
+            let answer = if pending.open_attempts.is_empty() {
                 Answer::NoLeader
             } else {
                 Answer::Unknown

@@ -91,6 +91,7 @@ impl Disks {
         // If the engine has no space for these entries, deletions must not wait for them.
         let unapplied = unapplied.filter(|_| server.apply_again.is_none());
         server.alarm.spent = unapplied.map(Entry::size).sum::<usize>() as u64;
+        // Each write is stored twice: in the log and in the engine.
         server.alarm.for_deletions = space.reserved_for_deletions / 2;
         server.space = Some(space);
 
@@ -155,14 +156,14 @@ impl Disks {
         // If followers lack committed entries, the next leader could not commit either. Unlike this
         // leader, it could not even answer reads.
         let answers_reads = core.term_at(committed) == Some(term);
-        let answered = members.quorum(|node| match peer(node) {
+        let answered_round = members.quorum(|node| match peer(node) {
             _ if node == core.id() => u64::MAX,
             Some(peer) if peer.gets_snapshot || (answers_reads && peer.matched < committed) => 0,
             peer => peer.map_or(0, |peer| peer.round),
         });
 
         let is_due = now >= stall.checked_at + server.settings.raft.election_timeout;
-        if is_due && answered > Some(stall.checked_round) {
+        if is_due && answered_round > Some(stall.checked_round) {
             stall.checks += 1;
             stall.checked_at = now;
             stall.checked_round = core.heartbeat_round();

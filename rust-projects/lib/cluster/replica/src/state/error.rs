@@ -49,20 +49,20 @@ pub enum MembershipError {
     OtherData(NodeId),
     /// The server uses another data format than the cluster.
     #[error(
-        "node {node} uses data format {its}, but the cluster uses format {FORMAT}; run the same version of kvs-node on all nodes"
+        "node {node} uses data format {format}, but the cluster uses format {FORMAT}; run the same version of kvs-node on all nodes"
     )]
     Format {
         /// Number of the server.
         node: NodeId,
         /// The data format that the server uses.
-        its: u8,
+        format: u8,
     },
     /// The server is not a member of the cluster.
     #[error("node {0} is not a member of the cluster; see `kvs-admin cluster status`")]
     NotAMember(NodeId),
     /// The server is already a voter.
     #[error("node {0} is already a voting member")]
-    Votes(NodeId),
+    AlreadyVoter(NodeId),
     /// The learner lacks too many log entries to become a voter.
     #[error("node {node} is {behind} entries behind the leader; promote it when it has caught up")]
     Behind {
@@ -99,10 +99,10 @@ pub enum MembershipError {
     OnlyVoter(NodeId),
     /// Leadership stays where it is, because no other voter is ready to take over.
     #[error("no other voting node can be reached")]
-    NobodyElse,
+    NoSuccessor,
     /// The chosen voter did not become the leader in time.
     #[error(
         "node {0} did not become the leader in time; `kvs-admin cluster status` shows the leader"
     )]
-    NotTaken(NodeId),
+    TransferTimedOut(NodeId),
 }

@@ -39,6 +39,7 @@ pub(crate) fn state_hash(before: u64, id: LogId, changes: &[Op]) -> u64 {
     u64::from(high.finalize()) << 32 | u64::from(low.finalize())
 }
 
+/// Hashes each part with its length, so that ("ab", "c") differs from ("a", "bc").
 fn update(hasher: &mut crc32fast::Hasher, kind: &[u8], parts: &[&Bytes]) {
     hasher.update(kind);
     for part in parts {

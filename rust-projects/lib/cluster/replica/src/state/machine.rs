@@ -178,13 +178,13 @@ impl StateMachine {
         let engine = Arc::clone(&self.engine);
         // Only attestation reads data, so the overlay gets the changes only when it is needed.
         let mut overlay = Overlay::new(engine.latest());
-        let mut overlaid = 0;
+        let mut ops_in_overlay = 0;
         let mut bytes = 0;
         let mut applied = Applied::default();
         let batch = &mut applied.batch;
 
         for entry in entries {
-            let before = batch.len();
+            let first_op = batch.len();
             match &entry.payload {
                 Payload::Noop => {}
                 Payload::Configuration(configuration) => self.reconfigure(configuration, batch),
@@ -193,8 +193,8 @@ impl StateMachine {
                     self.apply_state.advance(&record);
 
                     if matches!(record.body, Body::AttestRequest(..)) {
-                        overlay.apply(&batch.ops()[overlaid..]);
-                        overlaid = before;
+                        overlay.apply(&batch.ops()[ops_in_overlay..]);
+                        ops_in_overlay = first_op;
                         bytes += ATTESTATION_BYTES;
                     }
 
@@ -212,7 +212,7 @@ impl StateMachine {
             }
 
             let state = &mut self.apply_state;
-            state.hash = state_hash(state.hash, entry.id, &batch.ops()[before..]);
+            state.hash = state_hash(state.hash, entry.id, &batch.ops()[first_op..]);
             state.applied = entry.id;
 
             applied.count += 1;
@@ -223,6 +223,7 @@ impl StateMachine {
         }
 
         batch.put(APPLY_STATE_KEY, self.apply_state.encode());
+        // A full disk may still have room for the net effect of the batch.
         engine.submit(batch).or_else(|error| match error {
             storage::Error::DiskFull { .. } => engine.submit(&without_overwritten(batch)),
             error => Err(error),
@@ -266,7 +267,9 @@ impl StateMachine {
                 return Ok(Some(EntryOutcome::Done(origin, id)));
             }
             Body::Check { at, noted } => self.check_hash(id.index, at, noted)?,
-            Body::Attest(prefix, id, members) => self.set_prefix(prefix, id, members, batch),
+            Body::Attest(prefix, cluster, members) => {
+                self.set_prefix(prefix, cluster, members, batch);
+            }
             // `kvs-admin copy` needs the offset to convert expiry times.
             Body::ClockOffset(_) => self.apply_state.time.save(batch),
             Body::Announce(node, member) => {
@@ -311,6 +314,7 @@ impl StateMachine {
         if !configuration.is_joint() {
             Arc::make_mut(&mut self.registry).retain(configuration, batch);
         }
+        // The empty change lets the committee follow the new voters.
         self.change_attestation(batch, |_| {});
     }
 
@@ -388,6 +392,7 @@ impl StateMachine {
         match *request {
             AttestRequest::Claim(_) => {}
             AttestRequest::Register(address) => self.change_attestation(batch, |state| {
+                // A server keeps its first key. Registering it again means that it is readable.
                 if *state.signers.entry(node).or_insert(address) == address {
                     state.lost_keys.remove(&node);
                 }
@@ -463,6 +468,7 @@ fn without_overwritten(batch: &Batch) -> Batch {
         }
     }
 
+    // The ranges can come first: no remaining change was followed by a range that covers its key.
     ranges
         .into_iter()
         .chain(keys.into_values())

@@ -80,11 +80,13 @@ impl Registry {
         if member.format != FORMAT {
             return Err(MembershipError::Format {
                 node,
-                its: member.format,
+                format: member.format,
             });
         }
         match self.get(node) {
-            Some(known) if !known.is_same(member) => Err(MembershipError::OtherData(node)),
+            Some(known) if !known.has_same_directory(member) => {
+                Err(MembershipError::OtherData(node))
+            }
             _ => Ok(()),
         }
     }
@@ -93,7 +95,7 @@ impl Registry {
     /// server was removed, or if the number belongs to another data directory.
     pub(crate) fn announce(&mut self, node: NodeId, member: Member, batch: &mut Batch) {
         let known = self.members.get(&node);
-        if self.is_removed(node) || known.is_some_and(|known| !known.is_same(&member)) {
+        if self.is_removed(node) || known.is_some_and(|known| !known.has_same_directory(&member)) {
             return;
         }
         batch.put(key(node), codec::encode(&Some(&member)));
@@ -210,7 +212,7 @@ mod tests {
         };
         let refused = Err(MembershipError::Format {
             node: 4,
-            its: FORMAT + 1,
+            format: FORMAT + 1,
         });
         assert_eq!(Registry::default().admits(4, &other), refused);
     }

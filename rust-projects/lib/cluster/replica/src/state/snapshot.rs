@@ -113,7 +113,7 @@ impl SnapshotWriter {
         change: impl FnOnce(&mut ApplyState),
     ) -> Result<ApplyState, StateMachineError> {
         self.decoder.finish()?;
-        let apply_state = self.apply_state.ok_or(StreamError::Other)?;
+        let apply_state = self.apply_state.ok_or(StreamError::WrongState)?;
         let mut apply_state = ApplyState::decode(&apply_state).map_err(malformed("snapshot"))?;
 
         change(&mut apply_state);

@@ -99,7 +99,7 @@ impl SnapshotReceiver {
         } = self;
         let apply_state = writer.finish(&**staging.engine(), |_| {})?;
         if last.is_some_and(|last| last != apply_state.applied) {
-            return Err(StreamError::Other.into());
+            return Err(StreamError::WrongState.into());
         }
 
         let apply_state = Box::new(apply_state);
