@@ -146,11 +146,13 @@ impl Cluster {
     }
 
     /// Pauses a server for the time `length`. Messages that arrive and timers that expire during
-    /// the pause are processed afterwards.
+    /// the pause are processed afterwards. A length of zero ends a pause.
     pub fn pause(&mut self, id: NodeId, length: Time) {
         let until = self.now + length;
         self.node_mut(id).paused_until = until;
-        self.counters.add(Sometimes::Paused);
+        if !length.is_zero() {
+            self.counters.add(Sometimes::Paused);
+        }
         self.note(id, || format!("pause {length:?}"));
     }
 

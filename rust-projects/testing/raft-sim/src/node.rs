@@ -146,7 +146,7 @@ pub(crate) fn kind(event: &Event) -> u64 {
         Event::Change { client, .. } => 9 | client << 8,
         Event::Transfer { client, to } => 10 | to << 8 | client << 16,
         Event::AdminCommand(client, _) => 11 | client << 8,
-        Event::Executed(_) => 20,
+        Event::Executed(_) => 17,
         Event::Loaded { to, entries } => 16 | to << 8 | (entries.len() as u64) << 16,
         Event::Stop => 12,
         Event::Removed => 13,

@@ -27,8 +27,7 @@ pub(crate) struct Transfer {
     next: usize,
     /// Number of the sender's start when the transfer began.
     sender_boot: u64,
-    /// True for a copy of a snapshot that arrives much later. The sender does not learn whether
-    /// the copy arrived.
+    /// True for a copy of a snapshot that arrives much later.
     old: bool,
     /// Writes the received chunks to a new engine; `None` after the last chunk.
     receiving: Option<SnapshotReceiver>,
