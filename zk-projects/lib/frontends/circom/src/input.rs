@@ -67,13 +67,21 @@ impl fmt::Debug for Inputs {
 ///
 /// [`JsonError`], which names the signal and the position in it, but contains no value.
 pub fn read_inputs(bytes: &[u8]) -> Result<Inputs, JsonError> {
-    match read_document::<Input<Inputs, Inputs>>("input", bytes) {
-        Ok(mut document) => {
-            document.public.0.append(&mut document.private.0);
-            Ok(document.public)
-        }
-        Err(_) => read_document("input", bytes),
+    let Ok(document) = read_document::<Input<Inputs, Inputs>>("input", bytes) else {
+        return read_document("input", bytes);
+    };
+    let mut inputs = document.public;
+    let mut private = document.private;
+
+    if let Some(signal) = private.0.keys().find(|name| inputs.0.contains_key(*name)) {
+        return Err(JsonError {
+            file: "input",
+            field: "private".into(),
+            problem: format!("the signal {signal} occurs twice"),
+        });
     }
+    inputs.0.append(&mut private.0);
+    Ok(inputs)
 }
 
 impl<'de> Deserialize<'de> for Inputs {
