@@ -239,7 +239,10 @@ impl Ledger {
     #[must_use]
     pub fn waiting_deposits(&self, account: u16) -> u128 {
         let deposits = self
-            .waiting_operations()
+            .waiting()
+            .iter()
+            .filter(|request| !self.is_paid_out(request))
+            .map(|request| Operation::from_word(request.operation))
             .filter(|operation| operation.to == account);
         deposits.map(|deposit| deposit.amount).sum()
     }

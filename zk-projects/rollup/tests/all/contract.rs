@@ -469,7 +469,9 @@ fn frozen_rollup_pays_each_wei_once() {
 
     scene.send(1, &first).unwrap();
     assert_gas(scene.send(2, &second).unwrap(), 291_900);
+    assert_ne!(scene.ledger().waiting_deposits(3), 0);
     scene.send(3, &waiting).unwrap();
+    assert_eq!(scene.ledger().waiting_deposits(3), 0);
 
     assert_reverts(scene.send(1, &first), &Rollup::UnknownRequest);
     assert_reverts(scene.send(3, &waiting), &Rollup::UnknownRequest);
