@@ -128,8 +128,6 @@ fn prepare(arguments: &Arguments) -> Result<Bench> {
     // other programs.
     let measures_itself = arguments.targets.iter().any(|target| match target {
         Target::Server | Target::Scripts | Target::LargeData => false,
-        #[cfg(feature = "tikv")]
-        Target::Txn | Target::SharedStore => false,
         #[cfg(feature = "zk")]
         Target::Wallet => false,
         _ => true,
