@@ -30,8 +30,8 @@ fn run(directory: &TempDir, command: &str) -> Output {
 #[test]
 fn missing_system_says_how_to_build_it() {
     for (command, build) in [
-        ("halo2 demo", "-p zk-prove-halo2"),
-        ("zkvm demo", "systems/zkvm "),
+        ("halo2 demo", "cargo xtask install"),
+        ("zkvm demo", "cargo xtask install --zkvm"),
     ] {
         let output = run(&installed(), command);
         let errors = String::from_utf8(output.stderr).unwrap();
