@@ -101,10 +101,12 @@ pub(crate) fn read_r1cs(system: &ConstraintSystemRef<Fr>) -> Result<R1cs, Synthe
         return Ok(r1cs);
     }
 
-    let first = r1cs.public() + 1;
+    // `new_wires` maps arkworks' number of each wire to its new number. The constant and the public
+    // inputs keep theirs.
+    let first_private = r1cs.public() + 1;
     let mut new_wires: Vec<u32> = (0..r1cs.wires).collect();
-    for (wire, index) in (first..).zip(&order) {
-        new_wires[first as usize + index] = wire;
+    for (wire, index) in (first_private..).zip(&order) {
+        new_wires[first_private as usize + index] = wire;
     }
 
     for matrix in [&mut r1cs.a, &mut r1cs.b, &mut r1cs.c] {

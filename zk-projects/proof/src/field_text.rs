@@ -103,6 +103,8 @@ fn parse_digits<F: Number>(text: &str, radix: u32) -> Result<F, NumberError> {
         return Err(NumberError::Malformed);
     }
 
+    // For each digit, compute `limbs * radix + digit`, the lowest limb first. A carry out of the
+    // last limb means that the number has more than 256 bits.
     let mut limbs = [0_u64; 4];
     let mut fits = true;
     for digit in text.chars() {
@@ -180,7 +182,7 @@ impl<T: Decimal> Decimal for Vec<T> {
 
     fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let elements = Vec::<Element<T>>::deserialize(deserializer)?;
-        Ok(elements.into_iter().map(|Element(it)| it).collect())
+        Ok(elements.into_iter().map(|Element(value)| value).collect())
     }
 }
 

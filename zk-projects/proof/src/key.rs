@@ -144,11 +144,12 @@ impl ProvingKey {
     /// [`Self::check`] accepts.
     #[must_use]
     pub fn constraints(&self) -> usize {
-        let last = self
+        // The setup adds `public + 1` rows, so the last row has the index `constraints + public`.
+        let last_row = self
             .coefficients
             .last()
             .map_or(0, |term| term.constraint as usize);
-        last.saturating_sub(self.public())
+        last_row.saturating_sub(self.public())
     }
 }
 

@@ -26,6 +26,7 @@ pub struct Term {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Matrix {
     terms: Vec<Term>,
+    /// For each row: the index in `terms` after its last term.
     ends: Vec<usize>,
 }
 
@@ -135,9 +136,9 @@ impl R1cs {
             public_outputs: 0,
             public_inputs: count(system.num_instance_variables() - 1),
             private_inputs: 0,
-            a: sorted(a),
-            b: sorted(b),
-            c: sorted(c),
+            a: canonical_matrix(a),
+            b: canonical_matrix(b),
+            c: canonical_matrix(c),
         })
     }
 
@@ -183,7 +184,7 @@ pub(crate) fn unsupported_predicate(system: &ConstraintSystemRef<Fr>) -> Option<
     counts.find_map(|(label, count)| (label != R1CS_PREDICATE_LABEL && count > 0).then_some(label))
 }
 
-fn sorted(rows: &[Vec<(Fr, usize)>]) -> Matrix {
+fn canonical_matrix(rows: &[Vec<(Fr, usize)>]) -> Matrix {
     let mut matrix = Matrix::default();
     for row in rows {
         matrix.push_row(canonical(row.iter().map(|(coefficient, wire)| Term {

@@ -108,6 +108,7 @@ pub enum VerifierError {
 pub struct Verifier {
     key: VerifyingKey,
     prepared: PreparedVerifyingKey<Bn254>,
+    /// Name and allowed range of each public input, in order. Empty if no ranges were set.
     ranges: Vec<(String, Range)>,
 }
 

@@ -20,6 +20,9 @@ const HEADER: u32 = 1;
 const CONSTRAINTS: u32 = 2;
 const LABELS: u32 = 3;
 const CUSTOM_GATES: [u32; 2] = [4, 5];
+/// Number of sections that every file has: header, constraints and labels.
+const SECTION_COUNT: usize = 3;
+const LABEL_BYTES: usize = 8;
 /// Size of a term in bytes: the wire's number and the coefficient.
 const TERM_BYTES: usize = 4 + NUMBER_BYTES;
 /// Size in bytes of a constraint without terms: three counts of terms, one for each matrix.
@@ -102,7 +105,7 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
 fn parse_sections(bytes: &[u8]) -> Result<Sections<'_>, FormatError> {
     Sections::parse(MAGIC, VERSION, bytes).or_else(|error| {
         match Sections::parse_fewer(MAGIC, VERSION, bytes, CUSTOM_GATES.len()) {
-            Ok(sections) if sections.lengths().count() == 3 => Ok(sections),
+            Ok(sections) if sections.lengths().count() == SECTION_COUNT => Ok(sections),
             _ => Err(error),
         }
     })
@@ -147,7 +150,7 @@ fn read_header(mut header: Cursor<'_>) -> Result<Header, FormatError> {
 }
 
 fn read_labels(mut cursor: Cursor<'_>, r1cs: &R1cs, total: u64) -> Result<Labels, FormatError> {
-    cursor.expect_left(r1cs.wires as usize, 8, "labels")?;
+    cursor.expect_left(r1cs.wires as usize, LABEL_BYTES, "labels")?;
 
     let mut of_wire = Vec::with_capacity(r1cs.wires as usize);
     for _ in 0..r1cs.wires {
@@ -231,7 +234,7 @@ pub fn write(r1cs: &R1cs, labels: &Labels, out: impl Write) -> io::Result<()> {
         "one label for each wire"
     );
 
-    let mut writer = Writer::new(out, MAGIC, VERSION, 3)?;
+    let mut writer = Writer::new(out, MAGIC, VERSION, SECTION_COUNT as u32)?;
     let matrices = [&r1cs.a, &r1cs.b, &r1cs.c];
     let terms: usize = matrices.iter().map(|matrix| matrix.terms()).sum();
     let bytes = r1cs.constraints() * EMPTY_CONSTRAINT_BYTES + terms * TERM_BYTES;

@@ -18,6 +18,7 @@ const MAGIC: &str = "wtns";
 const VERSION: u32 = 2;
 const HEADER: u32 = 1;
 const VALUES: u32 = 2;
+const SECTIONS: [u32; 2] = [HEADER, VALUES];
 
 /// Reads a witness file: one value for each wire.
 ///
@@ -26,7 +27,7 @@ const VALUES: u32 = 2;
 /// [`FormatError`] with the offset of the error.
 pub fn read(bytes: &[u8]) -> Result<Vec<Fr>, FormatError> {
     let sections = Sections::parse(MAGIC, VERSION, bytes)?;
-    sections.expect_only(&[HEADER, VALUES])?;
+    sections.expect_only(&SECTIONS)?;
 
     let mut header = sections.section(HEADER)?;
     read_modulus::<Fr>(&mut header)?;
@@ -43,8 +44,8 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Fr>, FormatError> {
     }
 
     if !wires.first().is_some_and(One::is_one) {
-        let at = sections.section(VALUES)?;
-        return Err(at.error("the first wire must have the value 1"));
+        let section = sections.section(VALUES)?;
+        return Err(section.error("the first wire must have the value 1"));
     }
 
     Ok(wires)
@@ -61,7 +62,7 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Fr>, FormatError> {
 ///
 /// If there are more than 2^32 wires.
 pub fn write(wires: &[Fr], out: impl Write) -> io::Result<()> {
-    let mut writer = Writer::new(out, MAGIC, VERSION, 2)?;
+    let mut writer = Writer::new(out, MAGIC, VERSION, SECTIONS.len() as u32)?;
     let mut header = Vec::new();
     write_modulus::<Fr>(&mut header);
     let count = u32::try_from(wires.len()).expect("fewer than 2^32 wires");

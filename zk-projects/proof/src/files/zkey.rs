@@ -46,6 +46,11 @@ const L: u32 = 8;
 const H: u32 = 9;
 const CEREMONY: u32 = 10;
 
+// The proof systems that the section `PROTOCOL` can name.
+const GROTH16: u32 = 1;
+const PLONK: u32 = 2;
+const FFLONK: u32 = 10;
+
 /// The order in which snarkjs writes the sections of a key without contributions.
 const FRESH_SECTIONS: [u32; 10] = [1, 2, 4, 3, 9, 8, 5, 6, 7, 10];
 /// The order in which snarkjs writes the sections of a key with contributions.
@@ -277,6 +282,7 @@ impl<'a> KeyFile<'a> {
     /// Returns the pieces of B in G2. They end with an error if they differ from the first reading.
     fn b_g2(&self) -> Pieces<'_, G2Affine> {
         let mut pieces = self.pieces(&self.lists.b_g2, read_point);
+        // The hasher is taken after the last piece, so the digests are compared only once.
         let mut hasher = Some(b_g2_hasher());
         Box::new(std::iter::from_fn(move || match pieces.next() {
             Some(Ok(points)) => {
@@ -291,8 +297,9 @@ impl<'a> KeyFile<'a> {
         }))
     }
 
-    fn check_unchanged(&self, b_g2: Sha256) -> Result<(), FormatError> {
-        let digest = Digest(b_g2.finalize().into());
+    /// Stores the digest of the first reading of B in G2, and compares later readings with it.
+    fn check_unchanged(&self, hasher: Sha256) -> Result<(), FormatError> {
+        let digest = Digest(hasher.finalize().into());
         if *self.b_g2_digest.get_or_init(|| digest) == digest {
             return Ok(());
         }
@@ -331,6 +338,7 @@ impl<'a> KeyFile<'a> {
         Ok(Box::new(checked.chain([Ok(added.into())])))
     }
 
+    /// Reads a list piece by piece, and releases the bytes of each piece once it is decoded.
     fn pieces<'s, T: Clone + Default + Send>(
         &'s self,
         list: &List<'a>,
@@ -380,9 +388,9 @@ struct SplitCoefficients<'a> {
 fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
     let at = cursor.offset();
     let name = match cursor.u32()? {
-        1 => return cursor.end(),
-        2 => "PlonK".to_owned(),
-        10 => "FFlonK".to_owned(),
+        GROTH16 => return cursor.end(),
+        PLONK => "PlonK".to_owned(),
+        FFLONK => "FFlonK".to_owned(),
         other => format!("protocol {other}"),
     };
     Err(cursor.error_at(at, format!("the key is for {name}, not for Groth16")))
@@ -530,7 +538,7 @@ pub fn write(key: &ProvingKey, out: &mut dyn Write) -> io::Result<()> {
     let mut writer = Writer::new(out, MAGIC, VERSION, order.len() as u32)?;
     for number in order {
         match number {
-            PROTOCOL => writer.section(number, &1_u32.to_le_bytes())?,
+            PROTOCOL => writer.section(number, &GROTH16.to_le_bytes())?,
             HEADER => writer.section(number, &header(key))?,
             IC => write_point_section(&mut writer, number, &key.verifying.ic)?,
             COEFFICIENTS => write_coefficients(&mut writer, &key.coefficients)?,
@@ -583,11 +591,11 @@ fn write_coefficients(
     for chunk in coefficients.chunks(CHUNK) {
         bytes.clear();
         for coefficient in chunk {
-            let side: u32 = match coefficient.matrix {
+            let matrix: u32 = match coefficient.matrix {
                 MatrixName::A => 0,
                 MatrixName::B => 1,
             };
-            for number in [side, coefficient.constraint, coefficient.wire] {
+            for number in [matrix, coefficient.constraint, coefficient.wire] {
                 bytes.extend(number.to_le_bytes());
             }
             write_doubled_montgomery(coefficient.value, &mut bytes);

@@ -81,9 +81,9 @@ pub(crate) fn multiply(
     Ok([a, b])
 }
 
-/// Multiplies the terms of the matrix `side` by their wires, and adds each product to its row.
-fn add_to_rows(rows: &mut [Fr], side: MatrixName, terms: &[Coefficient], wires: &[Fr]) {
-    for term in terms.iter().filter(|term| term.matrix == side) {
+/// Multiplies the terms of `matrix` by their wires, and adds each product to its row.
+fn add_to_rows(rows: &mut [Fr], matrix: MatrixName, terms: &[Coefficient], wires: &[Fr]) {
+    for term in terms.iter().filter(|term| term.matrix == matrix) {
         let row = &mut rows[term.constraint as usize];
         *row = row.plus(&term.value.times(&wires[term.wire as usize]));
     }

@@ -63,6 +63,8 @@ impl CosetDomain {
     /// If the number of values is not the size of the domain.
     pub(super) fn extend(&self, values: &mut [Fr]) {
         assert_eq!(values.len(), self.roots.len(), "a value for each root");
+        // The values of p(X) on the coset are those of p(w X) on the domain, so coefficient i is
+        // multiplied by w^i. The factor 1/n cancels the factor n that `transform` adds.
         self.transform(
             values,
             Fr::ONE / Fr::from(values.len() as u64),
@@ -83,13 +85,15 @@ impl CosetDomain {
         let roots = &self.roots[half + 1..2 * half];
         separate(even, odd, roots);
 
-        let mut first = || self.transform(even, factor, shifts);
-        let mut second = || self.transform(odd, factor.times(shift), shifts);
+        // With s = `shift`, coefficient 2j needs the factor (s^2)^j, and coefficient 2j + 1 needs
+        // s (s^2)^j. So both halves continue with s^2, and the odd half gets one more factor s.
+        let mut transform_even = || self.transform(even, factor, shifts);
+        let mut transform_odd = || self.transform(odd, factor.times(shift), shifts);
         if half < MIN_PARALLEL_SIZE {
-            first();
-            second();
+            transform_even();
+            transform_odd();
         } else {
-            rayon::join(first, second);
+            rayon::join(transform_even, transform_odd);
         }
 
         combine(even, odd, roots);

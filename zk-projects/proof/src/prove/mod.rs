@@ -275,45 +275,45 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
     let verifying = key.verifying;
 
     // Returns A, and the term that hiding A adds to C.
-    let a = || -> Result<(G1Projective, G1Projective), ReadError> {
-        let plain = msm(key.a_g1, wires)? + verifying.alpha_g1;
-        if plain.is_zero() {
+    let compute_a = || -> Result<(G1Projective, G1Projective), ReadError> {
+        let a0 = msm(key.a_g1, wires)? + verifying.alpha_g1;
+        if a0.is_zero() {
             // A malicious setup can cause this for a witness that it has guessed, and dividing by r
             // would not hide it. A0 = delta gives a valid proof too, if B0 is added to C0.
-            let b = msm(key.b_g1, wires)? + key.beta_g1;
-            return Ok((key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b));
+            let b0 = msm(key.b_g1, wires)? + key.beta_g1;
+            return Ok((key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b0));
         }
 
         // Check the unused list too: otherwise the witness would decide whether a key is refused.
         for points in key.b_g1 {
             points?;
         }
-        Ok((plain * (Fr::one() / r), plain * s))
+        Ok((a0 * (Fr::one() / r), a0 * s))
     };
 
-    let b = || -> Result<G2Projective, ReadError> {
-        let plain = msm(key.b_g2, wires)? + verifying.beta_g2;
-        Ok((plain + verifying.delta_g2 * s) * r)
+    let compute_b = || -> Result<G2Projective, ReadError> {
+        let b0 = msm(key.b_g2, wires)? + verifying.beta_g2;
+        Ok((b0 + verifying.delta_g2 * s) * r)
     };
 
-    let c = || {
+    let compute_c0 = || {
         let quotient = quotient(key.coefficients, key.domain_size, wires)?;
         let private = &wires[verifying.public() + 1..];
-        plain_c(key.h_g1, quotient, key.l_g1, private)
+        unblinded_c(key.h_g1, quotient, key.l_g1, private)
     };
 
-    let ((b, a), c) = rayon::join(|| rayon::join(b, a), c);
+    let ((b, a), c0) = rayon::join(|| rayon::join(compute_b, compute_a), compute_c0);
     let (a, added_to_c) = a?;
     Ok(Proof {
         a: a.into_affine(),
         b: b?.into_affine(),
-        c: (c? + added_to_c).into_affine(),
+        c: (c0? + added_to_c).into_affine(),
     })
 }
 
-/// Returns `sum of h_i H_i + sum of w_i L_i`. For speed, a single multi-scalar multiplication
+/// Returns `C0 = sum of h_i H_i + sum of w_i L_i`. For speed, a single multi-scalar multiplication
 /// computes both sums.
-fn plain_c(
+fn unblinded_c(
     h_g1: Pieces<'_, G1Affine>,
     quotient: Zeroizing<Vec<Fr>>,
     l_g1: Pieces<'_, G1Affine>,
@@ -342,8 +342,8 @@ fn add_products<P: Curve>(
 ) -> Result<(), ReadError> {
     for points in pieces {
         let points = points?;
-        let (these, rest) = scalars.split_at(points.len());
-        sum.add(&points, these);
+        let (piece_scalars, rest) = scalars.split_at(points.len());
+        sum.add(&points, piece_scalars);
         scalars = rest;
     }
     Ok(())
@@ -355,6 +355,8 @@ fn quotient(
     domain_size: u32,
     wires: &[Fr],
 ) -> Result<Zeroizing<Vec<Fr>>, ReadError> {
+    // The rows of the matrices times the wires are the values of A(X) and B(X) on the domain. For a
+    // valid witness, their products are the values of C(X).
     let [mut a, mut b] = multiply(coefficients, domain_size, wires)?;
     let mut c: Zeroizing<Vec<Fr>> =
         Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());

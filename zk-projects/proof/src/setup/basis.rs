@@ -48,7 +48,7 @@ pub(crate) trait Element<P>: Copy + Send + Sync {
 }
 
 /// Smallest number of terms for which a multi-scalar multiplication is faster than single products.
-const BUCKETS_FROM: usize = 64;
+const MIN_MSM_TERMS: usize = 64;
 
 impl<C: Split> Element<Self> for Affine<C> {
     type Sum = Projective<C>;
@@ -69,7 +69,7 @@ impl<C: Split> Element<Self> for Affine<C> {
             }
         }
 
-        if bases.len() < BUCKETS_FROM {
+        if bases.len() < MIN_MSM_TERMS {
             let factors = scalars.into_iter().map(Factor::new::<C>);
             let pairs: Vec<_> = factors.zip(bases).collect();
             products(&pairs)
@@ -88,13 +88,13 @@ impl<C: Split> Element<Self> for Affine<C> {
 /// A point represented by its discrete logarithm. The logarithm is secret, because tau can be
 /// computed from it.
 #[derive(Clone, Copy, Zeroize)]
-pub(crate) struct Known(pub(crate) Fr);
+pub(crate) struct DiscreteLog(pub(crate) Fr);
 
-impl<C: Split> Element<Affine<C>> for Known {
+impl<C: Split> Element<Affine<C>> for DiscreteLog {
     type Sum = Fr;
 
     fn sum(terms: impl Iterator<Item = (Fr, Self)>) -> Fr {
-        let products = terms.map(|(coefficient, Self(known))| coefficient.times(&known));
+        let products = terms.map(|(coefficient, Self(log))| coefficient.times(&log));
         products.fold(Fr::zero(), |sum, product| sum.plus(&product))
     }
 

@@ -76,6 +76,8 @@ pub fn domain_log2(r1cs: &R1cs) -> Result<u32, SetupError> {
         return Err(SetupError::Wires);
     }
 
+    // The setup adds a row for the constant 1 and one for each public input. The size is the
+    // smallest power of two above the index of the last row, but at least 2.
     let last_row = r1cs.constraints() + public;
     let log2 = last_row.max(1).ilog2() + 1;
     if log2 > MAX_DOMAIN_LOG2 {
@@ -249,6 +251,7 @@ fn sums<P, E: Element<P>, I: Iterator<Item = (Fr, E)>>(
 /// The columns of a matrix: the row and coefficient of each entry.
 struct Columns {
     entries: Vec<(u32, Fr)>,
+    /// The column of wire i is `entries[starts[i]..starts[i + 1]]`.
     starts: Vec<usize>,
 }
 
@@ -269,9 +272,9 @@ impl Columns {
         let mut entries = vec![(0, Fr::zero()); starts[wires]];
         for (index, row) in (0..).zip(rows) {
             for term in row {
-                let place = &mut next[term.wire as usize];
-                entries[*place] = (index, term.coefficient);
-                *place += 1;
+                let slot = &mut next[term.wire as usize];
+                entries[*slot] = (index, term.coefficient);
+                *slot += 1;
             }
         }
         Self { entries, starts }
@@ -311,9 +314,9 @@ fn columns(r1cs: &R1cs) -> [Columns; 3] {
 pub(crate) fn coefficients(r1cs: &R1cs) -> Vec<Coefficient> {
     let mut all = Vec::with_capacity(r1cs.a.terms() + r1cs.b.terms() + r1cs.public() as usize + 1);
     for (constraint, (a, b)) in (0..).zip(r1cs.a.rows().zip(r1cs.b.rows())) {
-        for (side, row) in [(MatrixName::A, a), (MatrixName::B, b)] {
+        for (matrix, row) in [(MatrixName::A, a), (MatrixName::B, b)] {
             all.extend(row.iter().map(|term| Coefficient {
-                matrix: side,
+                matrix,
                 constraint,
                 wire: term.wire,
                 value: term.coefficient,
@@ -339,6 +342,7 @@ fn circuit_hash(key: &ProvingKey, vanishing: &[G1Affine]) -> [u8; 64] {
     absorb(&mut hash, &[key.verifying.delta_g2]);
 
     absorb_list(&mut hash, &key.verifying.ic);
+    // snarkjs hashes this length even if one more point follows: see `hashed_powers`.
     hash.update((key.domain_size - 1).to_be_bytes());
     absorb(&mut hash, vanishing);
     absorb_list(&mut hash, &key.l_g1);

@@ -16,7 +16,7 @@ use ark_ff::{FftField, Field, One, batch_inversion};
 use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
-use super::basis::{Basis, Known};
+use super::basis::{Basis, DiscreteLog};
 use super::circuit::{domain_log2, initial_key};
 use super::{SetupError, contribute};
 use crate::key::ProvingKey;
@@ -66,11 +66,21 @@ pub fn is_insecure(key: &ProvingKey) -> bool {
     sources.clone().any(is_local) || sources.all(Source::is_beacon)
 }
 
-fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr, delta: &Fr) -> Basis<Known, Known> {
+fn basis(
+    domain: usize,
+    tau: &Fr,
+    alpha: &Fr,
+    beta: &Fr,
+    delta: &Fr,
+) -> Basis<DiscreteLog, DiscreteLog> {
     let tau_lagrange = lagrange(domain, tau);
     let double = lagrange(2 * domain, tau);
-    let times =
-        |factor: &Fr, values: &[Fr]| values.iter().map(|value| Known(*value * factor)).collect();
+    let times = |factor: &Fr, values: &[Fr]| {
+        values
+            .iter()
+            .map(|value| DiscreteLog(*value * factor))
+            .collect()
+    };
 
     Basis {
         tau_g1: times(&Fr::one(), &tau_lagrange),
@@ -82,13 +92,13 @@ fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr, delta: &Fr) -> Basis<Kn
             .skip(1)
             .step_by(2)
             .copied()
-            .map(Known)
+            .map(DiscreteLog)
             .collect(),
         vanishing_g1: Vec::new(),
         inverse_delta: Fr::one() / delta,
-        alpha_g1: Known(*alpha),
-        beta_g1: Known(*beta),
-        beta_g2: Known(*beta),
+        alpha_g1: DiscreteLog(*alpha),
+        beta_g1: DiscreteLog(*beta),
+        beta_g2: DiscreteLog(*beta),
     }
 }
 

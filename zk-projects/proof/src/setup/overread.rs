@@ -25,6 +25,7 @@ const MINUS_INVERSE: Number =
 
 /// Returns what snarkjs computes as the missing power minus `low`, for a file of size 2^`power`.
 pub(super) fn difference(power: u32, low: G1Affine) -> G1Affine {
+    // Rebuild the bytes after the list: the next section's number, length and first point.
     let mut bytes = (List::TauG2 as u32).to_le_bytes().to_vec();
     bytes.extend(((G2_BYTES as u64) << power).to_le_bytes());
     G2Affine::generator().write_montgomery(&mut bytes);
@@ -82,6 +83,8 @@ fn sub(mut a: Number, b: Number) -> Number {
 fn mul(a: Number, b: Number) -> Number {
     let (low, high) = a.mul(&b);
     let mut correction = low.mul_low(&MINUS_INVERSE).mul_high(&Fq::MODULUS);
+    // The low halves of the product and of the multiple of q add up to 2^256, which carries 1,
+    // unless both are 0.
     correction.add_with_carry(&Number::from(u64::from(!low.is_zero())));
     add(high, correction)
 }

@@ -141,15 +141,18 @@ pub fn verify(
 
     let step = "comparing the key with its circuit";
     progress.report(step, 0, 3);
-    let start = circuit::initial_zkey(r1cs, ptau)?;
+    let initial = circuit::initial_zkey(r1cs, ptau)?;
     progress.report(step, 1, 3);
-    if let Some(part) = first_difference(key, &start) {
+    if let Some(part) = first_difference(key, &initial) {
         return Err(InvalidKey::Differs(part));
     }
     progress.report(step, 2, 3);
 
-    for (part, points, at_start) in [("L", &key.l_g1, &start.l_g1), ("H", &key.h_g1, &start.h_g1)] {
-        if !is_divided_by_delta(points, at_start, delta_g2, random) {
+    for (part, points, initial_points) in [
+        ("L", &key.l_g1, &initial.l_g1),
+        ("H", &key.h_g1, &initial.h_g1),
+    ] {
+        if !is_divided_by_delta(points, initial_points, delta_g2, random) {
             return Err(InvalidKey::NotOverDelta(part));
         }
     }
@@ -218,55 +221,55 @@ fn verify_contribution(
     Ok(())
 }
 
-/// Compares the parts of a key that contributions never change with those of the initial key
-/// `start`. Returns the name of the first part that differs.
-fn first_difference(key: &ProvingKey, start: &ProvingKey) -> Option<&'static str> {
+/// Compares the parts of a key that contributions never change with those of the initial key.
+/// Returns the name of the first part that differs.
+fn first_difference(key: &ProvingKey, initial: &ProvingKey) -> Option<&'static str> {
     let verifying = &key.verifying;
-    let at_start = &start.verifying;
+    let expected = &initial.verifying;
     let sizes = |key: &ProvingKey| {
         let lengths = [key.verifying.ic.len(), key.l_g1.len(), key.h_g1.len()];
         (key.wires, key.domain_size, lengths)
     };
 
     [
-        ("a size in the header", sizes(key) == sizes(start)),
-        ("alpha in G1", verifying.alpha_g1 == at_start.alpha_g1),
-        ("beta in G1", key.beta_g1 == start.beta_g1),
-        ("beta in G2", verifying.beta_g2 == at_start.beta_g2),
-        ("gamma in G2", verifying.gamma_g2 == at_start.gamma_g2),
+        ("a size in the header", sizes(key) == sizes(initial)),
+        ("alpha in G1", verifying.alpha_g1 == expected.alpha_g1),
+        ("beta in G1", key.beta_g1 == initial.beta_g1),
+        ("beta in G2", verifying.beta_g2 == expected.beta_g2),
+        ("gamma in G2", verifying.gamma_g2 == expected.gamma_g2),
         (
             "the commitment of a public input",
-            verifying.ic == at_start.ic,
+            verifying.ic == expected.ic,
         ),
-        ("a coefficient", key.coefficients == start.coefficients),
-        ("A in G1", key.a_g1 == start.a_g1),
-        ("B in G1", key.b_g1 == start.b_g1),
-        ("B in G2", key.b_g2 == start.b_g2),
+        ("a coefficient", key.coefficients == initial.coefficients),
+        ("A in G1", key.a_g1 == initial.a_g1),
+        ("B in G1", key.b_g1 == initial.b_g1),
+        ("B in G2", key.b_g2 == initial.b_g2),
         (
             "the circuit hash",
-            key.ceremony.circuit_hash == start.ceremony.circuit_hash,
+            key.ceremony.circuit_hash == initial.ceremony.circuit_hash,
         ),
     ]
     .into_iter()
     .find_map(|(part, same)| (!same).then_some(part))
 }
 
-/// Returns whether `points[i] * delta == at_start[i]` for all i. Checks a random linear combination
-/// instead of each point.
+/// Returns whether `points[i] * delta == initial_points[i]` for all i. Checks a random linear
+/// combination instead of each point.
 fn is_divided_by_delta(
     points: &[G1Affine],
-    at_start: &[G1Affine],
+    initial_points: &[G1Affine],
     delta_g2: G2Affine,
     random: &mut dyn CryptoRngCore,
 ) -> bool {
     let weights = weights(points.len(), random);
     let sum = |points| msm(points, &weights).into_affine();
     let divided = sum(points);
-    let whole = sum(at_start);
+    let undivided = sum(initial_points);
 
     // The sum is zero if a circuit has no private wire, or no constraint uses a private wire.
-    if whole.is_zero() {
+    if undivided.is_zero() {
         return divided.is_zero();
     }
-    same_ratio((divided, whole), (G2Affine::generator(), delta_g2))
+    same_ratio((divided, undivided), (G2Affine::generator(), delta_g2))
 }

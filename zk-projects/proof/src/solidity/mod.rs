@@ -72,6 +72,9 @@ const FIXED_WORDS: usize = 16;
 /// because the EVM reaches only 16 values of its stack.
 const MAX_NAMED: usize = 8;
 
+/// Number of bytes of the hashed signature with which a call selects a function.
+const SELECTOR_BYTES: usize = 4;
+
 /// Returns the text that a contract returns from `setup()`, which says how the key was created: a
 /// `bytes32` of ASCII.
 #[must_use]
@@ -145,6 +148,7 @@ pub fn words(key: &VerifyingKey, origin: Origin) -> Result<Vec<Word>, ExportErro
 ///
 /// The errors of [`words`].
 pub fn key_hash(key: &VerifyingKey) -> Result<Word, ExportError> {
+    // Any origin will do: its word is the last one, which is not hashed.
     let words = words(key, Origin::Ceremony)?;
     Ok(Keccak256::digest(words[..words.len() - 1].concat()).into())
 }
@@ -254,7 +258,7 @@ pub fn calldata(proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
 /// differs.
 #[must_use]
 pub fn calldata_as(abi: Abi, proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
-    let mut data = Keccak256::digest(signature(abi, inputs.len()))[..4].to_vec();
+    let mut data = Keccak256::digest(signature(abi, inputs.len()))[..SELECTOR_BYTES].to_vec();
     data.extend(proof_words(proof).concat());
     for input in inputs {
         data.extend(input.into_bigint().to_bytes_be());

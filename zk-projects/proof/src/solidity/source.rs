@@ -52,6 +52,7 @@ pub(super) fn render(
         reverts: abi == Abi::Reverting,
         names,
         in_array,
+        // Each name takes one word from `key`. The words that remain form the table.
         constants: constants.chain(points).zip(&mut key).collect(),
         table: key.collect(),
         setup: hex(setup),
@@ -132,8 +133,8 @@ fn is_constant(name: &str) -> bool {
 }
 
 fn contract_name(name: &str) -> Result<String, ExportError> {
-    let begins = name.starts_with(|letter: char| letter.is_ascii_uppercase());
-    if !begins || !name.chars().all(|letter| letter.is_ascii_alphanumeric()) {
+    let is_capitalised = name.starts_with(|letter: char| letter.is_ascii_uppercase());
+    if !is_capitalised || !name.chars().all(|letter| letter.is_ascii_alphanumeric()) {
         return Err(ExportError::Name(name.to_owned()));
     }
     Ok(name.to_owned())

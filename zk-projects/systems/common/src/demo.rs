@@ -105,6 +105,7 @@ impl Demo {
         let digits: Vec<usize> = digits.collect();
 
         let mut bytes = text.into_bytes();
+        // Flipping the lowest bit turns an ASCII digit into another digit.
         bytes[digits[OsRng.gen_range(0..digits.len())]] ^= 1;
         files::write(&self.path(&format!("changed-{name}")), bytes)
     }

@@ -12,6 +12,9 @@ use serde_json::{Value, json};
 const INSECURE: &str =
     "WARNING: this is an insecure development key. The person who created it can forge proofs.";
 
+/// Moves the cursor of a terminal to the start of the line, and erases the line.
+const CLEAR_LINE: &str = "\r\x1b[K";
+
 /// The result of a command, as text and as JSON.
 #[derive(Debug)]
 pub struct Report {
@@ -130,7 +133,7 @@ pub fn finish(result: Result<Report>, json: bool) -> ExitCode {
 /// one.
 pub fn progress(step: &str) {
     if io::stderr().is_terminal() {
-        eprint!("\r\x1b[K{step}");
+        eprint!("{CLEAR_LINE}{step}");
     }
 }
 

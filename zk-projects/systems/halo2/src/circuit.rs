@@ -19,11 +19,13 @@ use halo2_axiom::plonk::{
 };
 use halo2_axiom::poly::Rotation;
 
-use crate::layout::{COLUMNS, Hash, Layout, Table, rounds};
+use crate::layout::{
+    COLUMNS, Hash, LEAF_WIDTH, Layout, NODE_WIDTH, NULLIFIER_WIDTH, Table, rounds,
+};
 use crate::scalar;
 
 /// The sizes of Poseidon's state: for the leaf, the nullifier and a node.
-pub const WIDTHS: [usize; 3] = [2, 3, 5];
+pub const WIDTHS: [usize; 3] = [LEAF_WIDTH, NULLIFIER_WIDTH, NODE_WIDTH];
 
 /// Degree of the gate `round`: a selector times a fifth power.
 const DEGREE: usize = 6;
@@ -64,7 +66,8 @@ impl Columns {
         let constants = self.constants.map(&mut fixed);
         let widths = self.widths.map(&mut fixed);
         let full = fixed(self.full);
-        let any = widths[0].clone() + widths[1].clone() + widths[2].clone();
+        // At most one width is selected in a row, so the sum is 1 in a round and 0 elsewhere.
+        let is_round = widths[0].clone() + widths[1].clone() + widths[2].clone();
         let inverses = WIDTHS.map(|width| inverse(&parameters(width - 1).matrix));
 
         let constraint = |i: usize| {
@@ -72,8 +75,8 @@ impl Columns {
             let power = sum.clone().square().square() * sum;
             // A partial round applies the S-box only to the first number.
             let after_sbox = match i {
-                0 => any.clone() * power,
-                _ => full.clone() * power + (any.clone() - full.clone()) * state[i].clone(),
+                0 => is_round.clone() * power,
+                _ => full.clone() * power + (is_round.clone() - full.clone()) * state[i].clone(),
             };
 
             // A column beyond the width of a hash has no row in its matrix, and is constrained to
@@ -144,16 +147,19 @@ impl MembershipCircuit {
         }
 
         let cells = self.assign_state(columns, region);
+        let [leaf_capacity, leaf_secret, ..] = cells[leaf.first];
+        let [nullifier_capacity, nullifier_secret, scope, ..] = cells[nullifier.first];
+
         // The gate `link` constrains this cell to be 0.
         let zero = cells[levels[0].first][0];
-        region.constrain_equal(cells[leaf.first][0], zero);
-        region.constrain_equal(cells[nullifier.first][0], zero);
+        region.constrain_equal(leaf_capacity, zero);
+        region.constrain_equal(nullifier_capacity, zero);
 
         // Both hashes have the same secret.
-        region.constrain_equal(cells[leaf.first][1], cells[nullifier.first][1]);
+        region.constrain_equal(leaf_secret, nullifier_secret);
 
         let root = cells[levels[levels.len() - 1].result][0];
-        [root, cells[nullifier.result][0], cells[nullifier.first][2]]
+        [root, cells[nullifier.result][0], scope]
     }
 }
 

@@ -31,6 +31,7 @@ pub const SIZE_LIMIT: usize = 24_576;
 const SELECTOR_BYTES: usize = 4;
 const NOT_IN_FIELD: &str = "NotInField()";
 const PROOF_REJECTED: &str = "ProofRejected()";
+const CHAIN_ID: u64 = 1;
 const SENDER: Address = Address::repeat_byte(1);
 
 /// The compilers that are tried in order. `npm ci --prefix smart-contracts` installs the first one.
@@ -115,9 +116,11 @@ impl Contract<'_> {
     /// Changes generated code so that it reads the arguments of `verify`, and refuses scalars that
     /// are not below r.
     fn read_arguments(&self, mut code: String) -> Result<String> {
-        let inputs = self.inputs * WORD;
-        for old in (0..inputs + self.proof_bytes).step_by(WORD) {
-            let new = match old.checked_sub(inputs) {
+        // The generated code expects the public inputs at offset 0, directly followed by the proof.
+        // It wraps the loads of scalars in `mod`, but not those of coordinates.
+        let input_bytes = self.inputs * WORD;
+        for old in (0..input_bytes + self.proof_bytes).step_by(WORD) {
+            let new = match old.checked_sub(input_bytes) {
                 Some(offset) => format!("add(proof.offset, {offset})"),
                 None => format!("add(publicInputs.offset, {old})"),
             };
@@ -252,7 +255,7 @@ impl Deployed {
             number: 1,
             timestamp: 1,
         };
-        let mut chain = Evm::new(1, block);
+        let mut chain = Evm::new(CHAIN_ID, block);
         let receipt = chain.deploy(SENDER, creation_code, &[]);
         let address = receipt.context("cannot deploy the contract")?.created;
         Ok(Self { chain, address })

@@ -204,16 +204,16 @@ pub fn prove_inner(
 /// it.
 #[must_use]
 pub fn parameters(powers: &Powers) -> ParamsKZG<Bn256> {
-    let base = |x| Fq::from_repr(little_endian(x)).expect("both types have the same modulus");
-    let pair = |x: ark_bn254::Fq2| Fq2::new(base(x.c0), base(x.c1));
+    let to_fq = |x| Fq::from_repr(little_endian(x)).expect("both types have the same modulus");
+    let to_fq2 = |x: ark_bn254::Fq2| Fq2::new(to_fq(x.c0), to_fq(x.c1));
     let convert = |points: &[ark_bn254::G1Affine]| -> Vec<G1Affine> {
-        let points = points.iter().map(|point| (base(point.x), base(point.y)));
+        let points = points.iter().map(|point| (to_fq(point.x), to_fq(point.y)));
         points.map(|(x, y)| G1Affine { x, y }).collect()
     };
 
     let tau_g2 = G2Affine {
-        x: pair(powers.tau_g2.x),
-        y: pair(powers.tau_g2.y),
+        x: to_fq2(powers.tau_g2.x),
+        y: to_fq2(powers.tau_g2.y),
     };
     let k = powers.g1.len().ilog2();
     let lagrange = powers.lagrange.as_deref();

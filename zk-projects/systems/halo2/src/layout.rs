@@ -21,6 +21,11 @@ use merkle_proof::Private;
 /// Number of advice columns: the size of the largest state of Poseidon.
 pub const COLUMNS: usize = 5;
 
+// The size of Poseidon's state in each kind of hash: the number of inputs plus one.
+pub(crate) const LEAF_WIDTH: usize = 2;
+pub(crate) const NULLIFIER_WIDTH: usize = 3;
+pub(crate) const NODE_WIDTH: usize = 5;
+
 /// One round of Poseidon.
 #[derive(Debug, Clone, Copy)]
 pub struct Round {
@@ -74,7 +79,7 @@ impl Layout {
     #[must_use]
     pub fn new(depth: usize) -> Self {
         let mut next_row = 0;
-        let mut place = |width| {
+        let mut allocate_rows = |width| {
             let first = next_row;
             let result = first + rounds(width).count();
             next_row = result + 1;
@@ -85,9 +90,9 @@ impl Layout {
             }
         };
         Self {
-            leaf: place(2),
-            levels: (0..depth).map(|_| place(5)).collect(),
-            nullifier: place(3),
+            leaf: allocate_rows(LEAF_WIDTH),
+            levels: (0..depth).map(|_| allocate_rows(NODE_WIDTH)).collect(),
+            nullifier: allocate_rows(NULLIFIER_WIDTH),
         }
     }
 
@@ -125,6 +130,7 @@ impl Table {
         let matrix = &parameters(state.len() - 1).matrix;
         for round in rounds(state.len()) {
             self.0.push(state.clone());
+            // A partial round has one constant, so the S-box is applied only to the first number.
             for (number, constant) in state.iter_mut().zip(round.constants) {
                 *number = (*number + constant).pow([5]);
             }

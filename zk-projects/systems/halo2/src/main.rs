@@ -255,7 +255,8 @@ fn write(path: &Path, content: &str) -> Result<Report> {
 fn demo(json: bool) -> Result<Report> {
     let mut demo = Demo::new("halo2", json)?;
     let (public, private) = Membership::example(&mut OsRng);
-    let input = proof::input::write::<Membership>(&public, &private, true);
+    let test_only = true;
+    let input = proof::input::write::<Membership>(&public, &private, test_only);
     demo.write("input.json", &input)?;
     demo.prove_and_verify("--input input.json")?;
 

@@ -157,7 +157,8 @@ impl Key {
             let params = reference::load(directory, shape.k)?;
             let mut builder = shape.builder().unknown(true);
             circuit(&mut builder)?;
-            let proving = keygen_pk2(&params, &builder, false)?;
+            let compress_selectors = false;
+            let proving = keygen_pk2(&params, &builder, compress_selectors)?;
 
             let verifying = proving.get_vk();
             let key = Self {
@@ -202,6 +203,8 @@ impl Key {
         Ok(params)
     }
 
+    /// Rebuilds the verifying key for `snark-verifier`. The gates follow from the shape, so
+    /// `key.json` does not contain them.
     pub(crate) fn protocol(&self) -> Result<Protocol> {
         let mut protocol = self.shape.protocol(self.kind.instance_cells())?;
         ensure!(
@@ -283,6 +286,7 @@ impl Key {
             let number = Fr::from_repr_vartime(std::array::from_fn(|i| word[WORD - 1 - i]));
             instance.push(number.context("a number of the accumulator is not below r")?);
         }
+        // The digest comes from this key, never from the proof. So all steps used this key.
         if self.kind == Kind::Recursion {
             instance.push(self.digest);
         }

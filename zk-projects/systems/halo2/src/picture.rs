@@ -1,6 +1,7 @@
 //! Draws the table of the circuit as an SVG image.
 
 use crate::circuit::WIDTHS;
+use crate::keys::PUBLIC_INPUTS;
 use crate::layout::{Hash, Layout, rounds};
 
 const COLUMN_NAMES: [&str; 16] = [
@@ -108,7 +109,7 @@ pub fn svg(layout: &Layout) -> String {
         &layout.nullifier,
         "nullifier = P2(secret, scope)",
     );
-    shapes.push(cells(PUBLIC_COLUMN, 0, 4, INSTANCE_COLOR));
+    shapes.push(cells(PUBLIC_COLUMN, 0, PUBLIC_INPUTS.len(), INSTANCE_COLOR));
 
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" font-family="sans-serif" font-size="12">

@@ -62,6 +62,7 @@ struct Table<'a> {
     context: &'a mut Context<Fr>,
     gate: GateChip<Fr>,
     values: &'a [ark_bn254::Fr],
+    /// The first cell of each wire; `None` until the wire is used.
     wires: Vec<Option<AssignedValue<Fr>>>,
     /// The results of linear combinations. An S-box of Poseidon uses the same one three times.
     sums: HashMap<Vec<(u32, ark_bn254::Fr)>, AssignedValue<Fr>>,

@@ -83,6 +83,7 @@ fn hash(ctx: &mut Context<Fr>, gate: &GateChip<Fr>, left: Cell, right: Cell) -> 
     let mut state = [ctx.load_zero(), left, right];
     let matrix = &poseidon::parameters(2).matrix;
     for round in rounds(state.len()) {
+        // A partial round has one constant, so the S-box is applied only to the first number.
         for (cell, constant) in state.iter_mut().zip(round.constants) {
             let sum = gate.add(ctx, *cell, Constant(scalar(*constant)));
             let square = gate.mul(ctx, sum, sum);

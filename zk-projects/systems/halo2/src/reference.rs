@@ -43,6 +43,7 @@ fn path(directory: &Path, k: u32) -> PathBuf {
 #[must_use]
 pub fn insecure(sizes: &[u32]) -> Vec<Params> {
     let tau = Fr::rand(&mut OsRng);
+    // Each size needs 2^k powers and 2^k Lagrange points.
     let points = sizes.iter().map(|k| 2 << k).sum();
     let generator = BatchMulPreprocessing::new(G1Projective::generator(), points);
 

@@ -44,6 +44,7 @@ impl Shape {
         let instance = builder.assigned_instances[0].len();
         let lookups = counts.total_lookup_advice_per_phase[0];
 
+        // The lookup table and the spare rows together need more than 2^LOOKUP_BITS rows.
         for k in LOOKUP_BITS + 1..=MAX_K {
             let rows = (1_usize << k) - SPARE_ROWS;
             let shape = Self {

@@ -39,6 +39,12 @@ pub(crate) const WORD: usize = 32;
 /// The points with which SHPLONK ends a proof.
 const OPENING_POINTS: usize = 2;
 
+// The parameters of Poseidon in transcripts.
+const WIDTH: usize = 3;
+const RATE: usize = 2;
+const FULL_ROUNDS: usize = 8;
+const PARTIAL_ROUNDS: usize = 57;
+
 /// A verifying key as `snark-verifier` describes it: gates, queries and commitments.
 pub(crate) type Protocol = PlonkProtocol<G1Affine>;
 type Scheme = KzgAs<Bn256, Bdfg21>;
@@ -47,11 +53,11 @@ pub(crate) type Verifier = PlonkVerifier<Scheme, Limbs>;
 /// The verifier without its pairing.
 pub(crate) type Succinct = PlonkSuccinctVerifier<Scheme>;
 pub(crate) type PoseidonTranscript<L, S> =
-    transcript::halo2::PoseidonTranscript<G1Affine, L, S, 3, 2, 8, 57>;
+    transcript::halo2::PoseidonTranscript<G1Affine, L, S, WIDTH, RATE, FULL_ROUNDS, PARTIAL_ROUNDS>;
 
-/// Poseidon with a state of 3 numbers, 8 full rounds and 57 partial rounds.
-pub(crate) static POSEIDON: LazyLock<OptimizedPoseidonSpec<Fr, 3, 2>> =
-    LazyLock::new(OptimizedPoseidonSpec::new::<8, 57, 0>);
+/// The round constants and matrices of Poseidon in transcripts.
+pub(crate) static POSEIDON: LazyLock<OptimizedPoseidonSpec<Fr, WIDTH, RATE>> =
+    LazyLock::new(OptimizedPoseidonSpec::new::<FULL_ROUNDS, PARTIAL_ROUNDS, 0>);
 
 /// A proof with its public inputs.
 #[derive(Debug, Clone)]

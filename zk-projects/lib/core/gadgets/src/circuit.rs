@@ -26,6 +26,8 @@ pub fn is_zero(number: &FpVar<Fr>) -> Result<Boolean<Fr>, SynthesisError> {
     let is_nonzero = unchecked_bit(&cs, || Ok(number.value()? != Fr::ZERO))?;
     number.mul_equals(&inverse, &is_nonzero.clone().into())?;
 
+    // If the number is not 0, the first product forces `is_zero` to be 0. If it is 0, the
+    // constraint above forces `is_zero` to be 1, and the second product forces the inverse to be 0.
     let is_zero = !is_nonzero;
     for factor in [number, &inverse] {
         factor.mul_equals(&is_zero.clone().into(), &FpVar::zero())?;

@@ -13,6 +13,7 @@ fn primes() -> impl Iterator<Item = u128> {
 /// (FIPS 180-4, section 5.3.3).
 #[must_use]
 pub fn initial_state() -> Vec<u32> {
+    // The square root of `prime * 2^64` is that of the prime, shifted left by 32 bits.
     let roots = primes().map(|prime| root(prime << 64, 2));
     roots.take(8).collect()
 }

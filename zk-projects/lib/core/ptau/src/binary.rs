@@ -17,6 +17,10 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
+const MAGIC_BYTES: usize = 4;
+const VERSION_OFFSET: u64 = 4;
+const SECTION_COUNT_OFFSET: u64 = 8;
+
 /// The error for a malformed file. Offsets are in bytes from its beginning.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{file}: {problem} (at byte {offset})")]
@@ -60,7 +64,7 @@ impl<'a> Sections<'a> {
         missing: usize,
     ) -> Result<Self, FormatError> {
         let mut cursor = Cursor::new(magic, bytes, 0);
-        let found = cursor.take(4)?;
+        let found = cursor.take(MAGIC_BYTES)?;
         if found != magic.as_bytes() {
             return Err(cursor.error_at(0, format!("begins with {found:?} instead of \"{magic}\"")));
         }
@@ -68,7 +72,7 @@ impl<'a> Sections<'a> {
         let found = cursor.u32()?;
         if found != version {
             return Err(cursor.error_at(
-                4,
+                VERSION_OFFSET,
                 format!(
                     "the file has format version {found}, but only version {version} is supported"
                 ),
@@ -116,7 +120,7 @@ impl<'a> Sections<'a> {
     pub fn section(&self, number: u32) -> Result<Cursor<'a>, FormatError> {
         let range = self.ranges.get(&number).ok_or_else(|| FormatError {
             file: self.file,
-            offset: 8,
+            offset: SECTION_COUNT_OFFSET,
             problem: format!("section {number} is missing"),
         })?;
         Ok(Cursor {
@@ -159,6 +163,7 @@ impl<'a> Sections<'a> {
 #[derive(Debug, Clone)]
 pub struct Cursor<'a> {
     file: &'static str,
+    /// The file from its start to the end of the section, so `position` is an offset in the file.
     bytes: &'a [u8],
     position: usize,
 }
@@ -269,13 +274,13 @@ impl<'a> Cursor<'a> {
     ///
     /// # Errors
     ///
-    /// More or fewer bytes are left. `what` names the items.
-    pub fn expect_left(&self, count: usize, bytes: usize, what: &str) -> Result<(), FormatError> {
+    /// More or fewer bytes are left. `noun` names the items.
+    pub fn expect_left(&self, count: usize, bytes: usize, noun: &str) -> Result<(), FormatError> {
         if count.checked_mul(bytes) == Some(self.left()) {
             return Ok(());
         }
         Err(self.error(format!(
-            "{count} {what} of {bytes} bytes each do not match the section's length of {} bytes",
+            "{count} {noun} of {bytes} bytes each do not match the section's length of {} bytes",
             self.left()
         )))
     }
@@ -285,12 +290,12 @@ impl<'a> Cursor<'a> {
     ///
     /// # Errors
     ///
-    /// Fewer bytes are left. `what` names the items.
+    /// Fewer bytes are left. `noun` names the items.
     pub fn expect_at_least(
         &self,
         count: usize,
         bytes: usize,
-        what: &str,
+        noun: &str,
     ) -> Result<(), FormatError> {
         if count
             .checked_mul(bytes)
@@ -299,7 +304,7 @@ impl<'a> Cursor<'a> {
             return Ok(());
         }
         Err(self.error(format!(
-            "{count} {what} of at least {bytes} bytes each are declared, but only {} bytes are left",
+            "{count} {noun} of at least {bytes} bytes each are declared, but only {} bytes are left",
             self.left()
         )))
     }
@@ -334,14 +339,14 @@ impl<'a> List<'a> {
     ///
     /// # Errors
     ///
-    /// More or fewer bytes are left. `what` names the items.
+    /// More or fewer bytes are left. `noun` names the items.
     pub fn new(
         cursor: Cursor<'a>,
         count: usize,
         item_bytes: usize,
-        what: &str,
+        noun: &str,
     ) -> Result<Self, FormatError> {
-        cursor.expect_left(count, item_bytes, what)?;
+        cursor.expect_left(count, item_bytes, noun)?;
         Ok(Self { cursor, item_bytes })
     }
 

@@ -147,6 +147,7 @@ impl Blake2b {
             v[14] = !v[14];
         }
 
+        // `v` is a 4 by 4 matrix. A round mixes its four columns, and then its four diagonals.
         for round in 0..12 {
             let m = |index: usize| message[SIGMA[round % 10][index]];
             mix(&mut v, [0, 4, 8, 12], m(0), m(1));

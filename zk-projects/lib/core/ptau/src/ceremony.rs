@@ -19,6 +19,10 @@ pub const MIN_BEACON_LOG2: u32 = 10;
 pub const MAX_BEACON_LOG2: u32 = 40;
 /// Longest name of a contributor in characters (UTF-16 units, as snarkjs counts).
 pub const MAX_NAME: usize = 64;
+/// Longest value of a beacon. A file stores the length in one byte.
+const MAX_BEACON_BYTES: usize = 255;
+/// Number of a beacon's hashes between two reports of progress.
+const HASHES_PER_REPORT: u64 = 1 << 20;
 
 /// Reasons why a step of a ceremony fails.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -119,7 +123,7 @@ pub fn beacon_secrets<const N: usize>(
     iterations_log2: u32,
     progress: &dyn Progress,
 ) -> Result<([Zeroizing<Fr>; N], [G1Affine; N]), CeremonyError> {
-    if value.is_empty() || value.len() > 255 {
+    if value.is_empty() || value.len() > MAX_BEACON_BYTES {
         return Err(CeremonyError::BeaconValue);
     }
     if !(MIN_BEACON_LOG2..=MAX_BEACON_LOG2).contains(&iterations_log2) {
@@ -129,7 +133,7 @@ pub fn beacon_secrets<const N: usize>(
     let total = 1_u64 << iterations_log2;
     let mut hash: [u8; 32] = Sha256::digest(value).into();
     for done in 1..total {
-        if done % (1 << 20) == 0 {
+        if done % HASHES_PER_REPORT == 0 {
             progress.report("hashing the beacon", done, total);
         }
         hash = Sha256::digest(hash).into();

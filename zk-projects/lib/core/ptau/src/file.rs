@@ -64,6 +64,7 @@ pub enum List {
 impl List {
     /// All lists, in the order of the file.
     pub const ALL: [Self; 4] = [Self::TauG1, Self::TauG2, Self::AlphaTauG1, Self::BetaTauG1];
+    pub(crate) const COUNT: u64 = Self::ALL.len() as u64;
 
     /// Returns the number of this list's points in a ceremony of size 2^`power`.
     #[must_use]
@@ -281,7 +282,7 @@ impl<'a> Ptau<'a> {
         first: usize,
         count: usize,
     ) -> Result<Vec<P>, FormatError> {
-        read_some(self.sections.section(list as u32)?, list, first, count)
+        read_range(self.sections.section(list as u32)?, list, first, count)
     }
 
     /// Reads the Lagrange points of a list for the domain of size 2^`domain_log2`.
@@ -296,7 +297,8 @@ impl<'a> Ptau<'a> {
     pub fn lagrange<P: Point>(&self, list: List, domain_log2: u32) -> Result<Vec<P>, FormatError> {
         let section = self.sections.section(list.lagrange_section())?;
         let count = 1 << domain_log2;
-        read_some(section, list, count - 1, count)
+        // The smaller domains come first. They have 1 + 2 + ... + count / 2 = count - 1 points.
+        read_range(section, list, count - 1, count)
     }
 
     /// Writes this file with new Lagrange points. `lagrange` writes the points of one list, from
@@ -321,7 +323,7 @@ impl<'a> Ptau<'a> {
     }
 }
 
-fn read_some<P: Point>(
+fn read_range<P: Point>(
     mut section: Cursor<'_>,
     list: List,
     first: usize,
@@ -336,6 +338,7 @@ fn read_some<P: Point>(
     read_points(&mut section, count)
 }
 
+/// Returns log2 of the file's size and log2 of the ceremony's size.
 fn read_header(mut cursor: Cursor<'_>) -> Result<(u32, u32), FormatError> {
     read_modulus::<Fq>(&mut cursor)?;
     let at = cursor.offset();

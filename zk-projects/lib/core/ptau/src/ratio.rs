@@ -15,6 +15,7 @@ pub fn same_ratio((a, b): (G1Affine, G1Affine), (c, d): (G2Affine, G2Affine)) ->
     if a.is_zero() || b.is_zero() || c.is_zero() || d.is_zero() {
         return false;
     }
+    // e(a, d) e(-b, c) must be the identity of the target group, which arkworks calls zero.
     Bn254::multi_pairing([a, -b], [d, c]).is_zero()
 }
 
@@ -34,6 +35,7 @@ pub fn have_small_ratio<P: AffineRepr>(p: P, q: P) -> bool {
     let all: Vec<P::Group> = multiples(p).chain(multiples(q)).collect();
     let all = P::Group::normalize_batch(&all);
     let (of_p, of_q) = all.split_at(MAX_FACTOR);
+    // Two points have the same x exactly if they are equal or opposite.
     of_p.iter()
         .any(|one| of_q.iter().any(|other| one.x() == other.x()))
 }

@@ -160,7 +160,7 @@ fn parameters(source: &Source) -> io::Result<(u32, Vec<u8>)> {
         return Ok((kind::PERSON, out));
     };
     let iterations_log2 = u8::try_from(*iterations_log2)
-        .map_err(|_| no_room("the beacon has more than 2^255 iterations"))?;
+        .map_err(|_| invalid_input("the beacon has more than 2^255 iterations"))?;
     out.extend([parameter::ITERATIONS, iterations_log2, parameter::BEACON]);
     write_text(value, &mut out)?;
     Ok((kind::BEACON, out))
@@ -168,12 +168,12 @@ fn parameters(source: &Source) -> io::Result<(u32, Vec<u8>)> {
 
 fn write_text(text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     let length = u8::try_from(text.len())
-        .map_err(|_| no_room("a name or beacon value has more than 255 bytes"))?;
+        .map_err(|_| invalid_input("a name or beacon value has more than 255 bytes"))?;
     out.push(length);
     out.extend(text);
     Ok(())
 }
 
-fn no_room(what: &'static str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, what)
+fn invalid_input(message: &'static str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, message)
 }

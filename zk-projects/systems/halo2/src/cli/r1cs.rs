@@ -164,7 +164,8 @@ fn prove_each(
     let table = blank(r1cs);
     let params = reference::load(keys, table.config_params.k as u32)?;
     let proving = progress::step("computing the inner key", || {
-        keygen_pk2(&params, &table, false)
+        let compress_selectors = false;
+        keygen_pk2(&params, &table, compress_selectors)
     })?;
     let key = InnerKey::new(&params, proving.get_vk(), r1cs.public() as usize);
 

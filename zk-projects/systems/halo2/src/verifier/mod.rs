@@ -164,6 +164,8 @@ pub(crate) fn accumulate(
     let zero = ctx.load_zero();
     let mut fixed: Vec<_> = deferred.iter().map(|point| (zero, *point)).collect();
     for (claim, challenge) in claims.into_iter().zip(challenges) {
+        // The weight is the low digits of the challenge. The right side is multiplied by the weight
+        // alone, so fewer digits save additions there.
         let mut digits = msm::digits(ctx, gate, challenge);
         digits.truncate(weight_digits);
         let weight = msm::value(ctx, gate, &digits);

@@ -46,8 +46,10 @@ impl Digit {
         };
         let digit = 2 * i32::from(nibble) - 15;
         let positive = bit(digit > 0);
+        // The absolute value is odd, so its lowest bit needs no cell.
         let index = [2, 4, 8].map(|mask| bit(digit.abs() & mask != 0));
 
+        // sign = 2 * positive - 1, and value = (2 * index + 1) * sign.
         let sign = gate.mul_add(ctx, positive, Constant(Fr::from(2)), Constant(-Fr::ONE));
         let even = gate.inner_product(ctx, index, [2, 4, 8].map(|n| Constant(Fr::from(n))));
         let value = gate.mul_add(ctx, even, sign, sign);
@@ -152,8 +154,9 @@ fn assert_not_zero(ctx: &mut Context<Fr>, curve: &Curve<'_>, d: Cell) {
 fn odd_multiples(ctx: &mut Context<Fr>, curve: &Curve<'_>, point: &Point) -> Vec<Point> {
     let double = curve.double(ctx, point);
     let mut table = vec![point.clone()];
+    let check_distinct_x = false;
     for i in 1..RADIX as usize / 2 {
-        table.push(curve.add_unequal(ctx, &table[i - 1], &double, false));
+        table.push(curve.add_unequal(ctx, &table[i - 1], &double, check_distinct_x));
     }
     table
 }

@@ -58,6 +58,7 @@ impl<K: Packed> AffineX8<K> {
     /// Returns the points in arkworks' representation.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     pub(crate) unsafe fn to_affine(self) -> [Affine<K::Curve>; LANES] {
+        // arkworks stores 1 as 2^256, so a product with it in the lanes divides by 16.
         let scale = K::Lanes::splat(<K::Lanes as Lanes>::Number::ONE);
         let x = self.x.mul(scale).reduce().to_array();
         let y = self.y.mul(scale).reduce().to_array();
@@ -78,11 +79,11 @@ impl<K: Packed> AffineX8<K> {
         Self { x, y }
     }
 
-    /// Writes the point in lane i to `points[places[i]]`.
+    /// Writes the point in lane i to `points[indices[i]]`.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
-    pub(crate) unsafe fn store(self, points: &mut [K], places: [usize; LANES]) {
-        K::store(self.x, self.y, points, places);
+    pub(crate) unsafe fn store(self, points: &mut [K], indices: [usize; LANES]) {
+        K::store(self.x, self.y, points, indices);
     }
 
     /// Negates the points in the lanes of the mask.
@@ -153,10 +154,13 @@ impl<K: Packed> AffineX8<K> {
             return sums;
         }
 
-        let left = self.is_infinity();
-        let right = other.is_infinity();
-        let sums = sums.replaced(right, self).replaced(left, other);
-        match special & !(left | right) {
+        // If one point is infinity, the sum is the other point.
+        let self_infinite = self.is_infinity();
+        let other_infinite = other.is_infinity();
+        let sums = sums
+            .replaced(other_infinite, self)
+            .replaced(self_infinite, other);
+        match special & !(self_infinite | other_infinite) {
             0 => sums,
             rest => sums.replaced(rest, self.plus_one_by_one(other, rest)),
         }

@@ -28,7 +28,7 @@ pub(crate) trait Blocks {
 pub(crate) struct Step<L> {
     denominator: L,
     /// Product of the denominators of all earlier blocks.
-    before: L,
+    prefix_product: L,
     special: __mmask8,
 }
 
@@ -39,7 +39,7 @@ impl<L: Lanes> Step<L> {
         let zero = L::splat(L::Number::ZERO);
         Self {
             denominator: zero,
-            before: zero,
+            prefix_product: zero,
             special: 0,
         }
     }
@@ -54,15 +54,17 @@ pub(crate) unsafe fn finish_all<B: Blocks>(blocks: &mut B, steps: &mut [Step<B::
         let (denominator, special) = blocks.denominator(at);
         *step = Step {
             denominator,
-            before: product,
+            prefix_product: product,
             special,
         };
         product = product.mul(denominator);
     }
 
+    // Going backwards, `inverse` is 1 over the product of the denominators up to this block.
+    // Multiplying by the earlier ones leaves 1 over its own denominator.
     let mut inverse = inverted(product);
     for (at, step) in steps.iter().enumerate().rev() {
-        let one_over_denominator = step.before.mul(inverse);
+        let one_over_denominator = step.prefix_product.mul(inverse);
         inverse = inverse.mul(step.denominator);
         blocks.finish(at, one_over_denominator, step.special);
     }

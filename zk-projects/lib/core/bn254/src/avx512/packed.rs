@@ -34,9 +34,9 @@ pub trait Packed: Copy + PartialEq + Send + Sync {
 
     /// Loads the x and y coordinates of eight points.
     unsafe fn load(points: [&Self; LANES]) -> (Self::Lanes, Self::Lanes);
-    /// Writes the point with the coordinates in lane i to `points[places[i]]`. The coordinates must
-    /// be below q.
-    unsafe fn store(x: Self::Lanes, y: Self::Lanes, points: &mut [Self], places: [usize; LANES]);
+    /// Writes the point with the coordinates in lane i to `points[indices[i]]`. The coordinates
+    /// must be below q.
+    unsafe fn store(x: Self::Lanes, y: Self::Lanes, points: &mut [Self], indices: [usize; LANES]);
     /// Creates a point from its coordinates.
     fn new(x: BaseField<Self>, y: BaseField<Self>) -> Self;
     /// Returns the coordinates x and y.
@@ -58,6 +58,9 @@ pub struct PackedG2([Line; 2]);
 #[inline]
 fn transposed(rows: [__m512i; LANES]) -> [__m512i; LANES] {
     let [r0, r1, r2, r3, r4, r5, r6, r7] = rows;
+    // `unpacklo` pairs the even words of two rows, and `unpackhi` the odd words. A shuffle then
+    // takes two of the four pairs from each operand: 0x44 takes the pairs 0 and 1, 0xee takes 2 and
+    // 3, 0x88 takes 0 and 2, and 0xdd takes 1 and 3.
     let columns = |pairs: [__m512i; 4]| {
         let [p01, p23, p45, p67] = pairs;
         let low_half = _mm512_shuffle_i64x2::<0x44>(p01, p23);
@@ -128,12 +131,12 @@ impl Packed for PackedG1 {
 
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
-    unsafe fn store(x: Fq8, y: Fq8, points: &mut [Self], places: [usize; LANES]) {
+    unsafe fn store(x: Fq8, y: Fq8, points: &mut [Self], indices: [usize; LANES]) {
         let [a, b, c, d] = x.pack();
         let [e, f, g, h] = y.pack();
         let rows = transposed([a, b, c, d, e, f, g, h]);
         for lane in 0..LANES {
-            store(rows[lane], &mut points[places[lane]].0);
+            store(rows[lane], &mut points[indices[lane]].0);
         }
     }
 
@@ -162,11 +165,11 @@ impl Packed for PackedG2 {
 
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
-    unsafe fn store(x: Fq2x8, y: Fq2x8, points: &mut [Self], places: [usize; LANES]) {
+    unsafe fn store(x: Fq2x8, y: Fq2x8, points: &mut [Self], indices: [usize; LANES]) {
         let x = transposed(x.pack());
         let y = transposed(y.pack());
         for lane in 0..LANES {
-            let point = &mut points[places[lane]];
+            let point = &mut points[indices[lane]];
             store(x[lane], &mut point.0[0]);
             store(y[lane], &mut point.0[1]);
         }

@@ -123,6 +123,7 @@ impl<C: Split> ProductBatch<C> {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn tabulate(&mut self) {
         self.chosen.clone_from(&self.sums);
+        // lambda (x, y) = (beta x, y). The factor 16 converts beta to the form of the lanes.
         let beta =
             <C::Wide as Packed>::Lanes::splat(C::ENDO_COEFFS[0] * C::BaseField::from(16_u64));
 
@@ -136,9 +137,9 @@ impl<C: Split> ProductBatch<C> {
             let [plain, by_lambda] = &mut self.tables;
             let first = multiple * self.sums.len() * LANES;
             for (at, sum) in self.sums.iter().enumerate() {
-                let places = array::from_fn(|lane| first + at * LANES + lane);
-                sum.store(plain, places);
-                sum.with_scaled_x(beta).store(by_lambda, places);
+                let indices = array::from_fn(|lane| first + at * LANES + lane);
+                sum.store(plain, indices);
+                sum.with_scaled_x(beta).store(by_lambda, indices);
             }
         }
     }
@@ -172,8 +173,9 @@ impl<C: Split> ProductBatch<C> {
                 let multiple = usize::from(digits[lane].unsigned_abs());
                 &table[multiple * points + at * LANES + lane]
             });
-            let sign = |mask, digit: &i8| mask << 1 | u8::from(*digit < 0);
-            let negative = digits.iter().rev().fold(0, sign);
+            // Bit i of the mask is set if the digit in lane i is negative.
+            let push_sign_bit = |mask, digit: &i8| mask << 1 | u8::from(*digit < 0);
+            let negative = digits.iter().rev().fold(0, push_sign_bit);
             self.chosen[at] = AffineX8::load(multiples).negated(negative);
         }
     }
@@ -189,6 +191,7 @@ fn digits<C: Split>(pairs: &[&(Factor, Affine<C>)], points: usize) -> Zeroizing<
             for window in 0..WINDOWS {
                 let bits = half >> (window * WINDOW) & ((1 << WINDOW) - 1);
                 let digit = bits as i8 + carry;
+                // A digit above 8 becomes `digit - 16`, and carries 1 into the next window.
                 carry = i8::from(digit > 1 << (WINDOW - 1));
                 let digit = digit - (carry << WINDOW);
                 digits[(2 * window + side) * points + at] = if *negative { -digit } else { digit };

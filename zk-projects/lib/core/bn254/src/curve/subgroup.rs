@@ -40,12 +40,13 @@ const SECURITY_BITS: usize = 128;
 const SMALLEST_FACTOR: usize = 10069;
 
 /// Cost of one subgroup check, measured in point additions.
-const ONE_CHECK: usize = 250;
+const CHECK_COST: usize = 250;
 
 /// Returns the index of the first point that is not in the subgroup. All points must be on the
 /// curve.
 #[must_use]
 pub(super) fn find_non_subgroup_point(points: &[G2Affine]) -> Option<usize> {
+    // The sums show only whether some point is outside. Finding it needs a check of each point.
     if points.len() > SECURITY_BITS && random_sums_are_inside(points) {
         return None;
     }
@@ -85,7 +86,7 @@ fn seed(points: &[G2Affine]) -> [u8; 32] {
 fn best_window(points: usize) -> usize {
     let largest = SMALLEST_FACTOR.ilog2() as usize;
     let additions =
-        |window: usize| SECURITY_BITS.div_ceil(window) * (points + (1 << window) + ONE_CHECK);
+        |window: usize| SECURITY_BITS.div_ceil(window) * (points + (1 << window) + CHECK_COST);
     (2..=largest)
         .min_by_key(|window| additions(*window))
         .unwrap_or(largest)

@@ -59,6 +59,7 @@ fn subtract<M: MontConfig<4>>(mut a: [u64; 4], b: [u64; 4]) -> Element<M> {
         (a[index], borrow) = a[index].borrowing_sub(b[index], borrow);
     }
 
+    // The mask is all ones after a borrow, else zero. So the correction is the modulus or 0.
     for word in &mut correction {
         *word &= u64::from(borrow).wrapping_neg();
     }

@@ -19,6 +19,7 @@ impl<M: MontConfig<4>> Arithmetic for Element<M> {
         for (at, word) in sum.iter_mut().enumerate() {
             (*word, carry) = self.0.0[at].carrying_add(other.0.0[at], carry);
         }
+        // Both numbers are below 2^254, so the last word has no carry.
         reduced(sum)
     }
 

@@ -51,9 +51,11 @@ fn add_together<P: Curve>(
         } else if left.x != right.x {
             (right.y.minus(&left.y), right.x.minus(&left.x))
         } else if left.y == right.y && left.y != P::BaseField::ZERO {
+            // The points are equal: the tangent has the slope (3 x^2 + a) / 2 y.
             let square = left.x.square();
             (square.double() + square + P::COEFF_A, left.y.double())
         } else {
+            // The points are opposite.
             sums[pair.to as usize] = Affine::identity();
             continue;
         };

@@ -11,7 +11,7 @@ use super::backend::{Pair, PointRepr};
 /// Number of points that are processed together. A point counts once for each window that is
 /// processed at the same time. More points at once are faster, because they share inversions, as
 /// long as they fit into the processor's cache.
-const POINTS_TOGETHER: usize = 1 << 15;
+const POINTS_PER_TASK: usize = 1 << 15;
 
 /// The buckets of all windows, for any backend.
 pub(super) trait Buckets<P: SWCurveConfig>: Send {
@@ -33,6 +33,7 @@ pub(super) struct BucketsOf<F: PointRepr> {
 impl<F: PointRepr> BucketsOf<F> {
     /// Creates empty buckets for `windows` windows of `window` bits.
     pub(super) fn new(processor: F::Processor, window: usize, windows: usize) -> Self {
+        // A digit and its negative share a bucket, which halves the number of buckets.
         let bits = window - 1;
         Self {
             processor,
@@ -43,29 +44,30 @@ impl<F: PointRepr> BucketsOf<F> {
 }
 
 /// Returns how many of `windows` windows of `points` points each a thread processes together.
-fn together(windows: usize, points: usize) -> usize {
+fn windows_per_task(windows: usize, points: usize) -> usize {
     let for_each_thread = windows.div_ceil(rayon::current_num_threads());
-    let most = (POINTS_TOGETHER / points.max(1)).clamp(1, for_each_thread);
-    windows.div_ceil(windows.div_ceil(most))
+    let limit = (POINTS_PER_TASK / points.max(1)).clamp(1, for_each_thread);
+    // Use the fewest tasks that the limit allows, and spread the windows evenly over them.
+    windows.div_ceil(windows.div_ceil(limit))
 }
 
 impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
     fn add(&mut self, points: &[Affine<F::Curve>], digits: &SignedDigits) {
         let points = PreparedPoints::new(points, digits);
-        let count = points.places.len();
+        let count = points.indices.len();
         let processor = self.processor;
         let bits = self.bits;
         let windows = digits.windows();
         let sums = &mut self.sums[..windows << bits];
-        let together = together(windows, count);
+        let task_windows = windows_per_task(windows, count);
 
-        let tasks = sums.par_chunks_mut(together << bits).enumerate();
+        let tasks = sums.par_chunks_mut(task_windows << bits).enumerate();
         tasks.for_each(|(task, sums)| {
             let mut groups = Groups {
-                points: Vec::with_capacity(together * count + sums.len()),
+                points: Vec::with_capacity(task_windows * count + sums.len()),
                 sizes: Vec::with_capacity(sums.len()),
             };
-            for (index, sums) in (task * together..).zip(sums.chunks(1 << bits)) {
+            for (index, sums) in (task * task_windows..).zip(sums.chunks(1 << bits)) {
                 groups.sort_in(&points, index, sums);
             }
             groups.write_sums(processor, sums);
@@ -75,8 +77,8 @@ impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
     fn weigh(&self) -> Vec<WindowSum<F::Curve>> {
         let processor = self.processor;
         let bits = self.bits;
-        let together = together(self.sums.len() >> bits, 1 << bits);
-        let tasks = self.sums.par_chunks(together << bits);
+        let task_windows = windows_per_task(self.sums.len() >> bits, 1 << bits);
+        let tasks = self.sums.par_chunks(task_windows << bits);
         let weighed = tasks.map(|sums| weigh(processor, sums.to_vec(), sums.len() >> bits, bits));
         weighed.collect::<Vec<_>>().into_iter().flatten().collect()
     }
@@ -87,30 +89,30 @@ struct PreparedPoints<'a, F> {
     /// Each point and its negative.
     points: Vec<[F; 2]>,
     /// Index of each point in the original list.
-    places: Vec<u32>,
+    indices: Vec<u32>,
     digits: &'a SignedDigits,
 }
 
 impl<'a, F: PointRepr> PreparedPoints<'a, F> {
     fn new(points: &[Affine<F::Curve>], digits: &'a SignedDigits) -> Self {
         let finite = (0..).zip(points).filter(|(_, point)| !point.is_zero());
-        let places: Vec<u32> = finite.map(|(place, _)| place).collect();
-        let signed = |place: &u32| {
-            let point = F::from_affine(&points[*place as usize]);
+        let indices: Vec<u32> = finite.map(|(index, _)| index).collect();
+        let signed = |index: &u32| {
+            let point = F::from_affine(&points[*index as usize]);
             [point, point.negated()]
         };
         Self {
-            points: places.par_iter().map(signed).collect(),
-            places,
+            points: indices.par_iter().map(signed).collect(),
+            indices,
             digits,
         }
     }
 
-    /// Returns each point with its digit in the window with the number `index`.
-    fn with_digits(&self, index: usize) -> impl Iterator<Item = (i16, &[F; 2])> {
-        let digits = self.digits.row(index);
-        let digit = |place: &u32| digits[*place as usize];
-        self.places.iter().map(digit).zip(&self.points)
+    /// Returns each point with its digit in the window with the number `window`.
+    fn with_digits(&self, window: usize) -> impl Iterator<Item = (i16, &[F; 2])> {
+        let digits = self.digits.row(window);
+        let digit = |index: &u32| digits[*index as usize];
+        self.indices.iter().map(digit).zip(&self.points)
     }
 }
 
@@ -150,6 +152,8 @@ impl<F: PointRepr> Groups<F> {
     /// digit. Points with the digit 0 are left out. A group that is not empty also gets the earlier
     /// sum of its bucket from `sums`.
     fn sort_in(&mut self, points: &PreparedPoints<'_, F>, index: usize, sums: &[F]) {
+        // A counting sort: count the points of each bucket, find where each group starts, and then
+        // put each point into the next free slot of its group.
         let first = self.sizes.len();
         self.sizes.resize(first + sums.len(), 0);
         let sizes = &mut self.sizes[first..];
@@ -158,7 +162,7 @@ impl<F: PointRepr> Groups<F> {
 
         // Sort references and copy the points afterwards: far more references fit into the cache.
         let infinity = F::infinity();
-        let mut sorted = vec![&infinity; points.places.len() + sums.len()];
+        let mut sorted = vec![&infinity; points.indices.len() + sums.len()];
         let mut next = Vec::with_capacity(sums.len());
         let mut total = 0;
         for (size, sum) in sizes.iter_mut().zip(sums) {
@@ -180,9 +184,9 @@ impl<F: PointRepr> Groups<F> {
 
     /// Writes the sum of each group to `sums`. Does not change the entries of empty groups.
     pub(super) fn write_sums(mut self, processor: F::Processor, sums: &mut [F]) {
-        let mut spare = Spare::default();
+        let mut scratch = Scratch::default();
         while self.sizes.iter().any(|size| *size > 1) {
-            self.halve(processor, &mut spare);
+            self.halve(processor, &mut scratch);
         }
 
         let filled = sums
@@ -195,8 +199,8 @@ impl<F: PointRepr> Groups<F> {
     }
 
     /// Adds neighbours in all groups at once, which halves the number of points in each group.
-    fn halve(&mut self, processor: F::Processor, spare: &mut Spare<F>) {
-        let Spare { pairs, points } = spare;
+    fn halve(&mut self, processor: F::Processor, scratch: &mut Scratch<F>) {
+        let Scratch { pairs, points } = scratch;
         pairs.clear();
         let sums = self.sizes.iter().map(|size| size.div_ceil(2) as usize);
         points.resize(sums.sum(), F::infinity());
@@ -225,12 +229,12 @@ impl<F: PointRepr> Groups<F> {
 }
 
 /// Buffers that [`Groups::halve`] uses again in each call.
-struct Spare<F> {
+struct Scratch<F> {
     pairs: Vec<Pair>,
     points: Vec<F>,
 }
 
-impl<F> Default for Spare<F> {
+impl<F> Default for Scratch<F> {
     fn default() -> Self {
         Self {
             pairs: Vec::new(),
@@ -255,18 +259,20 @@ fn weigh<F: PointRepr>(
         points: sums,
         sizes: vec![1 << bits; count],
     };
-    let mut spare = Spare::default();
+    let mut scratch = Scratch::default();
 
     for bit in 0..bits {
         let half = 1 << (bits - bit - 1);
-        for place in (1..2 * half * count).step_by(2) {
-            groups.points.push(groups.points[place]);
+        for index in (1..2 * half * count).step_by(2) {
+            groups.points.push(groups.points[index]);
         }
         let size = u32::try_from(half).expect("at most 2^14 buckets");
         groups.sizes.extend(vec![size; count]);
-        groups.halve(processor, &mut spare);
+        groups.halve(processor, &mut scratch);
     }
 
+    // Each group is now one point: the totals of all windows, then their sums for bit 0, then those
+    // for bit 1, and so on.
     let sums: Vec<_> = groups.points.into_iter().map(F::to_affine).collect();
     let weighed = |at: usize| WindowSum {
         total: sums[at],

@@ -1,5 +1,7 @@
 //! Splits scalars into signed digits.
 
+use std::ops::RangeInclusive;
+
 use ark_bn254::Fr;
 use ark_ff::{BigInt, BigInteger, PrimeField};
 use ark_std::rand::RngCore;
@@ -7,6 +9,9 @@ use zeroize::Zeroizing;
 
 /// Number of bits of a scalar below r, plus one for the carry of signed digits.
 const BITS: usize = Fr::MODULUS_BIT_SIZE as usize + 1;
+
+/// The supported sizes of a window, in bits. With 16 bits, the digit 2^15 would not fit an `i16`.
+const WINDOW_BITS: RangeInclusive<usize> = 2..=15;
 
 /// Scalars in base 2^window with digits between -2^(window-1) and 2^(window-1). Wiped when dropped.
 #[derive(Debug, Clone)]
@@ -26,16 +31,18 @@ impl SignedDigits {
     /// If `window` is not between 2 and 15.
     #[must_use]
     pub fn new(numbers: &[Fr], window: usize) -> Self {
-        assert!((2..=15).contains(&window), "a window of 2 to 15 bits");
-        let numbers = Zeroizing::new(Vec::from_iter(numbers.iter().map(|it| it.into_bigint())));
-        let needed = |number: &BigInt<4>| (number.num_bits() as usize + 1).div_ceil(window);
-        let windows = numbers.iter().map(needed).max().unwrap_or(1);
+        assert!(WINDOW_BITS.contains(&window), "a window of 2 to 15 bits");
+        let numbers = Zeroizing::new(Vec::from_iter(numbers.iter().map(|n| n.into_bigint())));
+        let windows_for = |number: &BigInt<4>| (number.num_bits() as usize + 1).div_ceil(window);
+        let windows = numbers.iter().map(windows_for).max().unwrap_or(1);
 
         let mut rows = Zeroizing::new(vec![0; windows * numbers.len()]);
         for (at, number) in numbers.iter().enumerate() {
             let mut carry = 0;
-            for index in 0..needed(number) {
+            for index in 0..windows_for(number) {
                 let digit = bits(&number.0, index * window, window) + carry;
+                // A digit above half the base becomes `digit - base`, and carries 1 into the next
+                // window.
                 let half = 1 << (window - 1);
                 carry = i32::from(digit > half);
                 let signed = digit - (carry << window);
@@ -59,7 +66,7 @@ impl SignedDigits {
     /// If `window` is not between 2 and 15.
     #[must_use]
     pub fn random(len: usize, window: usize, windows: usize, random: &mut impl RngCore) -> Self {
-        assert!((2..=15).contains(&window), "a window of 2 to 15 bits");
+        assert!(WINDOW_BITS.contains(&window), "a window of 2 to 15 bits");
         let lowest = 1 - (1 << (window - 1));
         let digit = |_| {
             let drawn = (random.next_u32() & ((1 << window) - 1)) as i32;
@@ -113,8 +120,9 @@ pub(super) fn max_windows(window: usize) -> usize {
 /// Weighting a bucket takes about as long as one and a half additions.
 #[must_use]
 pub fn best_window(points: usize) -> usize {
+    // A window adds each point once, and weights 2^(window - 1) buckets: 3/4 * 2^window additions.
     let additions = |window: usize| max_windows(window) * (points + (3 << window) / 4);
-    (2..=15)
+    WINDOW_BITS
         .min_by_key(|window| additions(*window))
         .unwrap_or(2)
 }
@@ -157,7 +165,7 @@ mod tests {
 
     #[test]
     fn short_numbers_have_few_windows_and_keep_their_carry() {
-        for (window, number) in (2..=5).flat_map(|window| (0..1100).map(move |it| (window, it))) {
+        for (window, number) in (2..=5).flat_map(|window| (0..1100).map(move |n| (window, n))) {
             let digits = SignedDigits::new(&[Fr::from(number)], window);
             let all = (0..digits.windows())
                 .rev()

@@ -83,6 +83,7 @@ impl<P: Curve> Sum<P> {
     /// Returns the sum of all products.
     pub fn finish(self) -> Projective<P> {
         let mut sum = Projective::ZERO;
+        // Horner's rule, from the highest window down.
         for weighed in self.buckets.weigh().iter().rev() {
             weighed.add_to_double(&mut sum);
         }

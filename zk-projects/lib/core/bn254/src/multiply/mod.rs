@@ -76,15 +76,15 @@ pub fn products<C: Split>(pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
 fn products_with<C: Split>(backend: Backend, pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
     // A product with 1 needs no work.
     let needs_work = |(factor, _): &&(Factor, Affine<C>)| !factor.is_one();
-    let rest: Vec<&(Factor, Affine<C>)> = pairs.iter().filter(needs_work).collect();
+    let nontrivial: Vec<&(Factor, Affine<C>)> = pairs.iter().filter(needs_work).collect();
     let products = match backend {
         #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) if rest.len() >= avx512::MIN_PRODUCTS => {
-            in_parts(&rest, avx512::CHUNK_SIZE, |rest| {
-                avx512::products(ifma, rest)
+        Backend::Ifma(ifma) if nontrivial.len() >= avx512::MIN_PRODUCTS => {
+            in_parts(&nontrivial, avx512::CHUNK_SIZE, |part| {
+                avx512::products(ifma, part)
             })
         }
-        _ => in_parts(&rest, portable::CHUNK_SIZE, portable::products),
+        _ => in_parts(&nontrivial, portable::CHUNK_SIZE, portable::products),
     };
 
     let mut products = products.into_iter();
@@ -122,15 +122,19 @@ fn sums_and_differences_with<C: Split>(
     }
 }
 
-/// Splits the work into parts of at most `most` elements. Each thread gets the same number of parts
-/// of the same size, as far as possible.
+/// Splits the work into parts of at most `max_size` elements. Each thread gets the same number of
+/// parts of the same size, as far as possible.
 fn in_parts<T: Sync, U: Send>(
     all: &[T],
-    most: usize,
+    max_size: usize,
     work: impl Fn(&[T]) -> Vec<U> + Sync + Send,
 ) -> Vec<U> {
     let threads = rayon::current_num_threads();
-    let parts = all.len().div_ceil(most).max(1).next_multiple_of(threads);
+    let parts = all
+        .len()
+        .div_ceil(max_size)
+        .max(1)
+        .next_multiple_of(threads);
     // Round up to whole blocks of eight.
     let size = all.len().div_ceil(parts).max(1).next_multiple_of(8);
     all.par_chunks(size).flat_map_iter(work).collect()

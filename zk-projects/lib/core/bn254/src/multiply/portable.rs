@@ -2,7 +2,7 @@
 //! and share their doublings.
 //!
 //! ```text
-//! k0  = ...0 0 0 -3 0 0 0 0 5     at most one of four neighbouring digits is not zero; P, 3 P, 5 P, 7 P are computed first
+//! k1  = ...0 0 0 -3 0 0 0 0 5     at most one of four neighbouring digits is not zero; P, 3 P, 5 P, 7 P are computed first
 //! ```
 
 use ark_ec::short_weierstrass::{Affine, Projective};
@@ -60,19 +60,20 @@ fn product<C: Split>(factor: &Factor, multiples: &[Affine<C>]) -> Projective<C> 
     for (other, multiple) in by_lambda.iter_mut().zip(multiples) {
         *other = C::endomorphism_affine(multiple);
     }
-    let sides = factor.halves.map(|(_, half)| signed_digits(half));
+    let digits = factor.halves.map(|(_, half)| signed_digits(half));
 
     let mut sum = Projective::<C>::zero();
-    for place in (0..DIGITS).rev() {
+    for position in (0..DIGITS).rev() {
         if !sum.is_zero() {
             sum.double_in_place();
         }
         for (side, multiples) in [multiples, &by_lambda].into_iter().enumerate() {
-            let digit = sides[side][place];
+            let digit = digits[side][position];
             if digit == 0 {
                 continue;
             }
 
+            // Entry i is 2i + 1 times the point. A negative digit and a negative half cancel.
             let multiple = multiples[usize::from(digit.unsigned_abs()) / 2];
             let (is_negative, _) = factor.halves[side];
             if (digit < 0) == is_negative {
@@ -86,7 +87,7 @@ fn product<C: Split>(factor: &Factor, multiples: &[Affine<C>]) -> Projective<C> 
 }
 
 /// Returns the digits of a number, the lowest first: each is zero, or odd and below 2^(WINDOW - 1)
-/// in magnitude.
+/// in magnitude. This is the windowed non-adjacent form (wNAF).
 fn signed_digits(number: u128) -> [i8; DIGITS] {
     let mut digits = [0; DIGITS];
     let mut rest = number;

@@ -91,13 +91,15 @@ impl PointVariable {
     ///
     /// If arkworks' constraint system returns an error.
     pub fn add(&self, other: &Self) -> Result<Self> {
+        // x = (x1 y2 + y1 x2) / (1 + t) and y = (y1 y2 - a x1 x2) / (1 - t), with
+        // t = d x1 x2 y1 y2. `mixed` gives the numerator of y with one product instead of two.
         let xy = &self.x * &other.y;
         let yx = &self.y * &other.x;
         let mixed = (&self.y - &self.x * A) * (&other.x + &other.y);
-        let all = &xy * &yx * D;
+        let t = &xy * &yx * D;
         Ok(Self {
-            x: (&xy + &yx).mul_by_inverse_unchecked(&(FpVar::one() + &all))?,
-            y: (mixed + xy * A - yx).mul_by_inverse_unchecked(&(FpVar::one() - all))?,
+            x: (&xy + &yx).mul_by_inverse_unchecked(&(FpVar::one() + &t))?,
+            y: (mixed + xy * A - yx).mul_by_inverse_unchecked(&(FpVar::one() - t))?,
         })
     }
 
@@ -132,13 +134,17 @@ impl PointVariable {
     }
 }
 
+/// Number of bits of a scalar that one table lookup handles.
+const WINDOW_BITS: usize = 3;
+const TABLE_SIZE: usize = 1 << WINDOW_BITS;
+
 /// For each group of three bits of a scalar: the multiples 0 to 7 of `8^group * G`.
 static WINDOWS: LazyLock<Vec<Point>> = LazyLock::new(|| {
     let mut base = G.into_group();
     let mut all = Vec::new();
-    for _ in 0..SCALAR_BITS.div_ceil(3) {
+    for _ in 0..SCALAR_BITS.div_ceil(WINDOW_BITS) {
         let mut multiple = ProjectivePoint::ZERO;
-        for _ in 0..8 {
+        for _ in 0..TABLE_SIZE {
             all.push(multiple);
             multiple += base;
         }
@@ -158,8 +164,9 @@ static WINDOWS: LazyLock<Vec<Point>> = LazyLock::new(|| {
 /// If there are no bits, or more than [`SCALAR_BITS`].
 pub fn multiply_base(bits: &[Boolean<Fr>]) -> Result<PointVariable> {
     assert!((1..=SCALAR_BITS).contains(&bits.len()), "number of bits");
-    let mut sum = look_up(&bits[..bits.len().min(3)], &WINDOWS[..8]);
-    for (bits, table) in bits.chunks(3).zip(WINDOWS.chunks(8)).skip(1) {
+    let mut sum = look_up(&bits[..bits.len().min(WINDOW_BITS)], &WINDOWS[..TABLE_SIZE]);
+    let windows = bits.chunks(WINDOW_BITS).zip(WINDOWS.chunks(TABLE_SIZE));
+    for (bits, table) in windows.skip(1) {
         sum = sum.add(&look_up(bits, table))?;
     }
     Ok(sum)
@@ -171,6 +178,8 @@ fn look_up(bits: &[Boolean<Fr>], table: &[Point]) -> PointVariable {
     let [b0, b1] = [b0, b1].map(FpVar::from);
     let both = &b0 * &b1;
 
+    // In each half of the table, the polynomial below has the value of entry `b0 + 2 b1`. The
+    // entries are constants, so it needs no product except `b0 b1`. b2 selects the half.
     let coordinate = |of: fn(&Point) -> Fr| {
         let [low, high] = [0, 4].map(|first| {
             let [t0, t1, t2, t3] = [0, 1, 2, 3].map(|index| of(&table[first + index]));
@@ -226,6 +235,7 @@ impl Multiples {
         point.enforce_on_curve()?;
         let is_identity = is_zero(&(&point.y - Fr::ONE))?;
         let base = PointVariable::select(&is_identity, &PointVariable::constant(G), point);
+        // A point of small order times 8 is the identity, whose x is 0.
         enforce_nonzero(&base.times_cofactor()?.x)?;
 
         let terms = MONTGOMERY_TERMS.min(bits - 1);
@@ -267,6 +277,7 @@ impl Multiples {
         }
 
         let identity = PointVariable::identity();
+        // The signed sum plus 2^m P treats the lowest bit as 1. Subtract P if it is 0.
         let correction = PointVariable::select(&bits[0], &identity, &self.base.negated());
         let mut sum = sum.to_edwards()?.add(&self.high[0])?;
         sum = sum.add(&correction)?;
@@ -325,10 +336,12 @@ impl Montgomery {
     /// with each addition.
     fn sum_on_line(&self, slope: &FpVar<Fr>, other_u: &FpVar<Fr>) -> Result<Self> {
         let cs = slope.cs();
+        // u = slope^2 - u1 - u2 - A
         let rest = &self.u + other_u + MONTGOMERY_A;
         let u = hint(&cs, || Ok(slope.value()?.square() - rest.value()?))?;
         slope.square_equals(&(&u + rest))?;
 
+        // v = slope (u1 - u) - v1
         let distance = &self.u - &u;
         let v = hint(&cs, || {
             Ok(slope.value()? * distance.value()? - self.v.value()?)

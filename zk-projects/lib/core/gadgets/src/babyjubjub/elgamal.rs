@@ -72,10 +72,13 @@ fn search(points: &[Point], largest: u64) -> Option<Vec<u64>> {
     let half = largest.isqrt();
     let table = BabySteps::new(half + 1);
     let stride = 2 * half + 1;
-    let back = (-G * Scalar::from(stride)).into_affine();
+    let step_count = (largest + half) / stride + 1;
+    let giant_step = (-G * Scalar::from(stride)).into_affine();
 
+    // If `point - centre G` is j G or -j G, then m is `centre + j` or `centre - j`. Different
+    // points can have the same fingerprint, so each candidate is checked.
     let logarithm = |point: &Point| {
-        let steps = walk(point.into_group(), back, (largest + half) / stride + 1);
+        let steps = walk(point.into_group(), giant_step, step_count);
         let mut candidates = steps.flat_map(|(step, y)| {
             let centre = step * stride;
             table
@@ -126,6 +129,7 @@ impl BabySteps {
         let wanted = fingerprint(y);
         let bucket = self.bucket(wanted);
         let entries = &self.entries[self.starts[bucket] as usize..self.starts[bucket + 1] as usize];
+        // If the fingerprints are equal, XOR clears the high bits and leaves j.
         let differences = entries.iter().map(move |entry| entry ^ wanted);
         differences.filter(|j| j >> INDEX_BITS == 0)
     }

@@ -70,10 +70,10 @@ pub fn decode_checksummed<const N: usize>(
         return Err(ChecksumTextError::Malformed);
     }
 
-    let (summed, checksum) = text.split_at(text.len() - 2 * CHECKSUM_BYTES);
+    let (body, checksum) = text.split_at(text.len() - 2 * CHECKSUM_BYTES);
     let mut found = [0; CHECKSUM_BYTES];
     read_digits(checksum, &mut found)?;
-    if found != keccak(summed.as_bytes())[..CHECKSUM_BYTES] {
+    if found != keccak(body.as_bytes())[..CHECKSUM_BYTES] {
         return Err(ChecksumTextError::Checksum);
     }
 

@@ -208,8 +208,8 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
     /// Computes the roots of empty trees of all depths, from 0 to the largest depth that a tree can
     /// have.
     fn compute_empty_subtree_roots() -> Vec<Fr> {
-        let up = |zero: &Fr| Some(hash(&[*zero; 4][..=SIBLINGS]));
-        let zeros = std::iter::successors(Some(Fr::ZERO), up);
+        let parent = |zero: &Fr| Some(hash(&[*zero; 4][..=SIBLINGS]));
+        let zeros = std::iter::successors(Some(Fr::ZERO), parent);
         zeros.take((MAX_BITS / Self::BITS) as usize + 1).collect()
     }
 
@@ -234,6 +234,7 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
         }
 
         let mut nodes = Vec::new();
+        // `new` holds the changed nodes of the current level, from the position `first` on.
         let mut first = count;
         let mut new = leaves.to_vec();
         for (level, zero) in (0..).zip(self.empty_subtree_roots().iter().copied()) {
@@ -285,11 +286,12 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
 
         let mut siblings = Vec::with_capacity(self.depth as usize);
         for (level, zero) in (0..self.depth).zip(self.empty_subtree_roots().iter().copied()) {
-            let own = position >> (level * Self::BITS);
+            let ancestor = position >> (level * Self::BITS);
             // Nodes at `end` and to its right are roots of empty subtrees.
             let end = ((count - 1) >> (level * Self::BITS)) + 1;
-            let leftmost = own - own % Self::ARITY;
-            let others = (leftmost..leftmost + Self::ARITY).filter(|position| *position != own);
+            let leftmost = ancestor - ancestor % Self::ARITY;
+            let others =
+                (leftmost..leftmost + Self::ARITY).filter(|position| *position != ancestor);
 
             let mut row = [Fr::ZERO; SIBLINGS];
             for (sibling, position) in row.iter_mut().zip(others) {

@@ -17,11 +17,14 @@ pub(super) struct Grain {
 
 impl Grain {
     const LENGTH: u32 = 80;
+    /// Number of bits that are discarded after the register is filled.
+    const WARM_UP_STEPS: u32 = 160;
 
     /// Creates the generator for a permutation of `width` field elements.
     pub(super) fn new(width: u32, full_rounds: u32, partial_rounds: u32) -> Self {
         let mut grain = Self { state: 0 };
         let mut position = 0;
+        // Each field is a value and its number of bits. The highest bit enters first.
         let fields = [
             (1, 2), // a prime field
             (0, 4), // the S-box is a power
@@ -29,7 +32,7 @@ impl Grain {
             (width, 12),
             (full_rounds, 10),
             (partial_rounds, 10),
-            (0x3fff_ffff, 30),
+            (0x3fff_ffff, 30), // padding with ones
         ];
         for (value, bits) in fields {
             for bit in (0..bits).rev() {
@@ -38,7 +41,7 @@ impl Grain {
             }
         }
 
-        for _ in 0..160 {
+        for _ in 0..Self::WARM_UP_STEPS {
             grain.step();
         }
         grain

@@ -108,15 +108,15 @@ impl Element for Fr {
     }
 }
 
-/// Permutes the state and returns its first number. `power` computes the fifth power of an element.
+/// Permutes the state and returns its first number. `sbox` computes the fifth power of an element.
 fn permute<E: Element, Error>(
     parameters: &Parameters,
     mut state: Vec<E>,
-    mut power: impl FnMut(E) -> Result<E, Error>,
+    mut sbox: impl FnMut(E) -> Result<E, Error>,
 ) -> Result<E, Error> {
     let half = FULL_ROUNDS / 2;
     for (round, constants) in parameters.full[..half].iter().enumerate() {
-        state = power_of_all(state, constants, &mut power)?;
+        state = full_sbox_layer(state, constants, &mut sbox)?;
         state = if round + 1 == half {
             mixed(&state, &parameters.before_partial)
         } else {
@@ -127,8 +127,10 @@ fn permute<E: Element, Error>(
     for (constant, matrix) in parameters.partial.iter().zip(&parameters.sparse) {
         let mut first = state[0].clone();
         first.add_constant(*constant);
-        let first = power(first)?;
+        let first = sbox(first)?;
 
+        // Multiply by the sparse matrix in place. The first row needs the old value of `other`, so
+        // `other` is updated afterwards.
         state[0] = first.times(matrix.corner);
         let (head, rest) = state.split_at_mut(1);
         for ((other, row), column) in rest.iter_mut().zip(&matrix.row).zip(&matrix.column) {
@@ -141,32 +143,33 @@ fn permute<E: Element, Error>(
         .split_last()
         .expect("there are full rounds");
     for constants in rounds {
-        state = power_of_all(state, constants, &mut power)?;
+        state = full_sbox_layer(state, constants, &mut sbox)?;
         state = mixed(&state, &parameters.matrix);
     }
 
     // The result is only the first number, so the last round needs only one row of the matrix.
-    state = power_of_all(state, last, &mut power)?;
-    Ok(combined(&state, &parameters.matrix[0]))
+    state = full_sbox_layer(state, last, &mut sbox)?;
+    Ok(dot_product(&state, &parameters.matrix[0]))
 }
 
-fn power_of_all<E: Element, Error>(
+/// Adds its round constant to each element, and applies the S-box to the sum.
+fn full_sbox_layer<E: Element, Error>(
     state: Vec<E>,
     constants: &[Fr],
-    power: &mut impl FnMut(E) -> Result<E, Error>,
+    sbox: &mut impl FnMut(E) -> Result<E, Error>,
 ) -> Result<Vec<E>, Error> {
     let powers = state.into_iter().zip(constants).map(|(mut x, constant)| {
         x.add_constant(*constant);
-        power(x)
+        sbox(x)
     });
     powers.collect()
 }
 
 fn mixed<E: Element>(state: &[E], matrix: &[Vec<Fr>]) -> Vec<E> {
-    matrix.iter().map(|row| combined(state, row)).collect()
+    matrix.iter().map(|row| dot_product(state, row)).collect()
 }
 
-fn combined<E: Element>(state: &[E], row: &[Fr]) -> E {
+fn dot_product<E: Element>(state: &[E], row: &[Fr]) -> E {
     let mut sum = state[0].times(row[0]);
     for (x, factor) in state.iter().zip(row).skip(1) {
         sum.add_multiple(x, *factor);

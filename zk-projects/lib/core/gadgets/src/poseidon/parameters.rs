@@ -66,8 +66,8 @@ impl Parameters {
     pub(super) fn generate(inputs: usize) -> Self {
         let width = inputs + 1;
         let partial_rounds = PARTIAL_ROUNDS[inputs - 1];
-        let small = |n: usize| u32::try_from(n).expect("at most 70");
-        let mut grain = Grain::new(small(width), small(FULL_ROUNDS), small(partial_rounds));
+        let to_u32 = |n: usize| u32::try_from(n).expect("at most 70");
+        let mut grain = Grain::new(to_u32(width), to_u32(FULL_ROUNDS), to_u32(partial_rounds));
         let mut rounds: Vec<Vec<Fr>> = (0..FULL_ROUNDS + partial_rounds)
             .map(|_| (0..width).map(|_| grain.uniform()).collect())
             .collect();
@@ -122,6 +122,8 @@ fn first_constants(rounds: &mut [Vec<Fr>], matrix: &Dense) -> Vec<Fr> {
     kept
 }
 
+/// Factors the matrices as step 2 of the module's description explains. Returns the matrix of the
+/// full round before the partial rounds, and the matrix of each partial round.
 fn sparse_matrices(matrix: &Dense, partial_rounds: usize) -> (Dense, Vec<Sparse>) {
     let mut current = matrix.clone();
     let mut sparse = Vec::with_capacity(partial_rounds);

@@ -17,6 +17,11 @@ use crate::{List, MAX_POWER, MIN_POWER, Powers, PowersContribution, SecretProof}
 use bn254::curve::Point;
 use bn254::multiply::{Split, multiply};
 
+// The byte that is hashed into a proof of knowledge, so that it is valid for only one secret.
+const TAU_TAG: u8 = 0;
+const ALPHA_TAG: u8 = 1;
+const BETA_TAG: u8 = 2;
+
 /// Creates powers of tau for circuits with a domain of up to 2^`power`, without any contribution:
 /// all secrets are 1.
 ///
@@ -119,7 +124,7 @@ pub(super) fn apply(
 ) -> [u8; 64] {
     let step = "multiplying the powers";
     for (done, list) in (0..).zip(List::ALL) {
-        progress.report(step, done, 4);
+        progress.report(step, done, List::COUNT);
         match list {
             List::TauG1 => times_powers(&mut powers.tau_g1, &Fr::one(), tau),
             List::TauG2 => times_powers(&mut powers.tau_g2, &Fr::one(), tau),
@@ -127,19 +132,19 @@ pub(super) fn apply(
             List::BetaTauG1 => times_powers(&mut powers.beta_tau_g1, beta, tau),
         }
     }
-    progress.report(step, 4, 4);
+    progress.report(step, List::COUNT, List::COUNT);
     powers.beta_g2 = (powers.beta_g2 * **beta).into_affine();
 
-    let proof = |which, secret| prove(which, challenge, points[usize::from(which)], secret);
+    let proof = |tag, secret| prove(tag, challenge, points[usize::from(tag)], secret);
     let mut contribution = PowersContribution {
         tau_g1: powers.tau_g1[1],
         tau_g2: powers.tau_g2[1],
         alpha_g1: powers.alpha_tau_g1[0],
         beta_g1: powers.beta_tau_g1[0],
         beta_g2: powers.beta_g2,
-        tau: proof(0, tau),
-        alpha: proof(1, alpha),
-        beta: proof(2, beta),
+        tau: proof(TAU_TAG, tau),
+        alpha: proof(ALPHA_TAG, alpha),
+        beta: proof(BETA_TAG, beta),
         response_state: response_before_proofs(challenge, powers).suspend(),
         next_challenge: [0; 64],
         source,
@@ -171,10 +176,10 @@ fn times_powers<C: Split>(
     }
 }
 
-/// Proves knowledge of a secret. `which` is 0 for tau, 1 for alpha, 2 for beta.
-fn prove(which: u8, challenge: &[u8; 64], g1_s: G1Affine, secret: &Fr) -> SecretProof {
+/// Proves knowledge of the secret that `tag` names.
+fn prove(tag: u8, challenge: &[u8; 64], g1_s: G1Affine, secret: &Fr) -> SecretProof {
     let g1_sx = (g1_s * secret).into_affine();
-    let g2_sp = proof_point(which, challenge, g1_s, g1_sx);
+    let g2_sp = proof_point(tag, challenge, g1_s, g1_sx);
     SecretProof {
         g1_s,
         g1_sx,
@@ -184,13 +189,13 @@ fn prove(which: u8, challenge: &[u8; 64], g1_s: G1Affine, secret: &Fr) -> Secret
 
 /// Returns the point of G2 that a proof of knowledge multiplies with the secret.
 pub(super) fn proof_point(
-    which: u8,
+    tag: u8,
     challenge: &[u8; 64],
     g1_s: G1Affine,
     g1_sx: G1Affine,
 ) -> G2Affine {
     let mut hash = Blake2b512::new();
-    hash.update([which]);
+    hash.update([tag]);
     hash.update(challenge);
     absorb(&mut hash, &[g1_s, g1_sx]);
     random::hash_to_g2(&hash.finalize())
@@ -220,15 +225,15 @@ pub(super) fn first_challenge(power: u32) -> [u8; 64] {
 pub(super) fn response_before_proofs(challenge: &[u8; 64], powers: &Powers) -> Blake2b {
     let mut hash = Blake2b::new();
     hash.update(challenge);
-    compress(&mut hash, &powers.tau_g1);
-    compress(&mut hash, &powers.tau_g2);
-    compress(&mut hash, &powers.alpha_tau_g1);
-    compress(&mut hash, &powers.beta_tau_g1);
-    compress(&mut hash, &[powers.beta_g2]);
+    absorb_compressed(&mut hash, &powers.tau_g1);
+    absorb_compressed(&mut hash, &powers.tau_g2);
+    absorb_compressed(&mut hash, &powers.alpha_tau_g1);
+    absorb_compressed(&mut hash, &powers.beta_tau_g1);
+    absorb_compressed(&mut hash, &[powers.beta_g2]);
     hash
 }
 
-fn compress<P: Point>(hash: &mut Blake2b, points: &[P]) {
+fn absorb_compressed<P: Point>(hash: &mut Blake2b, points: &[P]) {
     let mut bytes = Vec::with_capacity(P::BYTES / 2);
     for point in points {
         bytes.clear();
@@ -325,10 +330,12 @@ mod tests {
         change(&|powers| powers.beta_g2 = G2Affine::identity());
         let responses = changed
             .iter()
-            .map(|it| response_before_proofs(&[0; 64], it).finish());
+            .map(|powers| response_before_proofs(&[0; 64], powers).finish());
         let other = response_before_proofs(&[1; 64], &powers).finish();
         assert!(differ(responses.chain([other])));
-        let challenges = changed.iter().map(|it| next_challenge(&[0; 64], it));
+        let challenges = changed
+            .iter()
+            .map(|powers| next_challenge(&[0; 64], powers));
         assert!(differ(
             challenges.chain([next_challenge(&[1; 64], &powers)])
         ));

@@ -119,8 +119,8 @@ impl<C: Split> Transform<C> {
         let inverse_root = inverse(root);
         let factors = (0..size / 2).into_par_iter();
 
-        let by_size = Factor::new::<C>(inverse(Fr::from(size)));
-        let pairs: Vec<_> = powers.iter().map(|power| (by_size, *power)).collect();
+        let inverse_size = Factor::new::<C>(inverse(Fr::from(size)));
+        let pairs: Vec<_> = powers.iter().map(|power| (inverse_size, *power)).collect();
         Self {
             largest_log2,
             divided: products(&pairs),
@@ -149,6 +149,9 @@ impl<C: Split> Transform<C> {
 
     /// Combines pairs of transforms of length 2^`level` into transforms of twice the length.
     fn level(&self, points: &[Affine<C>], level: u32) -> Vec<Affine<C>> {
+        // Each transform in the first half is paired with the one at the same index in the second
+        // half. Their result is written as one block, so no bit reversal is needed (Stockham's
+        // order).
         let length = 1 << level;
         let stride = self.factors.len() >> level;
         let (low, high) = points.split_at(points.len() / 2);

@@ -191,7 +191,7 @@ pub fn verify(
     if ptau.is_prepared() {
         let step = "verifying Lagrange points";
         for (done, list) in (0..).zip(List::ALL) {
-            progress.report(step, done, 4);
+            progress.report(step, done, List::COUNT);
             match list {
                 List::TauG1 => {
                     let next = next_power(ptau, &powers.tau_g1, last)?;
@@ -203,7 +203,7 @@ pub fn verify(
                 List::BetaTauG1 => verify_lagrange(ptau, list, &powers.beta_tau_g1, random)?,
             }
         }
-        progress.report(step, 4, 4);
+        progress.report(step, List::COUNT, List::COUNT);
     }
     Ok(())
 }
@@ -220,7 +220,7 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
     if contributions.is_empty() {
         return Err(InvalidPowers::NoContribution);
     }
-    if contributions.iter().all(|one| one.source.is_beacon()) {
+    if contributions.iter().all(|record| record.source.is_beacon()) {
         return Err(InvalidPowers::OnlyBeacons);
     }
 
@@ -260,10 +260,10 @@ fn verify_lists(
 ) -> Result<(), InvalidPowers> {
     let step = "verifying powers";
     for (done, list) in (0..).zip(List::ALL) {
-        progress.report(step, done, 4);
+        progress.report(step, done, List::COUNT);
         verify_list(list, powers, last, random)?;
     }
-    progress.report(step, 4, 4);
+    progress.report(step, List::COUNT, List::COUNT);
     if powers.beta_g2 != last.beta_g2 {
         return Err(InvalidPowers::BetaG2);
     }
@@ -323,14 +323,14 @@ fn verify_contribution(
 
     // For each factor x, the contributor publishes (s, s*x) in G1 and p*x in G2, where p is hashed
     // from the challenge, s and s*x. Check the knowledge of x, then after = before * x.
-    let follows = [
+    let updates = [
         (Secret::Tau, before.tau_g1, after.tau_g1),
         (Secret::Alpha, before.alpha_g1, after.alpha_g1),
         (Secret::Beta, before.beta_g1, after.beta_g1),
     ];
-    for (which, (secret, g1_before, g1_after)) in (0..).zip(follows) {
+    for (tag, (secret, g1_before, g1_after)) in (0..).zip(updates) {
         let proof = secret.proof(after);
-        let g2_sp = proof_point(which, &before.challenge, proof.g1_s, proof.g1_sx);
+        let g2_sp = proof_point(tag, &before.challenge, proof.g1_s, proof.g1_sx);
         let ratio_g2 = (g2_sp, proof.g2_spx);
         if !same_ratio((proof.g1_s, proof.g1_sx), ratio_g2) {
             return Err(PowersProblem::Proof(secret));
