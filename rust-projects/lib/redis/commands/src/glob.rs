@@ -16,13 +16,16 @@
 //!
 //! A byte of the text advances all states at once: a shift, an AND with the states that this byte
 //! can reach, and an OR with the states that a `*` keeps. So the text is read once without
-//! backtracking, and each byte takes one step per 64 items.
+//! backtracking, and each byte takes one step per 64 items. This is the Shift-And algorithm.
 
 use storage::Limits;
 
 /// Number of steps for each key that do not count towards the limit on slow patterns. They take a
 /// few microseconds, about as long as reading a key.
 const FREE_STEPS: usize = 4096;
+
+/// Number of values that a byte can have.
+const BYTE_VALUES: usize = 256;
 
 /// Case sensitivity of a match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +58,8 @@ impl Pattern {
 
     /// Returns an upper bound of the memory for the compiled `pattern`, in bytes.
     pub fn max_memory_bytes(pattern: &[u8]) -> usize {
-        (pattern.len() / 64 + 1) * 257 * size_of::<u64>()
+        // `reached_by` has a set of states for each byte, and `starred` is one more.
+        (pattern.len() / 64 + 1) * (BYTE_VALUES + 1) * size_of::<u64>()
     }
 
     /// Compiles a pattern for texts of at most `max_len` bytes.
@@ -82,7 +86,7 @@ impl Pattern {
             case,
             items: sets.len(),
             words,
-            reached_by: vec![0; 256 * words],
+            reached_by: vec![0; BYTE_VALUES * words],
             starred: vec![0; words],
         };
         for state in stars {
@@ -124,22 +128,24 @@ impl Pattern {
         possible[0] = 1;
 
         for &byte in text {
+            // All items have matched, and a final `*` matches the rest of the text.
             if possible[self.items / 64] & last_starred != 0 {
                 return true;
             }
 
             let row = usize::from(fold(byte, self.case)) * self.words;
             let reached = &self.reached_by[row..row + self.words];
+            // `carry` shifts the highest state of one word into the next word.
             let mut carry = 0;
-            let mut any = 0;
+            let mut live_states = 0;
             for ((states, reached), starred) in possible.iter_mut().zip(reached).zip(&self.starred)
             {
                 let next = (*states << 1 | carry) & reached | *states & starred;
                 carry = *states >> 63;
-                any |= next;
+                live_states |= next;
                 *states = next;
             }
-            if any == 0 {
+            if live_states == 0 {
                 return false;
             }
         }
@@ -189,6 +195,7 @@ impl ByteSet {
             let from = from.max(first);
             let to = to.min(first + 63);
             if from <= to {
+                // Make a run of `to - from + 1` ones, and move it to the bit of `from`.
                 *word |= u64::MAX >> (63 - (to - from)) << (from - first);
             }
         }

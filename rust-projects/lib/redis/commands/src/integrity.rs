@@ -55,6 +55,8 @@ fn examine_collection(
 ) -> CommandResult<()> {
     // At time 0, no key has expired.
     let context = Context::unlimited(audit.reader, local).in_database(database);
+    // One fault can hide the next, so a repair goes on until none is left. A check writes nothing
+    // and would find the same fault again, so it stops after the first.
     loop {
         let (fault, mut collection) = repair_records(Collection::open(&context, key, kind)?)?;
         let Some(fault) = fault else {

@@ -130,6 +130,7 @@ fn scaled(digits: impl Iterator<Item = u8>, point: i64) -> Option<i128> {
         if taken < wanted {
             units = units.checked_mul(10)?.checked_add(digit)?;
         } else if taken == wanted && digit >= 5 {
+            // The first digit that does not fit decides the rounding.
             units = units.checked_add(1)?;
         }
         taken += 1;

@@ -71,7 +71,8 @@ pub fn retry(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) ->
     let wanted = Queue::of(command).kind().name();
     let mut reader = Overlay::new(context.reader);
     for key in awaited_keys(command) {
-        if context.get(key)?.is_some_and(|it| it.type_name() != wanted) {
+        let metadata = context.get(key)?;
+        if metadata.is_some_and(|metadata| metadata.type_name() != wanted) {
             let key = context.database.value_key(key);
             reader.apply(&[Op::Delete { key }]);
         }

@@ -171,10 +171,13 @@ impl<'a> Metered<'a> {
         }
     }
 
+    /// Counts the read of a record. If it is an expired key, also notes when the key expired.
     #[inline]
     fn count(&self, key: &[u8], value: Option<&Bytes>) -> storage::Result<()> {
         let expiry = value.and_then(|value| keyspace::expiry_in(key, value));
         if let Some(at) = expiry.filter(|&at| self.now.has_passed(at)) {
+            // The remaining time is negative here. A key still exists during the millisecond of its
+            // expiry, so it counts as expired one millisecond later.
             let from_ms = self
                 .now
                 .steady_ms

@@ -162,6 +162,7 @@ impl Request {
             return None;
         };
 
+        // The reply is the version, and then one byte for each key: 1 if the key exists.
         let mut bytes = &bytes[..];
         let since = Version {
             epoch: bytes.try_get_u64().ok()?,
@@ -274,6 +275,7 @@ impl Request {
     /// [`storage::Reader::prefetch`], up to [`keyspace::PREFETCH_KEYS`].
     pub fn prefetch(requests: &[Self], reader: &dyn storage::Reader) {
         if let [first, _, ..] = requests {
+            // A single argument is usually a key, as in GET. A wrong guess only wastes a prefetch.
             let keys = requests.iter().map_while(|request| match &request.body {
                 Body::Command(Call { args, .. }) if args.len() == 2 => Some(&args[1][..]),
                 _ => None,

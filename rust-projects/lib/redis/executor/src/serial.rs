@@ -24,6 +24,9 @@ pub const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
 /// until the eviction has caught up.
 const MAX_EVICTED_AT_ONCE: u64 = 100_000;
 
+/// Number of expired keys to look for, for each key that gets a TTL.
+const EXPIRY_DEBT_PER_TTL: usize = 2;
+
 /// Executes requests one after another. Every write to the Redis keys must pass through it.
 pub struct Executor {
     local: Arc<LocalState>,
@@ -100,6 +103,7 @@ impl Executor {
         let has_more = result.is_ok() && effects.has_more;
         match &request.body {
             Body::Evict if has_more => {
+                // A step that removed no key counts too, so that the allowance always runs out.
                 let evicted = (effects.evicted_keys - evicted_before).max(1);
                 self.eviction_allowance = self.eviction_allowance.saturating_sub(evicted);
             }
@@ -138,6 +142,6 @@ impl Executor {
         self.watches.get_mut().record(changes);
         self.local.record(changes);
         let sets_ttl = |op: &&Op| matches!(op, Op::Put { key, .. } if ExpiryList::is_entry(key));
-        self.expiry_debt += 2 * changes.iter().filter(sets_ttl).count();
+        self.expiry_debt += EXPIRY_DEBT_PER_TTL * changes.iter().filter(sets_ttl).count();
     }
 }

@@ -15,6 +15,8 @@ use storage::Op;
 
 /// Memory of a [`WatchTable`] at which it forgets its older keys, in bytes.
 const MAX_TABLE_BYTES: usize = 64 << 20;
+/// Approximate memory for a watched key in addition to the key itself, in bytes.
+const WATCH_OVERHEAD_BYTES: usize = 128;
 
 /// A point in a backend's history of writes. Only the backend interprets the numbers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +41,7 @@ pub struct Watch {
 impl Watch {
     /// Returns the approximate memory for watching `key`, in bytes.
     pub fn memory_bytes(key: &[u8]) -> usize {
-        key.len() + 128
+        key.len() + WATCH_OVERHEAD_BYTES
     }
 }
 
@@ -143,6 +145,7 @@ impl WatchTable {
             if let Op::Put { key, .. } = op
                 && let Some(watched) = self.keys.get_mut(key)
             {
+                // All existing watches have lower positions, so exactly these see a change.
                 watched.unchanged_since = self.next.position;
             }
         }
@@ -203,6 +206,7 @@ impl Watcher for RefCell<WatchTable> {
     fn any_written(&self, watches: &[Watch]) -> Result<bool> {
         let table = self.borrow();
         Ok(watches.iter().any(|Watch { key, since, .. }| {
+            // A forgotten key, or a watch from another epoch, counts as written.
             let watched = table
                 .keys
                 .get(key)

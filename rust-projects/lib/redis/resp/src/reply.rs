@@ -179,7 +179,7 @@ impl Reply {
             (Self::BigNumber(digits), Protocol::Resp3) => put_line(out, b'(', digits),
             (Self::BigNumber(digits), Protocol::Resp2) => put_bulk(out, digits),
             (Self::Verbatim { format, text }, Protocol::Resp3) => {
-                put_number(out, b'=', text.len() + 4);
+                put_number(out, b'=', format.len() + b":".len() + text.len());
                 out.extend_from_slice(format);
                 out.push(b':');
                 out.extend_from_slice(text);
@@ -256,8 +256,8 @@ fn put_double(out: &mut Vec<u8>, value: f64) {
     written.expect("writing to a vector cannot fail");
 }
 
-/// Writes a floating-point number as a byte string. The length comes first, so the text is written
-/// after it and then moved.
+/// Writes a floating-point number as a byte string. Its length is known only after formatting. So
+/// this appends the text and then the length line, and swaps them in place.
 fn put_double_as_bulk(out: &mut Vec<u8>, value: f64) {
     let start = out.len();
     put_double(out, value);

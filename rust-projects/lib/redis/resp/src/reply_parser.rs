@@ -15,7 +15,7 @@ use memchr::memchr;
 use thiserror::Error;
 
 use crate::Reply;
-use crate::length::{Length, parse_length};
+use crate::length::{CRLF_BYTES, Length, parse_length};
 use crate::stream;
 
 /// Number of elements for which memory is reserved before they arrive.
@@ -131,6 +131,7 @@ enum Piece {
 pub struct ReplyParser {
     limits: ReplyLimits,
     state: State,
+    /// The stack of unfinished aggregates, the innermost last.
     open: Vec<Frame>,
     elements: usize,
     reply_bytes: usize,
@@ -187,7 +188,7 @@ impl ReplyParser {
     /// arrives. At most doubles the memory for received bytes.
     pub fn reserve(&self, buf: &mut BytesMut) {
         let missing = match self.state {
-            State::Body { len, .. } => (len + 2).saturating_sub(buf.len()),
+            State::Body { len, .. } => (len + CRLF_BYTES).saturating_sub(buf.len()),
             _ => 0,
         };
         stream::reserve(buf, missing);
@@ -246,17 +247,18 @@ impl ReplyParser {
             return Err(ReplyError::TooManyBytes);
         }
 
+        // The LF must follow the type byte, the line and the CR.
         match (found, buf.get(1 + len + 1)) {
             (None, _) | (_, None) => {
                 self.state = State::Start { scanned: len };
                 Ok(None)
             }
             (Some(_), Some(b'\n')) => {
-                self.count_bytes(1 + len + 2)?;
+                self.count_bytes(1 + len + CRLF_BYTES)?;
                 self.state = State::Start { scanned: 0 };
                 buf.advance(1);
                 let line = buf.split_to(len).freeze();
-                buf.advance(2);
+                buf.advance(CRLF_BYTES);
                 Ok(Some(line))
             }
             (Some(_), Some(_)) => Err(ReplyError::ExpectedCrlf),
@@ -275,7 +277,7 @@ impl ReplyParser {
         if len > self.limits.max_bulk_bytes {
             return Err(ReplyError::TooManyBytes);
         }
-        self.count_bytes(len.saturating_add(2))?;
+        self.count_bytes(len.saturating_add(CRLF_BYTES))?;
 
         let kind = match kind {
             b'$' => Blob::Bulk,
@@ -292,7 +294,7 @@ impl ReplyParser {
         kind: Blob,
         len: usize,
     ) -> Result<Option<Reply>, ReplyError> {
-        let Some(end) = buf.get(len..).and_then(|rest| rest.get(..2)) else {
+        let Some(end) = buf.get(len..).and_then(|rest| rest.get(..CRLF_BYTES)) else {
             return Ok(None);
         };
         if end != b"\r\n" {
@@ -300,7 +302,7 @@ impl ReplyParser {
         }
 
         let bytes = buf.split_to(len).freeze();
-        buf.advance(2);
+        buf.advance(CRLF_BYTES);
         self.state = State::Start { scanned: 0 };
 
         match kind {
@@ -390,6 +392,7 @@ impl ReplyParser {
                 self.open.push(frame);
                 return None;
             }
+            // An attribute is dropped here, and does not count as an element of its parent.
             value = frame.close()?;
         }
         Some(value)

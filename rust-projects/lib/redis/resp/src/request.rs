@@ -17,7 +17,7 @@ use thiserror::Error;
 
 use crate::Reply;
 use crate::inline;
-use crate::length::{Length, parse_length};
+use crate::length::{CRLF_BYTES, Length, parse_length};
 use crate::reply::{put_bulk, put_number};
 use crate::stream::{self, READ_CHUNK_BYTES};
 
@@ -26,6 +26,10 @@ const RETAINED_BYTES: usize = 64 * 1024;
 
 /// Number of arguments for which memory is reserved before they arrive.
 const ARGS_RESERVED: usize = 16;
+
+/// The first two bytes that a TLS client sends.
+const TLS_HANDSHAKE: u8 = 22;
+const TLS_MAJOR_VERSION: u8 = 3;
 
 /// Limits on a client's requests. A length is checked when it is declared, before memory is
 /// reserved.
@@ -196,6 +200,7 @@ impl RequestParser {
     pub fn incomplete_bytes(&self) -> usize {
         let received = match self.state {
             State::Header { .. } => self.request_bytes,
+            // The current argument is already counted, but is not yet taken from the buffer.
             State::Body { len, .. } => self.request_bytes - len,
             State::Start { .. } | State::Failed(_) => 0,
         };
@@ -268,7 +273,7 @@ impl RequestParser {
         }
 
         let missing = match self.state {
-            State::Body { len, .. } => (len + 2).saturating_sub(buf.len()),
+            State::Body { len, .. } => (len + CRLF_BYTES).saturating_sub(buf.len()),
             _ => 0,
         };
         stream::reserve(buf, missing);
@@ -348,7 +353,7 @@ impl RequestParser {
             .ok()
             .filter(|len| *len <= self.limits.max_arg_bytes)
             .ok_or(ProtocolError::InvalidBulkLength)?;
-        self.count_bytes(line_len.saturating_add(len).saturating_add(2))?;
+        self.count_bytes(line_len.saturating_add(len).saturating_add(CRLF_BYTES))?;
 
         buf.advance(line_len);
         self.state = State::Body { missing, len };
@@ -363,7 +368,7 @@ impl RequestParser {
         missing: usize,
         len: usize,
     ) -> Result<Progress, ProtocolError> {
-        let Some(end) = buf.get(len..).and_then(|rest| rest.get(..2)) else {
+        let Some(end) = buf.get(len..).and_then(|rest| rest.get(..CRLF_BYTES)) else {
             return Ok(Progress::Incomplete);
         };
         if end != b"\r\n" {
@@ -371,7 +376,7 @@ impl RequestParser {
         }
 
         self.args.push(buf.split_to(len).freeze());
-        buf.advance(2);
+        buf.advance(CRLF_BYTES);
         if missing == 1 {
             return Ok(Progress::Complete);
         }
@@ -408,7 +413,10 @@ impl RequestParser {
 
         // A web page can also choose some bytes in the first message of STUN (for WebRTC) and of
         // TLS. STUN begins with the high byte of a type or length.
-        if matches!(line[..], [0..=8, ..] | [22, 3, ..]) {
+        if matches!(
+            line[..],
+            [0..=8, ..] | [TLS_HANDSHAKE, TLS_MAJOR_VERSION, ..]
+        ) {
             return Err(ProtocolError::Http);
         }
 

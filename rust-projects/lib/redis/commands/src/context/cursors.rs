@@ -23,6 +23,9 @@ const KEY_COST_BYTES: usize = 128;
 /// about 30,000 short keys.
 const SEARCH_BYTES: usize = 4 << 20;
 
+/// Number of bits in a cursor. JavaScript clients would round a larger number.
+const CURSOR_BITS: u32 = 53;
+
 /// The latest cursors of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors {
@@ -59,6 +62,7 @@ impl Cursors {
         let reached = match self.keys.get(&cursor) {
             _ if cursor == 0 => None,
             Some(key) if is_wanted(key) => Some(key.clone()),
+            // An earlier call has paused the search at this key.
             Some(key) => search(reader, &starting_at(range, key), cursor)?,
             None => match self
                 .search_after_latest(reader, range, cursor)?
@@ -69,6 +73,7 @@ impl Cursors {
             },
         };
 
+        // The scan is new, or its key no longer exists: start at the beginning.
         let Some(key) = reached else {
             return Ok(Some(range.clone()));
         };
@@ -106,10 +111,9 @@ impl Cursors {
     }
 }
 
-/// Returns a number from 1 to 2^53 - 1. JavaScript clients would round a larger number, and 0 marks
-/// the start and the end of a scan.
+/// Returns a number from 1 to 2^53 - 1. The cursor 0 marks the start and the end of a scan.
 fn cursor_of(engine_key: &[u8]) -> u64 {
-    (hash(engine_key) >> 11).max(1)
+    (hash(engine_key) >> (u64::BITS - CURSOR_BITS)).max(1)
 }
 
 fn cost(key: &[u8]) -> usize {

@@ -13,7 +13,8 @@ use crate::{Context, Database};
 /// The letters of `notify-keyspace-events`, in the order of their bits. `d`, for modules, has no
 /// events.
 const LETTERS: &str = "g$lshzxetdKE";
-/// The bits of all classes, for which the letter `A` stands.
+/// The bits of all classes, for which the letter `A` stands. The last two letters, `K` and `E`,
+/// select channels and are not classes.
 const ALL_CLASSES: u16 = (1 << (LETTERS.len() - 2)) - 1;
 
 /// The value of the setting `notify-keyspace-events`, with one bit for each letter.

@@ -89,6 +89,7 @@ impl Eviction {
                 metadata.remove(reader, database, &key, batch)?;
                 removed += 1;
             } else if Database::split(victim).is_some() {
+                // Remove an outdated victim, so that the next eviction does not choose it again.
                 batch.delete(victim.clone());
             }
         }
@@ -151,6 +152,7 @@ impl Evictor {
                 let bytes = keyspace::op_bytes(op) as u64;
                 self.written += keyspace::counted_bytes(Usage { keys: 1, bytes });
             } else if self.is_full {
+                // A deletion may have made room, so measure again.
                 self.room = None;
             }
         }

@@ -111,6 +111,7 @@ impl<'a> KeyEntry<'a> {
             Content::Collection(_) => unreachable!("the entry comes from `read_string`"),
             Content::Chunks(chunks) => *chunks,
             Content::Inline(old) if len > MAX_REWRITTEN_BYTES => {
+                // The write below reads the new chunks, which so far exist only in the batch.
                 let before = batch.len();
                 let chunks = self.create_chunks(batch, old)?;
                 reader.apply(&batch.ops()[before..]);

@@ -97,7 +97,9 @@ impl Message {
 
     /// Returns the message in the format of this module.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(9 + self.channel.len() + self.payload.len());
+        const OVERHEAD_BYTES: usize = size_of::<u8>() + 2 * size_of::<u32>();
+
+        let mut out = Vec::with_capacity(OVERHEAD_BYTES + self.channel.len() + self.payload.len());
         out.push(self.kind as u8);
         put_field(&self.channel, &mut out);
         put_field(&self.payload, &mut out);

@@ -126,6 +126,7 @@ impl Recency {
         {
             self.last_use.remove(&oldest);
             self.bytes -= cost(&oldest);
+            // The forgotten key now counts as unused, and may sort before `first_unused`.
             self.first_unused.clear();
         }
     }
@@ -181,7 +182,7 @@ impl Recency {
     }
 
     /// Returns [victims](super::eviction::Eviction::victims) in the order in which they should be
-    /// evicted.
+    /// evicted: first the stored keys without a recorded use, then the others by their last use.
     pub(crate) fn oldest_first<'a>(
         &'a mut self,
         reader: &'a dyn Reader,
@@ -204,7 +205,9 @@ impl Recency {
                     **start = key.clone().unwrap_or(end.clone());
                 }
                 let key = key?;
-                if !keyspace::metadata_key_of(&key).is_some_and(|it| last_use.contains_key(&it)) {
+                let was_used = keyspace::metadata_key_of(&key)
+                    .is_some_and(|metadata_key| last_use.contains_key(&metadata_key));
+                if !was_used {
                     // The next search starts at this key, because the caller may fail to remove it.
                     next_start = None;
                     return Some(Ok(key));

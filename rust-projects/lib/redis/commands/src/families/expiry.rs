@@ -13,6 +13,11 @@ use crate::parse::arguments::integer;
 use crate::parse::options::TimeUnit::{self, Milliseconds, Seconds};
 use crate::parse::options::{ExpireOptions, invalid_expire_time};
 
+/// The reply of TTL and its variants for a missing key.
+const NO_KEY: i64 = -2;
+/// The reply of TTL and its variants for a key that does not expire.
+const NO_EXPIRY: i64 = -1;
+
 /// `EXPIRE key seconds [NX | XX | GT | LT]`: sets the expiry, counted from now.
 pub(crate) fn expire(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     change_expiry(args, context, batch, Seconds, Now, "expire")
@@ -102,7 +107,7 @@ fn change_expiry(
 }
 
 /// Returns the remaining lifetime of a key if `base` is `Now`, or its expiry time if `base` is
-/// `Epoch`; -2 if there is no key, -1 if the key does not expire.
+/// `Epoch`. Seconds are rounded to the nearest whole number.
 fn expiry_reply(
     key: &[u8],
     context: &Context<'_>,
@@ -110,10 +115,10 @@ fn expiry_reply(
     base: TimeBase,
 ) -> CommandResult {
     let Some(value) = context.look_up(key)? else {
-        return Ok(Reply::Integer(-2));
+        return Ok(Reply::Integer(NO_KEY));
     };
     let Some(at) = value.expires_at_ms else {
-        return Ok(Reply::Integer(-1));
+        return Ok(Reply::Integer(NO_EXPIRY));
     };
 
     let milliseconds = match base {

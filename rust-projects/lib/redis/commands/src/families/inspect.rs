@@ -81,6 +81,8 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
             continue;
         };
 
+        // If no key has the chosen byte, take the next byte that occurs. Then narrow the range
+        // to the keys that have it.
         let byte = lowest + random_below(u64::from(last[common] - lowest) + 1) as u8;
         let wanted = Bytes::from([&first[..common], &[byte]].concat());
         let found = first_in(&starting_at(&range, &wanted), Direction::Forward)?;

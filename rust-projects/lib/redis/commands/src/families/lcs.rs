@@ -21,7 +21,11 @@ type Pair = [usize; 2];
 /// `LCS key key [LEN] [IDX] ...`: returns the subsequence, its length, or its positions.
 pub(crate) fn lcs(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let values = [context.use_key(&args[1])?, context.use_key(&args[2])?];
-    if values.iter().flatten().any(|it| it.collection().is_some()) {
+    if values
+        .iter()
+        .flatten()
+        .any(|value| value.collection().is_some())
+    {
         return refuse("ERR The specified keys must contain string values");
     }
 
@@ -45,7 +49,7 @@ pub(crate) fn lcs(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comma
 
     let [rows, columns] = values
         .each_ref()
-        .map(|it| it.as_ref().map_or(0, Metadata::len) + 1);
+        .map(|value| value.as_ref().map_or(0, Metadata::len) + 1);
     if wants_len && wants_matches {
         return refuse("ERR If you want both the length and indexes, please just use IDX.");
     }
@@ -56,7 +60,9 @@ pub(crate) fn lcs(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comma
     }
 
     let read = |value: Option<Metadata>, key: &[u8]| {
-        value.map_or(Ok(Bytes::new()), |it| it.into_payload(context.reader, key))
+        value.map_or(Ok(Bytes::new()), |value| {
+            value.into_payload(context.reader, key)
+        })
     };
     let [a, b] = values;
     let a = read(a, &args[1])?;

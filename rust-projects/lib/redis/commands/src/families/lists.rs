@@ -144,6 +144,7 @@ pub(crate) fn lmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 /// `BLMPOP timeout ...`: checks the timeout and executes LMPOP.
 pub(crate) fn blmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     timeout_seconds(&args[1])?;
+    // LMPOP skips its first argument, so the timeout can stand in for the command's name.
     lmpop(&args[1..], context, batch)
 }
 

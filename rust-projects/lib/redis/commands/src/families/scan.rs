@@ -59,6 +59,7 @@ pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
     let rest = lock(&context.local.cursors).resume(context.reader, &range, cursor)?;
     let (next, keys) = match rest {
         Some(rest) => read_page(context, &options, &rest)?,
+        // The search for the cursor's key has paused. It continues with the client's next call.
         None => (cursor, Vec::new()),
     };
     Ok(Reply::Array(vec![
@@ -95,7 +96,9 @@ pub(crate) fn scan_collection(args: &[Bytes], context: &Context<'_>, kind: Kind)
     let (next, fields) = table.page(cursor, |(name, value)| {
         count += 1;
         bytes += 2 * size_of::<Reply>() + name.len() + value.len();
-        extra_steps += pattern.as_ref().map_or(0, |it| it.extra_steps(name.len()));
+        extra_steps += pattern
+            .as_ref()
+            .map_or(0, |pattern| pattern.extra_steps(name.len()));
         count >= options.count || bytes >= MAX_PAGE_BYTES || extra_steps >= MAX_EXTRA_STEPS
     })?;
 

@@ -24,7 +24,9 @@ pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
         return Ok(Reply::Null);
     };
 
-    let large = metadata.collection().and_then(|it| it.large());
+    let large = metadata
+        .collection()
+        .and_then(|descriptor| descriptor.large());
     let max = context.max_reply_bytes;
     if large.map_or(metadata.len() as u64, |large| large.usage.bytes) > max as u64 {
         return Err(Stop::Fail(Error::OverBudget(format!(

@@ -169,6 +169,7 @@ fn look_up(context: &Context<'_>, pattern: &[u8], element: &Bytes) -> CommandRes
     };
     let prefix = &pattern[..star];
     let rest = &pattern[star + 1..];
+    // The window has a third byte, because `->` counts only if the name of a field follows.
     let (suffix, field) = match rest.windows(3).position(|bytes| bytes.starts_with(b"->")) {
         Some(arrow) => (&rest[..arrow], Some(&rest[arrow + 2..])),
         None => (rest, None),
@@ -179,7 +180,8 @@ fn look_up(context: &Context<'_>, pattern: &[u8], element: &Bytes) -> CommandRes
         return Ok(None);
     };
 
-    Ok(match (metadata.collection().map(|it| it.kind), field) {
+    let kind = metadata.collection().map(|descriptor| descriptor.kind);
+    Ok(match (kind, field) {
         (None, None) => {
             Items::new(context, "a value", "use smaller values").check_fits(metadata.len())?;
             Some(metadata.into_payload(context.reader, &key)?)

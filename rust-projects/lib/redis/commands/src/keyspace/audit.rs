@@ -221,6 +221,7 @@ impl<'a> Audit<'a> {
             let is_large = match reader.get(&database.value_key(&key))? {
                 Some(envelope) => {
                     let metadata = Metadata::decode(database, &key, envelope);
+                    // Metadata that cannot be decoded keeps its entry.
                     !metadata.is_ok_and(|metadata| !metadata.is_large())
                 }
                 None => match id.try_get_u64() {
@@ -378,7 +379,9 @@ impl<'a> Audit<'a> {
             // The longest string includes the chunks of the others.
             let candidates = owners.into_iter().map(|(_, metadata)| metadata);
             let latest = candidates.max_by_key(|metadata| {
-                let large = metadata.collection().and_then(|it| it.large());
+                let large = metadata
+                    .collection()
+                    .and_then(|descriptor| descriptor.large());
                 (metadata.len(), large.map(|large| large.revision))
             });
             if let Some(mut metadata) = latest {
@@ -410,6 +413,7 @@ impl<'a> Audit<'a> {
                 self.report(database, Some(key), Fault::MarkedAsGarbage);
                 self.fixes.delete(engine_key);
             } else if stored.get(&id).is_some_and(|(_, first)| from <= *first) {
+                // The background deletion continues at `from`, so it will reach all these records.
                 stored.remove(&id);
             }
         }

@@ -110,7 +110,8 @@ impl Chunks {
             found += copy_overlap(&chunk, offset_of(&chunk_key), &mut bytes, range.start);
         }
 
-        // A lost chunk looks like a gap, but the total length of the real gaps is known.
+        // A lost chunk looks like a gap, but the total length of the real gaps is known: the
+        // missing bytes, `range.len() - found`, must not exceed `self.len - self.stored`.
         if found + self.len < range.len() + self.stored {
             let key = String::from_utf8_lossy(key).into_owned();
             return Err(Error::MissingChunk { key });
@@ -153,6 +154,7 @@ impl Chunks {
             if at < pages.start {
                 self.put(at, &chunk.slice(..pages.start - at), batch);
             } else if at > pages.start {
+                // A chunk that begins at `pages.start` needs no deletion: it is overwritten below.
                 batch.delete(chunk_key);
             }
             if at + chunk.len() > pages.end {
@@ -216,6 +218,7 @@ impl Chunks {
 
     /// Returns the engine keys of the chunks that can contain bytes of `range`.
     fn covering(&self, reader: &dyn Reader, range: &Range<usize>) -> Result<KeyRange> {
+        // The chunk with the first byte can begin up to `CHUNK_BYTES - 1` bytes before it.
         let before = self.keys(range.start.saturating_sub(CHUNK_BYTES - 1)..range.start + 1);
         let first = reader.scan_keys(&before, Direction::Reverse).next();
         let start = first

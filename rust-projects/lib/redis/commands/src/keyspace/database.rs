@@ -105,6 +105,8 @@ impl Database {
     /// does not belong to a database.
     pub(crate) fn split(engine_key: &[u8]) -> Option<(Self, Column, &[u8])> {
         let (&first, rest) = engine_key.split_first()?;
+        // The lowest four bits are the number of the database. The letters `r` and `e` of database
+        // 0 lie below all numbered columns, so the subtraction turns them into 0.
         let database = Self(first.saturating_sub(Column::Metadata as u8) % Self::COUNT);
         let mut columns = Column::ALL.into_iter();
         let column = columns.find(|&column| database.column(column) == first)?;

@@ -20,6 +20,13 @@ use crate::Result;
 /// Number of bytes of an engine key before the key of a record: the column and the id.
 pub(crate) const RECORD_PREFIX_BYTES: usize = 1 + size_of::<u64>();
 
+/// The tags after the header, one for each variant of [`Records`].
+const INLINE: u64 = 0;
+const LARGE: u64 = 1;
+
+/// Maximum length of a `u64` in LEB128, which has seven bits in each byte.
+const MAX_NUMBER_BYTES: usize = 10;
+
 /// The type of a collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -109,6 +116,7 @@ impl Descriptor {
             large.usage.change(&key, None, reader.value_len(&key)?);
         }
 
+        // `Large::allocate` puts the kind into the last byte of the id.
         let kind = Kind::from_number(id as u8).filter(|_| large.usage.keys > 0);
         Ok(kind.map(|kind| Self {
             kind,
@@ -124,7 +132,7 @@ impl Descriptor {
         let len = take_number(input)?;
         let header = Header::decode(kind, input)?;
 
-        let records = if take_number(input)? == 0 {
+        let records = if take_number(input)? == INLINE {
             Records::Inline(InlineRecords::decode(bytes)?)
         } else {
             Records::Large(Large {
@@ -153,12 +161,12 @@ impl Descriptor {
 
         match &self.records {
             Records::Inline(records) => {
-                out.push(0);
+                put_number(INLINE, &mut out);
                 out.extend_from_slice(&records.encoded);
             }
             Records::Large(large) => {
                 let Usage { keys, bytes } = large.usage;
-                for number in [1, large.id, keys, bytes, large.revision] {
+                for number in [LARGE, large.id, keys, bytes, large.revision] {
                     put_number(number, &mut out);
                 }
             }
@@ -289,7 +297,10 @@ pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
 /// Returns the result of [`put_number`] at the start of `input`, and the rest.
 #[inline]
 pub(crate) fn split_number(input: &[u8]) -> Option<(u64, &[u8])> {
-    let last = input.iter().take(10).position(|&byte| byte < 0x80)?;
+    let last = input
+        .iter()
+        .take(MAX_NUMBER_BYTES)
+        .position(|&byte| byte < 0x80)?;
     let (groups, rest) = input.split_at(last + 1);
     let number = groups
         .iter()

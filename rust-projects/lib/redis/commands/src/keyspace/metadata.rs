@@ -79,6 +79,8 @@ pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
 
 /// Announces reads of the first of `keys` to `reader`: see [`Reader::prefetch`].
 pub fn prefetch<'a>(reader: &dyn Reader, database: Database, keys: impl Iterator<Item = &'a [u8]>) {
+    // The engine keys are built on the stack. The buffer is filled with the column's byte, so each
+    // part of it already begins with that byte.
     let mut buffer = [database.column(Column::Metadata); 4 * STACK_KEY_BYTES];
     let mut free = &mut buffer[..];
     let mut engine_keys = [&[][..]; PREFETCH_KEYS];

@@ -240,6 +240,8 @@ impl ExpiryEntry {
         last: Database,
         ranges: [Range<u64>; 2],
     ) -> impl Iterator<Item = Result<Self>> {
+        // This is a k-way merge of sorted lists. Relative and absolute times use different clocks,
+        // so it compares the remaining time and not the stored one.
         let mut lists: Vec<_> = Database::all()
             .take_while(|&database| database <= last)
             .flat_map(move |database| ranges.clone().map(|times| (database, times)))

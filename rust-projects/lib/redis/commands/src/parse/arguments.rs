@@ -39,10 +39,11 @@ pub(crate) fn parse_float(text: &[u8]) -> Option<f64> {
 
 /// Like [`parse_float`], but also refuses digits whose value is too large or too small for `f64`.
 pub(crate) fn float(text: &[u8]) -> CommandResult<f64> {
+    // Rust parses such a value as 0 or infinity. A real 0 or `inf` has no digit from 1 to 9.
     let mut mantissa = text.iter().take_while(|byte| !matches!(byte, b'e' | b'E'));
-    let has_digit = mantissa.any(|byte| matches!(byte, b'1'..=b'9'));
+    let has_nonzero_digit = mantissa.any(|byte| matches!(byte, b'1'..=b'9'));
     match parse_float(text) {
-        Some(number) if !has_digit || (number != 0.0 && number.is_finite()) => Ok(number),
+        Some(number) if !has_nonzero_digit || (number != 0.0 && number.is_finite()) => Ok(number),
         _ => refuse(NOT_A_FLOAT),
     }
 }

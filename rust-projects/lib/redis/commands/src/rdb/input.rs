@@ -32,6 +32,7 @@ pub(super) trait Numbers: Read {
 
     /// Reads a signed little-endian integer of 1 to 8 bytes.
     fn signed(&mut self, len: usize) -> Result<i64> {
+        // Read into the highest bytes, so that the shift extends the sign.
         let mut bytes = [0; 8];
         self.read_exact(&mut bytes[8 - len..])?;
         Ok(i64::from_le_bytes(bytes) >> (64 - 8 * len))
@@ -130,7 +131,8 @@ fn decompress(mut input: &[u8], len: usize) -> Result<Vec<u8>> {
                 output.extend(split(&mut input, control + 1)?);
                 continue;
             }
-            7 => 9 + usize::from(input.byte()?),
+            // The length is stored minus 2. If it fills the three bits, the next byte adds to it.
+            7 => 2 + 7 + usize::from(input.byte()?),
             short => 2 + short,
         };
 

@@ -19,6 +19,7 @@ impl Output {
         match len {
             0..0x40 => self.bytes.put_u8(len as u8),
             0x40..0x4000 => self.bytes.put_u16(0x4000 | len as u16),
+            // The byte 0x80, and then the length in four bytes.
             0x4000..0x1_0000_0000 => self.bytes.put_uint(0x80 << 32 | len, 5),
             _ => {
                 self.bytes.put_u8(0x81);

@@ -13,6 +13,8 @@ use super::input::{Input, Numbers, split};
 use super::{Error, Result, ensure};
 
 const END: u8 = 0xff;
+/// Length of a listpack without its items: the size, the count and [`END`].
+const LISTPACK_OVERHEAD_BYTES: usize = size_of::<u32>() + size_of::<u16>() + 1;
 const UNKNOWN_FORM: Error = Error::Damaged("an element has an unknown form");
 const WRONG_SIZE: &str = "a sequence has a wrong size";
 
@@ -85,20 +87,33 @@ fn ziplist_item(rest: &mut &[u8]) -> Result<Bytes> {
     }
 
     let len: u32 = match rest.byte()? {
+        // Strings with a length of 6, 14 or 32 bits.
         first @ 0x00..0x40 => first.into(),
         first @ 0x40..0x80 => u16::from_be_bytes([first & 0x3f, rest.byte()?]).into(),
         0x80 => u32::from_be_bytes(rest.array()?),
+        // Integers in the following bytes.
         0xc0 => return rest.signed(2).map(digits),
         0xd0 => return rest.signed(4).map(digits),
         0xe0 => return rest.signed(8).map(digits),
         0xf0 => return rest.signed(3).map(digits),
         0xfe => return rest.signed(1).map(digits),
+        // The integers 0 to 12, in the first byte itself.
         first @ 0xf1..=0xfd => return Ok(digits((first - 0xf1).into())),
         _ => return Err(UNKNOWN_FORM),
     };
     string(rest, len)
 }
 
+/// Reads one item and the size after it. The first byte selects the form:
+///
+/// ```text
+///   0xxxxxxx       an integer of 7 bits
+///   10xxxxxx       a string with a length of 6 bits
+///   110xxxxx       a signed integer of 13 bits
+///   1110xxxx       a string with a length of 12 bits
+///   0xf0           a string with a length of 32 bits
+///   0xf1 to 0xf4   a signed integer of 2, 3, 4 or 8 bytes
+/// ```
 fn listpack_item(rest: &mut &[u8]) -> Result<Bytes> {
     let before = rest.len();
     let item = match rest.byte()? {
@@ -126,7 +141,7 @@ fn listpack_item(rest: &mut &[u8]) -> Result<Bytes> {
     Ok(item)
 }
 
-/// A listpack that is being written.
+/// A listpack that is being written. [`listpack_item`] lists the forms of its items.
 #[derive(Default)]
 pub(super) struct Listpack {
     items: Vec<u8>,
@@ -165,7 +180,7 @@ impl Listpack {
     }
 
     pub(super) fn finish(self) -> Vec<u8> {
-        let size = self.items.len() + 7;
+        let size = self.items.len() + LISTPACK_OVERHEAD_BYTES;
         let mut packed = Vec::with_capacity(size);
         packed.put_u32_le(size as u32);
         packed.put_u16_le(self.count);

@@ -299,12 +299,14 @@ impl Output {
     fn node(&mut self, entries: &[Entry<'_>]) {
         let (base, _) = entries[0];
         let mut items = Listpack::default();
+        // The numbers of live entries, deleted entries and common fields, and the closing 0.
         for header in [entries.len() as u64, 0, 0, 0] {
             items.integer(header);
         }
 
         for (id, fields) in entries {
             let len = fields.len() as u64;
+            // No flags, both parts of the id relative to the base, and the number of fields.
             let head = [0, id.ms - base.ms, id.seq.wrapping_sub(base.seq), len / 2];
             for number in head {
                 items.integer(number);

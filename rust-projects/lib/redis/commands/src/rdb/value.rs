@@ -172,9 +172,12 @@ impl Input<'_> {
 
     /// Reads a part of a list: one large element, or a listpack.
     fn list_node(&mut self) -> Result<Vec<Bytes>> {
+        const PLAIN: u64 = 1;
+        const PACKED: u64 = 2;
+
         match self.length()? {
-            1 => Ok(vec![self.string()?]),
-            2 => self.listpack(),
+            PLAIN => Ok(vec![self.string()?]),
+            PACKED => self.listpack(),
             _ => Err(Error::Damaged("a part of a list has an unknown form")),
         }
     }

@@ -35,7 +35,7 @@ impl Sample {
         let sample = Self { data, len };
         let write = |line: &str| sample.data.write(&sample.effects(line)).unwrap();
 
-        let all = |text: &str| String::from_iter((1..=len).map(|it| numbered(text, it)));
+        let all = |text: &str| String::from_iter((1..=len).map(|number| numbered(text, number)));
         write(&format!("HSET h{}", all(" # #")));
         write(&format!("RPUSH l{}", all(" #")));
         write(&format!("SADD s{}", all(" #")));
@@ -69,7 +69,7 @@ impl Sample {
         text = text.replace("{long}", &"x".repeat(300));
         if let Some((start, repeated)) = text.split_once("{many:") {
             let elements = (1..=self.len).step_by(2);
-            let many = elements.map(|it| numbered(repeated.trim_end_matches('}'), it));
+            let many = elements.map(|number| numbered(repeated.trim_end_matches('}'), number));
             text = start.to_owned() + &String::from_iter(many);
         }
         let args = Vec::from_iter(text.split(' ').map(|word| Bytes::from(word.to_owned())));

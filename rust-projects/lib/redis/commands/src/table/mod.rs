@@ -350,6 +350,9 @@ const fn server(name: &'static str, kind_of: fn(&[Bytes]) -> CommandKind, run: R
 }
 
 /// All commands. Each command also needs a line in `syntax.txt`.
+///
+/// The number after a name is the [arity](Spec::arity): 3 means exactly three arguments including
+/// the name, and -3 means at least three.
 pub(crate) static COMMANDS: &[Spec] = &[
     // Strings, keys, scripts, connections and the server
     server("ACL", acl::kind, acl::run),
@@ -1052,6 +1055,7 @@ static SLOTS: [u16; SLOT_COUNT] = {
     slots
 };
 
+/// Returns the slot at which the search for `name` begins: a polynomial hash that ignores case.
 const fn first_slot(mut name: &[u8]) -> usize {
     let mut slot = 0;
     while let [byte, rest @ ..] = name {

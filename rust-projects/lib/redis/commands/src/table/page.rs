@@ -17,7 +17,7 @@ const REDIS_COMMANDS: usize = 240;
 const NOT_COUNTED: [&str; 4] = ["ATTEST", "DELEX", "DELIFEQ", "SENTINEL"];
 
 fn entry(command: &Syntax) -> String {
-    let subcommands = command.subcommands.iter().map(|it| it.name);
+    let subcommands = command.subcommands.iter().map(|syntax| syntax.name);
     let subcommands = Vec::from_iter(subcommands.filter(|&name| name != "HELP"));
     if subcommands.is_empty() {
         format!("`{}`", command.name)
@@ -27,7 +27,9 @@ fn entry(command: &Syntax) -> String {
 }
 
 fn tables() -> Result<String, std::fmt::Error> {
-    let counted = SYNTAX.iter().filter(|it| !NOT_COUNTED.contains(&it.name));
+    let counted = SYNTAX
+        .iter()
+        .filter(|syntax| !NOT_COUNTED.contains(&syntax.name));
     let mut text = format!(
         "\n**{} of the {REDIS_COMMANDS} commands** of Redis 7.0 work. This number does not include {}.\n\n",
         counted.count(),
@@ -44,7 +46,7 @@ fn tables() -> Result<String, std::fmt::Error> {
             SYNTAX
                 .iter()
                 .copied()
-                .filter(|it| it.group == group)
+                .filter(|syntax| syntax.group == group)
                 .map(entry),
         );
         entries.sort_by_key(|entry| entry.replace('`', ""));

@@ -9,6 +9,9 @@ use crate::parse::syntax::Syntax;
 use crate::table::{COMMANDS, Channels, KeyAccess, NO_DATA, ONLY_TIME, SYNTAX, Spec};
 use crate::{Command, CommandKind};
 
+/// An access that requires neither [`READ`] nor [`WRITE`], so any grant for the key suffices.
+const ANY_ACCESS: u8 = 0;
+
 /// The categories of Redis 7. Rules may name those that have no commands here.
 const CATEGORIES: [&str; 21] = [
     "keyspace",
@@ -194,6 +197,8 @@ impl User {
     /// Returns true if this user may use the channel or the pattern `name`.
     fn may_use(&self, kind: Channels, name: &[u8]) -> bool {
         self.channels.iter().any(|grant| match kind {
+            // A pattern can match a grant and still cover more channels, as `a*` does with `a?`. So
+            // the texts must be equal.
             Channels::Patterns => grant.text == "*" || grant.text.as_bytes() == name,
             _ => grant.pattern.matches(name),
         })
@@ -204,6 +209,7 @@ impl User {
         let covers = |target: &str| match target.strip_prefix('@') {
             Some(category) => is_in(category, command.spec, syntax),
             None => {
+                // A rule without `|` covers all subcommands.
                 let (name, sub) = target.split_once('|').unwrap_or((target, syntax.name));
                 name.eq_ignore_ascii_case(command.name()) && sub.eq_ignore_ascii_case(syntax.name)
             }
@@ -217,18 +223,18 @@ impl User {
 /// Returns the flags of COMMAND GETKEYSANDFLAGS for the key number `position` of `command`.
 pub(crate) fn key_flags(command: &Command<'_>, position: usize) -> &'static [&'static str] {
     match needed_access(command, position) {
-        0 => &["RO"],
+        ANY_ACCESS => &["RO"],
         READ => &["RO", "access"],
         WRITE => &["RW", "update"],
         _ => &["RW", "access", "update"],
     }
 }
 
-/// Returns the access that `command` needs to its key number `position`; 0 if any access suffices.
+/// Returns the access that `command` needs to its key number `position`.
 fn needed_access(command: &Command<'_>, position: usize) -> u8 {
     let is_first = position == 0;
     match command.spec.access {
-        KeyAccess::Metadata => 0,
+        KeyAccess::Metadata => ANY_ACCESS,
         KeyAccess::Read => READ,
         KeyAccess::Write => WRITE,
         KeyAccess::ReadWrite => READ | WRITE,

@@ -286,6 +286,7 @@ impl<'a> Collection<'a> {
             range.end = Bound::Included(key);
         }
 
+        // Changes apply after the deleted ranges, so an earlier change would bring its record back.
         let bounds = (range.start.clone(), range.end.clone());
         self.changes.extract_if(bounds, |_, _| true).for_each(drop);
         self.deleted_ranges.push(range);
@@ -547,6 +548,7 @@ impl<'a> Collection<'a> {
                 };
                 match order {
                     Ordering::Less => return stored.next(),
+                    // The change replaces or deletes the stored record.
                     Ordering::Equal => drop(stored.next()),
                     Ordering::Greater => {}
                 }

@@ -7,11 +7,13 @@ use std::ops::{Bound, RangeInclusive};
 use bytes::Bytes;
 use storage::{Direction, KeyRange};
 
-use super::table::digest;
+use super::table::{DIGEST_BYTES, digest};
 use super::{Stored, Stream};
 use crate::Result;
 use crate::keyspace::{Fault, Id, RECOVERED_PREFIX, put_number, take_number};
 
+// The first bytes of the record keys; the parent module shows their layout. The `OWNER` records
+// index the pending entries by consumer. A repair scans `CONSUMER` to `PENDING` as one range.
 const GROUP: u8 = b'g';
 const CONSUMER: u8 = b'n';
 const OWNER: u8 = b'o';
@@ -32,7 +34,7 @@ pub(crate) struct Group {
     first_pending: Id,
     /// True if this command has removed `first_pending`.
     has_lost_first: bool,
-    digest: [u8; 16],
+    digest: [u8; DIGEST_BYTES],
 }
 
 /// A member of a consumer group.
@@ -116,6 +118,7 @@ impl Stream<'_> {
         let numbers = [
             group.last_id.ms(),
             group.last_id.seq(),
+            // The count is stored plus 1, so that 0 can mean unknown.
             group.entries_read.map_or(0, |read| read.saturating_add(1)),
             group.consumers,
             group.pending,
@@ -174,13 +177,14 @@ impl Stream<'_> {
         if added == 0 || id == last || (self.len() == 0 && id < last) {
             return Some(added);
         }
+        // If no entry was deleted after the first one, all missing entries came before it.
         let is_known = id <= first && max_deleted < first;
         is_known.then(|| added.saturating_sub(self.len()) + u64::from(id == first))
     }
 
     pub(crate) fn consumer(&self, group: &Group, name: &[u8]) -> Result<Option<Consumer>> {
         let record = self.collection.get(&group.consumer_key(CONSUMER, name))?;
-        record.map(|it| self.decode_consumer(it)).transpose()
+        record.map(|value| self.decode_consumer(value)).transpose()
     }
 
     /// Returns the consumers of `group`, in the order of their names.
@@ -222,7 +226,9 @@ impl Stream<'_> {
 
     pub(crate) fn get_pending(&self, group: &Group, id: Id) -> Result<Option<PendingEntry>> {
         let record = self.collection.get(&id.key(&group.key(PENDING)))?;
-        record.map(|it| self.decode_pending(id, it)).transpose()
+        record
+            .map(|value| self.decode_pending(id, value))
+            .transpose()
     }
 
     /// Announces reads or changes of the pending entries `ids`.
@@ -363,7 +369,7 @@ impl Stream<'_> {
         let consumers = self.consumers(group)?;
         let names = consumers
             .iter()
-            .map(|it| (digest(&it.name).to_vec(), &it.name));
+            .map(|consumer| (digest(&consumer.name).to_vec(), &consumer.name));
         let names = BTreeMap::from_iter(names);
         for record in records_of(OWNER) {
             let (key, _) = record?;

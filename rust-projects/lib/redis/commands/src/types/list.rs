@@ -57,7 +57,7 @@ pub(crate) struct List<'a> {
 }
 
 /// A page, and the index of its first element in the list.
-type Numbered = (PageId, u64);
+type IndexedPage = (PageId, u64);
 
 /// A page that contains a wanted element.
 struct Match {
@@ -170,6 +170,8 @@ impl<'a> List<'a> {
         }
 
         let (id, offset) = pages::locate(&self.collection, index - 1)?;
+        // If a single element cannot share its page with the new one, do not read it: it can be
+        // large.
         if let PagePlace::Inner(position) = id.place
             && id.len == 1
             && id.bytes + new.bytes() > PAGE_BYTES
@@ -248,7 +250,7 @@ impl<'a> List<'a> {
     }
 
     /// Returns the pages that have the elements at `indexes`, beginning at `end`.
-    fn pages_of(&self, indexes: Range<u64>, end: End) -> Result<Stored<'_, Numbered>> {
+    fn pages_of(&self, indexes: Range<u64>, end: End) -> Result<Stored<'_, IndexedPage>> {
         let index = match end {
             _ if indexes.is_empty() => return Ok(Box::new(std::iter::empty())),
             End::Left => indexes.start,
@@ -258,7 +260,7 @@ impl<'a> List<'a> {
         let start = index - offset;
 
         let mut following = pages::beyond(&self.collection, first.place, end);
-        let next = move |previous: &Numbered| {
+        let next = move |previous: &IndexedPage| {
             let (page, start) = *previous;
             let is_last = match end {
                 End::Left => start + page.len >= indexes.end,
@@ -288,7 +290,7 @@ impl<'a> List<'a> {
         // The size of a page can show that reading it is useless.
         let encoded = Page::single(wanted).encoded;
         let wanted_bytes = encoded.len();
-        let may_match = move |page: &Result<Numbered>| match page {
+        let may_match = move |page: &Result<IndexedPage>| match page {
             Ok((id, _)) if id.len == 1 => id.bytes == wanted_bytes,
             Ok((id, _)) => id.bytes > wanted_bytes,
             Err(_) => true,
@@ -297,14 +299,15 @@ impl<'a> List<'a> {
         let candidates = candidates.map(|page| page.map(|(id, start)| (id, (id, start))));
 
         let finder = memmem::Finder::new(&encoded).into_owned();
-        let search = move |(page, (id, start)): (Page, Numbered)| {
+        let search = move |(page, (id, start)): (Page, IndexedPage)| {
             // A search for the bytes is much faster than a comparison of each element.
             finder.find(&page.encoded)?;
 
             let elements = (0..).zip(page.elements());
             let equal = elements.filter(|(_, element)| *element == Some(wanted));
             let offsets = equal.map(|(offset, _)| offset);
-            let offsets = Vec::from_iter(offsets.filter(|it| indexes.contains(&(start + it))));
+            let offsets =
+                Vec::from_iter(offsets.filter(|offset| indexes.contains(&(start + offset))));
 
             (!offsets.is_empty()).then(|| Match {
                 id,

@@ -39,6 +39,7 @@ const WINDOW_BYTES: usize = 16;
 const STEP_BYTES: usize = 1 + size_of::<u32>() + WINDOW_BYTES + 1;
 const MAX_STEPS: usize = 32;
 
+// In this order, a reference's own key sorts between those of the smaller and the greater members.
 const BELOW: u8 = 0;
 const END: u8 = 1;
 const ABOVE: u8 = 2;
@@ -98,10 +99,10 @@ pub(super) fn release_references(set: &mut Collection<'_>, keys: &[Bytes]) -> Re
             continue;
         };
 
-        let user = set
+        let remaining_key = set
             .scan_keys(&KeyRange::prefix(path), Direction::Forward)
             .next();
-        if user.transpose()?.is_none() {
+        if remaining_key.transpose()?.is_none() {
             set.delete(key, value_len);
         }
     }
@@ -113,7 +114,8 @@ fn push_step(member: &[u8], reference: &[u8], path: &mut Vec<u8>) {
     let pairs = member.iter().zip(reference);
     let common = pairs.take_while(|(own, other)| own == other).count();
 
-    // The more bytes a member shares with the reference, the closer to it is its key.
+    // The more bytes a member shares with the reference, the closer to it is its key. Above the
+    // reference, closer means smaller, so the offset is inverted.
     let (side, offset) = match member.cmp(reference) {
         Ordering::Less => (BELOW, common as u32),
         _ => (ABOVE, !(common as u32)),
@@ -124,6 +126,7 @@ fn push_step(member: &[u8], reference: &[u8], path: &mut Vec<u8>) {
     let window = &member[common..member.len().min(common + WINDOW_BYTES)];
     path.extend(window);
     path.extend(std::iter::repeat_n(0, WINDOW_BYTES - window.len()));
+    // The length tells the padding from real zero bytes, and sorts the shorter member first.
     path.push(window.len() as u8);
 }
 

@@ -39,7 +39,8 @@ impl Page {
             let start = encoded.len();
             let content = element.unwrap_or_default();
             encoded.reserve(content.len() + 2 * CHECKSUM_BYTES);
-            put_number(element.map_or(0, |it| it.len() as u64 + 1), &mut encoded);
+            let length_code = element.map_or(0, |bytes| bytes.len() as u64 + 1);
+            put_number(length_code, &mut encoded);
             encoded.extend_from_slice(content);
 
             let checksum = crc32fast::hash(&encoded[start..]);
@@ -67,7 +68,8 @@ impl Page {
     pub(super) fn salvage(record: &[u8], len: u64) -> Self {
         let len = len as usize;
         if len == 1 {
-            // A single element can be large, and is intact only if the engine's checksum is hit.
+            // A single element can be large, so skip the search below. It can still be intact, if
+            // the damage is in the engine's checksum.
             return Self::new([intact_elements(record).next().and_then(content)]);
         }
 
@@ -144,6 +146,8 @@ impl Page {
 
     /// Returns how many elements at `end` fit into `max_bytes`.
     pub(super) fn count_fitting(&self, end: End, max_bytes: usize) -> u64 {
+        // Elements can only be decoded from the left. So for the right end, an element fits if the
+        // bytes from its start to the end of the page do.
         let mut count = 0;
         let mut offset = 0;
 

@@ -60,8 +60,10 @@ pub(super) fn beyond<'a>(
 ) -> Stored<'a, PageId> {
     let positions = match (place, end) {
         _ if place == end.opposite().place() => return Box::new(std::iter::empty()),
-        (PagePlace::Inner(position), End::Left) => position.checked_add(1).map(|it| it..=u128::MAX),
-        (PagePlace::Inner(position), End::Right) => position.checked_sub(1).map(|it| 0..=it),
+        (PagePlace::Inner(position), End::Left) => {
+            position.checked_add(1).map(|next| next..=u128::MAX)
+        }
+        (PagePlace::Inner(position), End::Right) => position.checked_sub(1).map(|last| 0..=last),
         _ => Some(0..=u128::MAX),
     };
 
@@ -90,6 +92,7 @@ pub(super) fn inner_pages<'a>(
 /// Returns the page of a list that has the element at `index`, and the element's index within it.
 /// `index` must be below the length.
 pub(super) fn locate(list: &Collection<'_>, index: u64) -> Result<(PageId, u64)> {
+    // Search from the nearer end. `distance` is the number of elements that are still to skip.
     let (end, mut distance) = if index < list.len / 2 {
         (End::Left, index)
     } else {
@@ -103,6 +106,7 @@ pub(super) fn locate(list: &Collection<'_>, index: u64) -> Result<(PageId, u64)>
     let pages = if distance < end_len + inner_len {
         all(list, end)
     } else {
+        // The buckets count only the inner pages.
         distance -= end_len;
         beyond(list, skip_buckets(list, end, &mut distance)?, end)
     };
@@ -131,7 +135,10 @@ pub(super) fn read(collection: &Collection<'_>, id: PageId) -> Result<Page> {
     }
 }
 
-/// Reads `pages` one after another. The longer this goes on, the more of them it announces at once.
+/// Reads `pages` one after another. Each page keeps the `T` that the caller has attached to it.
+///
+/// The number of prefetched pages doubles with each group. So a caller that stops early fetches
+/// few pages, and a long read needs few requests.
 pub(super) fn read_all<'a, T: 'a>(
     collection: &'a Collection<'_>,
     mut pages: impl Iterator<Item = Result<(PageId, T)>> + 'a,
@@ -156,8 +163,8 @@ pub(super) fn read_all<'a, T: 'a>(
     });
 
     Box::new(groups.flatten().map(|page| {
-        let (id, note) = page?;
-        Ok((read(collection, id)?, note))
+        let (id, attachment) = page?;
+        Ok((read(collection, id)?, attachment))
     }))
 }
 
@@ -177,18 +184,18 @@ pub(super) fn push(collection: &mut Collection<'_>, end: End, elements: &Page) -
     write_end(collection, end, page.extended(end, elements))
 }
 
-/// Removes `count` elements at `end`. Reads at most one page, which loses only some of its own.
+/// Removes `count` elements at `end`. Reads only the page that is partly removed, if there is one.
 pub(super) fn discard(collection: &mut Collection<'_>, end: End, mut count: u64) -> Result<()> {
     let mut whole = Vec::new();
-    let mut cut = None;
+    let mut partial = None;
     let mut pages = all(collection, end);
-    while count > 0 && cut.is_none() {
+    while count > 0 && partial.is_none() {
         let page = pages.next().ok_or_else(|| collection.damaged())??;
         if page.len <= count {
             count -= page.len;
             whole.push(page);
         } else {
-            cut = Some(page);
+            partial = Some(page);
         }
     }
     drop(pages);
@@ -198,7 +205,7 @@ pub(super) fn discard(collection: &mut Collection<'_>, end: End, mut count: u64)
     }
     erase(collection, &whole)?;
 
-    if let Some(id) = cut {
+    if let Some(id) = partial {
         let mut rest = read(collection, id)?;
         rest.take(end, count);
 

@@ -24,9 +24,15 @@ use crate::keyspace::{put_number, take_number};
 /// The first byte of all keys in the score index, and so the bound of the first bucket.
 pub(super) const INDEX: &[u8] = b"s";
 const TAG: u8 = b'r';
+/// Number of bytes before the bound in the key of a bucket: [`TAG`] and the level.
+const PREFIX_BYTES: usize = 2;
 /// Maximum size of a bucket on level 1, and the factor from one level to the next.
 const CAPACITY: u64 = if cfg!(test) { 8 } else { 256 };
 const FANOUT: u64 = if cfg!(test) { 4 } else { 128 };
+/// A bucket may be merged once its size is at most its capacity divided by this number.
+const MERGE_DIVISOR: u64 = 8;
+/// Number of buckets per change up to which [`prefetch`] loads all buckets.
+const BUCKETS_PER_CHANGE: u64 = 4;
 
 #[derive(Clone)]
 struct Bucket {
@@ -37,7 +43,7 @@ struct Bucket {
 /// Announces `count` changes of the index. If there are only a few buckets for each change, one
 /// scan of all buckets replaces the scans of all changes.
 pub(super) fn prefetch(set: &mut Collection<'_>, count: usize) -> Result<()> {
-    if count > 1 && levels(set) > 0 && set.len / CAPACITY <= 4 * count as u64 {
+    if count > 1 && levels(set) > 0 && set.len / CAPACITY <= BUCKETS_PER_CHANGE * count as u64 {
         set.load(TAG)?;
     }
     Ok(())
@@ -50,6 +56,7 @@ pub(super) fn add(set: &mut Collection<'_>, key: &[u8]) -> Result<()> {
         resize(set, level, &bucket, bucket.size + 1)?;
     }
 
+    // A new top level begins as one bucket with all keys, which `store` then splits.
     let level = levels(set) + 1;
     if set.len > capacity(level) {
         set.header.rank_levels = level;
@@ -72,7 +79,7 @@ pub(super) fn remove(set: &mut Collection<'_>, mut keys: &[Bytes]) -> Result<()>
 
 /// Subtracts `count` from `lowest`, a bucket of level 1, and from the buckets above it.
 fn shrink(set: &mut Collection<'_>, lowest: &Bucket, count: u64) -> Result<()> {
-    let mut parent = Bytes::from_static(INDEX);
+    let mut parent_bound = Bytes::from_static(INDEX);
     let mut small = Vec::new();
 
     for level in (1..=levels(set)).rev() {
@@ -83,10 +90,11 @@ fn shrink(set: &mut Collection<'_>, lowest: &Bucket, count: u64) -> Result<()> {
         let size = bucket.size.saturating_sub(count);
         resize(set, level, &bucket, size)?;
 
-        if size <= capacity(level) / 8 && bucket.bound != parent {
+        // The first child of a bucket must stay, because the level above uses its bound.
+        if size <= capacity(level) / MERGE_DIVISOR && bucket.bound != parent_bound {
             small.push((level, bucket.bound.clone()));
         }
-        parent = bucket.bound;
+        parent_bound = bucket.bound;
     }
 
     for (level, bound) in small {
@@ -176,6 +184,8 @@ pub(super) fn repair(set: &mut Collection<'_>) -> Result<bool> {
     Ok(true)
 }
 
+/// Returns true if each bucket of `level` has the total size of its children, and begins at the
+/// bound of one. On level 1, a bound may be a key that was removed.
 fn agrees_with_level_below(set: &Collection<'_>, level: u8) -> Result<bool> {
     let upper: Vec<_> = whole_level(set, level).collect::<Result<_>>()?;
     if upper.first().is_none_or(|first| first.bound != INDEX) {
@@ -220,6 +230,8 @@ fn resize(set: &mut Collection<'_>, level: u8, bucket: &Bucket, size: u64) -> Re
 /// Adds a bucket, or two halves if it is too large. The level below must be up to date.
 fn store(set: &mut Collection<'_>, level: u8, bound: &[u8], mut size: u64) -> Result<()> {
     if size > capacity(level) {
+        // The new bound must also be one on the level below. So split at the start of the child
+        // that has the middle key, unless this is the first child.
         let (middle, rank) = find(set, level - 1, bound, size / 2)?;
         let first_size = size / 2 - rank;
         if first_size > 0 {
@@ -259,7 +271,7 @@ fn buckets<'a>(
     Box::new(set.scan(&range, direction).map(move |record| {
         let (key, mut value) = record?;
         Ok(Bucket {
-            bound: key.slice(2..),
+            bound: key.slice(PREFIX_BYTES..),
             size: take_number(&mut value).ok_or_else(|| set.damaged())?,
         })
     }))

@@ -20,6 +20,8 @@ const REGISTERS: usize = 1 << INDEX_BITS;
 /// Number of bits of a hash that decide the value of a register.
 const VALUE_BITS: usize = 64 - INDEX_BITS as usize;
 
+/// Size of a register in the dense form.
+const REGISTER_BITS: usize = 6;
 const HEADER_BYTES: usize = 16;
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
@@ -57,7 +59,7 @@ impl Sketch {
                 Self::from_sparse(runs).ok_or(DAMAGED)
             }
             Some(([b'H', b'Y', b'L', b'L', DENSE, ..], bits))
-                if bits.len() * 8 == REGISTERS * 6 =>
+                if bits.len() * 8 == REGISTERS * REGISTER_BITS =>
             {
                 Ok(Self::from_dense(bits))
             }
@@ -95,6 +97,7 @@ impl Sketch {
         let mut sketch = Self::default();
         let mut rest = &mut sketch.registers[..];
         while let Some(&code) = runs.split_off_first() {
+            // The module's comment shows the three codes. `last` is their n: the length minus 1.
             let (value, last) = match code >> 6 {
                 0 => (0, code.into()),
                 1 => (
@@ -131,6 +134,8 @@ impl Sketch {
 
     pub(crate) fn add(&mut self, element: &[u8]) {
         let hash = murmur_hash_64a(element);
+        // The lowest bits choose the register, and the others give the value. The extra bit ends
+        // the count if all of those are 0.
         let position = (hash >> INDEX_BITS | 1 << VALUE_BITS).trailing_zeros() as u8 + 1;
         let register = &mut self.registers[hash as usize % REGISTERS];
         *register = position.max(*register);
@@ -146,7 +151,7 @@ impl Sketch {
     /// Estimates the number of elements with algorithm 6 of Otmar Ertl, "New cardinality estimation
     /// algorithms for HyperLogLog sketches", arXiv:1702.01284.
     pub(crate) fn estimate(&self) -> u64 {
-        let mut counts = [0_u32; 64];
+        let mut counts = [0_u32; 1 << REGISTER_BITS];
         for &value in &self.registers {
             counts[usize::from(value)] += 1;
         }

@@ -17,6 +17,7 @@ use super::{Collection, Stored, Table};
 use crate::Result;
 use crate::keyspace::Fault;
 
+/// Offset at which the score ends and the member begins, in a key of the index.
 const SCORE_END: usize = INDEX.len() + size_of::<f64>();
 const SIGN_BIT: u64 = 1 << 63;
 
@@ -444,10 +445,10 @@ impl<'a> SortedSet<'a> {
         keys: &mut Peekable<Stored<'_, Bytes>>,
         direction: Direction,
     ) -> Vec<Result<Entry>> {
-        let is_alike =
+        let is_in_group =
             |key: &Result<Bytes>| matches!(key, Ok(key) if group_in(key) == group_in(first));
         let mut group = vec![self.decode(first)];
-        while let Some(key) = keys.next_if(is_alike) {
+        while let Some(key) = keys.next_if(is_in_group) {
             group.push(key.and_then(|key| self.decode(&key)));
         }
 
@@ -464,7 +465,7 @@ impl<'a> SortedSet<'a> {
             None => (key.len() >= SCORE_END).then(|| key.slice(SCORE_END..)),
         };
         let member = member.ok_or_else(|| self.records().damaged())?;
-        let score = from_ordered((&key[INDEX.len()..]).get_u64());
+        let score = from_sortable_bits((&key[INDEX.len()..]).get_u64());
         Ok(Entry { member, score })
     }
 }
@@ -495,6 +496,8 @@ pub(crate) fn decode_score(value: &[u8]) -> f64 {
 
 /// Maps scores to integers with the same order. Both zeros give the same result.
 fn sortable_bits(score: f64) -> u64 {
+    // The bits of a float sort by magnitude. Setting the sign bit puts the positive scores last,
+    // and inverting a negative score puts the larger magnitudes first. Adding 0 turns -0 into 0.
     let bits = (score + 0.0).to_bits();
     if bits & SIGN_BIT == 0 {
         bits ^ SIGN_BIT
@@ -504,7 +507,7 @@ fn sortable_bits(score: f64) -> u64 {
 }
 
 /// Undoes [`sortable_bits`].
-fn from_ordered(number: u64) -> f64 {
+fn from_sortable_bits(number: u64) -> f64 {
     let bits = if number & SIGN_BIT != 0 {
         number ^ SIGN_BIT
     } else {

@@ -309,6 +309,7 @@ impl<'a> Stream<'a> {
         let mut count = 0;
         for page in pages::all(&self.collection, End::Left) {
             let page = page?;
+            // The position of an inner page is its last id, so most pages need not be read.
             let older = match page.place {
                 PagePlace::Inner(last) if Id(last) < min_id => page.len,
                 PagePlace::Inner(_) if page.len == 1 => 0,
@@ -335,7 +336,7 @@ impl<'a> Stream<'a> {
                 None => self
                     .read_slots(page)?
                     .first()
-                    .map_or(Id::MIN, |it| *it.ids.end()),
+                    .map_or(Id::MIN, |slot| *slot.ids.end()),
             },
         };
         Ok(())
@@ -346,13 +347,14 @@ impl<'a> Stream<'a> {
         let outer = self.collection.header.pages;
         let is_near_start = outer
             .first_inner
-            .is_none_or(|it| PagePlace::Inner(id.0) <= it.place);
+            .is_none_or(|page| PagePlace::Inner(id.0) <= page.place);
         if !is_near_start {
             let positions = id.0..=u128::MAX;
             let mut inner = pages::inner_pages(&self.collection, positions, Direction::Forward);
             return Ok(inner.next().transpose()?.or(outer.tail));
         }
 
+        // The head has no position, so only its entries show where it ends.
         if let Some(head) = outer.head
             && let Some(last) = self.read_slots(head)?.pop()
             && id <= *last.ids.end()

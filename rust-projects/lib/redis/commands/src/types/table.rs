@@ -25,6 +25,8 @@ const SMALL_BYTES: u64 = 1 << 20;
 /// Number of neighbours among which a random member is chosen. The gaps between digests differ,
 /// so the first member after a random digest alone would be an uneven choice.
 const NEIGHBOURS: usize = 16;
+/// Limits the attempts to draw different fields. It only matters if records are missing.
+const ATTEMPTS_PER_FIELD: u64 = 64;
 
 /// A name and its value. The members of a set have empty values.
 pub(crate) type Field = (Bytes, Bytes);
@@ -172,8 +174,7 @@ impl<'a> Table<'a> {
         }
 
         let mut fields = BTreeMap::new();
-        // The limit on the attempts only matters if records are missing.
-        for _ in 0..count * 64 {
+        for _ in 0..count * ATTEMPTS_PER_FIELD {
             let (name, value) = self.random_field()?;
             fields.insert(name, value);
             if fields.len() as u64 == count {
@@ -207,6 +208,8 @@ impl<'a> Table<'a> {
             return Self::union(tables, order);
         }
 
+        // Only names of the first table can be in the result. For an intersection, that is the
+        // smallest table.
         let fields = tables[order[0]].fields()?;
         let look_up = move |field: Result<Field>| {
             let (name, value) = field?;
@@ -306,6 +309,7 @@ fn encode(name: &[u8], value: &[u8]) -> Bytes {
 
 /// Returns the number of bytes that a name of `len` bytes takes in its record.
 fn encoded_len(len: usize) -> usize {
+    // The length comes first, in LEB128: one byte for each digit in base 128.
     len.max(1).ilog(128) as usize + 1 + len
 }
 

@@ -44,8 +44,11 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
 
 /// Rounds `number`, and returns its lowest 32 bits.
 fn to_bits(number: f64) -> i32 {
-    // As in Redis: after the addition, the last bit of the mantissa has the value 1.
-    (number + (3_u64 << 51) as f64).to_bits() as i32
+    // As in Redis: from 2^52 to 2^53, the last bit of the mantissa has the value 1. Adding the
+    // middle of this range leaves the rounded number in the lowest bits, in two's complement.
+    const ROUNDING_BIAS: f64 = ((1_u64 << 52) + (1_u64 << 51)) as f64;
+
+    (number + ROUNDING_BIAS).to_bits() as i32
 }
 
 /// Returns the last `digits` hexadecimal digits of `x`, in capitals if `digits` is negative.

@@ -106,6 +106,7 @@ impl Encoder<'_> {
                 Err(Error::runtime("Cannot serialise, excessive nesting"))
             }
             Value::Table(table) => match array_length(&table, &self.settings)? {
+                // An empty table also becomes an object.
                 0 => self.object(&table, depth + 1),
                 length => self.array(&table, length, depth + 1),
             },
@@ -210,6 +211,7 @@ fn unserialisable(value: &Value, reason: &str) -> Error {
 fn array_length(table: &Table, settings: &Settings) -> Result<i64> {
     let mut length = 0;
     let mut count = 0;
+    // Only the keys matter, and every Lua value converts to a `bool`.
     for pair in table.pairs::<Value, bool>() {
         let (Value::Integer(index @ 1..), _) = pair? else {
             return Ok(0);
@@ -331,6 +333,7 @@ impl Decoder<'_> {
             let is_end = self.rest[at] == b'"';
             self.rest = &self.rest[at + 1..];
 
+            // A string without escapes needs no intermediate copy.
             if is_end && text.is_empty() {
                 return self.lua.create_string(plain);
             }
@@ -383,8 +386,8 @@ impl Decoder<'_> {
         Err(self.expected(&format!("'{}'", char::from(byte))))
     }
 
-    fn expected(&self, what: &str) -> Error {
+    fn expected(&self, token: &str) -> Error {
         let at = self.length - self.rest.len() + 1;
-        Error::runtime(format!("invalid JSON: expected {what} at character {at}"))
+        Error::runtime(format!("invalid JSON: expected {token} at character {at}"))
     }
 }

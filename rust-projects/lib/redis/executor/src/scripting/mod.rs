@@ -277,6 +277,8 @@ impl Interpreter {
 
         let exceeded = sandbox.guard.exceeded();
         self.sandbox.set(Some(sandbox).filter(Sandbox::is_reusable));
+        // An exceeded limit overrides even a success, so that a killed script changes nothing.
+        // `Unreadable` only stands for the error of a command, which is reported instead.
         match (result, exceeded) {
             (Err(Failure::Data(error)), Some(Limit::Unreadable) | None) => {
                 Err(Failure::Data(error))

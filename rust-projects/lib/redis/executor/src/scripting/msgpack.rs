@@ -30,6 +30,7 @@ fn write(bytes: &mut Vec<u8>, value: Value, depth: usize, guard: &Guard) -> Resu
         Value::Integer(number) => {
             encode::write_sint(bytes, number).map_err(Error::external)?;
         }
+        // Use the shorter form if it loses nothing.
         Value::Number(number) if f64::from(number as f32).to_bits() == number.to_bits() => {
             encode::write_f32(bytes, number as f32).map_err(Error::external)?;
         }
@@ -49,6 +50,8 @@ fn write(bytes: &mut Vec<u8>, value: Value, depth: usize, guard: &Guard) -> Resu
 
 /// Writes an array if the keys of `table` are 1 to n, and otherwise a map.
 fn write_table(bytes: &mut Vec<u8>, table: &Table, depth: usize, guard: &Guard) -> Result<()> {
+    // Keys are distinct, so n positive integers are 1 to n exactly if the highest one is n. Any
+    // other key sets `highest` to a value that no count can reach.
     let mut count = 0_u32;
     let mut highest = 0;
     table.for_each(|key: Value, _: bool| {

@@ -198,6 +198,7 @@ impl Sandbox {
 
         let [keys, values] =
             args.map(|args| convert::list(lua, args.iter().cloned().map(Reply::Bulk)));
+        // Hash the seed, so that all its 64 bits affect the 32 that are passed to Lua.
         let mut hasher = DefaultHasher::new();
         hasher.write_u64(seed);
         let seed = hasher.finish() as u32;
@@ -205,6 +206,8 @@ impl Sandbox {
 
         let calls = RefCell::new(calls);
         let execute = |values| calls.borrow_mut().call(values, guard);
+        // These functions borrow `calls`, so they work only within the scope. `redis.call` raises
+        // an error reply as a Lua error, and `redis.pcall` returns it as a value.
         let result = lua.scope(|scope| {
             let call = scope.create_function(|lua, values| match execute(values)? {
                 Reply::Error(message) => Err(error_reply(message)),
@@ -358,7 +361,10 @@ fn current_line(lua: &Lua) -> Option<usize> {
     (0..MAX_SEARCHED_CALLS).find_map(|level| {
         lua.inspect_stack(level, |call| {
             let names = [Kind::Script, Kind::Library].map(Kind::chunk_name);
-            let is_script = call.source().source.is_some_and(|it| names.contains(&&*it));
+            let is_script = call
+                .source()
+                .source
+                .is_some_and(|name| names.contains(&&*name));
             call.current_line().filter(|_| is_script)
         })?
     })

@@ -78,6 +78,7 @@ impl Script {
             let Some(end) = memchr::memchr(b'\n', &text) else {
                 return refuse("ERR Invalid script shebang");
             };
+            // The line break stays in `code`, so that errors have the right line numbers.
             flags = Some(parse_flags(&String::from_utf8_lossy(&code.split_to(end)))?);
         }
 

@@ -40,6 +40,7 @@ impl Number {
         let bits = match self {
             Self::Single => (number as f32).to_bits().into(),
             Self::Double => number.to_bits(),
+            // A direct cast would turn a negative number into 0, not into its two's complement.
             Self::Signed | Self::Unsigned => number as i128 as u64,
         };
         bits.to_le_bytes()
@@ -49,6 +50,7 @@ impl Number {
     fn decode(self, bits: u64, size: usize) -> f64 {
         let unused = 64 - 8 * size.min(8);
         match self {
+            // The shifts extend the sign.
             Self::Signed => ((bits << unused) as i64 >> unused) as f64,
             Self::Unsigned => bits as f64,
             Self::Single => f32::from_bits(bits as u32).into(),
@@ -89,6 +91,7 @@ impl<'a> Format<'a> {
         };
 
         let integer = Kind::Number(match letter {
+            // Lower-case letters stand for signed integers.
             b'a'.. => Number::Signed,
             _ => Number::Unsigned,
         });
@@ -185,6 +188,7 @@ pub(super) fn pack(
             Kind::Bytes | Kind::Terminated => {
                 let text = LuaString::from_lua(next_value(), lua)?.as_bytes();
                 match text.get(..size) {
+                    // `s` and `c0` have the size 0, and take the whole string.
                     Some([]) => record.extend_from_slice(&text),
                     Some(beginning) => record.extend_from_slice(beginning),
                     None => return fail("string too short"),

@@ -155,6 +155,8 @@ struct Editor<'a> {
 }
 
 impl Editor<'_> {
+    /// Returns the bytes in `range` with the changes applied. Reads nothing if all of them have
+    /// changed.
     fn bytes(&self, range: Range<usize>) -> Result<Vec<u8>> {
         let changes = self.changes.range(range.clone());
         let mut bytes = if changes.clone().count() < range.len() {
@@ -209,6 +211,7 @@ impl Editor<'_> {
         let pages = indexes.chunk_by(|a, b| a / PAGE_BYTES == b / PAGE_BYTES);
         context.check_written(pages.clone().skip(1).count() * PAGE_BYTES)?;
 
+        // Each write must see the metadata and the chunks that the previous one has stored.
         let mut overlay = Overlay::new(context.reader);
         for page in pages {
             let patch = self.bytes(page[0]..page[page.len() - 1] + 1)?;

@@ -10,7 +10,8 @@ use std::ops::Range;
 
 /// The radius that Redis uses, in metres.
 const EARTH_RADIUS: f64 = 6_372_797.560_856;
-const STEPS: i64 = 1 << 26;
+const STEP_BITS: u32 = 26;
+const STEPS: i64 = 1 << STEP_BITS;
 /// A search reads at most this many cells in each direction.
 const MAX_CELLS: i64 = 4;
 
@@ -38,8 +39,11 @@ impl Axis {
     }
 }
 
+/// Returns the Morton code: `column` in the odd bits and `row` in the even bits. Each has one bit
+/// more than [`STEP_BITS`], because it can equal [`STEPS`].
 fn interleave(column: i64, row: i64) -> i64 {
-    let spread = |step: i64| (0..27).fold(0, |bits, bit| bits | (step >> bit & 1) << (2 * bit));
+    let spread =
+        |step: i64| (0..=STEP_BITS).fold(0, |bits, bit| bits | (step >> bit & 1) << (2 * bit));
     spread(column) << 1 | spread(row)
 }
 
@@ -77,7 +81,9 @@ impl Point {
             LONGITUDE.step(self.longitude),
             Axis { limit: 90.0 }.step(self.latitude),
         );
-        let digits = (1..=10).map(|count| DIGITS[(bits >> (52 - 5 * count)) as usize % 32]);
+        // Each digit takes the next five bits, beginning with the highest ones.
+        let digits =
+            (1..=10_u32).map(|count| DIGITS[(bits >> (2 * STEP_BITS - 5 * count)) as usize % 32]);
         digits.chain([b'0']).collect()
     }
 
@@ -128,6 +134,7 @@ impl Shape {
         let latitude = (center.latitude.abs() + north)
             .min(LATITUDE.limit)
             .to_radians();
+        // Solve the haversine formula for the longitude, with both points at this latitude.
         let sine = (east / EARTH_RADIUS / 2.0).min(FRAC_PI_2).sin() / latitude.cos();
         (2.0 * sine.min(1.0).asin().to_degrees(), north)
     }
@@ -141,6 +148,8 @@ impl Shape {
         let [left, right] = steps(LONGITUDE, center.longitude, east);
         let [low, high] = steps(LATITUDE, center.latitude, north).map(|row| row.clamp(0, STEPS));
 
+        // A cell is 2^scale steps wide. Double it until `MAX_CELLS` of them cover the area in each
+        // direction, however the area is aligned to the grid.
         let mut scale = 0;
         while (right - left).max(high - low) >> scale >= MAX_CELLS - 1 {
             scale += 1;

@@ -25,13 +25,19 @@ enum Form {
     SearchStore,
 }
 
+/// The way in which the client has given the center.
+#[derive(Clone, Copy)]
+enum Origin {
+    Member,
+    Point,
+}
+
 /// The arguments of a search.
 #[derive(Default)]
 struct Query<'a> {
     /// `None` if the center is a member of a key that does not exist.
     center: Option<Point>,
-    /// True if the center was given as a member, and false for coordinates.
-    is_from_member: Option<bool>,
+    origin: Option<Origin>,
     shape: Option<Shape>,
     /// Length of the client's unit in metres.
     unit: f64,
@@ -56,13 +62,13 @@ struct Match {
 impl<'a> Query<'a> {
     fn set_point(&mut self, longitude: &[u8], latitude: &[u8]) -> CommandResult<()> {
         self.center = Some(parse_point(longitude, latitude)?);
-        self.is_from_member = Some(false);
+        self.origin = Some(Origin::Point);
         Ok(())
     }
 
     fn set_member(&mut self, set: &SortedSet<'_>, member: &[u8]) -> CommandResult<()> {
         self.center = locate(set, member)?;
-        self.is_from_member = Some(true);
+        self.origin = Some(Origin::Member);
         if self.center.is_none() && set.len() > 0 {
             return refuse("ERR could not decode requested zset member");
         }
@@ -138,11 +144,12 @@ impl<'a> Query<'a> {
         args: &'a [Bytes],
         set: &SortedSet<'_>,
     ) -> CommandResult<&'a [Bytes]> {
-        match (name, args, self.is_from_member, self.shape) {
-            (b"FROMMEMBER", [member, rest @ ..], None | Some(true), _) => {
+        // An option may be repeated, but not be combined with its alternative.
+        match (name, args, self.origin, self.shape) {
+            (b"FROMMEMBER", [member, rest @ ..], None | Some(Origin::Member), _) => {
                 self.set_member(set, member).map(|()| rest)
             }
-            (b"FROMLONLAT", [longitude, latitude, rest @ ..], None | Some(false), _) => {
+            (b"FROMLONLAT", [longitude, latitude, rest @ ..], None | Some(Origin::Point), _) => {
                 self.set_point(longitude, latitude).map(|()| rest)
             }
             (b"BYRADIUS", [radius, unit, rest @ ..], _, None | Some(Shape::Circle { .. })) => {
@@ -176,7 +183,7 @@ impl<'a> Query<'a> {
                 "STORE option in GEORADIUS"
             };
             format!("{subject} is not compatible with WITHDIST, WITHHASH and WITHCOORD options")
-        } else if is_search && self.is_from_member.is_none() {
+        } else if is_search && self.origin.is_none() {
             one_of("FROMMEMBER or FROMLONLAT")
         } else if is_search && self.shape.is_none() {
             one_of("BYRADIUS and BYBOX")
@@ -193,6 +200,7 @@ impl<'a> Query<'a> {
             return Ok(Vec::new());
         };
 
+        // The cells cover more than the area, so each of their entries is tested.
         let cut = |score: i64| Cut::at_score(score as f64, Side::Before);
         let cell = |scores: Range<i64>| {
             set.between(cut(scores.start)..cut(scores.end), Direction::Forward)
@@ -354,7 +362,10 @@ pub(crate) fn by_member_ro(
 /// Finds the key after the last STORE or STOREDIST of GEORADIUS and GEORADIUSBYMEMBER. In a valid
 /// command, only such a key can look like one of these options.
 pub(crate) fn target_key(args: &[Bytes]) -> Option<Range<usize>> {
-    let mut options = 5..args.len();
+    // The options of GEORADIUSBYMEMBER begin here. GEORADIUS has its unit at this position.
+    const FIRST_OPTION: usize = 5;
+
+    let mut options = FIRST_OPTION..args.len();
     let mut found = 0..0;
     while let Some(at) = options.next() {
         if matches!(&upper(&args[at])[..], b"STORE" | b"STOREDIST") {

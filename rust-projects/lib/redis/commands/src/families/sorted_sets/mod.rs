@@ -337,6 +337,7 @@ pub(crate) fn zmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 /// `BZMPOP timeout ...`: checks the timeout and executes ZMPOP.
 pub(crate) fn bzmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     timeout_seconds(&args[1])?;
+    // ZMPOP skips its first argument, so the timeout can stand in for the command's name.
     zmpop(&args[1..], context, batch)
 }
 

@@ -123,6 +123,7 @@ impl Bounds {
         direction: Direction,
         offset: u64,
     ) -> Result<Stored<'a, Entry>> {
+        // With an offset, go by ranks: the index of ranks skips entries without reading each one.
         let entries = if offset == 0
             && let Some(cuts) = self.cuts(set)?
         {
@@ -136,7 +137,8 @@ impl Bounds {
             set.at_ranks(ranks, direction)?
         };
 
-        let is_outside = |entry: &Result<Entry>| entry.as_ref().is_ok_and(|it| !self.admits(it));
+        let is_outside =
+            |entry: &Result<Entry>| entry.as_ref().is_ok_and(|entry| !self.admits(entry));
         Ok(Box::new(
             entries.take_while(move |entry| !is_outside(entry)),
         ))
@@ -253,6 +255,7 @@ impl Query {
                 return refuse("ERR syntax error, WITHSCORES cannot be combined with BYLEX");
             }
             (By::Rank, _) | (_, Forward) => Bounds::parse(by, &args[0], &args[1])?,
+            // A reversed range of scores or members has its maximum first.
             (_, Reverse) => Bounds::parse(by, &args[1], &args[0])?,
         };
 

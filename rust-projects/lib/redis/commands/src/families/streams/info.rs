@@ -126,7 +126,9 @@ fn overview(stream: &Stream<'_>) -> CommandResult {
 
 fn full(stream: &Stream<'_>, max: usize) -> CommandResult {
     let entries = entries_reply(stream, Id::ALL, Direction::Forward, max)?;
-    let groups = list(stream, stream.groups()?, |it| full_group(stream, &it, max))?;
+    let groups = list(stream, stream.groups()?, |group| {
+        full_group(stream, &group, max)
+    })?;
     describe_stream(stream, [("entries", entries), ("groups", groups)])
 }
 

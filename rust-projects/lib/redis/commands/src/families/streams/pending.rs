@@ -54,6 +54,7 @@ pub(crate) fn xack(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
 pub(crate) fn xpending(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let (min_idle_ms, rest) = match &args[3..] {
         [] => return summary(&read(context, &args[1])?, &args[2]),
+        // The longest form is `IDLE ms start end count consumer`.
         rest if rest.len() > 6 => return refuse(SYNTAX),
         [name, ms, rest @ ..] if name.eq_ignore_ascii_case(b"IDLE") && !rest.is_empty() => {
             (parse_count(ms)? as u64, rest)
@@ -69,7 +70,8 @@ pub(crate) fn xpending(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
     let stream = read(context, &args[1])?;
     let group = find_group(&stream, &args[2])?;
     let pending = stream.pending(&group, consumer.first().map(AsRef::as_ref), ids);
-    let idle = pending.filter(|it| !matches!(it, Ok(it) if idle_ms(it, context) < min_idle_ms));
+    let idle = pending
+        .filter(|entry| !matches!(entry, Ok(entry) if idle_ms(entry, context) < min_idle_ms));
 
     let items = Items::from_elements(context, idle.take(max), |pending| {
         let idle = count(idle_ms(&pending, context));
@@ -160,12 +162,12 @@ impl<'a> Claim<'a> {
             return Ok(stream.remove_pending(group, id)?);
         }
 
-        let earlier = match old {
+        let earlier_deliveries = match old {
             Some(old) if idle_ms(old, context) >= options.min_idle_ms => old.deliveries,
             None if options.force => 1,
             _ => return Ok(false),
         };
-        let deliveries = earlier.saturating_add((!options.just_id).into());
+        let deliveries = earlier_deliveries.saturating_add((!options.just_id).into());
         let pending = PendingEntry {
             id,
             consumer: self.consumer.clone(),
@@ -278,7 +280,8 @@ pub(crate) fn xautoclaim(
     let candidates = stream.pending(&group, None, ids);
     let candidates: Vec<_> =
         crate::Result::from_iter(candidates.take(max_examined.saturating_add(1)))?;
-    stream.prefetch_pending(&group, &Vec::from_iter(candidates.iter().map(|it| it.id)));
+    let candidate_ids = Vec::from_iter(candidates.iter().map(|entry| entry.id));
+    stream.prefetch_pending(&group, &candidate_ids);
 
     let mut claim = Claim::new(stream, group, &args[3], options);
     let mut candidates = candidates.iter();

@@ -20,6 +20,9 @@ use crate::{Blocking, Context, Error};
 /// an error, and then executes the command again in a place for long requests.
 const MIN_SHORTENED_BYTES: usize = 8 << 20;
 
+/// Estimated size of the records of a pending entry without the consumer's name, in bytes.
+const PENDING_ENTRY_BYTES: usize = 128;
+
 /// The arguments of XREAD or XREADGROUP.
 #[derive(Default)]
 pub(crate) struct Read<'a> {
@@ -113,7 +116,7 @@ impl ReadBudget {
     fn new(context: &Context<'_>, request: &Read<'_>) -> Self {
         // A pending entry has two records, and one of them has the consumer's name.
         let deliveries = request.member.map_or(usize::MAX, |(_, consumer)| {
-            let by_size = context.limits.batch_bytes / (128 + consumer.len());
+            let by_size = context.limits.batch_bytes / (PENDING_ENTRY_BYTES + consumer.len());
             by_size.min(context.limits.batch_keys / 2) / 2
         });
 
@@ -123,16 +126,17 @@ impl ReadBudget {
         }
     }
 
-    /// Returns the first of `entries` that fit. Each stream gets at least one.
+    /// Returns the first of `entries` that fit. Each stream gets at least one. An entry is a
+    /// receipt, from which the caller can record the delivery, and a reply.
     fn fill<T>(
         &mut self,
         entries: impl Iterator<Item = crate::Result<(T, Reply)>>,
     ) -> CommandResult<(Vec<T>, Vec<Reply>)> {
-        let mut notes = Vec::new();
+        let mut receipts = Vec::new();
         let mut replies = Vec::new();
 
         for entry in entries {
-            let (note, reply) = match entry {
+            let (receipt, reply) = match entry {
                 // The entries before a damaged one are delivered first.
                 Err(Error::DamagedEntry { .. }) if !replies.is_empty() => break,
                 entry => entry?,
@@ -144,10 +148,10 @@ impl ReadBudget {
             }
             self.reply_bytes = self.reply_bytes.saturating_sub(bytes);
             self.deliveries = self.deliveries.saturating_sub(1);
-            notes.push(note);
+            receipts.push(receipt);
             replies.push(reply);
         }
-        Ok((notes, replies))
+        Ok((receipts, replies))
     }
 }
 
@@ -201,6 +205,7 @@ fn read_after(
     budget: &mut ReadBudget,
 ) -> CommandResult<Option<Reply>> {
     let ids = match id {
+        // `$` stands for the last id, which no entry follows.
         b"$" => return Ok(None),
         b">" => {
             return refuse(
