@@ -8,8 +8,7 @@
 //! | refused | reason |
 //! |---|---|
 //! | gamma = delta | anyone can forge, as above |
-//! | alpha, beta, gamma, delta or an input's point is the identity | a term of the equation is missing; such an input can be changed at
-//! will |
+//! | alpha, beta, gamma, delta or an input's point is the identity | a term of the equation is missing; such an input can be changed at will |
 //! | alpha, beta or delta is the group's generator or a small multiple of it | the secret is known, as in powers of tau without a contribution |
 //! | two of beta, gamma and delta have a small ratio, such as delta = -gamma | anyone can merge two terms of the equation, and forge |
 //! | beta or delta not the same in G1 and G2 | proofs would not verify, or would reveal the witness |
@@ -135,7 +134,7 @@ impl std::fmt::Display for Element {
 }
 
 impl VerifyingKey {
-    /// Checks everything that can be checked with a verification key alone. Takes four subgroup
+    /// Checks everything that can be checked with a verification key alone. Takes three subgroup
     /// checks and no pairing.
     ///
     /// # Errors

@@ -41,7 +41,7 @@ pub struct Limits {
     pub max_arg_bytes: usize,
     /// Maximum length of an encoded request, in bytes.
     pub max_request_bytes: usize,
-    /// Maximum length of an inline command without its line end, in bytes.
+    /// Maximum length of an inline command without its final LF, in bytes.
     pub max_inline_bytes: usize,
 }
 

@@ -123,7 +123,11 @@ fn non_numeric_inputs_are_refused_without_showing_their_value() {
     );
     says(r#"{"a":1,"a":8765}"#, ".", "the signal a occurs twice");
     says(r#"{"p":{"x":1},"p.x":8765}"#, ".", "p.x occurs twice");
-    says(r#"{"statement":"x","public":{"a":1},"private":{"a":8765}}"#, "private", "a occurs twice");
+    says(
+        r#"{"statement":"x","public":{"a":1},"private":{"a":8765}}"#,
+        "private",
+        "a occurs twice",
+    );
     says(
         &format!(r#"{{"{}":8765}}"#, "a".repeat(1025)),
         ".",
