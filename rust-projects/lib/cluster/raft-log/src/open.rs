@@ -6,7 +6,8 @@
 //!    page cache only. It may end in bytes that were never reported as durable; these are cut off.
 //! 3. If the last file ends with a batch and a footer, the log had continued in another file, which
 //!    is missing. This is damage too. A clean close writes the state before the footer.
-//! 4. Nothing is cut off or removed until the log is known to be complete. So a log that has lost
+//! 4. The empty segments at the end have consecutive ids. A missing one may have contained frames.
+//! 5. Nothing is cut off until the log is known to be complete. So a log that has lost
 //!    data is refused at every later attempt too.
 
 use std::path::Path;
@@ -28,8 +29,6 @@ pub(crate) struct Opened {
     pub(crate) writable: Vec<Segment>,
     /// The highest id of a segment file, including the empty ones.
     pub(crate) last_id: u32,
-    /// Ids of empty segments with a damaged header.
-    unusable: Vec<u32>,
 }
 
 /// Reads all segments, and prepares the last ones for more frames. The caller holds the directory's
@@ -49,6 +48,10 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
         }
         opened.read(segment, is_tail)?;
     }
+    if let Some(id) = missing_at_end(&found) {
+        let damage = Damage::new(&directory.segment_path(id), 0, "the segment is missing");
+        opened.replay.skip(damage);
+    }
     if let Some(oldest) = found.first() {
         opened.replay.check_complete(&oldest.path)?;
     }
@@ -63,11 +66,10 @@ impl Opened {
     fn read(&mut self, found: &SegmentFile, is_tail: bool) -> Result<()> {
         match &found.header {
             Ok(header) => self.read_frames(found, *header, is_tail)?,
-            // The file is too short to contain a frame, so its bad header hides no batch.
+            // The file is too short to contain a frame, so its bad header hides no batch. It stays
+            // until it is the oldest, because removing it would leave a gap in the ids.
             Err(what) if found.len <= HEADER_LEN as u64 => {
                 self.replay.damage.push(Damage::new(&found.path, 0, what));
-                self.unusable.push(found.id);
-                return Ok(());
             }
             Err(what) => self.replay.skip(Damage::new(&found.path, 0, what)),
         }
@@ -131,18 +133,12 @@ impl Opened {
         Ok(())
     }
 
-    /// Cuts off the torn tail, removes unusable files, and reserves room for frames.
+    /// Cuts off the torn tail, and reserves room for frames.
     fn prepare_for_writes(&mut self, directory: &Directory) -> Result<()> {
         if let Some(tail) = &self.tail {
             let file = directory.files.open(&tail.path)?;
             file.set_len(tail.offset)?;
             file.sync_data()?;
-        }
-
-        // Keep the last file until another one follows it. Otherwise the next open would miss a
-        // segment.
-        for &id in self.unusable.iter().filter(|&&id| id != self.last_id) {
-            directory.remove(id)?;
         }
 
         // On a full disk, the segments get no additional room.
@@ -162,6 +158,19 @@ impl Opened {
         }
         Ok(())
     }
+}
+
+/// Returns the id of a file that is missing before one of the empty segments at the end. An earlier
+/// gap needs no such check, because the frames after it show whether batches are lost.
+fn missing_at_end(segments: &[SegmentFile]) -> Option<u32> {
+    let exists = |id| segments.iter().any(|segment| segment.id == id);
+
+    segments
+        .iter()
+        .rev()
+        .take_while(|segment| segment.len <= HEADER_LEN as u64 && segment.id > 1)
+        .map(|empty| empty.id - 1)
+        .find(|&previous| !exists(previous))
 }
 
 /// Returns whether a segment ends with a batch and a footer, as it does after the log has changed

@@ -203,13 +203,26 @@ fn missing_segment_of_a_raft_log_is_detected() {
         .collect();
 
     let mut harmful = 0;
-    for path in &with_frames[..with_frames.len() - 1] {
+    for path in &with_frames {
         let disk = disk.fork();
         disk.remove(path).unwrap();
         disk.sync_dir(&dir()).unwrap();
         harmful += usize::from(check_detected(&disk, &expected, &name(path)));
     }
     assert!(harmful > 1, "only {harmful} missing segments lost data");
+}
+
+#[test]
+fn spare_segment_alone_is_not_an_empty_log() {
+    let (disk, _) = long_log();
+    for path in segments(&disk) {
+        if disk.read(&path).unwrap().len() > HEADER_BYTES {
+            disk.remove(&path).unwrap();
+        }
+    }
+
+    let damage = recover(&disk).unwrap_err().to_string();
+    assert!(damage.contains("the segment is missing"), "{damage}");
 }
 
 #[test]
@@ -283,6 +296,11 @@ fn damaged_spare_segments_do_not_look_like_a_missing_end() {
     let mut log = open(&disk).unwrap().0;
     log.append(&[entries(1, last..last + 50)]).unwrap();
     log.close().unwrap();
-    drop(open(&disk).unwrap());
+
+    // The damaged files are removed together with the entries before them.
+    let mut log = open(&disk).unwrap().0;
+    log.purge(id(1, last), &members([1])).unwrap();
+    log.reclaim().unwrap();
+    log.close().unwrap();
     content(&open(&disk).unwrap().1);
 }
