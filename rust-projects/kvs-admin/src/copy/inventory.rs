@@ -8,12 +8,10 @@ use commands::rdb::Value;
 use commands::{Database, Pair};
 use serde::Serialize;
 
-use super::place::{ALL_KEYS, OpenPlace};
+use super::place::{MARKER_KEY, OpenPlace};
 use crate::failure::Failure;
 use crate::progress::Progress;
 
-/// The key in database 0 of the target that marks an unfinished copy.
-pub(super) const MARKER_KEY: &str = "keyproof:copy";
 /// Maximum difference between the clocks of source and target. A key may be missing on one side if
 /// it expires within this time.
 pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
@@ -54,15 +52,12 @@ impl Inventory {
     /// Reads the keys of `source` that match `pattern`.
     pub(super) fn read(source: &mut OpenPlace, pattern: &[u8]) -> Result<Self, Failure> {
         let mut keys = BTreeMap::new();
-        summarise(source, pattern, "read:", |name, summary| {
-            keys.insert(name, summary);
-        })?;
-
-        if keys.contains_key(&marker()) {
-            return Err(Failure::Copy(
-                "the source contains an unfinished copy: finish that one first".into(),
-            ));
-        }
+        source.read_source(
+            pattern,
+            &mut summariser("read:", |name, summary| {
+                keys.insert(name, summary);
+            }),
+        )?;
         Ok(Self { keys })
     }
 
@@ -84,7 +79,7 @@ impl Inventory {
             summary.is_in_target = false;
         }
 
-        summarise(target, ALL_KEYS, "compare:", |name, copy| {
+        target.read(&mut summariser("compare:", |name, copy| {
             // A key that only the target has gets no checksum, so it counts as a difference.
             let original = self.keys.entry(name).or_insert(Summary {
                 checksum: None,
@@ -94,7 +89,7 @@ impl Inventory {
             let copy_expiry = copy.expires_at_ms.unwrap_or(0);
             original.is_in_target = original.checksum == copy.checksum
                 && original_expiry.abs_diff(copy_expiry) <= TOLERANCE_MS;
-        })?;
+        }))?;
 
         self.keys.remove(&marker());
         Ok(())
@@ -144,18 +139,16 @@ fn name(pair: &Pair) -> Name {
     (pair.database, pair.key[..].into())
 }
 
-/// Passes the summary of each matching key of `place` to `take`, and shows the progress after
+/// Returns a function that passes the summary of a pair to `take`, and shows the progress after
 /// `verb`.
-fn summarise(
-    place: &mut OpenPlace,
-    pattern: &[u8],
+fn summariser(
     verb: &'static str,
     mut take: impl FnMut(Name, Summary),
-) -> Result<(), Failure> {
+) -> impl FnMut(Pair) -> Result<(), Failure> {
     let mut progress = Progress::new(verb);
     let mut total = 0;
 
-    place.read(pattern, &mut |mut pair| {
+    move |mut pair| {
         clear_times(&mut pair.value);
         let payload = pair.value.to_payload();
         let summary = Summary {
@@ -170,7 +163,7 @@ fn summarise(
         progress.show_bytes(total);
         take(name(&pair), summary);
         Ok(())
-    })
+    }
 }
 
 /// Clears the times in consumer groups. For a large stream, a server reports them only as idle

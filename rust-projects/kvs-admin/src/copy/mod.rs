@@ -32,10 +32,12 @@ use storage_tikv::Location;
 use crate::data_dir;
 use crate::failure::Failure;
 use crate::progress::Progress;
-use inventory::{CLOCK_TOLERANCE, Inventory, MARKER_KEY, Range};
+use inventory::{CLOCK_TOLERANCE, Inventory, Range};
 use json_file::STANDARD_STREAM;
 use parts::{PART_WEIGHT, Request, parts};
-use place::{ALL_KEYS, OpenPlace, Place};
+use place::{ALL_KEYS, MARKER_KEY, OpenPlace, Place};
+
+const SAME_PLACE: &str = "--from and --to are the same place: choose another target";
 
 const HELP: &str = "\
 Places:
@@ -96,7 +98,7 @@ impl Options {
             );
         }
         if self.from.identity() == self.to.identity() && !self.writes_to_stdout() {
-            return Err("--from and --to are the same place: choose another target");
+            return Err(SAME_PLACE);
         }
 
         let uses_tls =
@@ -121,7 +123,11 @@ impl Options {
     }
 
     fn open_target(&self) -> Result<OpenPlace, Failure> {
-        let shared = self.credentials.clone();
+        // The password of a source with TLS must not cross the network without it.
+        let shared = match (&self.from, &self.to) {
+            (Place::TlsServer(_), Place::Server(_)) => Credentials::default(),
+            _ => self.credentials.clone(),
+        };
         let credentials = Credentials {
             user: self.to_user.clone().or(shared.user),
             password_file: self.to_password_file.clone().or(shared.password_file),
@@ -209,7 +215,7 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
 
     json_file::write(path, |out| {
         let mut progress = Progress::new("copy:");
-        source.read(options.pattern(), &mut |pair| {
+        source.read_source(options.pattern(), &mut |pair| {
             let line = json::line(&pair) + "\n";
             report.keys += 1;
             report.bytes += line.len() as u64;
@@ -260,6 +266,11 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     }
 
     let mut target = target.map_or_else(|| options.open_target(), Ok)?;
+    if options.replace && source.is_alias_of(&mut target)? {
+        source.close()?;
+        return Err(Failure::Copy(SAME_PLACE.into()));
+    }
+
     target.upgrade()?;
     if was_resumed {
         inventory.look_up_in(&mut target)?;
@@ -315,7 +326,7 @@ fn check_target(target: &mut OpenPlace, options: &Options) -> Result<Option<Mark
         let refusal =
             format!("{to} already contains keys: choose an empty target, or pass --replace");
         // The first key ends the read with this error, so only an empty target passes.
-        target.read(ALL_KEYS, &mut |_| Err(Failure::Copy(refusal.clone())))?;
+        target.read(&mut |_| Err(Failure::Copy(refusal.clone())))?;
     }
     Ok(None)
 }
@@ -385,7 +396,7 @@ fn write_missing(
     let mut done = 0;
     let total = inventory.bytes();
 
-    source.read(pattern, &mut |pair| {
+    source.read_source(pattern, &mut |pair| {
         let summary = inventory.get(&pair);
         if !summary.is_some_and(|summary| summary.is_in_target) {
             batch.add(&pair, target)?;

@@ -27,6 +27,8 @@ use crate::failure::Failure;
 
 /// The pattern that matches every key.
 pub(super) const ALL_KEYS: &[u8] = b"*";
+/// The key in database 0 of the target that marks an unfinished copy.
+pub(super) const MARKER_KEY: &str = "keyproof:copy";
 
 /// Time for which a cluster keeps the versions that an interrupted copy needs, in seconds.
 const KEEP_S: u32 = 3600;
@@ -201,8 +203,8 @@ impl OpenPlace {
     /// Marks a target directory as the directory of a server: see [`Identity::upgrade`].
     pub(super) fn upgrade(&self) -> Result<(), Failure> {
         if let Self::Directory(engine, _, dir) = self {
-            Identity::upgrade(&RealFs, dir)?;
             engine.list_segments()?;
+            Identity::upgrade(&RealFs, dir)?;
         }
         Ok(())
     }
@@ -245,19 +247,56 @@ impl OpenPlace {
         }
     }
 
-    /// Passes the pairs that match `pattern` and have not expired to `take`, in any order. A key
-    /// can come more than once.
-    pub(super) fn read(&mut self, pattern: &[u8], take: Take<'_>) -> Result<(), Failure> {
+    /// Works like [`Self::read`], for the pairs that match `pattern`. Fails if this place contains
+    /// an unfinished copy, even if the marker does not match.
+    pub(super) fn read_source(&mut self, pattern: &[u8], take: Take<'_>) -> Result<(), Failure> {
+        let unfinished = || {
+            Failure::Copy("the source contains an unfinished copy: finish that one first".into())
+        };
+
+        // A server selects the keys itself, so that the others do not cross the network.
+        if let Self::Server(server) = self {
+            if server.has_key(MARKER_KEY)? {
+                return Err(unfinished());
+            }
+            return server.read(pattern, take);
+        }
+
         let glob = Pattern::new(pattern, Case::Sensitive);
-        let take = &mut |pair: Pair| {
+        self.read(&mut |pair| {
+            if pair.database == Database::default() && pair.key == MARKER_KEY {
+                return Err(unfinished());
+            }
             if glob.matches(&pair.key) {
                 take(pair)?;
             }
             Ok(())
-        };
+        })
+    }
 
+    /// Returns whether this source, which has no marker, is `target` under another address. Writes
+    /// a short-lived marker to `target`, and looks for it here.
+    pub(super) fn is_alias_of(&mut self, target: &mut Self) -> Result<bool, Failure> {
+        let is_remote = |place: &Self| matches!(place, Self::Server(_) | Self::Cluster(..));
+        if !is_remote(self) || !is_remote(target) {
+            return Ok(false);
+        }
+        let request = |words: &[&'static str]| words.iter().copied().map(Bytes::from).collect();
+
+        target.execute(&[request(&["SET", MARKER_KEY, "probe", "EX", "60"])])?;
+        let is_alias = match self {
+            Self::Server(server) => server.has_key(MARKER_KEY)?,
+            cluster => cluster.execute(&[request(&["EXISTS", MARKER_KEY])])? == [Reply::Integer(1)],
+        };
+        target.execute(&[request(&["DEL", MARKER_KEY])])?;
+        Ok(is_alias)
+    }
+
+    /// Passes the pairs that have not expired to `take`, in any order. A key can come more than
+    /// once.
+    pub(super) fn read(&mut self, take: Take<'_>) -> Result<(), Failure> {
         match self {
-            Self::Server(server) => server.read(pattern, take),
+            Self::Server(server) => server.read(ALL_KEYS, take),
             Self::Rdb(path) => read_rdb(path, take),
             Self::Json(reader) => read_json(reader, take),
             Self::Directory(engine, _, dir) => {

@@ -67,6 +67,13 @@ impl Server {
         Ok(time_ms(&self.call(&[b"TIME"])?)?)
     }
 
+    /// Returns whether database 0 has `key`; false if the user has no access to it.
+    pub(super) fn has_key(&mut self, key: &str) -> Result<bool, Failure> {
+        self.require_ok(&[b"SELECT", b"0"])?;
+        let reply = self.call(&[b"DUMP", key.as_bytes()])?;
+        Ok(matches!(reply, Reply::Bulk(_)))
+    }
+
     /// Returns the code of each library of stored functions.
     pub(super) fn libraries(&mut self) -> Result<Vec<Bytes>, Failure> {
         match self.call(&[b"FUNCTION", b"DUMP"])? {

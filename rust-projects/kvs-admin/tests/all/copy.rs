@@ -331,6 +331,16 @@ fn copy_uses_tls_a_user_and_a_unix_socket() {
         .output()
         .unwrap();
     assert_eq!(imported["keys"], stdout(&exported).lines().count());
+
+    // This target has no TLS, and would refuse the user of the source.
+    let (plain_runtime, [plain, _]) = start_node(&path("plain"));
+    let copied = copy(&format!("rediss://{addr}"), &format!("redis://{plain}"))
+        .args(["--tls-ca", &path("own"), "--user", "app"])
+        .output()
+        .unwrap();
+    assert_eq!(report(&copied)["keys"], imported["keys"]);
+
+    plain_runtime.shutdown_background();
     runtime.shutdown_background();
 }
 

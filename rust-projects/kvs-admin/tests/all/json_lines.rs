@@ -125,6 +125,41 @@ fn only_replace_overwrites_keys_and_only_matching_ones() {
 }
 
 #[test]
+fn unfinished_copy_is_no_source_even_for_some_keys() {
+    let dir = dir_with_input(&(line("a", "1") + &line("keyproof:copy", "marker")));
+    let node = Node::start("");
+    node.ask("MSET a 1 keyproof:copy marker");
+
+    for source in [&node.url, "in.jsonl"] {
+        for target in ["out.jsonl", "out.jsonl --match a", "data --match a"] {
+            let output = shell(&dir, &format!("copy --from {source} --to {target}"));
+            assert_refused(&output, "unfinished copy");
+        }
+    }
+}
+
+#[test]
+fn replace_tells_another_server_from_another_address() {
+    let source = Node::start("");
+    let other = Node::start("");
+    source.ask("SET a 1");
+    let copy_to = |node: &Node| {
+        let target = format!("redis://localhost:{}", node.port);
+        copy(&source.url, &target)
+            .arg("--replace")
+            .output()
+            .unwrap()
+    };
+
+    assert_refused(&copy_to(&source), "the same place");
+    assert_code(&copy_to(&other), 0);
+
+    for node in [&source, &other] {
+        assert_eq!(node.ask("DBSIZE"), Reply::Integer(1));
+    }
+}
+
+#[test]
 fn collections_larger_than_one_reply_are_exported() {
     // With this option, a request or a reply may have 9 MiB.
     let source = Node::start("--max-client-memory-mib=16");

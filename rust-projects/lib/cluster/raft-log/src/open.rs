@@ -7,8 +7,8 @@
 //! 3. If the last file ends with a batch and a footer, the log had continued in another file, which
 //!    is missing. This is damage too. A clean close writes the state before the footer.
 //! 4. The empty segments at the end have consecutive ids. A missing one may have contained frames.
-//! 5. Nothing is cut off until the log is known to be complete. So a log that has lost
-//!    data is refused at every later attempt too.
+//! 5. Nothing is cut off until the log is known to be complete. So a log that has lost data is
+//!    refused at every later attempt too.
 
 use std::path::Path;
 
