@@ -15,7 +15,10 @@ const TOOLS: &[(&str, &str)] = &[
     ("python3", "`sudo apt install python3`"),
     ("redis-cli", "`sudo apt install redis-tools`"),
     ("strace", "`sudo apt install strace`"),
-    ("zk-prove", "`cargo xtask install` in a clone of keyproof"),
+    (
+        "zk-prove",
+        "`cargo xtask install --to ~/.cargo/bin` in a clone of keyproof",
+    ),
 ];
 
 /// Returns the first word of a shell command that names one of these programs and is not installed.

@@ -54,7 +54,7 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
 }];
 
 const TIMEOUT: Duration = Duration::from_secs(300);
-const INSTALL: &str = "this lesson needs zk-prove with Noir; install it with `cargo xtask install` in a clone of keyproof";
+const INSTALL: &str = "this lesson needs zk-prove with Noir; install it with `cargo xtask install --to ~/.cargo/bin` in a clone of keyproof";
 
 /// The private inputs, and their commitment.
 #[derive(Clone, Copy)]
