@@ -5,8 +5,8 @@
 //! reads the source again and writes the keys, and finally compares the target with the source. A
 //! key in the target marks an unfinished copy. The next run skips the keys that are already equal.
 //!
-//! Two kinds of copies have no marker and no comparison, because clients may write meanwhile: one
-//! with `--replace`, and an export to JSON lines.
+//! Two kinds of copies are neither marked as unfinished nor compared, because clients may write
+//! meanwhile: one with `--replace`, and an export to JSON lines.
 
 mod inventory;
 mod json;

@@ -5,14 +5,14 @@ use ark_ff::{BigInteger, PrimeField};
 
 /// Returns `[square, fourth]` for a `power` that is not x^5.
 ///
-/// Nothing ties `fourth` to `square`, so it only has to satisfy fourth * x = power.
+/// No constraint links `fourth` to `square`, so `fourth` only has to satisfy fourth * x = power.
 pub fn assigned(x: Fr, power: Fr) -> [Fr; 2] {
     [x * x, power / x]
 }
 
 /// Returns `[sibling, bit]` for two children that both differ from `node`.
 ///
-/// Nothing requires that `bit` is 0 or 1, so the equations can be solved for it.
+/// The circuit does not restrict `bit` to 0 or 1, so the forger solves the equations for `bit`.
 pub fn selector(node: Fr, left: Fr, right: Fr) -> [Fr; 2] {
     let sibling = left + right - node;
     [sibling, (left - node) / (sibling - node)]
