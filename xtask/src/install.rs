@@ -10,7 +10,7 @@ use std::{env, fs, io};
 use serde::Deserialize;
 
 use crate::metadata::Metadata;
-use crate::run::{Error, cannot, root};
+use crate::run::{Error, cannot, command, root};
 
 /// The separate workspace of the zkVM.
 const ZKVM: &str = "zk-projects/systems/zkvm";
@@ -95,8 +95,7 @@ fn build(workspace: &Path, options: &[&str]) -> Result<Vec<PathBuf>, Error> {
         executable: Option<PathBuf>,
     }
 
-    let output = Command::new("cargo")
-        .args(["build", "--release", "--locked"])
+    let output = command("cargo", &["build", "--release", "--locked"])
         .arg("--message-format=json-render-diagnostics")
         .args(options)
         .current_dir(workspace)

@@ -78,9 +78,19 @@ pub(crate) fn report(findings: Vec<String>) -> Result<(), Error> {
     }
 }
 
-fn command(program: &str, arguments: &[&str]) -> Command {
+/// Prepares a program to run in the workspace's root directory, as if the user had started it.
+pub(crate) fn command(program: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(root());
+
+    // With these variables, `cargo run` describes xtask's own package. The build script of `ring`
+    // watches them, so Cargo would compile `ring` again, and all crates that depend on it.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(name);
+        }
+    }
     command
 }
 
@@ -89,5 +99,20 @@ fn succeeded(program: &str, status: ExitStatus) -> Result<(), Error> {
         Ok(())
     } else {
         Err(Error::Failed(format!("`{program}` failed: {status}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn programs_do_not_inherit_the_description_of_our_package() {
+        let variables = String::from_utf8(output("env", &[]).unwrap()).unwrap();
+
+        for name in ["CARGO_MANIFEST_DIR", "CARGO_PKG_NAME"] {
+            assert!(std::env::var_os(name).is_some(), "Cargo sets {name}");
+            assert!(!variables.contains(name), "{name} is inherited");
+        }
     }
 }

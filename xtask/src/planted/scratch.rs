@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use planted_bugs::{SEEDS_VARIABLE, TestName, ran_nothing};
 use serde::Deserialize;
 
-use crate::run::{Error, cannot, root};
+use crate::run::{Error, cannot, command, root};
 use crate::tidy;
 
 /// Maximum duration of a test. A test that exceeds it counts as failed, because some bugs cause
@@ -190,13 +190,8 @@ impl Scratch {
 
     /// Builds the program that contains the test. Returns `None` if the program does not compile.
     fn build(&self, package: &str, test: &TestName) -> Result<Option<Program>, Error> {
-        let output = Command::new("cargo")
-            .args([
-                "test",
-                "--locked",
-                "--no-run",
-                "--message-format=json-render-diagnostics",
-            ])
+        let output = command("cargo", &["test", "--locked", "--no-run"])
+            .arg("--message-format=json-render-diagnostics")
             .args(["--package", package, "--all-features"])
             .args(test.target())
             .current_dir(&self.sources)
