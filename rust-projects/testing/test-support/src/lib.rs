@@ -179,8 +179,18 @@ fn build_target(options: &[&str], program: &str, place: &str) -> Result<PathBuf>
         program: program.into(),
         reason: reason.into(),
     };
-    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-    let status = Command::new(cargo)
+
+    // With these variables, `cargo run` describes the running package. The build script of `ring`
+    // watches them, so Cargo would compile `ring` again, and all crates that depend on it.
+    let mut cargo = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".into()));
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
+
+    let status = cargo
         .args(["build", "--release"])
         .args(options)
         .arg(program)
@@ -190,6 +200,7 @@ fn build_target(options: &[&str], program: &str, place: &str) -> Result<PathBuf>
     if !status.success() {
         return Err(failed("the program could not be built"));
     }
+
     // The running program is in the directory `debug` or `release` of the build directory.
     let own = std::env::current_exe().map_err(doing("find this program"))?;
     let path = own
