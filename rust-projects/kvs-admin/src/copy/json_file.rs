@@ -12,6 +12,8 @@ use crate::failure::Failure;
 
 /// The path that stands for standard input or standard output.
 pub(super) const STANDARD_STREAM: &str = "-";
+/// The last line of an export that has failed midway. It is not JSON, so every reader refuses it.
+pub(super) const FAILURE_LINE: &str = "the export has failed, and is incomplete";
 
 /// Maximum length of a line, in bytes. The largest key and value in base64 need less.
 const MAX_LINE_BYTES: u64 = 1 << 30;
@@ -72,6 +74,9 @@ impl JsonReader {
                 .strip_prefix(BYTE_ORDER_MARK)
                 .unwrap_or(&line)
                 .trim_ascii_end();
+            if line == FAILURE_LINE.as_bytes() {
+                return Err(self.invalid_line(FAILURE_LINE));
+            }
             if !line.is_empty() {
                 return json::parse(line)
                     .map(Some)

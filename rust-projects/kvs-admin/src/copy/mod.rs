@@ -27,13 +27,11 @@ use commands::{Database, Pair};
 use resp::Reply;
 use resp_server::connect::Credentials;
 use serde::{Deserialize, Serialize};
-use storage_tikv::Location;
 
-use crate::data_dir;
 use crate::failure::Failure;
 use crate::progress::Progress;
 use inventory::{CLOCK_TOLERANCE, Inventory, Range};
-use json_file::STANDARD_STREAM;
+use json_file::{FAILURE_LINE, STANDARD_STREAM};
 use parts::{PART_WEIGHT, Request, parts};
 use place::{ALL_KEYS, MARKER_KEY, OpenPlace, Place};
 
@@ -213,17 +211,32 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
         ..Report::default()
     };
 
-    json_file::write(path, |out| {
+    let written = json_file::write(path, |out| {
         let mut progress = Progress::new("copy:");
-        source.read_source(options.pattern(), &mut |pair| {
+        let read = source.read_source(options.pattern(), &mut |pair| {
             let line = json::line(&pair) + "\n";
             report.keys += 1;
             report.bytes += line.len() as u64;
             progress.show_bytes(report.bytes);
             out.write_all(line.as_bytes()).map_err(Failure::Output)
-        })?;
+        });
+
+        // The reader of a pipe must not take the first pairs for the whole source.
+        if read.is_err() && report.keys > 0 {
+            let _ = writeln!(out, "{FAILURE_LINE}");
+        }
+        read?;
+
+        if report.keys == 0 {
+            return Err(no_keys(&options.from));
+        }
         out.flush().map_err(Failure::Output)
-    })?;
+    });
+    if let Err(failure) = written {
+        // The original error is more important.
+        let _ = source.close();
+        return Err(failure);
+    }
 
     if options.pattern.is_none() && source.libraries().is_ok_and(|found| !found.is_empty()) {
         command_line::print_to_stderr("kvs-admin: JSON lines leave out the stored functions");
@@ -234,9 +247,9 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
 
 /// Copies to a directory, a server or a TiKV cluster.
 fn copy_to_store(options: &Options) -> Result<Report, Failure> {
-    if let Place::Store(Location::Directory(dir)) = &options.from {
-        data_dir::refuse_node_state(dir)?;
-    }
+    options.from.refuse_node_directory()?;
+    options.to.refuse_node_directory()?;
+
     let from = options.from.identity();
     let pattern = options.pattern();
     let mut source = OpenPlace::source(&options.from, &options.credentials)?;
@@ -260,9 +273,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     };
     if !was_resumed && inventory.key_count() == 0 && libraries.is_empty() {
         source.close()?;
-        return Err(Failure::Copy(format!(
-            "{from} has no keys to copy: check --from, --match and --at"
-        )));
+        return Err(no_keys(&options.from));
     }
 
     let mut target = target.map_or_else(|| options.open_target(), Ok)?;
@@ -300,6 +311,12 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     let _ = source.close();
     target.close()?;
     Ok(report)
+}
+
+fn no_keys(source: &Place) -> Failure {
+    Failure::Copy(format!(
+        "{source} has no keys to copy: check --from, --match and --at"
+    ))
 }
 
 /// Fails if the copy must not write to `target`. Returns the marker if the copy continues an

@@ -115,6 +115,19 @@ impl Place {
         !matches!(self, Self::Store(Location::Directory(dir)) if !dir.exists())
     }
 
+    /// Fails for the directory of a node. It may lack committed writes, and only Raft may change
+    /// it.
+    pub(super) fn refuse_node_directory(&self) -> Result<(), Failure> {
+        match self {
+            Self::Store(Location::Directory(dir)) if storage::belongs_to_node(dir) => {
+                Err(Failure::Copy(format!(
+                    "{self} belongs to a node of a cluster: start the cluster, and pass redis://HOST:PORT"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Returns a name that does not depend on the current directory.
     pub(super) fn identity(&self) -> String {
         match self {
@@ -184,7 +197,6 @@ impl OpenPlace {
     pub(super) fn target(place: &Place, credentials: &Credentials) -> Result<Self, Failure> {
         Ok(match place {
             Place::Store(Location::Directory(dir)) => {
-                data_dir::refuse_node_state(dir)?;
                 RealFs.create_own_dir(dir)?;
                 data_dir::require_owner_of_data(dir)?;
                 let engine = LogEngine::open(dir, kvs::Options::default())?;

@@ -269,6 +269,35 @@ fn failed_export_names_the_file_and_keeps_its_content() {
 }
 
 #[test]
+fn export_without_keys_keeps_the_earlier_export() {
+    let dir = dir_with_input(&line("a", "v"));
+    let file = dir.path().join("out.jsonl");
+    fs::write(&file, line("older", "")).unwrap();
+
+    let script = "copy --from in.jsonl --to out.jsonl --replace --match typo";
+    assert_refused(&shell(&dir, script), "has no keys to copy");
+    assert_eq!(fs::read_to_string(&file).unwrap(), line("older", ""));
+}
+
+#[test]
+fn output_of_a_failed_export_cannot_be_imported() {
+    let dir = dir_with_input(&(line("a", "v") + "damage\n"));
+
+    let script = "copy --from in.jsonl --to - | copy --from - --to data";
+    assert_refused(&shell(&dir, script), "the export has failed");
+    assert!(!dir.path().join("data").exists());
+}
+
+#[test]
+fn directory_of_a_node_is_refused_in_favour_of_its_address() {
+    let node = Node::start("");
+
+    for script in ["copy --from node --to data", "copy --from - --to node"] {
+        assert_refused(&shell(&node.dir, script), "redis://HOST:PORT");
+    }
+}
+
+#[test]
 fn export_replaces_only_an_earlier_export() {
     let new = line("new", "");
     let dir = dir_with_input(&new);
