@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use crate::links::{self, links, resolve};
 use crate::run::{Error, cannot, read, root, run};
-use crate::tidy;
+use crate::{formulas, tidy};
 
 const SUMMARY: &str = "talent-plan/SUMMARY.md";
 const BOOK: &str = "target/book";
@@ -23,7 +23,9 @@ pub(crate) fn build() -> Result<(), Error> {
     }
 
     let (summary, pages) = contents()?;
-    write("book.toml", read(Path::new("talent-plan/book.toml"))?)?;
+    for name in ["book.toml", "book.css"] {
+        write(name, read(&Path::new("talent-plan").join(name))?)?;
+    }
     write("src/SUMMARY.md", summary)?;
     for page in &pages {
         write(
@@ -42,6 +44,12 @@ pub(crate) fn build() -> Result<(), Error> {
     write("html/index.html", redirect)?;
 
     let html = |page: &PathBuf| book.join("html").join(page).with_extension("html");
+    for page in &pages {
+        let typeset = formulas::typeset(&read(&html(page))?)
+            .map_err(cannot(format!("typeset a formula of {}", page.display())))?;
+        write(html(page), typeset)?;
+    }
+
     links::check(&Vec::from_iter(pages.iter().map(html)))?;
     println!("{} pages: open {BOOK}/html/index.html", pages.len());
     Ok(())

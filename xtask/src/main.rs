@@ -3,6 +3,7 @@
 mod book;
 mod cycles;
 mod edges;
+mod formulas;
 mod generated;
 mod install;
 mod links;
