@@ -186,7 +186,7 @@ impl Repository {
     pub fn current() -> Result<Self, Error> {
         let file = nearest_file()?.filter(|file| file.ends_with(FILE));
         Self::open(file.as_deref().and_then(Path::parent).ok_or(
-            "this directory has no lesson.toml; go to your repository, or create one with `lesson new my-store --python`",
+            "this directory has no lesson.toml; go to your repository, or create one with `lesson new my-store`",
         )?)
     }
 

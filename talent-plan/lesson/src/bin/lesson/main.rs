@@ -29,7 +29,7 @@ struct Arguments {
 
 const EXAMPLES: &str = "\
 Examples:
-  lesson new my-store --python     create a repository for the first lesson
+  lesson new my-store              create a repository for the first lesson
   lesson                           test the program in the current directory
   lesson --watch                   test it again after each change
   lesson --lesson 2 -- ./my-kvs    test a program without a repository

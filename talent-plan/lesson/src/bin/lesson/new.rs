@@ -9,9 +9,9 @@ use lesson::{Error, Lesson, course, lessons, quote};
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  lesson new my-store --python            begin with milestone 1
+  lesson new my-store                     begin with milestone 1
   lesson new my-store --rust --from 3     begin with milestone 3, and our solution of milestone 2
-  lesson new my-raft --python --from 2a   begin with the first Raft lab")]
+  lesson new my-raft --python --from 2a   begin with the first Raft lab, in Python")]
 pub(crate) struct Arguments {
     /// The new directory
     #[arg(value_name = "DIR")]

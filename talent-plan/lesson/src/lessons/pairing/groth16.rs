@@ -97,10 +97,10 @@ const BLIND: Rule = Rule {
 };
 
 const VERIFY: Rule = Rule {
-    why: "a proof is valid exactly if the number of inputs fits the key, and e(a, b) = e(alpha G, beta H) + e(P, gamma H) + e(c, delta H).",
+    why: "a proof is valid exactly if the number of inputs fits the key, and e(a, b) = e(alpha G, beta H) + e(P G, gamma H) + e(c, delta H).",
     hint: Hint {
         question: "Which wire belongs to `key.public[0]`? What does `zip` do with a missing or an extra input?",
-        idea: "Check the number of inputs. P is `key.public[0]` plus each further point times its input.",
+        idea: "Check the number of inputs. P G is `key.public[0]` plus each further point times its input.",
         solution: ("groth16/rust/src/groth16.rs", "fn verify_proof("),
     },
 };
