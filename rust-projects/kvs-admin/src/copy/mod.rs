@@ -211,7 +211,7 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
         ..Report::default()
     };
 
-    let written = json_file::write(path, |out| {
+    json_file::write(path, |out| {
         let mut progress = Progress::new("copy:");
         let read = source.read_source(options.pattern(), &mut |pair| {
             let line = json::line(&pair) + "\n";
@@ -231,12 +231,7 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
             return Err(no_keys(&options.from));
         }
         out.flush().map_err(Failure::Output)
-    });
-    if let Err(failure) = written {
-        // The original error is more important.
-        let _ = source.close();
-        return Err(failure);
-    }
+    })?;
 
     if options.pattern.is_none() && source.libraries().is_ok_and(|found| !found.is_empty()) {
         command_line::print_to_stderr("kvs-admin: JSON lines leave out the stored functions");
