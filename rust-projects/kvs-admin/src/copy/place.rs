@@ -115,8 +115,7 @@ impl Place {
         !matches!(self, Self::Store(Location::Directory(dir)) if !dir.exists())
     }
 
-    /// Fails for the directory of a node. It may lack committed writes, and only Raft may change
-    /// it.
+    /// Refuses a node's directory, which may lack committed writes, and which only Raft may change.
     pub(super) fn refuse_node_directory(&self) -> Result<(), Failure> {
         match self {
             Self::Store(Location::Directory(dir)) if storage::belongs_to_node(dir) => {

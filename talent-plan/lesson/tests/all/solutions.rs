@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lesson::repository::Repository;
 use lesson::{Hint, Lesson, Process, Program, Stop, course, lessons, run};
@@ -301,13 +301,11 @@ fn for_each_lesson(test: fn(&'static Lesson)) {
 #[test]
 fn solutions_pass_but_starters_and_bugs_fail() {
     for_each_lesson(|lesson| {
-        let start = Instant::now();
         for language in languages(lesson) {
             solution_passes(lesson, &language);
             starter_fails_with_advice(lesson, &language);
         }
         bugs_fail_at_their_stages(lesson);
-        println!("lesson {}: {:.0?}", lesson.name, start.elapsed());
     });
 }
 
