@@ -70,6 +70,15 @@ pub trait Reader {
         )
     }
 
+    /// Returns the number of keys in `range`. The engine `kvs` counts them without copying them,
+    /// so a reader that wraps another reader should forward this call.
+    ///
+    /// # Errors
+    /// As [`Reader::get`].
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        count(self.scan_keys(range, Direction::Forward))
+    }
+
     /// Returns the approximate size of all pairs in `range`, in bytes. It is accurate to a factor
     /// of two for ranges with thousands of pairs, and 0 for a range that never had a pair. The
     /// default implementation reads the range and returns the exact size.
@@ -91,6 +100,11 @@ pub trait Reader {
     fn usage(&self, column: u8) -> Result<Usage> {
         Usage::of(self.scan(&KeyRange::prefix(&[column]), Direction::Forward))
     }
+}
+
+/// Returns the number of `keys`, or their first error.
+pub(crate) fn count(keys: Keys<'_>) -> Result<u64> {
+    keys.map(|key| key.map(|_| 1)).sum()
 }
 
 /// The number and size of some key-value pairs.
@@ -283,6 +297,10 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         (**self).scan_keys(range, direction)
+    }
+
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        (**self).count_keys(range)
     }
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {

@@ -1,6 +1,6 @@
 //! Ranges of keys.
 
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, RangeBounds, RangeInclusive};
 
 use bytes::Bytes;
 
@@ -86,16 +86,35 @@ impl KeyRange {
         }
     }
 
-    /// Returns whether a scan in `direction` finds no more keys of the range from `bound` on. A
-    /// forward scan includes `bound` itself, a reverse scan does not.
-    pub(crate) fn is_passed(&self, bound: &[u8], direction: Direction) -> bool {
-        match (direction, &self.start, &self.end) {
-            (Direction::Forward, _, Bound::Included(end)) => bound > &end[..],
-            (Direction::Forward, _, Bound::Excluded(end)) => bound >= &end[..],
-            (Direction::Reverse, Bound::Included(start) | Bound::Excluded(start), _) => {
-                bound <= &start[..]
+    /// Returns the keys of the range that are less than `key`, and the others.
+    pub(crate) fn split_at(self, key: &Bytes) -> [Self; 2] {
+        let ends_before = match &self.end {
+            Bound::Included(end) | Bound::Excluded(end) => end < key,
+            Bound::Unbounded => false,
+        };
+        let starts_after = match &self.start {
+            Bound::Included(start) | Bound::Excluded(start) => start >= key,
+            Bound::Unbounded => false,
+        };
+
+        let [mut lower, mut upper] = [self.clone(), self];
+        if !ends_before {
+            lower.end = Bound::Excluded(key.clone());
+        }
+        if !starts_after {
+            upper.start = Bound::Included(key.clone());
+        }
+        [lower, upper]
+    }
+
+    /// Returns the first bytes of the keys, if the range has all keys that begin with them and no
+    /// others.
+    pub(crate) fn whole_columns(&self) -> Option<RangeInclusive<u8>> {
+        match self.as_slices() {
+            (Bound::Included(&[first]), Bound::Excluded(&[end])) if first < end => {
+                Some(first..=end - 1)
             }
-            _ => false,
+            _ => None,
         }
     }
 

@@ -11,12 +11,12 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use super::clearing::{self, Clearing};
 use super::format::{
     CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
 };
 use super::index::Version;
 use super::pending::{LogTask, PendingFrame};
-use super::read::{Scan, ScanItem};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
 use crate::overlay::RangeSet;
@@ -141,6 +141,35 @@ impl EngineInner {
         self.applied.store(seq, Ordering::Release);
         seq
     }
+
+    /// Makes `version` the newest one of `key` in the index, and updates the statistics except
+    /// those of the columns. Returns the previous version.
+    pub(super) fn set_version(
+        &self,
+        writer: &mut Writer,
+        key: &[u8],
+        version: Version,
+    ) -> Option<Version> {
+        let superseded = self.index.set(key, version, || self.positions());
+
+        // Update the estimate of the index's memory. A superseded put still counts, as stale: it is
+        // loaded from its hint file at the next start.
+        let was_put = superseded.is_some_and(|old| old.is_put());
+        writer.key_memory.change(key, superseded, Some(version));
+        writer.key_memory.add_stale(key, was_put.into());
+
+        // The previous record is garbage now.
+        if let Some(old) = superseded {
+            self.release_record(writer, &old, key.len());
+        }
+
+        if version.is_put() && !was_put {
+            self.counters.keys.fetch_add(1, Ordering::Relaxed);
+        } else if was_put && !version.is_put() {
+            self.counters.keys.fetch_sub(1, Ordering::Relaxed);
+        }
+        superseded
+    }
 }
 
 /// The state while one batch is applied.
@@ -203,12 +232,7 @@ impl ApplyStep<'_> {
     }
 
     fn delete(&mut self, key: &[u8]) {
-        let exists = self
-            .shared
-            .index
-            .get(key, || Seq::MAX)
-            .is_some_and(|version| version.is_put());
-        if exists {
+        if self.shared.version(key, || Seq::MAX).is_some() {
             let offset = self.push_record(Change::Delete { key });
             let version = Version::tombstone(self.seq, self.writer.active.id(), offset);
             self.add_live_bytes(tombstone_len(key.len()));
@@ -216,74 +240,77 @@ impl ApplyStep<'_> {
         }
     }
 
+    /// The log needs only one record, but the index needs a tombstone for each key.
     fn delete_range(&mut self, range: &KeyRange) {
-        let mut scan = Scan::new(range, Direction::Forward);
-        let mut next = scan.next_put(&self.shared.index, Seq::MAX);
-        if next.is_none() {
+        let Some(columns) = range.whole_columns() else {
+            return self.delete_each_key(range);
+        };
+
+        match self.writer.columns.keys(columns.clone()) {
+            0 => {}
+            1..clearing::MIN_KEYS => self.delete_each_key(range),
+            keys => {
+                // The clearing holds one more reference to the record, until it is finished.
+                let tombstone = self.push_range_deletion(range, keys + 1);
+                self.writer.cleared_keys += keys;
+                self.writer.columns.clear(columns.clone());
+                self.shared.clearings.add(Clearing { columns, tombstone });
+            }
+        }
+    }
+
+    fn delete_each_key(&mut self, range: &KeyRange) {
+        let shared = self.shared;
+        let mut items = shared.scan(range, Direction::Forward, Seq::MAX).peekable();
+        if items.peek().is_none() {
             return;
         }
 
+        let tombstone = self.push_range_deletion(range, 0);
+        let mut keys = 0;
+        for item in items {
+            self.update_index(&item.key, tombstone);
+            keys += 1;
+        }
+
+        let deletion = tombstone
+            .range_id()
+            .and_then(|id| self.writer.ranges.get_mut(&id));
+        deletion.expect("inserted above").keys = keys;
+    }
+
+    /// Adds the record of a range deletion to the frame, and returns the version for its keys.
+    ///
+    /// All tombstones of the range share this record. It stays live until the last of them is
+    /// superseded, so `keys` is a reference count.
+    fn push_range_deletion(&mut self, range: &KeyRange, keys: u64) -> Version {
         let offset = self.push_record(Change::DeleteRange {
             range: range.clone(),
         });
-
-        // All tombstones of the range share this record, and refer to it by `id`. It stays live
-        // until the last of them is superseded, so `keys` is a reference count.
         let record_len = 1 + range.encoded_len();
-        let id = self.writer.next_range;
-        self.writer.next_range += 1;
-        let segment = self.writer.active.id();
-        let deletion = RangeDeletion {
-            segment,
-            offset,
-            record_len,
-            keys: 0,
-        };
-        self.writer.ranges.insert(id, deletion);
         self.add_live_bytes(record_len);
 
-        // The log needs only one record, but the index needs a tombstone for each key.
-        let mut keys = 0;
-        while let Some(ScanItem { key, .. }) = next {
-            self.update_index(&key, Version::range_tombstone(self.seq, id));
-            keys += 1;
-            next = scan.next_put(&self.shared.index, Seq::MAX);
-        }
-        self.writer
-            .ranges
-            .get_mut(&id)
-            .expect("inserted above")
-            .keys = keys;
+        let id = self.writer.next_range;
+        self.writer.next_range += 1;
+        let deletion = RangeDeletion {
+            segment: self.writer.active.id(),
+            offset,
+            record_len,
+            keys,
+        };
+        self.writer.ranges.insert(id, deletion);
+        Version::range_tombstone(self.seq, id)
     }
 
-    /// Makes `version` the newest one of `key` in the index, and updates the statistics.
+    /// Makes `version` the newest one of `key`, and updates all statistics.
     fn update_index(&mut self, key: &[u8], version: Version) {
-        let shared = self.shared;
-        let superseded = shared.index.set(key, version, || shared.positions());
+        self.shared.apply_clearing(self.writer, key);
+        let superseded = self.shared.set_version(self.writer, key, version);
 
-        // Update the usage of the key's column and the estimate of the index's memory. A superseded
-        // put still counts, as stale: it is loaded from its hint file at the next start.
-        let was_put = superseded.is_some_and(|old| old.is_put());
         let old_len = superseded.and_then(|old| old.value_len());
         self.writer
             .columns
             .change(key, old_len, version.value_len());
-        self.writer
-            .key_memory
-            .change(key, superseded, Some(version));
-        self.writer.key_memory.add_stale(key, was_put.into());
-
-        // The previous record is garbage now.
-        if let Some(old) = superseded {
-            self.shared.release_record(self.writer, &old, key.len());
-        }
-
-        let keys = &self.shared.counters.keys;
-        if version.is_put() && !was_put {
-            keys.fetch_add(1, Ordering::Relaxed);
-        } else if was_put && !version.is_put() {
-            keys.fetch_sub(1, Ordering::Relaxed);
-        }
     }
 }
 

@@ -1,53 +1,97 @@
-//! The cached blocks of one segment. The cache decides which of them are loaded.
+//! The cached parts of one segment. The cache decides which of them are loaded.
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
+use bytes::Bytes;
 
 /// Size of a block in bytes: the unit in which the cache reads and evicts; the page size of most
 /// systems.
 pub(super) const BLOCK: usize = 4096;
+/// Length in bytes from which a value is cached as a whole, and not in blocks.
+pub(super) const LONG_VALUE_BYTES: usize = 2 * BLOCK;
 
-/// The content of one block of a segment's file at the time of reading.
+/// A flag that says whether a block or a value was read since the CLOCK algorithm last saw it.
+#[derive(Debug, Default)]
+pub(super) struct Used(AtomicBool);
+
+impl Used {
+    #[inline]
+    pub(super) fn set(&self) {
+        // Do not store if the value is already `true`: every store evicts the cache line from the
+        // other processors.
+        if !self.0.load(Ordering::Relaxed) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the flag, and clears it.
+    pub(super) fn take(&self) -> bool {
+        self.0.swap(false, Ordering::Relaxed)
+    }
+}
+
+/// The content of one block of a segment's file.
 #[derive(Debug)]
 pub(super) struct Block {
-    /// True if the block was read since the CLOCK algorithm last looked at it.
-    pub(super) used: AtomicBool,
+    pub(super) used: Used,
     /// Number of valid bytes: fewer than `BLOCK` if the segment ended within this block when the
-    /// block was read.
+    /// block was created.
     pub(super) len: u32,
     pub(super) bytes: [u8; BLOCK],
 }
 
 impl Block {
+    /// Creates a block that consists of `parts`, which have at most [`BLOCK`] bytes together.
+    pub(super) fn of(parts: &[&[u8]]) -> Arc<Self> {
+        let mut shared = Arc::new(Self {
+            used: Used::default(),
+            len: 0,
+            bytes: [0; BLOCK],
+        });
+
+        let block = Arc::get_mut(&mut shared).expect("the block is new");
+        for part in parts {
+            block.bytes[block.len as usize..][..part.len()].copy_from_slice(part);
+            block.len += part.len() as u32;
+        }
+        shared
+    }
+
     #[inline]
     pub(super) fn get(&self, range: Range<usize>) -> Option<&[u8]> {
         self.bytes[..self.len as usize].get(range)
     }
-
-    #[inline]
-    pub(super) fn set_used(&self) {
-        // Do not store if the value is already `true`: every store evicts the cache line from the
-        // other processors.
-        if !self.used.load(Ordering::Relaxed) {
-            self.used.store(true, Ordering::Relaxed);
-        }
-    }
 }
 
-/// The cached blocks of one segment, by block number.
+/// A value of at least [`LONG_VALUE_BYTES`], whose checksum was verified when it was read.
+#[derive(Debug)]
+pub(super) struct LongValue {
+    pub(super) used: Used,
+    pub(super) bytes: Bytes,
+}
+
+/// The cached parts of one segment.
 pub(super) struct Blocks {
+    /// The blocks, by their offsets divided by [`BLOCK`].
     pub(super) slots: Box<[ArcSwapOption<Block>]>,
+    /// The long values, by their offsets divided by [`LONG_VALUE_BYTES`]. No two of them can have
+    /// the same index.
+    pub(super) long_values: Box<[ArcSwapOption<LongValue>]>,
 }
 
 impl Blocks {
-    /// Creates a table for a file of `bytes` bytes, with an empty slot for each block.
+    /// Creates empty tables for a file of `bytes` bytes.
     pub(super) fn new(bytes: u64) -> Self {
-        let slots = bytes.div_ceil(BLOCK as u64);
+        let indexes = |unit: usize| 0..bytes.div_ceil(unit as u64);
         Self {
-            slots: (0..slots).map(|_| ArcSwapOption::empty()).collect(),
+            slots: indexes(BLOCK).map(|_| ArcSwapOption::empty()).collect(),
+            long_values: indexes(LONG_VALUE_BYTES)
+                .map(|_| ArcSwapOption::empty())
+                .collect(),
         }
     }
 }

@@ -1,74 +1,49 @@
-//! A cache of recently read blocks of segment files: reading a cached value needs no file
+//! A cache of recently read or written parts of segment files: reading a cached value needs no file
 //! operation.
 //!
 //! # What it is
 //!
-//! Each segment has a table with one slot for each 4 KiB of its file; the slot holds the bytes of
-//! its block once they were read. All tables share one budget, and CLOCK decides which block is
-//! evicted (Corbató, *A Paging Experiment with the Multics System*, 1968): a hand moves over the
-//! loaded blocks in a circle and takes the first one that was not used since its last visit.
+//! Each segment has a table with one slot for each 4 KiB of its file; a slot can hold the bytes of
+//! its block. A second table holds the values of 8 KiB and more, which readers share without a
+//! copy. All tables have one budget, and [`eviction`](super::eviction) decides what stays.
 //!
 //! # What it guarantees
 //!
-//! - A cached value is found without a lock, a file operation or a hash lookup; its checksum is
-//!   verified on every read.
-//! - Cached bytes are never out of date: a segment only grows, so written bytes do not change. If
-//!   the segment ended within a block when the block was read, a reader that needs later bytes
-//!   reads the block again.
-//! - Blocks take no more memory than the budget, apart from those that readers are using at the
-//!   moment. When compaction removes a segment, its blocks are freed.
+//! - A cached value is found without a lock, a file operation or a hash lookup. A miss reads the
+//!   file once.
+//! - The checksum of a value in a block is verified on every read, and that of a long value when it
+//!   enters its table.
+//! - Cached bytes are never out of date: a segment only grows, so written bytes do not change. If a
+//!   cached block ends too early for a reader, the reader loads the block again.
+//! - The cache takes no more memory than the budget, apart from the parts that readers are using at
+//!   the moment. When compaction removes a segment, its parts are freed.
 //!
 //! # Limits
 //!
-//! - The tables do not count towards the budget: 8 bytes for each 4 KiB of a segment that was read
-//!   through the cache, 0.2 %.
-//! - Values longer than 16 KiB are not cached, and neither are reads of whole segments: compaction,
-//!   recovery, verification.
-//! - Entries of the clock that belonged to a removed segment are reused only when the hand reaches
-//!   them. Until then the cache holds fewer blocks than it could.
-//!
-//! # How it works
-//!
-//! ```text
-//!  segment 7:  slots  [ . | b1 | . | b3 ]   hit: load the slot, copy the value from the block
-//!  segment 9:  slots  [ b0 | . ]            miss: read the block, then lock the clock:
-//!  clock:      (7, 1) (9, 0) (7, 3)               skip blocks that were used since the last visit,
-//!                      ^ hand                     evict the next block, store the new one
-//! ```
+//! - The tables do not count towards the budget: 12 bytes for each 4 KiB of a segment that was used
+//!   through the cache, 0.3 %.
+//! - Reads of whole segments are not cached: compaction, recovery, verification. A long scan adds
+//!   only its beginning: see [`Allowance`].
+//! - The parts of a removed segment count towards the budget until the hand of CLOCK reaches them.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::cell::Cell;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
 
-use arc_swap::Guard;
 use bytes::Bytes;
 
-use super::block::{BLOCK, Block, Blocks};
+use super::block::{BLOCK, Block, Blocks, LONG_VALUE_BYTES, LongValue, Used};
+use super::eviction::{BLOCK_COST, Entry, Eviction, Slot};
 use super::format::CHECK_LEN;
 use super::index::{ValueLocation, Version};
 use super::segment::{Segment, SegmentSet, record_value, value_matches};
 use crate::Result;
 use crate::mutex::lock;
 
-/// Longest value that is cached, in bytes, including its checksum.
-const MAX_VALUE_BYTES: usize = 4 * BLOCK;
-/// Memory that a cached block takes, in bytes: the block, the counters of its `Arc`, and its entry
-/// in the list of the CLOCK algorithm.
-const BLOCK_COST: usize = size_of::<Block>() + 2 * size_of::<usize>() + size_of::<ClockEntry>();
-/// Maximum number of recently used blocks that the CLOCK algorithm skips before it evicts a block
-/// anyway. Limits the time for which other threads wait for the lock.
-const MAX_SPARED: usize = 64;
-
-fn read_block(segment: &Segment, number: usize) -> Result<Block> {
-    let start = (number * BLOCK) as u64;
-    let len = segment.size().saturating_sub(start).min(BLOCK as u64);
-    let mut bytes = [0; BLOCK];
-    segment.read_at(&mut bytes[..len as usize], start)?;
-    Ok(Block {
-        used: AtomicBool::new(false),
-        len: len as u32,
-        bytes,
-    })
-}
+/// Maximum number of blocks that a value below [`LONG_VALUE_BYTES`] and its checksum can touch.
+const MAX_SPANNED_BLOCKS: usize = LONG_VALUE_BYTES / BLOCK + 2;
+/// Maximum number of bytes that one scan adds to the cache.
+const SCAN_ALLOWANCE_BYTES: usize = 4 << 20;
 
 /// Loads the beginning, middle and end of the values at `locations` into the processor's cache, if
 /// their blocks are cached.
@@ -98,225 +73,275 @@ pub(super) fn warm<const N: usize>(segments: &SegmentSet, locations: [Option<Val
     }
 }
 
-/// The cached blocks of all segments.
+/// Returns the value at `location` if it is cached in one block together with its key, belongs to
+/// `key`, and matches its checksum.
+#[inline]
+pub(super) fn value_at(segment: &Segment, key: &[u8], location: ValueLocation) -> Option<Bytes> {
+    let start = (location.offset as usize).checked_sub(key.len())?;
+    let len = key.len() + location.len as usize + CHECK_LEN;
+
+    let block = segment.blocks.get()?.slots.get(start / BLOCK)?.load();
+    let block = block.as_ref()?;
+    let value = record_value(key, block.get(start % BLOCK..start % BLOCK + len)?)?;
+    block.used.set();
+    Some(Bytes::copy_from_slice(value))
+}
+
+/// The number of bytes that one reader may still add to the cache.
+pub(super) struct Allowance(Cell<usize>);
+
+impl Allowance {
+    pub(super) fn unlimited() -> Self {
+        Self(Cell::new(usize::MAX))
+    }
+
+    /// A snapshot for another node reads all values once, and should not fill the memory with them.
+    /// A scan that is repeated adds a further part each time.
+    pub(super) fn of_scan() -> Self {
+        Self(Cell::new(SCAN_ALLOWANCE_BYTES))
+    }
+
+    /// Subtracts `bytes`. Returns false if fewer were left.
+    fn spend(&self, bytes: usize) -> bool {
+        let left = self.0.get();
+        self.0.set(left.saturating_sub(bytes));
+        bytes <= left
+    }
+}
+
+/// The cached parts of all segments.
 #[derive(Debug)]
 pub(super) struct Cache {
-    /// Maximum number of cached blocks.
-    limit: usize,
-    clock: Mutex<Clock>,
+    is_enabled: bool,
+    /// Maximum length of a write whose blocks are cached, in bytes.
+    max_write_bytes: usize,
+    /// Slots are filled and emptied only under this lock, so it lists each full one exactly once.
+    eviction: Mutex<Eviction>,
 }
 
 impl Cache {
     /// Creates a cache that takes at most `bytes` of memory. It stays empty if `bytes` is too
     /// little for one block.
     pub(super) fn new(bytes: usize) -> Self {
+        let eviction = Eviction::new(bytes);
         Self {
-            limit: bytes / BLOCK_COST,
-            clock: Mutex::default(),
+            is_enabled: bytes >= BLOCK_COST,
+            max_write_bytes: eviction.max_written_blocks() / 8 * BLOCK,
+            eviction: Mutex::new(eviction),
         }
     }
 
     /// Returns the value of `version`, which is in `segment`, after verifying its checksum.
     ///
     /// # Errors
-    /// As [`Segment::read_value`]; nothing is cached then.
+    /// As [`Segment::read_value`].
+    #[inline]
     pub(super) fn read_value(
         &self,
         segment: &Segment,
         key: &[u8],
         version: &Version,
+        allowance: &Allowance,
     ) -> Result<Bytes> {
-        let len = version.value_len().unwrap_or(0) + CHECK_LEN;
-        if self.limit > 0 && len <= MAX_VALUE_BYTES {
-            let start = version.offset as usize;
-            let value = if start % BLOCK + len <= BLOCK {
-                self.read_in_block(segment, key, start, len)?
-            } else {
-                self.read_across_blocks(segment, key, start, len)?
-            };
-            if let Some(value) = value {
-                return Ok(value);
-            }
-            // The checksum does not match: reading the file shows whether the file or the memory is
-            // damaged.
+        let len = version.value_len().unwrap_or(0);
+        if !self.is_enabled {
+            return segment.read_value(key, version);
+        }
+        if len >= LONG_VALUE_BYTES {
+            return self.read_long_value(segment, key, version, allowance);
         }
 
-        segment.read_value(key, version)
-    }
-
-    /// Returns the value at `location`, if it belongs to `key`, matches its checksum, and lies in
-    /// one block together with its key.
-    ///
-    /// # Errors
-    /// If the block cannot be read; nothing is cached then.
-    #[inline]
-    pub(super) fn read_location(
-        &self,
-        segment: &Segment,
-        key: &[u8],
-        location: ValueLocation,
-    ) -> Result<Option<Bytes>> {
-        let len = key.len() + location.len as usize + CHECK_LEN;
-        let Some(start) = (location.offset as usize).checked_sub(key.len()) else {
-            return Ok(None);
-        };
-        let within = start % BLOCK..start % BLOCK + len;
-        if self.limit == 0 || within.end > BLOCK {
-            return Ok(None);
+        let bytes = stored_bytes(version);
+        let mut value = value_in_blocks(segment.blocks(), key, bytes.clone(), Access::Repeated);
+        if value.is_none() && self.load_blocks(segment, bytes.clone(), allowance)? {
+            value = value_in_blocks(segment.blocks(), key, bytes, Access::First);
         }
 
-        let block = self.block(segment, start / BLOCK, within.end)?;
-        let bytes = block.as_ref().and_then(|block| block.get(within));
-        let value = bytes.and_then(|bytes| record_value(key, bytes));
-        Ok(value.map(Bytes::copy_from_slice))
+        // After a wrong checksum, the file shows whether it or the memory is damaged.
+        value.map_or_else(|| segment.read_value(key, version), Ok)
     }
 
-    /// Reads a value that lies within one block. Returns `None` if the value is incomplete or does
-    /// not match its checksum.
-    fn read_in_block(
-        &self,
-        segment: &Segment,
-        key: &[u8],
-        start: usize,
-        len: usize,
-    ) -> Result<Option<Bytes>> {
-        let within = start % BLOCK..start % BLOCK + len;
-        let block = self.block(segment, start / BLOCK, within.end)?;
-        let bytes = block.as_ref().and_then(|block| block.get(within));
-        let intact = bytes.filter(|bytes| value_matches(key, bytes));
-        Ok(intact.map(|bytes| Bytes::copy_from_slice(&bytes[..len - CHECK_LEN])))
-    }
-
-    /// Reads a value that extends over several blocks. Returns `None` if the value is incomplete or
-    /// does not match its checksum.
-    fn read_across_blocks(
-        &self,
-        segment: &Segment,
-        key: &[u8],
-        start: usize,
-        len: usize,
-    ) -> Result<Option<Bytes>> {
-        let mut bytes = Vec::with_capacity(len);
-        while bytes.len() < len {
-            let at = start + bytes.len();
-            let within = at % BLOCK..BLOCK.min(at % BLOCK + len - bytes.len());
-            let block = self.block(segment, at / BLOCK, within.end)?;
-            match block.as_ref().and_then(|block| block.get(within)) {
-                Some(part) => bytes.extend_from_slice(part),
-                None => return Ok(None),
-            }
-        }
-
-        if !value_matches(key, &bytes) {
-            return Ok(None);
-        }
-        Ok(Some(Bytes::from(bytes).slice(..len - CHECK_LEN)))
-    }
-
-    /// Returns block `number` of `segment`, with at least its first `wanted` bytes if the segment
-    /// has them. `None` if the segment has no such block.
-    fn block(
-        &self,
-        segment: &Segment,
-        number: usize,
-        wanted: usize,
-    ) -> Result<Guard<Option<Arc<Block>>>> {
-        let blocks = segment.blocks();
-        let Some(slot) = blocks.slots.get(number) else {
-            return Ok(Guard::from_inner(None));
-        };
-
-        let found = slot.load();
-        if let Some(block) = found.as_ref().filter(|block| block.len as usize >= wanted) {
-            block.set_used();
-            return Ok(found);
-        }
-
-        let block = Arc::new(read_block(segment, number)?);
-        self.keep(blocks, number, &block);
-        Ok(Guard::from_inner(Some(block)))
-    }
-
-    /// Adds `block` to the cache, and evicts another block if the cache is full. `number` is the
-    /// position of the block in the table `blocks` of its segment.
-    fn keep(&self, blocks: &Arc<Blocks>, number: usize, block: &Arc<Block>) {
-        let slot = &blocks.slots[number];
-        // Blocks are added and evicted only under this lock, so the clock lists each cached block
-        // exactly once.
-        let mut clock = lock(&self.clock);
-        match slot.load().as_ref() {
-            // Another reader has already stored this block.
-            Some(kept) if kept.len >= block.len => return,
-            // The stored block is incomplete, because the segment has grown since it was read.
-            Some(_) => {}
-            None => {
-                let blocks = Arc::downgrade(blocks);
-                clock.admit(ClockEntry { blocks, number }, self.limit);
-            }
-        }
-        slot.store(Some(Arc::clone(block)));
-    }
-}
-
-/// The cached blocks, in the order in which the CLOCK algorithm considers them for eviction.
-#[derive(Debug, Default)]
-struct Clock {
-    entries: Vec<ClockEntry>,
-    hand: usize,
-}
-
-impl Clock {
-    /// Adds the block at `entry` to the list. If the list already has `limit` blocks, first evicts
-    /// one of them.
-    fn admit(&mut self, entry: ClockEntry, limit: usize) {
-        if self.entries.len() < limit {
-            self.entries.push(entry);
+    /// Caches `bytes`, which were just appended to `segment` at `offset`. Many commands read what
+    /// the previous ones have written.
+    pub(super) fn keep_written(&self, segment: &Segment, offset: u64, mut bytes: &[u8]) {
+        if bytes.len() > self.max_write_bytes {
             return;
         }
 
-        let mut spared = 0;
-        while spared < MAX_SPARED && self.entries[self.hand].was_used() {
-            spared += 1;
-            self.hand = (self.hand + 1) % limit;
+        let blocks = segment.blocks();
+        let mut eviction = lock(&self.eviction);
+        let mut offset = offset as usize;
+        while !bytes.is_empty() {
+            let index = offset / BLOCK;
+            let earlier_len = offset % BLOCK;
+            let (part, rest) = bytes.split_at(bytes.len().min(BLOCK - earlier_len));
+            bytes = rest;
+            offset += part.len();
+
+            // A block that began before this write can only be extended if it is cached.
+            let Some(slot) = blocks.slots.get(index) else {
+                return;
+            };
+            let old = slot.load_full();
+            let earlier = old
+                .as_ref()
+                .map_or(&[][..], |old| &old.bytes[..old.len as usize]);
+            if earlier.len() != earlier_len {
+                continue;
+            }
+
+            if old.is_none() {
+                eviction.add_written(entry(blocks, Slot::Block { index }));
+            }
+            slot.store(Some(Block::of(&[earlier, part])));
+        }
+    }
+
+    /// Reads the blocks that contain `bytes` of `segment` with one call, and caches them. Returns
+    /// false and reads nothing if the cache does not admit them, or has them already.
+    fn load_blocks(
+        &self,
+        segment: &Segment,
+        bytes: Range<usize>,
+        allowance: &Allowance,
+    ) -> Result<bool> {
+        let blocks = segment.blocks();
+        let is_missing = |&index: &usize| {
+            let needed_len = BLOCK.min(bytes.end - index * BLOCK);
+            let block = blocks.slots.get(index).map(arc_swap::ArcSwapAny::load);
+            block.is_some_and(|block| {
+                block.as_ref().map_or(0, |block| block.len) < needed_len as u32
+            })
+        };
+        let mut indexes = bytes.start / BLOCK..bytes.end.div_ceil(BLOCK);
+        let Some(first) = indexes.find(is_missing) else {
+            return Ok(false);
+        };
+        let count = indexes.rfind(is_missing).unwrap_or(first) + 1 - first;
+        let cost = count * BLOCK_COST;
+        if !allowance.spend(cost) || !lock(&self.eviction).count_miss_and_admit(cost) {
+            return Ok(false);
         }
 
-        self.entries[self.hand].evict();
-        self.entries[self.hand] = entry;
-        self.hand = (self.hand + 1) % limit;
+        let offset = (first * BLOCK) as u64;
+        let len = segment
+            .size()
+            .saturating_sub(offset)
+            .min((count * BLOCK) as u64);
+        let buffer = &mut [0; MAX_SPANNED_BLOCKS * BLOCK][..len as usize];
+        segment.read_at(buffer, offset)?;
+
+        let mut eviction = lock(&self.eviction);
+        for (index, content) in (first..).zip(buffer.chunks(BLOCK)) {
+            let slot = &blocks.slots[index];
+            match slot.load().as_ref() {
+                // Another thread has stored this block meanwhile.
+                Some(kept) if kept.len as usize >= content.len() => continue,
+                // The segment has grown since the stored block was created.
+                Some(_) => {}
+                None => eviction.add_read(entry(blocks, Slot::Block { index })),
+            }
+            slot.store(Some(Block::of(&[content])));
+        }
+        Ok(true)
+    }
+
+    fn read_long_value(
+        &self,
+        segment: &Segment,
+        key: &[u8],
+        version: &Version,
+        allowance: &Allowance,
+    ) -> Result<Bytes> {
+        let blocks = segment.blocks();
+        let index = version.offset as usize / LONG_VALUE_BYTES;
+        let Some(slot) = blocks.long_values.get(index) else {
+            return segment.read_value(key, version);
+        };
+        if let Some(value) = &*slot.load() {
+            value.used.set();
+            return Ok(value.bytes.clone());
+        }
+
+        // A value that was just written is in blocks.
+        let bytes = match value_in_blocks(blocks, key, stored_bytes(version), Access::First) {
+            Some(bytes) => bytes,
+            None => segment.read_value(key, version)?,
+        };
+        if !allowance.spend(bytes.len()) {
+            return Ok(bytes);
+        }
+
+        let mut eviction = lock(&self.eviction);
+        if slot.load().is_none() && eviction.count_miss_and_admit(bytes.len()) {
+            let len = bytes.len() as u32;
+            eviction.add_read(entry(blocks, Slot::LongValue { index, len }));
+            slot.store(Some(Arc::new(LongValue {
+                used: Used::default(),
+                bytes: bytes.clone(),
+            })));
+        }
+        Ok(bytes)
     }
 }
 
-/// The location of a cached block: its segment's table, and its number in this table. The segment
-/// may have been removed.
-#[derive(Debug)]
-struct ClockEntry {
-    blocks: Weak<Blocks>,
-    number: usize,
+/// The kind of a read. Only a repeated one keeps a block from being evicted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    First,
+    Repeated,
 }
 
-impl ClockEntry {
-    /// Returns whether the block was used since the last call.
-    fn was_used(&self) -> bool {
-        self.blocks.upgrade().is_some_and(|blocks| {
-            let slot = blocks.slots[self.number].load();
-            slot.as_ref()
-                .is_some_and(|block| block.used.swap(false, Ordering::Relaxed))
-        })
+/// Returns the offsets of a value and its checksum in their segment.
+fn stored_bytes(version: &Version) -> Range<usize> {
+    let start = version.offset as usize;
+    start..start + version.value_len().unwrap_or(0) + CHECK_LEN
+}
+
+fn entry(blocks: &Arc<Blocks>, slot: Slot) -> Entry {
+    let blocks = Arc::downgrade(blocks);
+    Entry { blocks, slot }
+}
+
+/// Returns the value of `key`, which lies with its checksum in `bytes` of a segment. Returns `None`
+/// if a part is not cached, or if the checksum does not match.
+#[inline]
+fn value_in_blocks(
+    blocks: &Blocks,
+    key: &[u8],
+    bytes: Range<usize>,
+    access: Access,
+) -> Option<Bytes> {
+    let value_len = bytes.len() - CHECK_LEN;
+    let mut copy = Vec::new();
+
+    for index in bytes.start / BLOCK..bytes.end.div_ceil(BLOCK) {
+        let block = blocks.slots.get(index)?.load();
+        let block = block.as_ref()?;
+        if access == Access::Repeated {
+            block.used.set();
+        }
+
+        let offset = index * BLOCK;
+        let part = block.get(bytes.start.saturating_sub(offset)..BLOCK.min(bytes.end - offset))?;
+        if part.len() == bytes.len() {
+            // Most values lie within one block.
+            return value_matches(key, part).then(|| Bytes::copy_from_slice(&part[..value_len]));
+        }
+        copy.reserve_exact(bytes.len() - copy.len());
+        copy.extend_from_slice(part);
     }
 
-    fn evict(&self) {
-        if let Some(blocks) = self.blocks.upgrade() {
-            blocks.slots[self.number].store(None);
-        }
-    }
+    value_matches(key, &copy).then(|| Bytes::from(copy).slice(..value_len))
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
-    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::{AtomicUsize, Ordering};
     use std::thread;
 
+    use super::super::eviction::{MAX_SPARED, MISSES_PER_ADMISSION};
     use super::super::format::value_check;
     use super::super::{LogEngine, Options};
     use super::*;
@@ -366,7 +391,11 @@ mod tests {
     }
 
     fn check(cache: &Cache, segment: &Segment, (version, value): &(Version, Vec<u8>)) {
-        assert_eq!(cache.read_value(segment, b"key", version).unwrap(), value);
+        assert_eq!(read(cache, segment, version).unwrap(), value);
+    }
+
+    fn read(cache: &Cache, segment: &Segment, version: &Version) -> Result<Bytes> {
+        cache.read_value(segment, b"key", version, &Allowance::unlimited())
     }
 
     fn full_slots(segment: &Segment) -> usize {
@@ -375,7 +404,7 @@ mod tests {
     }
 
     fn entries(cache: &Cache) -> usize {
-        lock(&cache.clock).entries.len()
+        lock(&cache.eviction).len()
     }
 
     #[test]
@@ -392,33 +421,83 @@ mod tests {
     }
 
     #[test]
-    fn values_are_cached_up_to_a_maximum_length() {
+    fn value_of_any_length_takes_one_read_and_is_then_cached() {
         let (fs, reads) = disk();
         let segment = segment(&fs, 1);
         let cache = Cache::new(1 << 20);
+
+        let longest_short = LONG_VALUE_BYTES - 1;
         let lens = [
             4000,
             100,
             BLOCK,
-            MAX_VALUE_BYTES - CHECK_LEN,
-            BLOCK - 3,
+            longest_short,
+            LONG_VALUE_BYTES,
+            LONG_VALUE_BYTES,
             0,
-            5,
+            100_000,
         ];
-        let marks = (0..).zip(lens);
-        let values: Vec<_> = marks
-            .map(|(mark, len)| append(&segment, mark, len))
-            .collect();
-        let blocks = segment.size().div_ceil(BLOCK as u64) as usize;
-        for value in values.iter().chain(&values) {
-            check(&cache, &segment, value);
+        for (mark, len) in (0..).zip(lens) {
+            let value = append(&segment, mark, len);
+            check(&cache, &segment, &value);
+            check(&cache, &segment, &value);
+            assert_eq!(reads.swap(0, Ordering::Relaxed), 1, "{len} bytes");
         }
-        assert_eq!(reads.load(Ordering::Relaxed), blocks);
-        let long = append(&segment, 9, MAX_VALUE_BYTES - CHECK_LEN + 1);
-        check(&cache, &segment, &long);
-        check(&cache, &segment, &long);
-        assert_eq!(reads.load(Ordering::Relaxed), blocks + 2);
-        assert_eq!(entries(&cache), blocks);
+    }
+
+    #[test]
+    fn long_values_stay_within_the_budget() {
+        let (fs, _) = disk();
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(25_000);
+
+        let values = [10_000, 10_000, 10_000, 30_000].map(|len| append(&segment, 1, len));
+        for value in values.iter().cycle().take(10 * MISSES_PER_ADMISSION) {
+            check(&cache, &segment, value);
+            let slots = segment.blocks().long_values.iter();
+            let cached = slots.filter_map(|slot| Some(slot.load_full()?.bytes.len()));
+            assert!((1..=25_000).contains(&cached.sum::<usize>()));
+        }
+    }
+
+    #[test]
+    fn long_scan_adds_only_its_beginning() {
+        let (fs, _) = disk();
+        let segment = segment(&fs, 1);
+        let cache = Cache::new(1 << 20);
+        let mut values = spread(&segment, 10);
+        values.push(append(&segment, 10, LONG_VALUE_BYTES));
+
+        for round in 1..=3 {
+            let allowance = Allowance(Cell::new(3 * BLOCK_COST));
+            for (version, value) in &values {
+                let found = cache.read_value(&segment, b"key", version, &allowance);
+                assert_eq!(found.unwrap(), value);
+            }
+            assert_eq!(entries(&cache), 3 * round);
+        }
+    }
+
+    #[test]
+    fn recently_written_values_need_no_read() {
+        let (fs, reads) = disk();
+        let options = Options {
+            files: Arc::new(fs),
+            background: false,
+            cache_bytes: 1 << 20,
+            ..Options::small()
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+
+        // The first block begins with the segment's header, which is not cached.
+        engine.put(b"key", &[0; BLOCK]).unwrap();
+        reads.store(0, Ordering::Relaxed);
+        for round in 0..=255 {
+            engine.put(b"key", &[round; 1000]).unwrap();
+            assert_eq!(engine.get(b"key").unwrap().unwrap(), vec![round; 1000]);
+        }
+        assert_eq!(reads.load(Ordering::Relaxed), 0);
+        assert!(entries(&engine.shared.cache) * BLOCK_COST <= 1 << 17);
     }
 
     #[test]
@@ -437,35 +516,49 @@ mod tests {
         }
     }
 
+    /// Reads a value so often that a full cache admits it.
+    fn read_often(cache: &Cache, segment: &Segment, value: &(Version, Vec<u8>)) {
+        (0..MISSES_PER_ADMISSION).for_each(|_| check(cache, segment, value));
+    }
+
+    fn is_cached(segment: &Segment, index: usize) -> bool {
+        segment.blocks().slots[index].load().is_some()
+    }
+
     #[test]
     fn cache_stays_within_its_budget_and_keeps_used_blocks() {
-        let (fs, reads) = disk();
+        let (fs, _) = disk();
         let segment = segment(&fs, 1);
         let cache = Cache::new(3 * BLOCK_COST + BLOCK_COST / 2);
-        let values = spread(&segment, 20);
+        let values = spread(&segment, 100);
+
         for value in &values {
-            check(&cache, &segment, value);
             check(&cache, &segment, &values[0]);
+            check(&cache, &segment, value);
+            assert!(is_cached(&segment, 0));
             assert!(entries(&cache) <= 3);
             assert_eq!(full_slots(&segment), entries(&cache));
         }
-        assert_eq!(reads.load(Ordering::Relaxed), values.len());
+        read_often(&cache, &segment, &values[50]);
+        assert!(is_cached(&segment, 50));
     }
 
     #[test]
     fn cache_eviction_skips_a_limited_number_of_used_blocks() {
-        let (fs, reads) = disk();
+        let (fs, _) = disk();
         let segment = segment(&fs, 1);
         let cache = Cache::new(2 * MAX_SPARED * BLOCK_COST);
-        let values = spread(&segment, 2 * MAX_SPARED as u8 + 1);
+        let capacity = 2 * MAX_SPARED - lock(&cache.eviction).max_written_blocks();
+
+        let values = spread(&segment, capacity as u8 + 1);
         let (last, used) = values.split_last().unwrap();
         for value in used.iter().chain(used) {
             check(&cache, &segment, value);
         }
-        check(&cache, &segment, last);
-        assert_eq!(reads.load(Ordering::Relaxed), values.len());
-        let is_full = |number: usize| segment.blocks().slots[number].load().is_some();
-        assert!(is_full(0) && !is_full(MAX_SPARED) && is_full(MAX_SPARED + 1));
+        read_often(&cache, &segment, last);
+
+        let cached = [0, MAX_SPARED, MAX_SPARED + 1].map(|index| is_cached(&segment, index));
+        assert_eq!(cached, [true, false, true]);
     }
 
     #[test]
@@ -505,7 +598,7 @@ mod tests {
         let cache = Cache::new(1 << 20);
         let values = spread(&segment, 1);
         fs.fail_nth(1, Fault::Io, is_read);
-        let failed = cache.read_value(&segment, b"key", &values[0].0);
+        let failed = read(&cache, &segment, &values[0].0);
         assert!(matches!(failed, Err(Error::Io { .. })), "{failed:?}");
         assert_eq!((entries(&cache), full_slots(&segment)), (0, 0));
         check(&cache, &segment, &values[0]);
@@ -523,7 +616,7 @@ mod tests {
         let flip = || fs.flip_bit(&segment.path, u64::from(damaged.0.offset), 3);
         flip();
         for _ in 0..2 {
-            let found = cache.read_value(&segment, b"key", &damaged.0);
+            let found = read(&cache, &segment, &damaged.0);
             assert!(matches!(found, Err(Error::Corrupt { .. })), "{found:?}");
             check(&cache, &segment, &other);
         }
@@ -542,9 +635,7 @@ mod tests {
             offset: version.offset,
             len: value.len() as u32,
         };
-        let read = |cache: &Cache, key: &[u8], location| {
-            cache.read_location(&segment, key, location).unwrap()
-        };
+        let read = |key: &[u8], location| value_at(&segment, key, location);
         let pair = |mark: u8, len: usize| {
             segment.write(b"key", segment.size()).unwrap();
             append(&segment, mark, len)
@@ -553,20 +644,18 @@ mod tests {
         let whole = pair(2, 100);
         let across = pair(3, BLOCK);
         fs.flip_bit(&segment.path, u64::from(damaged.0.offset) + 50, 3);
-        fs.fail_nth(1, Fault::Io, is_read);
-        let failed = cache.read_location(&segment, b"key", locate(&whole));
-        assert!(matches!(failed, Err(Error::Io { .. })), "{failed:?}");
-        assert_eq!(read(&cache, b"key", locate(&whole)).unwrap(), whole.1);
-        assert_eq!(read(&cache, b"key", locate(&damaged)), None);
-        assert_eq!(read(&Cache::new(0), b"key", locate(&whole)), None);
-        assert_eq!(read(&cache, b"other key", locate(&whole)), None);
-        assert_eq!(read(&cache, &[0; BLOCK], locate(&whole)), None);
-        assert_eq!(read(&cache, b"key", locate(&across)), None);
+        assert_eq!(read(b"key", locate(&whole)), None, "not cached yet");
+        check(&cache, &segment, &across);
+        assert_eq!(read(b"key", locate(&whole)).unwrap(), whole.1);
+        assert_eq!(read(b"key", locate(&damaged)), None);
+        assert_eq!(read(b"other key", locate(&whole)), None);
+        assert_eq!(read(&[0; BLOCK], locate(&whole)), None);
+        assert_eq!(read(b"key", locate(&across)), None);
         let beyond = ValueLocation {
             offset: segment.size() as u32,
             ..locate(&whole)
         };
-        assert_eq!(read(&cache, b"key", beyond), None);
+        assert_eq!(read(b"key", beyond), None);
     }
 
     #[test]

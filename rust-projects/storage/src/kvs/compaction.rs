@@ -664,8 +664,9 @@ mod tests {
         let once = std::sync::Once::new();
         let delete_once = |_| {
             once.call_once(|| {
-                let deletion = engine.write(Batch::new().delete_range(KeyRange::prefix(b"k")));
-                deletion.unwrap();
+                // Less than a whole column, so that the keys get their tombstones at once.
+                let range = KeyRange::half_open(vec![b'k', 0], vec![b'k', 20]);
+                engine.write(Batch::new().delete_range(range)).unwrap();
                 // The index drops the deleted versions when their leaf is full.
                 (0..100).for_each(|_| engine.put(b"b", b"").unwrap());
             });

@@ -207,10 +207,11 @@ impl<'a> Pacer<'a> {
 }
 
 impl EngineInner {
-    /// Does all background work that is due: allocates the disk-space reserve, writes the hint
-    /// files of sealed segments, and compacts until there is little garbage. `pace` limits the
-    /// speed of compaction.
+    /// Does all background work that is due: finishes clearings, allocates the disk-space reserve,
+    /// writes the hint files of sealed segments, and compacts until there is little garbage. `pace`
+    /// limits the speed of compaction.
     pub(super) fn maintain(&self, activity: Activity, pace: Pace<'_>) -> Result<()> {
+        self.finish_clearings(&|| pace(0));
         let _ = self.resize_reserve();
         self.write_hints(pace)?;
 
@@ -218,6 +219,8 @@ impl EngineInner {
         // run.
         let mut ended = self.end_wasteful_segment(activity);
         while self.compact(pace)? {
+            // Compaction would copy the values of a clearing that has begun meanwhile.
+            self.finish_clearings(&|| pace(0));
             // The active segment may have more garbage by now than the remaining ones.
             if self.is_disk_full() {
                 ended = self.end_wasteful_segment(activity);

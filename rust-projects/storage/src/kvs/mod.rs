@@ -11,15 +11,14 @@
 //! # What it guarantees
 //!
 //! Everything that the traits of this crate promise. Point reads see whole batches only, and take
-//! no lock unless they add a block to the cache, or read a batch that is not acknowledged yet.
+//! no lock unless they miss the cache, or read a batch that is not acknowledged yet.
 //! Compaction never holds the writer's lock during I/O. After a crash at any file operation, all
 //! acknowledged batches are there, and no batch is there in part.
 //!
 //! # Limits
 //!
 //! Every key is in memory, and takes about 60 bytes in addition to the key itself (measured:
-//! `docs/benchmarks.md`). For key sets larger than memory use the engine `fjall`. Values longer
-//! than 16 KiB are cached by the operating system only.
+//! `docs/benchmarks.md`). For key sets larger than memory use the engine `fjall`.
 //!
 //! # How it works
 //!
@@ -38,9 +37,9 @@
 //! | `verify`, `inspect`, `walk`, `repair` | finding damage and salvaging what is intact |
 //! | `maintenance`, `compaction`, `output`, `scrub`, `checkpoint` | background work and copies |
 //! | `recovery`, `sweep`, `segment_list` | which data is valid after a crash |
-//! | `write`, `apply`, `read` | the write path and the read path |
+//! | `write`, `apply`, `read`, `clearing` | the write path and the read path |
 //! | `shared` | the state of an open engine |
-//! | `cache`, `pending`, `snapshot`, `signal`, `plan` | the parts of this state |
+//! | `cache`, `eviction`, `pending`, `snapshot`, `signal`, `plan` | the parts of this state |
 //! | `segment`, `block`, `hint`, `reserve` | files |
 //! | `format`, `index`, `report` | the bytes on disk (`docs/format-kvs.md`), and data in memory |
 
@@ -48,7 +47,9 @@ mod apply;
 mod block;
 mod cache;
 mod checkpoint;
+mod clearing;
 mod compaction;
+mod eviction;
 pub mod format;
 mod hint;
 mod index;
@@ -93,6 +94,7 @@ pub use verify::verify;
 
 use self::apply::WriteInput;
 use self::cache::Cache;
+use self::clearing::Clearings;
 use self::compaction::Activity;
 use self::format::IDENTITY;
 use self::hint::{hint_path, write_hint};
@@ -201,10 +203,14 @@ impl LogEngine {
         let oldest_snapshot = shared.snapshots.oldest();
         let pinned = counters.pinned_bytes.load(Ordering::Relaxed);
         let failure = lock(&shared.maintenance_error).clone();
-        let deleted_key_bytes = lock(&shared.writer).key_memory.deleted;
+
+        let writer = lock(&shared.writer);
+        let keys = counters.keys.load(Ordering::Relaxed) - writer.cleared_keys;
+        let deleted_key_bytes = writer.key_memory.deleted;
+        drop(writer);
 
         Stats {
-            keys: counters.keys.load(Ordering::Relaxed),
+            keys,
             deleted_key_bytes,
             segments: segments.len(),
             disk_bytes: segments.iter().map(|segment| segment.size()).sum(),
@@ -225,8 +231,7 @@ impl LogEngine {
 
     /// Returns the position of the batch that has last written `key`; `None` if it has no value.
     pub fn last_write(&self, key: &[u8]) -> Option<Seq> {
-        let version = self.shared.index.get(key, || Seq::MAX)?;
-        version.is_put().then_some(version.seq)
+        Some(self.shared.version(key, || Seq::MAX)?.seq)
     }
 
     /// Returns the latest [`Error::Corrupt`] that a read, compaction or scrubbing has found.
@@ -326,6 +331,7 @@ fn shared_state(
         dir: dir.to_owned(),
         recovery: recovered.recovery,
         index: recovered.index,
+        clearings: Clearings::default(),
         segments: SegmentSet::new(recovered.segments),
         ring: Ring::new(),
         cache: Cache::new(options.cache_bytes),
@@ -342,6 +348,7 @@ fn shared_state(
             ranges: recovered.ranges,
             next_range,
             columns: recovered.columns,
+            cleared_keys: 0,
             key_memory: recovered.key_memory,
             spare: Vec::new(),
         }),
@@ -463,6 +470,10 @@ impl Reader for LogEngine {
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         self.visible.scan_keys(range, direction)
+    }
+
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        self.visible.count_keys(range)
     }
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {

@@ -27,9 +27,8 @@ pub struct Options {
     /// as high while more than half of all bytes are garbage. There is no limit while
     /// compaction is far behind the writers.
     pub compaction_bytes_per_second: u64,
-    /// Memory for recently read blocks of segments, in bytes; 0 for none. If the working set fits,
-    /// each block is read from its file once. Values longer than 16 KiB are not cached. The
-    /// tables that locate the blocks take additional memory: 0.2 % of the size of the data.
+    /// Memory for recently read or written values, in bytes; 0 for none. The tables that locate
+    /// the values take additional memory: 0.3 % of the size of the data.
     pub cache_bytes: usize,
     /// True to sync, compact and write hint files in background threads; if false, call
     /// [`super::LogEngine::maintain`].

@@ -1,15 +1,13 @@
 //! The read path: from a key to its version, and from there to its value.
 
-use std::fmt;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::cache;
+use super::cache::{self, Allowance};
 use super::format::put_len;
-use super::index::{Found, Index, LeafView, ValueLocation, Version};
+use super::index::{Found, Scan, ValueLocation, Version, Visibility};
 use super::segment::segment_path;
 use super::shared::EngineInner;
 use crate::mutex::lock;
@@ -27,23 +25,28 @@ impl EngineInner {
     pub(super) fn get(&self, key: &[u8], at: impl Fn() -> Seq) -> Result<Option<Bytes>> {
         self.signal.count_read();
 
-        let mut found = self.index.find(key, &at, || self.visible());
+        let mut found = if self.clearings.exist() {
+            self.version(key, &at).map(Found::Version)
+        } else {
+            self.index.find(key, &at, || self.visible())
+        };
         let mut missed = None;
         loop {
             let value = match found {
-                Some(Found::ValueLocation(location)) => self.fetch_location(key, location)?,
-                Some(Found::Version(version)) if version.is_put() => self.fetch(key, &version)?,
+                Some(Found::ValueLocation(location)) => self.fetch_location(key, location),
+                Some(Found::Version(version)) if version.is_put() => {
+                    self.fetch(key, &version, &Allowance::unlimited())?
+                }
                 _ => return Ok(None),
             };
             if value.is_some() {
                 return Ok(value);
             }
 
-            // Compaction may have moved the value after the look-up, or `fetch_location` could not
-            // find the value by its short location: look up the full version. If the
-            // index returns the same version twice, its segment is missing, because a
-            // segment is removed only after the index no longer refers to it.
-            let version = self.index.get(key, &at);
+            // The value is not cached, or compaction has moved it after the look-up. Its version
+            // says how to read it. If the index returns the same version twice, its segment is
+            // missing, because a segment is removed only after the index no longer refers to it.
+            let version = self.version(key, &at);
             if version == missed
                 && let Some(version) = version
             {
@@ -51,6 +54,22 @@ impl EngineInner {
             }
             missed = version;
             found = version.map(Found::Version);
+        }
+    }
+
+    /// Returns the version that gives `key` its value at the position that `at` returns.
+    pub(super) fn version(&self, key: &[u8], at: impl Fn() -> Seq) -> Option<Version> {
+        let visibility = self.clearings.visibility(key, at());
+        let version = self.index.get(key, at)?;
+        visibility.shows(&version).then_some(version)
+    }
+
+    /// Returns the keys in `range` that have a value at `seq`. Only a [`Pin`] keeps their versions.
+    pub(super) fn scan(&self, range: &KeyRange, direction: Direction, seq: Seq) -> Scan<'_> {
+        if self.clearings.exist() {
+            Scan::of_parts(&self.index, self.clearings.divide(range, seq), direction)
+        } else {
+            Scan::new(&self.index, range, direction, Visibility::up_to(seq))
         }
     }
 
@@ -66,19 +85,15 @@ impl EngineInner {
     /// Returns the value at `location`; `None` if the caller must look up the full version of `key`
     /// to find its value.
     #[inline]
-    fn fetch_location(&self, key: &[u8], location: ValueLocation) -> Result<Option<Bytes>> {
-        let read = self.segments.read(location.segment, |segment| {
-            self.cache.read_location(segment, key, location)
-        });
-        if let Err(error) = &read {
-            self.record_damage(error);
-        }
-        Ok(read?.flatten())
+    fn fetch_location(&self, key: &[u8], location: ValueLocation) -> Option<Bytes> {
+        self.segments.with(location.segment, |segment| {
+            cache::value_at(segment, key, location)
+        })?
     }
 
     /// Returns the value of `version`; `None` if compaction has moved the record and removed the
     /// segment.
-    fn fetch(&self, key: &[u8], version: &Version) -> Result<Option<Bytes>> {
+    fn fetch(&self, key: &[u8], version: &Version, allowance: &Allowance) -> Result<Option<Bytes>> {
         // Acknowledged frames are already in their files.
         if version.seq > self.visible()
             && let Some(value) = self.ring.read_value(version)
@@ -87,7 +102,7 @@ impl EngineInner {
         }
 
         let read = self.segments.read(version.segment, |segment| {
-            self.cache.read_value(segment, key, version)
+            self.cache.read_value(segment, key, version, allowance)
         });
         read.map_err(|error| {
             let plain = error.clone().with_damaged_value(None);
@@ -148,8 +163,7 @@ impl Reader for View {
     }
 
     fn contains(&self, key: &[u8]) -> Result<bool> {
-        let version = self.shared.index.get(key, || self.at());
-        Ok(version.is_some_and(|version| version.is_put()))
+        Ok(self.shared.version(key, || self.at()).is_some())
     }
 
     /// A point read waits for memory twice: for the cell of the index, and for the cached value.
@@ -166,43 +180,43 @@ impl Reader for View {
     }
 
     fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
-        let version = self.shared.index.get(key, || self.at());
+        let version = self.shared.version(key, || self.at());
         Ok(version.and_then(|version| version.value_len()))
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let pin = self.pin();
-        let mut scan = Scan::new(range, direction);
-        Box::new(std::iter::from_fn(move || {
-            let shared = &pin.shared;
-            let item = scan.next_put(&shared.index, pin.seq)?;
-            let value = match shared.fetch(&item.key, &item.version) {
-                Ok(None) => shared.get(&item.key, || pin.seq),
-                found => found,
+        let scan = self.shared.scan(range, direction, pin.seq);
+        let allowance = Allowance::of_scan();
+        Box::new(scan.map(move |item| {
+            let value = match pin.shared.fetch(&item.key, &item.version, &allowance)? {
+                // The pin keeps this version, so its value exists, even if compaction has moved it.
+                None => pin.shared.get(&item.key, || pin.seq)?.unwrap_or_default(),
+                Some(value) => value,
             };
-            // The pin keeps this version, so its value exists, even if compaction has moved it.
-            let value = value.map(|value| (item.key, value.unwrap_or_default()));
-            Some(value)
+            Ok((item.key, value))
         }))
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         let pin = self.pin();
-        let mut scan = Scan::new(range, direction);
-        Box::new(std::iter::from_fn(move || {
-            let item = scan.next_put(&pin.shared.index, pin.seq)?;
-            Some(Ok(item.key))
+        let scan = self.shared.scan(range, direction, pin.seq);
+        Box::new(scan.map(move |item| {
+            let _kept_until_the_scan_ends = &pin;
+            Ok(item.key)
         }))
     }
 
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        let pin = self.pin();
+        let scan = self.shared.scan(range, Direction::Forward, pin.seq);
+        Ok(scan.count() as u64)
+    }
+
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        let seq = self.at();
-        let mut scan = Scan::new(range, Direction::Forward);
-        let mut total = 0;
-        while let Some(item) = scan.next_put(&self.shared.index, seq) {
-            total += put_len(item.key.len(), item.version.value_len().unwrap_or(0));
-        }
-        Ok(total)
+        let scan = self.shared.scan(range, Direction::Forward, self.at());
+        let sizes = scan.map(|item| put_len(item.key.len(), item.version.value_len().unwrap_or(0)));
+        Ok(sizes.sum())
     }
 
     fn usage(&self, column: u8) -> Result<Usage> {
@@ -213,126 +227,12 @@ impl Reader for View {
         drop(writer);
 
         let pin = self.pin();
-        let mut scan = Scan::new(&KeyRange::prefix(&[column]), Direction::Forward);
+        let range = KeyRange::prefix(&[column]);
         let mut usage = Usage::default();
-        while let Some(item) = scan.next_put(&self.shared.index, pin.seq) {
+        for item in self.shared.scan(&range, Direction::Forward, pin.seq) {
             usage.change(&item.key, None, item.version.value_len());
         }
         Ok(usage)
-    }
-}
-
-/// A key that a scan has reached, and its version.
-#[derive(Debug)]
-pub(super) struct ScanItem {
-    pub(super) key: Bytes,
-    pub(super) version: Version,
-}
-
-/// A walk over the index in key order. It holds one leaf at a time, so it needs little memory and
-/// does not block writers.
-pub(super) struct Scan {
-    range: KeyRange,
-    direction: Direction,
-    leaf: Option<LeafView>,
-    /// Forward: index of the next key in the leaf. Reverse: index of the next key plus one.
-    at: usize,
-    /// The key at which the walk continues after this leaf; `None` at the end.
-    next: Option<Box<[u8]>>,
-    started: bool,
-}
-
-impl fmt::Debug for Scan {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Scan")
-            .field("range", &self.range)
-            .finish_non_exhaustive()
-    }
-}
-
-impl Scan {
-    pub(super) fn new(range: &KeyRange, direction: Direction) -> Self {
-        Self {
-            range: range.clone(),
-            direction,
-            leaf: None,
-            at: 0,
-            next: None,
-            // The scan of an empty range ends immediately.
-            started: range.is_empty(),
-        }
-    }
-
-    /// Returns the next key that has a value at `seq`.
-    pub(super) fn next_put(&mut self, index: &Index, seq: Seq) -> Option<ScanItem> {
-        loop {
-            let leaf = self.leaf.take().or_else(|| self.load_next(index, seq))?;
-            while let Some(at) = self.advance(&leaf) {
-                let version = leaf.visible_at(at, seq).filter(Version::is_put);
-                if let Some(version) = version {
-                    let key = leaf.key(at);
-                    self.leaf = Some(leaf);
-                    return Some(ScanItem { key, version });
-                }
-            }
-        }
-    }
-
-    fn advance(&mut self, leaf: &LeafView) -> Option<usize> {
-        match self.direction {
-            Direction::Forward => {
-                let at = self.at;
-                self.at += 1;
-                (at < leaf.len()).then_some(at)
-            }
-            Direction::Reverse => {
-                self.at = self.at.checked_sub(1)?;
-                Some(self.at)
-            }
-        }
-    }
-
-    /// Returns the next leaf of the walk, and moves to its first key in the walk's direction.
-    fn load_next(&mut self, index: &Index, seq: Seq) -> Option<LeafView> {
-        let from = if self.started {
-            Some(self.next.take()?)
-        } else {
-            self.first_bound()
-        };
-        self.started = true;
-
-        let (leaf, next) = match self.direction {
-            Direction::Forward => {
-                let from = from.unwrap_or_default();
-                let (leaf, next) = index.leaf_from(&from, &self.range, seq);
-                self.at = leaf.lower_bound(&from);
-                (leaf, next)
-            }
-            Direction::Reverse => {
-                let (leaf, next) = index.leaf_before(from.as_deref(), &self.range, seq);
-                self.at = from.map_or(leaf.len(), |before| leaf.lower_bound(&before));
-                (leaf, next)
-            }
-        };
-
-        // Continue with the next leaf only if its bound shows that it can contain keys of the
-        // range.
-        self.next = next.filter(|next| !self.range.is_passed(next, self.direction));
-        Some(leaf)
-    }
-
-    /// Returns the bound at which the walk starts. Forward: the first key that can be in the range.
-    /// Reverse: the first key beyond it; `None` for no bound.
-    fn first_bound(&self) -> Option<Box<[u8]>> {
-        let bound = match self.direction {
-            Direction::Forward => &self.range.start,
-            Direction::Reverse => &self.range.end,
-        };
-        match (bound, self.direction) {
-            (Bound::Unbounded, _) => None,
-            (Bound::Included(key), Direction::Reverse) => Some([key, &[0][..]].concat().into()),
-            (Bound::Included(key) | Bound::Excluded(key), _) => Some(key[..].into()),
-        }
     }
 }
 
@@ -367,9 +267,8 @@ mod tests {
 
     use super::super::index::fingerprint_of;
     use super::super::{LogEngine, Options};
-    use super::Scan;
     use crate::file::fault::FaultFs;
-    use crate::{Batch, Direction, Durability, Engine, Error, KeyRange, Reader, Seq};
+    use crate::{Batch, Direction, Durability, Engine, Error, KeyRange, Reader};
 
     /// Returns two keys of equal length whose fingerprints are the same.
     fn twins() -> [Vec<u8>; 2] {
@@ -421,29 +320,6 @@ mod tests {
     }
 
     #[test]
-    fn scan_of_a_short_range_reads_no_index_leaves_beyond_it() {
-        let engine = open();
-        let mut batch = Batch::new();
-        for n in 0..5000_u32 {
-            batch.put(n.to_be_bytes().to_vec(), b"value".to_vec());
-        }
-        engine.write(&batch).unwrap();
-        let [start, end] = [2000_u32, 2002].map(|n| n.to_be_bytes().to_vec());
-        for direction in [Direction::Forward, Direction::Reverse] {
-            let range = KeyRange::half_open(start.clone(), end.clone());
-            let mut scan = Scan::new(&range, direction);
-            let mut leaves = BTreeSet::new();
-            let mut keys = 0;
-            while scan.next_put(&engine.shared.index, Seq::MAX).is_some() {
-                keys += 1;
-                leaves.insert(scan.next.clone());
-            }
-            assert_eq!(keys, 2);
-            assert!(scan.next.is_none() && leaves.len() <= 2, "{leaves:?}");
-        }
-    }
-
-    #[test]
     fn scans_do_not_copy_long_keys() {
         let engine = open();
         engine.put(&[b'k'; 60_000], b"value").unwrap();
@@ -452,41 +328,6 @@ mod tests {
             keys.next().unwrap().unwrap()
         });
         assert_eq!(one.as_ptr(), other.as_ptr());
-    }
-
-    #[test]
-    fn scan_skips_index_leaves_in_which_all_keys_are_deleted() {
-        let engine = open();
-        let mut keys = (0..5000_u32).map(u32::to_be_bytes);
-        // Write and delete a few keys at a time, as transactions do with their locks.
-        while let Some(first) = keys.next() {
-            let some: Vec<_> = std::iter::once(first)
-                .chain(keys.by_ref().take(99))
-                .collect();
-            let mut puts = Batch::new();
-            let mut deletes = Batch::new();
-            for key in some {
-                puts.put(key.to_vec(), b"value".to_vec());
-                deletes.delete(key.to_vec());
-            }
-            engine.write(&puts).unwrap();
-            engine.write(&deletes).unwrap();
-        }
-        engine.put(&2500_u32.to_be_bytes(), b"value").unwrap();
-        let index = &engine.shared.index;
-        for direction in [Direction::Forward, Direction::Reverse] {
-            let mut leaves = 0;
-            let mut keys = 0;
-            let mut scan = Scan::new(&KeyRange::all(), direction);
-            while let Some(leaf) = scan.load_next(index, engine.shared.visible()) {
-                leaves += 1;
-                keys += leaf.len();
-            }
-            assert!((1..200).contains(&keys), "{keys} keys");
-            // The scan visits the leaf with the value and a few leaves before and after it, not all
-            // leaves of the index.
-            assert!((1..8).contains(&leaves), "{leaves} leaves");
-        }
     }
 
     #[test]

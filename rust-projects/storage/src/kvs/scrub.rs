@@ -4,7 +4,6 @@
 use std::ops::Bound;
 use std::time::Duration;
 
-use super::read::Scan;
 use super::segment::unreadable_as_damage;
 use super::shared::EngineInner;
 use crate::mutex::lock;
@@ -36,10 +35,8 @@ impl Scrubber {
     /// Checks the next values, and records damage in `engine`. Returns the time to wait before the
     /// next step.
     pub(super) fn step(&mut self, engine: &EngineInner) -> Duration {
-        let mut scan = Scan::new(&self.unchecked, Direction::Forward);
         let mut bytes = 0;
-        let visible = engine.visible();
-        while let Some(next) = scan.next_put(&engine.index, visible) {
+        for next in engine.scan(&self.unchecked, Direction::Forward, engine.visible()) {
             let value = engine.segments.read(next.version.segment, |segment| {
                 segment.read_value(&next.key, &next.version)
             });

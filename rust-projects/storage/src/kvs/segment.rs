@@ -70,7 +70,7 @@ pub(super) struct Segment {
     pub(super) pinned: OnceLock<PinnedRecords>,
     /// Time at which background work last found this segment damaged.
     pub(super) damaged_at: Mutex<Option<Instant>>,
-    /// Blocks of this segment in the cache; set by the first read through the cache.
+    /// The parts of this segment in the cache; set when the cache first uses the segment.
     pub(super) blocks: OnceLock<Arc<Blocks>>,
 }
 

@@ -1,12 +1,14 @@
 //! The state that all parts of the engine share.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Instant;
 
 use super::cache::Cache;
+use super::clearing::Clearings;
 use super::format::{FRAME_LEN, put_len, tombstone_len};
 use super::index::{Index, Positions, Version};
 use super::options::{Options, Recovery};
@@ -31,6 +33,7 @@ pub(super) struct EngineInner {
     pub(super) options: Options,
     pub(super) recovery: Recovery,
     pub(super) index: Index,
+    pub(super) clearings: Clearings,
     pub(super) segments: SegmentSet,
     pub(super) ring: Ring,
     pub(super) cache: Cache,
@@ -94,6 +97,8 @@ pub(super) struct Writer {
     pub(super) ranges: BTreeMap<u32, RangeDeletion>,
     pub(super) next_range: u32,
     pub(super) columns: Columns,
+    /// Number of keys that a clearing has deleted, but that have no tombstone yet.
+    pub(super) cleared_keys: u64,
     pub(super) key_memory: KeyMemory,
     /// The memory of a large frame that was written, for reuse by the next frame.
     pub(super) spare: Vec<u8>,
@@ -110,6 +115,18 @@ impl Columns {
 
     pub(super) fn get(&self, column: u8) -> Usage {
         self.0[usize::from(column)]
+    }
+
+    /// Returns the number of keys in `columns`.
+    pub(super) fn keys(&self, columns: RangeInclusive<u8>) -> u64 {
+        columns.map(|column| self.get(column).keys).sum()
+    }
+
+    /// Counts the deletion of all keys in `columns`.
+    pub(super) fn clear(&mut self, columns: RangeInclusive<u8>) {
+        for column in columns {
+            self.0[usize::from(column)] = Usage::default();
+        }
     }
 
     /// Counts a change of `key`, as [`Usage::change`] does.
@@ -183,7 +200,7 @@ pub(super) struct RangeDeletion {
     /// Offset of the record's end in the segment.
     pub(super) offset: u32,
     pub(super) record_len: u64,
-    /// Number of keys whose newest version is this deletion.
+    /// Number of keys whose newest version is this deletion, or will be after its clearing.
     pub(super) keys: u64,
 }
 

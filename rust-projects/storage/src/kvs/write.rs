@@ -257,7 +257,7 @@ impl EngineInner {
         };
         let run = frames().count();
         if run == 1 {
-            first.segment.write(&first.bytes, first.offset)?;
+            self.write_at(first, &first.bytes)?;
             return Ok(1);
         }
 
@@ -265,12 +265,19 @@ impl EngineInner {
         for frame in frames() {
             committer.buffer.extend_from_slice(&frame.bytes);
         }
-        first.segment.write(&committer.buffer, first.offset)?;
+        self.write_at(first, &committer.buffer)?;
 
         if committer.buffer.capacity() > PENDING_BYTES {
             committer.buffer = Vec::new();
         }
         Ok(run)
+    }
+
+    /// Writes `bytes` to the file and to the cache, beginning at the place of the frame `first`.
+    fn write_at(&self, first: &PendingFrame, bytes: &[u8]) -> Result<()> {
+        first.segment.write(bytes, first.offset)?;
+        self.cache.keep_written(&first.segment, first.offset, bytes);
+        Ok(())
     }
 
     /// Applies `work` and waits until its changes are as durable as the [`SyncPolicy`] promises.

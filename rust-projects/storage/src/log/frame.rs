@@ -145,22 +145,27 @@ pub fn footer(salt: u64, offset: u64, seq: u64) -> Vec<u8> {
 
 /// Returns the low 24 bits of the checksum over the header's fields.
 fn header_check(salt: u64, offset: u64, header: &[u8]) -> [u8; 3] {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&salt.to_le_bytes());
-    hasher.update(&offset.to_le_bytes());
-    hasher.update(&[header[KIND_AT]]);
-    hasher.update(&header[LEN_AT..]);
+    let mut fields = [header[KIND_AT]; 1 + FRAME_LEN - LEN_AT];
+    fields[1..].copy_from_slice(&header[LEN_AT..]);
+
+    let mut hasher = place_hasher(salt, offset);
+    hasher.update(&fields);
     let [a, b, c, _] = hasher.finalize().to_le_bytes();
     [a, b, c]
 }
 
 fn frame_check(salt: u64, offset: u64, header: &[u8], payload: &[u8]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&salt.to_le_bytes());
-    hasher.update(&offset.to_le_bytes());
+    let mut hasher = place_hasher(salt, offset);
     hasher.update(header);
     hasher.update(payload);
     hasher.finalize()
+}
+
+/// Begins a checksum with the place of a frame. Parts of fewer than 16 bytes are slow to add.
+fn place_hasher(salt: u64, offset: u64) -> crc32fast::Hasher {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update([salt, offset].map(u64::to_le_bytes).as_flattened());
+    hasher
 }
 
 pub(super) fn put_at<const N: usize>(bytes: &mut [u8], at: usize, field: [u8; N]) {

@@ -123,6 +123,19 @@ impl PendingChanges {
         self.deleted_ranges.insert(range);
     }
 
+    /// Returns true if a change concerns a key in `range`.
+    fn touch(&self, range: &KeyRange) -> bool {
+        if range.is_empty() {
+            return false;
+        }
+
+        let bounds = range.as_slices();
+        self.values.range::<[u8], _>(bounds).next().is_some()
+            || self.deleted_keys.range::<[u8], _>(bounds).next().is_some()
+            || (!self.deleted_ranges.is_empty()
+                && self.deleted_ranges.parts_of(range).next().is_some())
+    }
+
     /// Returns the new values in `range`, in the given direction.
     fn values_in(
         &self,
@@ -367,6 +380,10 @@ impl Reader for Overlay<'_> {
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        if !self.changes.touch(range) {
+            return self.below.scan(range, direction);
+        }
+
         let key_of: fn(&(Bytes, Bytes)) -> &Bytes = |(key, _)| key;
         let open = |part: &KeyRange| self.below.scan(part, direction);
         let below = self.scan_below(range, direction, open, key_of);
@@ -377,12 +394,24 @@ impl Reader for Overlay<'_> {
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
+        if !self.changes.touch(range) {
+            return self.below.scan_keys(range, direction);
+        }
+
         let open = |part: &KeyRange| self.below.scan_keys(part, direction);
         let below = self.scan_below(range, direction, open, |key| key);
 
         let values = self.changes.values_in(range, direction);
         let pending = values.map(|(key, _)| key.clone());
         merge(below, pending, direction, |key| key)
+    }
+
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        if self.changes.touch(range) {
+            crate::engine::count(self.scan_keys(range, Direction::Forward))
+        } else {
+            self.below.count_keys(range)
+        }
     }
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {

@@ -56,6 +56,10 @@ impl Reader for DamagedAsEmpty<'_> {
         self.0.scan_keys(range, direction)
     }
 
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        self.0.count_keys(range)
+    }
+
     fn usage(&self, column: u8) -> Result<Usage> {
         self.0.usage(column)
     }

@@ -188,6 +188,10 @@ impl Reader for PendingReader<'_> {
         self.reader().scan_keys(range, direction)
     }
 
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        self.reader().count_keys(range)
+    }
+
     fn usage(&self, column: u8) -> Result<storage::Usage> {
         self.reader().usage(column)
     }

@@ -56,6 +56,10 @@ impl Reader for MeasuredSnapshot {
         self.snapshot.scan_keys(range, direction)
     }
 
+    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
+        self.snapshot.count_keys(range)
+    }
+
     fn usage(&self, column: u8) -> Result<Usage> {
         Ok(self.usage[usize::from(column)])
     }

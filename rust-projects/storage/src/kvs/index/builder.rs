@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 
-use super::leaf::{LEAF_MAX, Leaf, LeafBuilder, record_words};
+use super::leaf::{LOADED_KEYS, Leaf, LeafBuilder, record_words};
 use super::node::{Child, Mid, Node};
 use super::version::Version;
 use super::{Index, MID_MAX, separator};
@@ -23,8 +23,6 @@ pub(crate) struct Builder {
 }
 
 impl Builder {
-    /// Number of keys in a new leaf. The remaining room is for later writes.
-    const LEAF_FILL: usize = LEAF_MAX * 6 / 7;
     const MID_FILL: usize = MID_MAX * 3 / 4;
     /// Number of additional keys for which a new leaf has memory, so that the first write does not
     /// have to copy the leaf.
@@ -36,7 +34,7 @@ impl Builder {
         self.bytes.extend_from_slice(key);
         self.ends.push(self.bytes.len());
         self.versions.push((version, stale));
-        if self.ends.len() == Self::LEAF_FILL {
+        if self.ends.len() == LOADED_KEYS {
             self.end_leaf();
         }
     }
@@ -63,7 +61,8 @@ impl Builder {
         self.ends.clear();
         self.versions.clear();
 
-        self.leaves.push((bound, Arc::new(leaf.finish())));
+        self.leaves
+            .push((bound, Arc::new(leaf.finish(spans.len()))));
         if self.leaves.len() == Self::MID_FILL {
             self.end_mid();
         }

@@ -25,3 +25,10 @@ pub(super) fn head_at(key: &[u8], start: usize) -> u64 {
         _ => head(rest),
     }
 }
+
+/// Works like [`head_at`] for sixteen bytes.
+#[inline]
+pub(super) fn wide_head_at(key: &[u8], start: usize) -> u128 {
+    let second_half = head_at(key, key.len().min(start + 8));
+    u128::from(head_at(key, start)) << 64 | u128::from(second_half)
+}

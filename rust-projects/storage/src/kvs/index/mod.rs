@@ -18,9 +18,9 @@
 //!
 //! # What it guarantees
 //!
-//! Readers take no lock and never wait. A point read sees at least every version of its key that
-//! was published before the read began. Versions that a reader can see are kept; the caller passes
-//! the readers' [`Positions`].
+//! Point reads take no lock and never wait. They see at least every version of their key that was
+//! published before they began. A scan locks each leaf only while it sorts its new keys. Versions
+//! that a reader can see are kept; the caller passes the readers' [`Positions`].
 //!
 //! # Limits
 //!
@@ -37,27 +37,31 @@ mod builder;
 mod head;
 mod leaf;
 mod node;
+mod scan;
 mod version;
 mod view;
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
+use bytes::Bytes;
 
 pub(super) use self::builder::Builder;
 pub(super) use self::head::head;
-use self::leaf::{LEAF_MAX, Leaf, fingerprint};
+use self::leaf::{LEAF_MAX, Leaf, Split, fingerprint};
 use self::node::{MAX_KEPT_KEY, Mid, Top};
-pub(super) use self::version::{Found, Positions, ValueLocation, Version};
-pub(super) use self::view::LeafView;
+pub(super) use self::scan::{Scan, ScanPart};
+pub(super) use self::version::{Found, Positions, ValueLocation, Version, Visibility};
+use self::view::LeafView;
 use crate::{Direction, KeyRange, Seq};
 
 /// Maximum number of leaves below one node of the middle level. Splitting a leaf copies this node.
 const MID_MAX: usize = 128;
-/// Minimum number of keys at which a full leaf is split. A full leaf with fewer keys is replaced by
+/// Minimum number of keys at which a full leaf is split for a new key. Otherwise it is replaced by
 /// a compact copy.
-const SPLIT_AT: usize = LEAF_MAX - LEAF_MAX / 8;
+const SPLIT_AT: usize = LEAF_MAX - 4;
 
 /// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has
 /// eight fast slots for this per thread.
@@ -101,26 +105,35 @@ fn shorter_bound(left: &Leaf, bound: &[u8], right: &Leaf) -> Option<Box<[u8]>> {
         return None;
     }
 
-    let [left, right] = [left, right].map(|leaf| {
-        let listed = leaf.listed();
-        (0..listed.len())
-            .map(|at| listed.key(at))
-            .collect::<Vec<_>>()
-    });
-
-    // If keys on both sides begin with the stem, no shorter bound separates them.
-    let stem = &bound[..bound.len() - 1];
-    if left.iter().any(|key| key.starts_with(stem)) && right.iter().any(|key| key.starts_with(stem))
-    {
-        return None;
-    }
-    Some(separator(left.iter().max()?, right.iter().min()?).into())
+    let [_, last_left] = left.outer_keys()?;
+    let [first_right, _] = right.outer_keys()?;
+    let shortest = separator(&last_left, &first_right);
+    (shortest.len() < bound.len()).then(|| shortest.into())
 }
 
 /// Returns the leaf and the fingerprint of `key`, without reading the leaf.
 fn locate(top: &Top, key: &[u8]) -> (Guard<Arc<Leaf>>, u32) {
     let mid = top.children[top.child_for(key)].load();
     (mid.children[mid.child_for(key)].load(), fingerprint(key))
+}
+
+/// Takes `children` in `direction` while they are empty. Returns the first other one, or else the
+/// last one.
+fn first_non_empty(
+    children: &mut Range<usize>,
+    direction: Direction,
+    is_empty: impl Fn(usize) -> bool,
+) -> usize {
+    loop {
+        let at = match direction {
+            Direction::Forward => children.next(),
+            Direction::Reverse => children.next_back(),
+        };
+        let at = at.expect("each range has a child");
+        if children.start == children.end || !is_empty(at) {
+            return at;
+        }
+    }
 }
 
 /// Methods for readers.
@@ -212,77 +225,47 @@ impl Index {
         })
     }
 
-    /// Returns the keys of `range` in the leaf that covers `key`, and the lower bound of the next
-    /// leaf. Skips leaves in which a reader at `seq` finds no value.
-    pub(super) fn leaf_from(
-        &self,
-        key: &[u8],
-        range: &KeyRange,
-        seq: Seq,
-    ) -> (LeafView, Option<Box<[u8]>>) {
+    /// One step of a forward scan: returns the keys of `range` in its first leaf, and the lower
+    /// bound of the next leaf if the range continues there. Skips leaves without visible values.
+    fn first_leaf(&self, range: &KeyRange, visibility: Visibility) -> (LeafView, Option<Bytes>) {
         let top = self.top.load();
-        let mut mid_at = top.child_for(key);
-        while mid_at + 1 < top.children.len()
-            && top.children[mid_at].load().shows_nothing(seq)
-            && !range.is_passed(top.bound(mid_at + 1), Direction::Forward)
-        {
-            mid_at += 1;
-        }
+        let mut mids = top.children_within(range);
+        let mid_at = first_non_empty(&mut mids, Direction::Forward, |at| {
+            top.children[at].load().shows_nothing(visibility.seq)
+        });
 
         let mid = top.children[mid_at].load();
-        let last = mid.children.len() - 1;
-        let mut leaf_at = mid.child_for(key);
-        while leaf_at < last
-            && mid.children[leaf_at].load().shows_nothing(seq)
-            && !range.is_passed(mid.bound(leaf_at + 1), Direction::Forward)
-        {
-            leaf_at += 1;
-        }
+        let mut leaves = mid.children_within(range);
+        let leaf_at = first_non_empty(&mut leaves, Direction::Forward, |at| {
+            mid.children[at].load().shows_nothing(visibility)
+        });
 
-        let next = if leaf_at < last {
-            Some(mid.bound(leaf_at + 1).into())
-        } else {
-            (mid_at + 1 < top.children.len()).then(|| top.bound(mid_at + 1).into())
-        };
-        let leaf = mid.children[leaf_at].load_full();
-        (LeafView::new(leaf, range, seq), next)
+        let next_leaf = leaves.next().map(|at| mid.bound(at));
+        let next = next_leaf.or_else(|| mids.next().map(|at| top.bound(at)));
+        let view = LeafView::new(mid.children[leaf_at].load_full(), range, visibility);
+        (view, next.map(Bytes::copy_from_slice))
     }
 
-    /// One step of a reverse scan: returns the keys of `range` in the last leaf that starts below
-    /// `key` (`None`: the very last leaf). Also returns the leaf's lower bound, or `None` for
-    /// the first leaf. Skips leaves that have no value at `seq`.
-    pub(super) fn leaf_before(
-        &self,
-        key: Option<&[u8]>,
-        range: &KeyRange,
-        seq: Seq,
-    ) -> (LeafView, Option<Box<[u8]>>) {
+    /// One step of a reverse scan: returns the keys of `range` in its last leaf, and this leaf's
+    /// lower bound if the range continues below it. Skips leaves without visible values.
+    fn last_leaf(&self, range: &KeyRange, visibility: Visibility) -> (LeafView, Option<Bytes>) {
         let top = self.top.load();
-        let mut mid_at = top.child_before(key);
-        while mid_at > 0
-            && top.children[mid_at].load().shows_nothing(seq)
-            && !range.is_passed(top.bound(mid_at), Direction::Reverse)
-        {
-            mid_at -= 1;
-        }
+        let mut mids = top.children_within(range);
+        let mid_at = first_non_empty(&mut mids, Direction::Reverse, |at| {
+            top.children[at].load().shows_nothing(visibility.seq)
+        });
 
         let mid = top.children[mid_at].load();
-        let mut leaf_at = mid.child_before(key);
-        while leaf_at > 0
-            && mid.children[leaf_at].load().shows_nothing(seq)
-            && !range.is_passed(mid.bound(leaf_at), Direction::Reverse)
-        {
-            leaf_at -= 1;
-        }
+        let mut leaves = mid.children_within(range);
+        let leaf_at = first_non_empty(&mut leaves, Direction::Reverse, |at| {
+            mid.children[at].load().shows_nothing(visibility)
+        });
 
-        let bound = match (mid_at, leaf_at) {
-            (0, 0) => None,
-            // The first leaf below a middle node has the same lower bound as this node.
-            (_, 0) => Some(top.bound(mid_at).into()),
-            _ => Some(mid.bound(leaf_at).into()),
-        };
-        let leaf = mid.children[leaf_at].load_full();
-        (LeafView::new(leaf, range, seq), bound)
+        // The first leaf below a middle node has the same lower bound as this node.
+        let own_bound = leaves.next().map(|_| mid.bound(leaf_at));
+        let bound = own_bound.or_else(|| mids.next().map(|_| top.bound(mid_at)));
+        let view = LeafView::new(mid.children[leaf_at].load_full(), range, visibility);
+        (view, bound.map(Bytes::copy_from_slice))
     }
 }
 
@@ -311,7 +294,7 @@ impl Index {
             }
 
             drop((top, mid, leaf));
-            self.make_room(key, &positions);
+            self.make_room(key, &positions());
         }
     }
 
@@ -341,7 +324,7 @@ impl Index {
 
         // The memory of a long key is freed only when its leaf is replaced.
         if key.len() > MAX_KEPT_KEY {
-            self.make_room(key, &positions);
+            self.compact_leaf(key, &positions());
         }
         if remaining_keys <= LEAF_MAX / 2 {
             self.shrink(key, &positions);
@@ -386,34 +369,34 @@ impl Index {
         }
     }
 
-    /// Replaces the leaf of `key` by a compact copy, or by two leaves.
-    fn make_room(&self, key: &[u8], positions: &dyn Fn() -> Positions) {
+    /// Replaces the leaf of `key` by a compact copy.
+    fn compact_leaf(&self, key: &[u8], positions: &Positions) {
+        let top = self.top.load();
+        let mid = top.children[top.child_for(key)].load();
+        let slot = &mid.children[mid.child_for(key)];
+
+        let compact = slot.load().compacted(positions);
+        slot.store(Arc::new(compact));
+    }
+
+    /// Replaces the full leaf of `key` by a compact copy, or by two leaves.
+    fn make_room(&self, key: &[u8], positions: &Positions) {
         let top = self.top.load();
         let mid_at = top.child_for(key);
         let mid = top.children[mid_at].load();
         let leaf_at = mid.child_for(key);
         let leaf = mid.children[leaf_at].load();
 
-        let listed = leaf.listed();
-        let positions = if listed.has_chains() {
-            positions()
-        } else {
-            Positions::default()
-        };
-
-        let len = listed.len();
-        if len < SPLIT_AT {
-            let compact = listed.leaf(0, len, &positions);
-            mid.children[leaf_at].store(Arc::new(compact));
-            return;
+        if leaf.len() < SPLIT_AT || leaf.newest_record(key, fingerprint(key)).is_some() {
+            drop(leaf);
+            return self.compact_leaf(key, positions);
         }
 
-        let sorted = leaf.sorted();
-        let middle = len / 2;
-        let right_bound = separator(&sorted.key(middle - 1), &sorted.key(middle)).into();
-        let left = Arc::new(sorted.leaf(0, middle, &positions));
-        let right = Arc::new(sorted.leaf(middle, len, &positions));
-        let cells = [(mid.bound(leaf_at).into(), left), (right_bound, right)];
+        let Split { left, bound, right } = leaf.split(key, positions);
+        let cells = [
+            (mid.bound(leaf_at).into(), Arc::new(left)),
+            (bound, Arc::new(right)),
+        ];
         let new = mid.splice(leaf_at, 1, &cells);
         if new.children.len() <= MID_MAX {
             top.children[mid_at].store(Arc::new(new));
@@ -446,7 +429,7 @@ impl Index {
         for right_at in leaf_at.max(1)..mid.children.len().min(leaf_at + 2) {
             let [left, right] = [right_at - 1, right_at].map(|at| mid.children[at].load());
             if left.len() + right.len() <= LEAF_MAX / 2 {
-                let joined = left.listed().joined(&right.listed(), &positions());
+                let joined = left.joined(&right, &positions());
                 let child = (mid.bound(right_at - 1).into(), Arc::new(joined));
                 return replace(mid.splice(right_at - 1, 2, &[child]));
             }
@@ -466,43 +449,36 @@ mod tests {
 
     use proptest::prelude::*;
 
+    use super::leaf::LOADED_KEYS;
     use super::*;
 
-    /// Returns all keys that have a value at `seq`, with the sequence numbers of the values.
+    /// Returns the keys of `range` that have a value at `seq`, with the sequence numbers of the
+    /// values.
+    fn scan(
+        index: &Index,
+        range: &KeyRange,
+        direction: Direction,
+        seq: Seq,
+    ) -> Vec<(Vec<u8>, Seq)> {
+        let scan = Scan::new(index, range, direction, Visibility::up_to(seq));
+        scan.map(|item| (item.key.to_vec(), item.version.seq))
+            .collect()
+    }
+
     fn all_forward(index: &Index, seq: Seq) -> Vec<(Vec<u8>, Seq)> {
-        let mut found = Vec::new();
-        let mut from: Box<[u8]> = Box::default();
-        loop {
-            let (leaf, next) = index.leaf_from(&from, &KeyRange::all(), seq);
-            for at in leaf.lower_bound(&from)..leaf.len() {
-                let version = leaf.visible_at(at, seq).filter(Version::is_put);
-                found.extend(version.map(|version| (leaf.key(at).to_vec(), version.seq)));
-            }
-            match next {
-                Some(next) => from = next,
-                None => return found,
-            }
-        }
+        scan(index, &KeyRange::all(), Direction::Forward, seq)
     }
 
     fn all_reverse(index: &Index) -> Vec<(Vec<u8>, Seq)> {
-        let seq = Seq::MAX;
-        let mut found = Vec::new();
-        let mut before: Option<Box<[u8]>> = None;
-        loop {
-            let (leaf, low) = index.leaf_before(before.as_deref(), &KeyRange::all(), seq);
-            let end = before
-                .as_deref()
-                .map_or(leaf.len(), |key| leaf.lower_bound(key));
-            for at in (0..end).rev() {
-                let version = leaf.visible_at(at, seq).filter(Version::is_put);
-                found.extend(version.map(|version| (leaf.key(at).to_vec(), version.seq)));
-            }
-            match low {
-                Some(low) => before = Some(low),
-                None => return found,
-            }
-        }
+        scan(index, &KeyRange::all(), Direction::Reverse, Seq::MAX)
+    }
+
+    fn leaf_count(index: &Index) -> usize {
+        let top = index.top.load();
+        top.children
+            .iter()
+            .map(|mid| mid.load().children.len())
+            .sum()
     }
 
     fn seqs_of(index: &Index, key: &[u8]) -> Vec<Seq> {
@@ -549,6 +525,14 @@ mod tests {
     }
 
     #[test]
+    fn ascending_keys_fill_their_leaves() {
+        let index = Index::default();
+        put(&index, b"greater than all others", 1);
+        (1..=20_000_u64).for_each(|number| put(&index, &number.to_be_bytes(), number));
+        assert!(leaf_count(&index) <= 20_000 / LOADED_KEYS + 2);
+    }
+
+    #[test]
     fn keys_with_common_prefixes_are_distinguished() {
         let zeros = (0..80).chain([300, 70_000]).map(|len| vec![0; len]);
         check_keys(zeros.flat_map(|zeros| {
@@ -564,9 +548,7 @@ mod tests {
         for number in (1..=5000_u64).filter(|number| number % 50 != 0) {
             index.remove(&number.to_be_bytes(), nobody_before(5000));
         }
-        let top = index.top.load();
-        let leaves = top.children.iter().map(|mid| mid.load().children.len());
-        assert!(leaves.sum::<usize>() <= 5);
+        assert!(leaf_count(&index) <= 5);
         assert_eq!(all_forward(&index, 5000).len(), 100);
     }
 
@@ -599,7 +581,8 @@ mod tests {
         let long = |number: u16, last: u8| {
             [&number.to_be_bytes()[..], &[7; MAX_KEPT_KEY], &[last]].concat()
         };
-        for number in 0..9000_u16 {
+        // In ascending order, each leaf would begin with a short key.
+        for number in (0..9000_u16).rev() {
             put(&index, &number.to_be_bytes(), 1);
             (0..2).for_each(|last| put(&index, &long(number, last), 1));
         }
@@ -642,7 +625,7 @@ mod tests {
         for seq in 1..=100 {
             index.set(b"k", Version::put(seq, 1, 0, 1), positions);
         }
-        index.make_room(b"k", &positions);
+        index.compact_leaf(b"k", &positions());
         let mut expected = vec![5, 20];
         expected.extend(90..=100);
         expected.reverse();
@@ -653,7 +636,7 @@ mod tests {
             [seen(4), seen(5), seen(20), seen(95), seen(200)],
             [None, Some(5), Some(20), Some(95), Some(100)]
         );
-        index.make_room(b"k", &nobody_before(100));
+        index.compact_leaf(b"k", &nobody_before(100)());
         assert_eq!([seen(99), seen(100)], [None, Some(100)]);
     }
 
@@ -661,15 +644,15 @@ mod tests {
     fn scan_skips_middle_nodes_in_which_all_keys_are_deleted() {
         let index = Index::default();
         let all = KeyRange::all();
-        let keys = (0..40_000_u32).map(u32::to_be_bytes);
+        let keys = (0..60_000_u32).map(u32::to_be_bytes);
         keys.clone().for_each(|key| put(&index, &key, 1));
         for key in keys {
             index.set(&key, Version::tombstone(2, 1, 0), nobody_before(1));
         }
         assert!(index.top.load().children.len() > 3);
-        assert_eq!(index.leaf_from(b"", &all, 2).1, None);
-        assert_eq!(index.leaf_before(None, &all, 2).1, None);
-        assert_eq!(all_forward(&index, 1).len(), 40_000);
+        assert_eq!(index.first_leaf(&all, Visibility::up_to(2)).1, None);
+        assert_eq!(index.last_leaf(&all, Visibility::up_to(2)).1, None);
+        assert_eq!(all_forward(&index, 1).len(), 60_000);
         let key = 20_000_u32.to_be_bytes();
         put(&index, &key, 3);
         assert_eq!(all_forward(&index, 3), [(key.to_vec(), 3)]);
@@ -728,7 +711,7 @@ mod tests {
         }
         assert_eq!(found(&index, b"k", 9, 9), location);
         // The reads must return the same results after the leaf was rebuilt.
-        index.make_room(b"k", &nobody_before(9));
+        index.compact_leaf(b"k", &nobody_before(9)());
         assert_eq!(found(&index, b"k", 8, 8), Some(Found::Version(old)));
         assert_eq!(found(&index, b"k", 9, 9), location);
     }
@@ -817,7 +800,12 @@ mod tests {
                 }
             });
         }
-        let keys_seen_at = |seq| index.leaf_from(b"", &KeyRange::all(), seq).0.len();
+        let keys_seen_at = |seq| {
+            index
+                .first_leaf(&KeyRange::all(), Visibility::up_to(seq))
+                .0
+                .len()
+        };
         assert_eq!(keys_seen_at(2), 0);
         assert!(keys_seen_at(1) > 0, "an earlier reader still finds them");
         put(&index, b"\0\0", 3);
@@ -922,16 +910,12 @@ mod tests {
                 Step::Seek(from, to) => {
                     let [from, to] = [from, to].map(|key| key.to_be_bytes().to_vec());
                     let range = KeyRange::half_open(from.clone(), to.clone());
-                    let (leaf, next) = self.index.leaf_from(&from, &range, seq);
-                    let with_value = (0..leaf.len())
-                        .filter(|&at| leaf.visible_at(at, seq).is_some_and(|found| found.is_put()));
-                    let found: Vec<_> = with_value.map(|at| leaf.key(at).to_vec()).collect();
-                    let until = next.map_or(to.clone(), |next| to.min(next.into()));
-                    let expected = self.model.range(from.clone()..until.max(from));
-                    assert_eq!(
-                        found,
-                        expected.map(|(key, _)| key.clone()).collect::<Vec<_>>()
-                    );
+                    let expected = self.model.range(from..to);
+                    let mut expected =
+                        Vec::from_iter(expected.map(|(key, seq)| (key.clone(), *seq)));
+                    assert_eq!(scan(&self.index, &range, Direction::Forward, seq), expected);
+                    expected.reverse();
+                    assert_eq!(scan(&self.index, &range, Direction::Reverse, seq), expected);
                 }
             }
             if seq == self.pinned_at {

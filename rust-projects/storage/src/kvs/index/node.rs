@@ -2,15 +2,16 @@
 //! change.
 
 use std::cmp::Ordering;
+use std::ops;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Release};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
 use arc_swap::ArcSwap;
 
-use super::head::{head, head_at};
+use super::head::wide_head_at;
 use super::leaf::Leaf;
-use crate::Seq;
+use crate::{KeyRange, Seq};
 
 /// Maximum length in bytes of a removed key that may stay in memory: in its leaf until the leaf is
 /// full, or as a bound of a leaf.
@@ -21,14 +22,14 @@ const PREFIX_MAX: usize = 28;
 /// everything below the second.
 ///
 /// A search compares the common prefix of all bounds, at most [`PREFIX_MAX`] bytes, only once. The
-/// next eight bytes of each bound are stored side by side as numbers, so a search reads few cache
+/// next sixteen bytes of each bound are stored side by side as numbers, so a search reads few cache
 /// lines and rarely the bounds themselves (Graefe and Larson, B-tree indexes and CPU caches, ICDE
 /// 2001).
 #[derive(Debug)]
 pub(super) struct Bounds {
     prefix: [u8; PREFIX_MAX],
     prefix_len: u32,
-    heads: Box<[u64]>,
+    heads: Box<[u128]>,
     /// First the end offsets of the bounds, each as a little-endian `u32`. Then the bounds
     /// themselves, which are keys. A bound that is longer than [`MAX_KEPT_KEY`] is empty here.
     bytes: Box<[u8]>,
@@ -98,7 +99,7 @@ impl Bounds {
             Ordering::Equal => {}
         }
 
-        let head = head_at(key, prefix_len);
+        let head = wide_head_at(key, prefix_len);
         let first = self.heads.partition_point(|&other| other < head);
         if self.heads.get(first) != Some(&head) {
             return first;
@@ -113,8 +114,7 @@ impl Bounds {
         let head = self.heads[first];
         let same_head = self.heads[first..].partition_point(|&other| other == head);
 
-        // Compare all bytes of those bounds whose first eight bytes after the prefix are equal to
-        // the key's.
+        // Compare all bytes of those bounds whose heads are equal to the key's.
         let mut low = first;
         let mut high = first + same_head;
         while low < high {
@@ -158,7 +158,7 @@ impl<'a> FromIterator<Bound<'a>> for Bounds {
             prefix[..prefix_len].copy_from_slice(&at(0)[..prefix_len]);
         }
         let heads = (0..ends.len())
-            .map(|nth| head(&at(nth)[prefix_len..]))
+            .map(|nth| wide_head_at(at(nth), prefix_len))
             .collect();
 
         let mut bytes = Vec::with_capacity(ends.len() * 4 + packed.len());
@@ -268,12 +268,18 @@ impl<T: Subtree> Node<T> {
         self.bounds.count_below(key, Count::LessOrEqual)
     }
 
-    /// Returns the index of the last child that can hold keys below `key`; without a `key`, the
-    /// index of the last child.
-    pub(super) fn child_before(&self, key: Option<&[u8]>) -> usize {
-        key.map_or(self.children.len() - 1, |key| {
-            self.bounds.count_below(key, Count::Less)
-        })
+    /// Returns the indexes of the children that can have keys of `range`; at least one.
+    pub(super) fn children_within(&self, range: &KeyRange) -> ops::Range<usize> {
+        let first = match &range.start {
+            ops::Bound::Included(key) | ops::Bound::Excluded(key) => self.child_for(key),
+            ops::Bound::Unbounded => 0,
+        };
+        let last = match &range.end {
+            ops::Bound::Included(key) => self.child_for(key),
+            ops::Bound::Excluded(key) => self.bounds.count_below(key, Count::Less),
+            ops::Bound::Unbounded => self.children.len() - 1,
+        };
+        first..last.max(first) + 1
     }
 
     /// Returns a copy of the node in which `new` replaces the children `at..at + removed`.

@@ -145,6 +145,27 @@ pub(crate) enum Found {
     Version(Version),
 }
 
+/// The versions that one reader sees.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Visibility {
+    /// Position of the last batch that the reader sees.
+    pub(crate) seq: Seq,
+    /// Values of earlier batches count as deleted: see [`clearing`](crate::kvs::clearing).
+    pub(crate) cleared_at: Seq,
+}
+
+impl Visibility {
+    /// Returns the visibility of all that the index has up to `seq`.
+    pub(crate) fn up_to(seq: Seq) -> Self {
+        Self { seq, cleared_at: 0 }
+    }
+
+    /// Returns true if `version`, the newest one up to `self.seq`, gives its key a value.
+    pub(crate) fn shows(self, version: &Version) -> bool {
+        version.is_put() && version.seq >= self.cleared_at
+    }
+}
+
 /// The sequence numbers that current and future readers can use.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Positions {

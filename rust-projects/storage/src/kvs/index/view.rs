@@ -1,50 +1,71 @@
 //! The keys of a leaf that are in the range of a scan, in order, as they were when the scan reached
 //! the leaf.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::leaf::{Leaf, RecordAt};
-use super::version::Version;
-use crate::{KeyRange, Seq};
+use super::leaf::{Leaf, Order, RecordAt};
+use super::version::{Version, Visibility};
+use crate::{Direction, KeyRange};
 
-/// The keys of a leaf in a range, in order, with all versions that were published before the view
-/// was created.
+/// The keys of a leaf that a scan has not passed yet, with all versions that were published before
+/// the view was created.
 #[derive(Debug)]
 pub(crate) struct LeafView {
     leaf: Arc<Leaf>,
-    records: Vec<RecordAt>,
+    order: Order,
+    /// The positions of these keys in `order`.
+    remaining: Range<usize>,
+    visibility: Visibility,
 }
 
 impl LeafView {
-    /// Creates the view for a reader at `seq`. It is empty if this reader finds no value in the
-    /// leaf.
-    pub(super) fn new(leaf: Arc<Leaf>, range: &KeyRange, seq: Seq) -> Self {
-        let records = if leaf.shows_nothing(seq) {
-            Vec::new()
+    pub(super) fn new(leaf: Arc<Leaf>, range: &KeyRange, visibility: Visibility) -> Self {
+        let (order, remaining) = if leaf.shows_nothing(visibility) {
+            (Order::default(), 0..0)
         } else {
-            leaf.records_within(range)
+            leaf.order_within(range)
         };
-        Self { leaf, records }
+        Self {
+            leaf,
+            order,
+            remaining,
+            visibility,
+        }
     }
 
+    /// Returns the number of remaining keys, deleted ones included.
+    #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.records.len()
+        self.remaining.len()
     }
 
-    pub(crate) fn key(&self, at: usize) -> Bytes {
-        self.leaf.key(self.records[at])
+    /// Passes the next key that has a value, and returns it with its version.
+    pub(crate) fn next_put(&mut self, direction: Direction) -> Option<(Bytes, Version)> {
+        loop {
+            let at = match direction {
+                Direction::Forward => self.remaining.next()?,
+                Direction::Reverse => self.remaining.next_back()?,
+            };
+            if let Some((record, version)) = self.put_at(at) {
+                return Some((self.leaf.key(record), version));
+            }
+        }
     }
 
-    /// Returns the version that a reader at `seq` sees, for the key with index `at`.
-    pub(crate) fn visible_at(&self, at: usize, seq: Seq) -> Option<Version> {
-        self.leaf.visible_at(self.records[at], seq)
+    /// Returns the number of remaining keys that have a value.
+    pub(crate) fn count_puts(&self) -> usize {
+        let positions = self.remaining.clone();
+        positions.filter(|&at| self.put_at(at).is_some()).count()
     }
 
-    /// Returns the index of the first key that is not less than `key`.
-    pub(crate) fn lower_bound(&self, key: &[u8]) -> usize {
-        self.records
-            .partition_point(|&record| self.leaf.compare_key(record, key).is_lt())
+    /// Returns the newest record of the key at position `at`, and the value that the reader sees.
+    #[inline]
+    fn put_at(&self, at: usize) -> Option<(RecordAt, Version)> {
+        let record = self.leaf.newest_in(self.order.cells()[at])?;
+        let version = self.leaf.visible_at(record, self.visibility.seq)?;
+        self.visibility.shows(&version).then_some((record, version))
     }
 }

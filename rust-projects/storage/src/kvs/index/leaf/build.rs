@@ -1,14 +1,14 @@
 //! Builds a leaf, from keys in order or from the records of another leaf.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 
 use super::super::version::{Positions, Version};
 use super::{
-    CELLS, Cell, INLINE_KEY, LEAF_MAX, LONG, Leaf, Links, POSITION_BITS, RECORD_WORDS, RecordAt,
+    CELLS, Cell, INLINE_KEY, LONG, Leaf, Links, Order, POSITION_BITS, RECORD_WORDS, RecordAt,
     ValueLocation, cell_word, fingerprint, probe, record_words, stored_key_words, words_of,
 };
 use crate::Seq;
@@ -17,8 +17,7 @@ use crate::Seq;
 #[derive(Debug)]
 pub(in crate::kvs::index) struct LeafBuilder {
     cells: [Cell; CELLS],
-    insertion_order: [AtomicU8; LEAF_MAX],
-    count: usize,
+    order: Order,
     puts: u32,
     newest: Seq,
     area: Vec<AtomicU64>,
@@ -35,8 +34,7 @@ impl LeafBuilder {
 
         let mut builder = Self {
             cells: std::array::from_fn(|_| Cell::default()),
-            insertion_order: std::array::from_fn(|_| AtomicU8::default()),
-            count: 0,
+            order: Order::default(),
             puts: 0,
             newest: 0,
             // No record is at position 0, because 0 means that there is no record.
@@ -83,8 +81,7 @@ impl LeafBuilder {
             location: ValueLocation::word(version).into(),
         };
 
-        self.insertion_order[self.count] = AtomicU8::new(free as u8);
-        self.count += 1;
+        self.order.push(free as u8);
         self.puts += u32::from(version.is_put());
         self.newest = self.newest.max(version.seq);
     }
@@ -107,10 +104,10 @@ impl LeafBuilder {
 
         // Order in memory: the key's newest record, the key, and then the records of the older
         // versions.
-        let older: Vec<Version> = leaf.visible_older_versions(newest, positions).collect();
+        let mut older = leaf.visible_older_versions(newest, positions).peekable();
         let words = stored_key_words(links.key_len);
         let after_key = kept.key_at + words as u32;
-        kept.older = (!older.is_empty()).then_some(RecordAt(after_key));
+        kept.older = older.peek().map(|_| RecordAt(after_key));
 
         let version = leaf.version(newest);
         self.push_words(version.words(leaf.stale(newest)));
@@ -122,9 +119,9 @@ impl LeafBuilder {
             self.push_words((0..words).map(|word| leaf.word(links.key_at + word as u32)));
         }
 
-        for (nth, version) in older.iter().enumerate() {
-            let next = after_key + ((nth + 1) * RECORD_WORDS) as u32;
-            kept.older = (nth + 1 < older.len()).then_some(RecordAt(next));
+        while let Some(version) = older.next() {
+            let next = self.area.len() + RECORD_WORDS;
+            kept.older = older.peek().map(|_| RecordAt(next as u32));
             self.push_words(version.words(0));
             self.push_words([kept.word()]);
         }
@@ -132,8 +129,11 @@ impl LeafBuilder {
         self.push_cell(print, at, version);
     }
 
-    /// Returns the finished leaf.
-    pub(in crate::kvs::index) fn finish(mut self) -> Leaf {
+    /// Returns the finished leaf. The first `sorted_len` keys must have been added in ascending
+    /// order.
+    pub(in crate::kvs::index) fn finish(mut self, sorted_len: usize) -> Leaf {
+        self.order.sorted_len = sorted_len as u8;
+
         let used = self.area.len();
         // A leaf with many old versions gets more room, so that it is copied less often.
         let words = used + self.room_words.max(used / 8);
@@ -142,14 +142,13 @@ impl LeafBuilder {
 
         Leaf {
             newest: AtomicU64::new(self.newest),
-            count: AtomicU32::new(self.count as u32),
+            count: AtomicU32::new(self.order.cells().len() as u32),
             removed: AtomicU32::new(0),
             used: AtomicU32::new(used as u32),
             puts: AtomicU32::new(self.puts),
             cells: self.cells,
             area: self.area.into(),
-            order: ArcSwapOption::empty(),
-            insertion_order: self.insertion_order,
+            order: Mutex::new(self.order),
             long_keys: ArcSwapOption::from(
                 (!self.long_keys.is_empty()).then(|| Arc::new(self.long_keys)),
             ),

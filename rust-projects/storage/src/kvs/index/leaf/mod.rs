@@ -12,10 +12,10 @@
 //! The writer appends a new key to the area, and then puts it into the first free cell, starting at
 //! the one that its fingerprint selects. It appends a new version to the area, linked to the
 //! previous version, and then makes the cell refer to it. Each change is published by one store of
-//! one word, so readers never wait and never see a part of a change. When compaction moves a value,
-//! its new location is stored in the record, again as one word. Nothing else that a reader can
-//! reach changes. When cells or area are full, the leaf is replaced by a compact copy; readers that
-//! hold the old leaf continue to use it.
+//! one word, so point reads never wait and never see a part of a change. When compaction moves a
+//! value, its new location is stored in the record, again as one word. Nothing else that they can
+//! reach changes; scans also use the leaf's [`order`]. When cells or area are full, the leaf is
+//! replaced by a compact copy; readers that hold the old leaf continue to use it.
 //!
 //! # Fast path of a point read
 //!
@@ -29,28 +29,31 @@
 //! reader uses the record.
 
 mod build;
+mod copy;
 mod order;
-mod sorted;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 
 pub(super) use self::build::LeafBuilder;
-use self::order::Ordered;
+pub(super) use self::copy::Split;
+pub(super) use self::order::Order;
 use super::head::head_at;
-use super::version::{Positions, ValueLocation, Version};
+use super::version::{Positions, ValueLocation, Version, Visibility};
 use crate::Seq;
+use crate::mutex::lock;
 
 /// Number of cells in the hash table of a leaf.
 const CELLS: usize = 128;
 /// Maximum number of keys in a leaf. The other cells of the hash table stay free, so every search
 /// ends at a free cell.
 pub(super) const LEAF_MAX: usize = CELLS * 7 / 8;
-/// Number of additional keys or versions for which a compact copy of a leaf has memory.
-const ROOM: usize = LEAF_MAX / 4;
+/// Number of keys in a leaf that was filled in ascending order. The other cells are for later keys
+/// between them, so that these do not split the leaf at once.
+pub(super) const LOADED_KEYS: usize = LEAF_MAX * 6 / 7;
 /// Length of a version's record in a leaf, in words of 8 bytes, without the key.
 const RECORD_WORDS: usize = 4;
 // The words of a record that follow its sequence number; see the module's drawing.
@@ -95,10 +98,8 @@ pub(crate) struct Leaf {
     cells: [Cell; CELLS],
     area: Box<[AtomicU64]>,
     long_keys: ArcSwapOption<Vec<Bytes>>,
-    /// The order of the keys for scans; `None` before the first scan.
-    order: ArcSwapOption<Ordered>,
-    /// The indexes of the hash table cells in use, in the order in which the keys were added.
-    insertion_order: [AtomicU8; LEAF_MAX],
+    /// Point reads do not need it, so they take no lock.
+    order: Mutex<Order>,
 }
 
 /// The error for a change for which the leaf has no room. The caller must replace the leaf first.
@@ -246,12 +247,14 @@ impl Leaf {
         None
     }
 
-    /// Returns true if a reader at `seq` certainly finds no value in this leaf. Scans use it to
-    /// skip deleted keys.
-    pub(super) fn shows_nothing(&self, seq: Seq) -> bool {
+    /// Returns true if a reader certainly finds no value in this leaf. Scans use it to skip deleted
+    /// keys.
+    pub(super) fn shows_nothing(&self, visibility: Visibility) -> bool {
         // Load `puts` first: the writer updates `newest` before it subtracts the last value from
         // `puts`.
-        self.puts.load(Ordering::Acquire) == 0 && self.newest.load(Ordering::Acquire) <= seq
+        let puts = self.puts.load(Ordering::Acquire);
+        let newest = self.newest.load(Ordering::Acquire);
+        (puts == 0 && newest <= visibility.seq) || newest < visibility.cleared_at
     }
 
     /// Returns true if the newest version of a key may be a value.
@@ -287,6 +290,17 @@ impl Leaf {
     /// Returns the newest record of `key`, whose fingerprint is `print`.
     pub(super) fn newest_record(&self, key: &[u8], print: u32) -> Option<RecordAt> {
         self.find(key, print).map(|(_, record)| record)
+    }
+
+    /// Returns the newest record of the key in the hash table cell `cell`; `None` if the key was
+    /// removed.
+    pub(super) fn newest_in(&self, cell: u8) -> Option<RecordAt> {
+        let word = self.cells[usize::from(cell)].word.load(Ordering::Acquire);
+        Some(RecordAt(word as u32)).filter(|&record| record != RecordAt::NONE)
+    }
+
+    fn fingerprint_in(&self, cell: u8) -> u32 {
+        (self.cells[usize::from(cell)].word.load(Ordering::Relaxed) >> 32) as u32
     }
 
     fn has_key(&self, record: RecordAt, key: &[u8]) -> bool {
@@ -444,9 +458,11 @@ impl Leaf {
         let free = probe(print).find(|&at| self.cells[at].word.load(Ordering::Relaxed) == 0);
         let free = free.expect("there are more cells than keys");
         self.publish(free, print, record, version);
-        self.insertion_order[count as usize].store(free as u8, Ordering::Relaxed);
-        // Store the count last: a reader that sees the new count must also find the key.
-        self.count.store(count + 1, Ordering::Release);
+        self.count.store(count + 1, Ordering::Relaxed);
+
+        let mut order = lock(&self.order);
+        order.push(free as u8);
+        order.last_added = Some(free as u8);
         Ok(())
     }
 
@@ -524,6 +540,7 @@ impl Leaf {
             return false;
         };
 
+        lock(&self.order).remove(at as u8);
         self.cells[at].location.store(0, Ordering::Release);
         self.cells[at]
             .word

@@ -1,145 +1,158 @@
-//! The sorted order of a leaf's keys, which scans reuse. If a few keys were added since the last
-//! sort, a scan inserts them one by one; if many were added, it sorts all keys again.
+//! The order of a leaf's keys.
+//!
+//! The writer only appends a new key, which needs no comparison. The next scan or split sorts the
+//! appended keys into the others, and copies of the leaf keep this order. So each key is sorted
+//! once, and not at all if the leaf is never scanned or split.
 
-use std::ops::Bound;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::cmp::Ordering;
+use std::ops::{Bound, Range};
+use std::sync::MutexGuard;
 
-use super::{LEAF_MAX, LONG, Leaf, RecordAt};
+use super::{LEAF_MAX, LONG, Leaf, RecordAt, words_of};
 use crate::KeyRange;
+use crate::mutex::lock;
 
-/// The hash table cells of a leaf, sorted by key.
-#[derive(Debug)]
-pub(super) struct Ordered {
-    /// Number of keys in the leaf when the order was computed.
-    count: u32,
-    /// For each key: the index of its hash table cell, and a record from which the key can be
-    /// read. This record may be outdated; the cell has the newest one.
-    cells: Box<[(u8, RecordAt)]>,
+/// The indexes of the hash table cells that have a key.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::kvs::index) struct Order {
+    cells: [u8; LEAF_MAX],
+    len: u8,
+    /// Number of cells at the start whose keys are known to ascend.
+    pub(super) sorted_len: u8,
+    /// The cell of the key that was added last.
+    pub(super) last_added: Option<u8>,
 }
 
-/// If at least this number of keys were added since the last sort, a scan sorts all keys again.
-const MAX_FRESH_KEYS: usize = 16;
-/// If a key of more than this many bytes was added, a scan also sorts all keys again, so that later
-/// scans need not compare it.
-const MAX_FRESH_KEY_BYTES: usize = 1024;
+impl Default for Order {
+    fn default() -> Self {
+        Self {
+            cells: [0; LEAF_MAX],
+            len: 0,
+            sorted_len: 0,
+            last_added: None,
+        }
+    }
+}
+
+impl Order {
+    pub(in crate::kvs::index) fn cells(&self) -> &[u8] {
+        &self.cells[..self.len.into()]
+    }
+
+    pub(super) fn push(&mut self, cell: u8) {
+        self.cells[usize::from(self.len)] = cell;
+        self.len += 1;
+    }
+
+    pub(super) fn remove(&mut self, cell: u8) {
+        let at = self.cells().iter().position(|&other| other == cell);
+        let at = at.expect("each key is in the order");
+
+        self.cells.copy_within(at + 1..self.len.into(), at);
+        self.len -= 1;
+        self.sorted_len -= u8::from(at < self.sorted_len.into());
+    }
+}
 
 impl Leaf {
-    /// Returns the newest records of the keys in `range`, in order, without removed keys.
-    pub(in crate::kvs::index) fn records_within(&self, range: &KeyRange) -> Vec<RecordAt> {
-        // The count includes every key that is visible to this reader.
-        let count = self.count.load(Ordering::Acquire);
-        let kept = self.order.load();
-        // Another reader may have stored a newer order, which includes more keys.
-        let known = kept.as_ref().map_or(0, |order| order.count.min(count));
-        if count - known >= MAX_FRESH_KEYS as u32
-            || (known..count).any(|nth| self.is_slow_to_compare(nth))
-        {
-            return self.part_of(&self.put_in_order(count).cells, range);
+    /// Returns the cells of all keys in ascending order, and the positions of those in `range`.
+    pub(in crate::kvs::index) fn order_within(&self, range: &KeyRange) -> (Order, Range<usize>) {
+        let order = self.sorted_order();
+        let cells = order.cells();
+
+        let start = match &range.start {
+            Bound::Included(key) => self.count_while(cells, key, Ordering::is_lt),
+            Bound::Excluded(key) => self.count_while(cells, key, Ordering::is_le),
+            Bound::Unbounded => 0,
+        };
+        let rest = &cells[start..];
+        let len = match &range.end {
+            Bound::Included(key) => self.count_while(rest, key, Ordering::is_le),
+            Bound::Excluded(key) => self.count_while(rest, key, Ordering::is_lt),
+            Bound::Unbounded => rest.len(),
+        };
+        (*order, start..start + len)
+    }
+
+    /// Sorts the keys that were added since the last call, and returns the order. The writer
+    /// removes no key while the caller holds it.
+    pub(super) fn sorted_order(&self) -> MutexGuard<'_, Order> {
+        let mut order = lock(&self.order);
+        for next in usize::from(order.sorted_len)..order.len.into() {
+            let record = self.listed_record(order.cells[next]);
+            let is_before =
+                |&cell: &u8| self.compare_keys(self.listed_record(cell), record).is_lt();
+
+            let at = partition_point(&order.cells[..next], is_before);
+            order.cells[at..=next].rotate_right(1);
         }
 
-        let mut records = kept
-            .as_ref()
-            .map_or_else(Vec::new, |order| self.part_of(&order.cells, range));
-        for nth in known..count {
-            if let Some(record) = self.newest_in(self.nth_added(nth))
-                && self.is_within(record, range)
-            {
-                let at = records.partition_point(|&other| self.compare_keys(other, record).is_lt());
-                records.insert(at, record);
-            }
-        }
-        records
-    }
-
-    /// Returns true if the `nth` key that was added to the leaf is longer than
-    /// [`MAX_FRESH_KEY_BYTES`].
-    fn is_slow_to_compare(&self, nth: u32) -> bool {
-        self.newest_in(self.nth_added(nth)).is_some_and(|record| {
-            self.links(record).key_len == LONG && self.key(record).len() > MAX_FRESH_KEY_BYTES
-        })
-    }
-
-    /// Returns the hash table cell of the `nth` key that was added to the leaf. 0 is the key that
-    /// was added first.
-    fn nth_added(&self, nth: u32) -> u8 {
-        self.insertion_order[nth as usize].load(Ordering::Relaxed)
-    }
-
-    /// Returns the newest record of the key in the hash table cell `cell`; `None` if the key was
-    /// removed.
-    fn newest_in(&self, cell: u8) -> Option<RecordAt> {
-        let word = self.cells[usize::from(cell)].word.load(Ordering::Acquire);
-        Some(RecordAt(word as u32)).filter(|&record| record != RecordAt::NONE)
-    }
-
-    /// Returns the newest records of the sorted `cells` whose keys are in `range`.
-    fn part_of(&self, cells: &[(u8, RecordAt)], range: &KeyRange) -> Vec<RecordAt> {
-        let from = cells.partition_point(|&(_, key)| !self.is_from_start(key, range));
-        let to = from + cells[from..].partition_point(|&(_, key)| self.is_before_end(key, range));
-        let cells = cells[from..to].iter();
-        cells
-            .filter_map(|&(cell, _)| self.newest_in(cell))
-            .collect()
-    }
-
-    /// Sorts the first `count` keys that were added, and keeps their order for later scans.
-    fn put_in_order(&self, count: u32) -> Arc<Ordered> {
-        let mut keyed = [(0, RecordAt::NONE, 0); LEAF_MAX];
-        let mut len = 0;
-        for cell in (0..count).map(|nth| self.nth_added(nth)) {
-            if let Some(record) = self.newest_in(cell) {
-                keyed[len] = (self.key_head(record), record, cell);
-                len += 1;
-            }
-        }
-        let keyed = &mut keyed[..len];
-        self.sort(keyed);
-
-        let order = Arc::new(Ordered {
-            count,
-            cells: keyed.iter().map(|&(_, record, at)| (at, record)).collect(),
-        });
-        self.order.store(Some(Arc::clone(&order)));
+        order.sorted_len = order.len;
         order
     }
 
-    fn is_within(&self, record: RecordAt, range: &KeyRange) -> bool {
-        self.is_from_start(record, range) && self.is_before_end(record, range)
+    /// Returns the number of the sorted `cells` whose keys, compared with `key`, meet `condition`.
+    /// These must come first.
+    pub(super) fn count_while(
+        &self,
+        cells: &[u8],
+        key: &[u8],
+        condition: impl Fn(Ordering) -> bool,
+    ) -> usize {
+        partition_point(cells, |&cell| {
+            condition(self.compare_key(self.listed_record(cell), key))
+        })
     }
 
-    fn is_from_start(&self, record: RecordAt, range: &KeyRange) -> bool {
-        match &range.start {
-            Bound::Included(start) => self.compare_key(record, start).is_ge(),
-            Bound::Excluded(start) => self.compare_key(record, start).is_gt(),
-            Bound::Unbounded => true,
-        }
+    /// Returns the newest record of a cell that is in the leaf's order.
+    pub(super) fn listed_record(&self, cell: u8) -> RecordAt {
+        self.newest_in(cell)
+            .expect("a key leaves the order before its cell")
     }
 
-    fn is_before_end(&self, record: RecordAt, range: &KeyRange) -> bool {
-        match &range.end {
-            Bound::Included(end) => self.compare_key(record, end).is_le(),
-            Bound::Excluded(end) => self.compare_key(record, end).is_lt(),
-            Bound::Unbounded => true,
+    fn compare_keys(&self, one: RecordAt, other: RecordAt) -> Ordering {
+        let a = self.links(one);
+        let b = self.links(other);
+        if b.key_len == LONG {
+            return self.compare_key(one, &self.long_key(b.key_at));
         }
+        if a.key_len == LONG {
+            return self.compare_keys(other, one).reverse();
+        }
+
+        let words = a.key_len.min(b.key_len).div_ceil(8) as u32;
+        (0..words)
+            .map(|word| self.word(a.key_at + word))
+            .cmp((0..words).map(|word| self.word(b.key_at + word)))
+            .then(a.key_len.cmp(&b.key_len))
+    }
+
+    /// Compares the key of `record` with `key`.
+    fn compare_key(&self, record: RecordAt, key: &[u8]) -> Ordering {
+        let links = self.links(record);
+        if links.key_len == LONG {
+            return self.long_key(links.key_at)[..].cmp(key);
+        }
+
+        // Both keys are padded with zeros, so their lengths decide if all common words are equal.
+        let stored = links.key_at..links.key_at + links.key_len.div_ceil(8) as u32;
+        for (at, word) in stored.zip(words_of(key)) {
+            let stored = self.word(at);
+            if stored != word {
+                return stored.cmp(&word);
+            }
+        }
+        links.key_len.cmp(&(key.len() as u64))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::super::super::Version;
-    use super::super::LeafBuilder;
-    use super::*;
-
-    #[test]
-    fn first_scan_stores_the_order_of_very_long_keys() {
-        let mut builder = LeafBuilder::new(2, 10, 0);
-        for byte in [2, 1] {
-            builder.push(&[byte; 2000], Version::put(1, 1, 0, 0), 0);
-        }
-        let leaf = builder.finish();
-        let records = leaf.records_within(&KeyRange::all());
-        assert_eq!(leaf.key(records[0])[0], 1);
-        assert!(leaf.order.load().is_some());
+/// Works like [`slice::partition_point`], but tries both ends first. Most scans cover whole leaves,
+/// and many keys are added in ascending order.
+fn partition_point(cells: &[u8], is_before: impl Fn(&u8) -> bool) -> usize {
+    match cells {
+        [] => 0,
+        [.., last] if is_before(last) => cells.len(),
+        [first, ..] if !is_before(first) => 0,
+        _ => cells.partition_point(is_before),
     }
 }
