@@ -45,6 +45,8 @@ fn open_engine(disk: &FaultFs, sync: SyncPolicy) -> LogEngine {
         sync,
         segment_bytes: 16 << 10,
         reserve_bytes: 64 << 10,
+        // Tests hold or damage the disk, and expect that reads notice it.
+        cache_bytes: 0,
         background: false,
         files: Arc::new(disk.clone()),
         ..Options::default()

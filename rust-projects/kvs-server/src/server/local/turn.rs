@@ -238,9 +238,8 @@ impl<'a> Turn<'a> {
         };
         effects.clear();
 
-        let can_be_slow = request.can_be_slow();
         let mut short_budget;
-        let budget = if can_be_slow && self.shortens_scripts {
+        let budget = if request.can_be_slow() && self.shortens_scripts {
             short_budget = self.budget;
             short_budget.scripts.time = SHORT_SCRIPT_TIME;
             &short_budget
@@ -251,16 +250,7 @@ impl<'a> Turn<'a> {
         let mut execute = || executor.execute(request, reader, self.now, budget, effects);
         let result = match reads {
             Reads::MayWait => execute(),
-            Reads::CachedOnly => storage::file::without_waiting(|| {
-                // Interrupting a script is expensive, so try its keys first.
-                if can_be_slow {
-                    let mut errors = request.keys().filter_map(|key| exact.get(&key).err());
-                    if let Some(error) = errors.find(storage::Error::would_block) {
-                        return Err(error.into());
-                    }
-                }
-                execute()
-            }),
+            Reads::CachedOnly => storage::file::without_waiting(execute),
         };
 
         self.read_bytes += effects.read_bytes;

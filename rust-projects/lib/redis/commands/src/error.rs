@@ -17,7 +17,12 @@ pub enum Error {
         "the request took more than {} ms, and was stopped; nothing was done, do less at a time or raise --max-script-time-ms", .0.as_millis()
     )]
     Timeout(std::time::Duration),
-    /// A script was killed, or has exceeded another one of its limits.
+    /// A client has killed the script.
+    #[error(
+        "the script was stopped and changed nothing: killed by user with SCRIPT KILL or FUNCTION KILL"
+    )]
+    ScriptKilled,
+    /// A script has exceeded another one of its limits.
     #[error("the script was stopped and changed nothing: {0}")]
     ScriptStopped(String),
     /// The engine failed to read.

@@ -236,6 +236,12 @@ impl Reader for Metered<'_> {
         }))
     }
 
+    fn count_keys(&self, range: &KeyRange) -> storage::Result<u64> {
+        let keys = self.reader.count_keys(range)?;
+        self.meter.count(keys as usize * RECORD_BYTES)?;
+        Ok(keys)
+    }
+
     fn usage(&self, column: u8) -> storage::Result<Usage> {
         self.meter.count(0)?;
         self.reader.usage(column)

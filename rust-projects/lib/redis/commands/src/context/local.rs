@@ -84,6 +84,11 @@ impl LocalState {
         Ok(state)
     }
 
+    /// Returns true if this server has the data itself, and false if other servers may share it.
+    pub(crate) fn owns_data(&self) -> bool {
+        self.is_loaded
+    }
+
     /// Connects the commands to their server, unless this was done before. Without a host, PUBLISH
     /// replies 0, and scripts cannot call INFO.
     pub fn set_host(&self, host: &Arc<impl Host + 'static>) {

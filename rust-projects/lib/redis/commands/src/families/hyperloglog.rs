@@ -17,34 +17,45 @@ fn load(context: &Context<'_>, key: &[u8], metadata: Option<&Metadata>) -> Comma
     let Some(metadata) = metadata else {
         return Ok(Sketch::default());
     };
-    // One more byte is enough to refuse a longer value.
-    let len = metadata.len().min(Sketch::MAX_BYTES + 1);
-    Sketch::decode(&metadata.part(context.reader, key, 0..len)?).or_else(refuse)
+    let value = match metadata.inline() {
+        Some(value) => value.clone(),
+        // One more byte is enough to refuse a longer value.
+        None => metadata.part(
+            context.reader,
+            key,
+            0..metadata.len().min(Sketch::MAX_BYTES + 1),
+        )?,
+    };
+    Sketch::decode(&value).or_else(refuse)
 }
 
-/// Adds the sketches of `keys` to `sketch`.
-fn merge(context: &Context<'_>, mut sketch: Sketch, keys: &[Bytes]) -> CommandResult<Sketch> {
+fn read(context: &Context<'_>, key: &[u8]) -> CommandResult<Sketch> {
+    load(context, key, context.use_string(key)?.as_ref())
+}
+
+/// Adds the sketches of `keys` to `sketch`. Returns true if this has changed it.
+fn merge(context: &Context<'_>, sketch: &mut Sketch, keys: &[Bytes]) -> CommandResult<bool> {
+    let mut has_changed = false;
     for key in keys {
-        sketch.merge(&load(context, key, context.use_string(key)?.as_ref())?);
+        has_changed |= sketch.merge(&read(context, key)?);
     }
-    Ok(sketch)
+    Ok(has_changed)
 }
 
-/// Replaces the sketch in `key` by the result of `change`, unless it is the same. Returns whether
-/// it has written the key.
+/// Passes the sketch in `key` to `change`, which returns true if it has changed the sketch. Returns
+/// whether it has written the key.
 fn update(
     context: &Context<'_>,
     key: &[u8],
     batch: &mut Batch,
-    change: impl FnOnce(Sketch) -> CommandResult<Sketch>,
+    change: impl FnOnce(&mut Sketch) -> CommandResult<bool>,
 ) -> CommandResult<bool> {
     let entry = KeyEntry::read_string(context, key)?;
-    let old = load(context, key, entry.metadata())?;
-    let new = change(old.clone())?;
+    let mut sketch = load(context, key, entry.metadata())?;
 
-    let writes = new != old || entry.metadata().is_none();
+    let writes = change(&mut sketch)? || entry.metadata().is_none();
     if writes {
-        let payload = new.encode();
+        let payload = sketch.encode();
         context.check(key, &payload)?;
         entry.set(batch, &payload.into(), entry.expires_at_ms())?;
         context.notify(batch, Class::String, "pfadd", key);
@@ -54,18 +65,19 @@ fn update(
 
 /// `PFADD key element ...`: adds elements. Returns 1 if the sketch has changed, otherwise 0.
 pub(crate) fn pfadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
-    let has_changed = update(context, &args[1], batch, |mut sketch| {
-        for element in &args[2..] {
-            sketch.add(element);
-        }
-        Ok(sketch)
-    })?;
+    let has_changed = update(
+        context,
+        &args[1],
+        batch,
+        |sketch| Ok(sketch.add(&args[2..])),
+    )?;
     Ok(Reply::Integer(has_changed.into()))
 }
 
 /// `PFCOUNT key ...`: returns the estimated number of different elements in all keys.
 pub(crate) fn pfcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
-    let union = merge(context, Sketch::default(), &args[1..])?;
+    let mut union = read(context, &args[1])?;
+    merge(context, &mut union, &args[2..])?;
     Ok(count(union.estimate()))
 }
 

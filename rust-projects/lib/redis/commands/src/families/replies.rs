@@ -30,6 +30,7 @@ impl Items {
         }
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, item: Reply) -> CommandResult<()> {
         let bytes = item.memory_bytes();
         self.check_fits(bytes)?;
@@ -39,14 +40,20 @@ impl Items {
     }
 
     /// Refuses the command if `bytes` more bytes do not fit.
+    #[inline]
     pub(crate) fn check_fits(&self, bytes: usize) -> CommandResult<()> {
         if bytes > self.max_bytes - self.bytes {
-            return Err(Stop::Fail(crate::Error::OverBudget(format!(
-                "{} would take more than {} bytes: {}",
-                self.subject, self.max_bytes, self.advice
-            ))));
+            return Err(self.too_large());
         }
         Ok(())
+    }
+
+    #[cold]
+    fn too_large(&self) -> Stop {
+        Stop::Fail(crate::Error::OverBudget(format!(
+            "{} would take more than {} bytes: {}",
+            self.subject, self.max_bytes, self.advice
+        )))
     }
 
     /// Creates a list of the `elements` of a collection, each of which gives some items.
@@ -78,8 +85,12 @@ impl Items {
 
     /// Returns each item at an even index together with the next one.
     pub(crate) fn into_pairs(self) -> Vec<(Reply, Reply)> {
+        let mut pairs = Vec::with_capacity(self.items.len() / 2);
         let mut items = self.items.into_iter();
-        std::iter::from_fn(|| items.next().zip(items.next())).collect()
+        while let Some(pair) = items.next().zip(items.next()) {
+            pairs.push(pair);
+        }
+        pairs
     }
 
     pub(crate) fn into_reply(self) -> Reply {

@@ -1,6 +1,6 @@
 //! Iteration over keys, in sorted order, and over the elements of collections.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use resp::Reply;
 use storage::{Batch, Direction, KeyRange};
 
@@ -163,7 +163,7 @@ impl<'a> ScanOptions<'a> {
 }
 
 /// Examines up to `count` keys of `range`. Returns the next cursor and the matching keys. Reads
-/// only the metadata of matching keys, to check their expiry.
+/// the metadata of matching keys only if their type matters, or if they may have expired.
 fn read_page(
     context: &Context<'_>,
     options: &ScanOptions<'_>,
@@ -173,6 +173,10 @@ fn read_page(
         .pattern
         .map(|pattern| Pattern::new(pattern, Case::Sensitive));
     let max_bytes = context.max_reply_bytes.min(MAX_PAGE_BYTES);
+    // In a shared store, reading the metadata also locks the key against other servers.
+    let needs_metadata = options.type_name.is_some()
+        || !context.local.owns_data()
+        || keyspace::has_due_entries(context.reader, context.database, context.now)?;
 
     let mut bytes = 0;
     let mut extra_steps = 0;
@@ -186,13 +190,16 @@ fn read_page(
             return Ok((lock(&context.local.cursors).open(&engine_key), keys));
         }
 
-        let key = engine_key.slice(1..);
+        let mut key = engine_key;
+        key.advance(1);
         bytes += size_of::<Reply>() + key.len();
         let is_match = pattern.as_ref().is_none_or(|pattern| {
             extra_steps += pattern.extra_steps(key.len());
             pattern.matches(&key)
         });
-        if is_match && let Some(metadata) = context.get(&key)? {
+        if is_match && !needs_metadata {
+            keys.push(Reply::Bulk(key));
+        } else if is_match && let Some(metadata) = context.get(&key)? {
             bytes += metadata.inline().map_or(0, Bytes::len);
             let type_name = metadata.type_name().as_bytes();
             if options

@@ -8,13 +8,13 @@
 //! ```text
 //!   before   [ 0 ................................ 64 KiB ]
 //!   change                      x
-//!   after    [ 0 ... 24 KiB ][ page ][ 32 KiB ... 64 KiB ]
+//!   after    [ 0 ... 24 KiB ][ page ][ 25 KiB ... 64 KiB ]
 //! ```
 
 use std::ops::Range;
 
 use bytes::{Buf, Bytes};
-use storage::{Batch, Direction, KeyRange, Reader, Usage};
+use storage::{Batch, Direction, Entries, KeyRange, Reader, Usage};
 
 use super::{Column, Database};
 use crate::{Error, Result};
@@ -24,7 +24,7 @@ pub(super) const NEXT_ID_KEY: &[u8] = &[0xc0];
 /// Maximum length of a chunk, in bytes.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 /// The unit in which chunks are changed, in bytes.
-pub(crate) const PAGE_BYTES: usize = 8 << 10;
+pub(crate) const PAGE_BYTES: usize = 1 << 10;
 
 /// The location and size of a large value.
 #[derive(Debug, Clone, Copy)]
@@ -105,7 +105,7 @@ impl Chunks {
     ) -> Result<Bytes> {
         let mut bytes = vec![0; range.len()];
         let mut found = 0;
-        for entry in reader.scan(&self.covering(reader, &range)?, Direction::Forward) {
+        for entry in self.covering(reader, &range)? {
             let (chunk_key, chunk) = entry?;
             found += copy_overlap(&chunk, offset_of(&chunk_key), &mut bytes, range.start);
         }
@@ -142,7 +142,7 @@ impl Chunks {
         self.len = self.len.max(end);
         let pages = offset - offset % PAGE_BYTES..end.next_multiple_of(PAGE_BYTES).min(self.len);
         let mut bytes = vec![0; pages.len()];
-        for entry in reader.scan(&self.covering(reader, &pages)?, Direction::Forward) {
+        for entry in self.covering(reader, &pages)? {
             let (chunk_key, chunk) = entry?;
             let at = offset_of(&chunk_key);
             if copy_overlap(&chunk, at, &mut bytes, pages.start) == 0 {
@@ -216,15 +216,24 @@ impl Chunks {
         self.stored += bytes.len();
     }
 
-    /// Returns the engine keys of the chunks that can contain bytes of `range`.
-    fn covering(&self, reader: &dyn Reader, range: &Range<usize>) -> Result<KeyRange> {
+    /// Returns the engine keys and the contents of the chunks that can contain bytes of `range`.
+    fn covering<'a>(&self, reader: &'a dyn Reader, range: &Range<usize>) -> Result<Entries<'a>> {
+        // A chunk begins at each page that was changed before. It is then found without a search.
+        let page_start = range.start - range.start % PAGE_BYTES;
+        if range.end <= page_start + PAGE_BYTES {
+            let key = self.key(page_start);
+            if let Some(chunk) = reader.get(&key)? {
+                return Ok(Box::new(std::iter::once(Ok((key, chunk)))));
+            }
+        }
+
         // The chunk with the first byte can begin up to `CHUNK_BYTES - 1` bytes before it.
         let before = self.keys(range.start.saturating_sub(CHUNK_BYTES - 1)..range.start + 1);
         let first = reader.scan_keys(&before, Direction::Reverse).next();
         let start = first
             .transpose()?
             .map_or(range.start, |key| offset_of(&key));
-        Ok(self.keys(start..range.end))
+        Ok(reader.scan(&self.keys(start..range.end), Direction::Forward))
     }
 
     /// Returns the engine keys of the chunks that begin in `offsets`.

@@ -1,11 +1,13 @@
 //! The stored form of a collection: a hash, a list, a set, a sorted set or a stream.
 //!
-//! Each collection is an ordered map of *records*. Only its type knows what they mean, so copying,
-//! removing and measuring work in the same way for all types.
+//! A collection is an ordered map of *records*. Only its type knows what they mean, so copying,
+//! removing and measuring work in the same way for all types. A small hash, set or sorted set needs
+//! no records: its fields are [packed](super::packed).
 //!
 //! ```text
 //!   kind: u8, length, header, 0, (record key, record value) ...        small
 //!   kind: u8, length, header, 1, id, records, bytes, revision          large
+//!   kind: u8, length, header, 2, (name, value) ...                     packed
 //! ```
 //!
 //! Numbers are unsigned LEB128, and a byte string begins with its length.
@@ -14,7 +16,7 @@ use bytes::{Buf, Bytes};
 use sha2::{Digest, Sha256};
 use storage::{Batch, Direction, KeyRange, Reader, Usage};
 
-use super::{Column, Database, Header};
+use super::{Column, Database, Header, Packed};
 use crate::Result;
 
 /// Number of bytes of an engine key before the key of a record: the column and the id.
@@ -23,6 +25,7 @@ pub(crate) const RECORD_PREFIX_BYTES: usize = 1 + size_of::<u64>();
 /// The tags after the header, one for each variant of [`Records`].
 const INLINE: u64 = 0;
 const LARGE: u64 = 1;
+const PACKED: u64 = 2;
 
 /// Maximum length of a `u64` in LEB128, which has seven bits in each byte.
 const MAX_NUMBER_BYTES: usize = 10;
@@ -48,6 +51,11 @@ impl Kind {
 
     fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|&kind| kind as u8 == number)
+    }
+
+    /// Returns true if a small collection of this type is [`Packed`].
+    pub(crate) fn can_be_packed(self) -> bool {
+        matches!(self, Self::Hash | Self::Set | Self::SortedSet)
     }
 
     /// Returns the name that TYPE reports.
@@ -77,6 +85,7 @@ pub(crate) struct Descriptor {
 pub(crate) enum Records {
     Inline(InlineRecords),
     Large(Large),
+    Packed(Packed),
 }
 
 /// The keys and values of a small collection, in the order of the keys. They stay encoded, because
@@ -132,10 +141,10 @@ impl Descriptor {
         let len = take_number(input)?;
         let header = Header::decode(kind, input)?;
 
-        let records = if take_number(input)? == INLINE {
-            Records::Inline(InlineRecords::decode(bytes)?)
-        } else {
-            Records::Large(Large {
+        let records = match take_number(input)? {
+            INLINE => Records::Inline(InlineRecords::decode(bytes)?),
+            PACKED => Records::Packed(Packed { encoded: bytes }),
+            LARGE => Records::Large(Large {
                 database,
                 id: take_number(input)?,
                 usage: Usage {
@@ -143,7 +152,8 @@ impl Descriptor {
                     bytes: take_number(input)?,
                 },
                 revision: take_number(input)?,
-            })
+            }),
+            _ => return None,
         };
         Some(Self {
             kind,
@@ -153,8 +163,18 @@ impl Descriptor {
         })
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(128);
+    /// Returns the encoding after the bytes `start`.
+    pub(super) fn encode_after(&self, start: &[u8]) -> Vec<u8> {
+        const USUAL_FIELD_BYTES: usize = 128;
+        let content_len = match &self.records {
+            Records::Inline(InlineRecords { encoded }) | Records::Packed(Packed { encoded }) => {
+                encoded.len()
+            }
+            Records::Large(_) => 0,
+        };
+
+        let mut out = Vec::with_capacity(USUAL_FIELD_BYTES + content_len);
+        out.extend_from_slice(start);
         out.push(self.kind as u8);
         put_number(self.len, &mut out);
         self.header.encode(self.kind, &mut out);
@@ -163,6 +183,10 @@ impl Descriptor {
             Records::Inline(records) => {
                 put_number(INLINE, &mut out);
                 out.extend_from_slice(&records.encoded);
+            }
+            Records::Packed(packed) => {
+                put_number(PACKED, &mut out);
+                out.extend_from_slice(&packed.encoded);
             }
             Records::Large(large) => {
                 let Usage { keys, bytes } = large.usage;
@@ -176,7 +200,7 @@ impl Descriptor {
 
     pub(crate) fn large(&self) -> Option<&Large> {
         match &self.records {
-            Records::Inline(_) => None,
+            Records::Inline(_) | Records::Packed(_) => None,
             Records::Large(large) => Some(large),
         }
     }
@@ -205,8 +229,8 @@ impl InlineRecords {
     fn decode(encoded: Bytes) -> Option<Self> {
         let mut rest = &encoded[..];
         while !rest.is_empty() {
-            let after_key = skip_bytes(rest)?;
-            rest = skip_bytes(after_key)?;
+            let (_, after_key) = split_bytes(rest)?;
+            (_, rest) = split_bytes(after_key)?;
         }
         Some(Self { encoded })
     }
@@ -279,6 +303,7 @@ impl Large {
 }
 
 /// Appends `number` as unsigned LEB128.
+#[inline]
 pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -297,15 +322,14 @@ pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
 /// Returns the result of [`put_number`] at the start of `input`, and the rest.
 #[inline]
 pub(crate) fn split_number(input: &[u8]) -> Option<(u64, &[u8])> {
-    let last = input
-        .iter()
-        .take(MAX_NUMBER_BYTES)
-        .position(|&byte| byte < 0x80)?;
-    let (groups, rest) = input.split_at(last + 1);
-    let number = groups
-        .iter()
-        .rfold(0, |number, byte| number << 7 | u64::from(byte & 0x7f));
-    Some((number, rest))
+    let mut number = 0;
+    for (index, &byte) in input.iter().take(MAX_NUMBER_BYTES).enumerate() {
+        number |= u64::from(byte & 0x7f) << (7 * index);
+        if byte < 0x80 {
+            return Some((number, &input[index + 1..]));
+        }
+    }
+    None
 }
 
 /// Appends the length of `bytes`, and `bytes`.
@@ -320,8 +344,9 @@ pub(crate) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
     (len <= input.len()).then(|| input.split_to(len))
 }
 
-/// Returns what follows the result of [`put_bytes`] at the start of `input`.
-fn skip_bytes(input: &[u8]) -> Option<&[u8]> {
+/// Returns the result of [`put_bytes`] at the start of `input`, and the rest.
+#[inline]
+pub(crate) fn split_bytes(input: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = split_number(input)?;
-    rest.get(usize::try_from(len).ok()?..)
+    rest.split_at_checked(usize::try_from(len).ok()?)
 }

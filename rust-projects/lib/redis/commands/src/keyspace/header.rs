@@ -10,8 +10,8 @@ use super::{Kind, put_number, take_number};
 /// The fields of a collection besides its length. Only those of its type are stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// The number of levels in a sorted set's index of ranks.
-    pub(crate) rank_levels: u8,
+    /// The next free id for a node in a sorted set's tree of ranks; 0 if it has no tree.
+    pub(crate) next_rank_node: u64,
     /// The outermost pages of a list or a stream.
     pub(crate) pages: OuterPages,
     /// The id of a stream's first entry, or `0-0` if there is none.
@@ -54,7 +54,7 @@ impl Header {
     pub(super) fn encode(&self, kind: Kind, out: &mut Vec<u8>) {
         match kind {
             Kind::Hash | Kind::Set => {}
-            Kind::SortedSet => put_number(self.rank_levels.into(), out),
+            Kind::SortedSet => put_number(self.next_rank_node, out),
             Kind::List => self.pages.encode(out),
             Kind::Stream => {
                 self.pages.encode(out);
@@ -70,7 +70,7 @@ impl Header {
         let mut header = Self::default();
         match kind {
             Kind::Hash | Kind::Set => {}
-            Kind::SortedSet => header.rank_levels = take_number(input)?.try_into().ok()?,
+            Kind::SortedSet => header.next_rank_node = take_number(input)?,
             Kind::List => header.pages = OuterPages::decode(input)?,
             Kind::Stream => {
                 header.pages = OuterPages::decode(input)?;

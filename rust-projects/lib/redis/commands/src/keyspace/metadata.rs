@@ -218,7 +218,8 @@ impl Metadata {
                 encode_with(FLAG_CHUNKS, &chunks.encode(), self.expires_at_ms)
             }
             Content::Collection(descriptor) => {
-                encode_with(FLAG_COLLECTION, &descriptor.encode(), self.expires_at_ms)
+                let start = encode_with(FLAG_COLLECTION, b"", self.expires_at_ms);
+                descriptor.encode_after(&start).into()
             }
         }
     }
@@ -279,7 +280,7 @@ impl Metadata {
             }
             Content::Collection(descriptor) => {
                 usage = descriptor.large().map_or(usage, |large| large.usage);
-                descriptor.encode().len()
+                descriptor.encode_after(b"").len()
             }
         };
 

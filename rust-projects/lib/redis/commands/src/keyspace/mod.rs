@@ -37,6 +37,7 @@ mod descriptor;
 mod garbage;
 mod header;
 mod metadata;
+mod packed;
 mod sizes;
 mod sweep;
 
@@ -50,17 +51,18 @@ pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use descriptor::{
     Descriptor, InlineRecords, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number,
-    split_number, take_bytes, take_number,
+    split_bytes, split_number, take_bytes, take_number,
 };
 pub use garbage::{is_garbage, reclaim};
 pub(crate) use header::{Header, Id, OuterPages, PageId, PagePlace};
 pub(crate) use metadata::{Content, Metadata};
 pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch, stand_in};
+pub(crate) use packed::{Packed, PackedField};
 use sizes::TIME_BYTES;
 pub(crate) use sizes::counted_bytes;
 pub use sizes::{KEY_OVERHEAD_BYTES, VALUE_OVERHEAD_BYTES, op_bytes};
 pub use sweep::{EXPIRY_STEP_BYTES, ExpiryList, Swept, expire_due, expire_entries, next_expiry};
-pub(crate) use sweep::{ExpiryEntry, expired_keys};
+pub(crate) use sweep::{ExpiryEntry, expired_keys, has_due_entries};
 
 use crate::clock::StoreTime;
 use crate::{Error, Result};

@@ -153,6 +153,16 @@ pub(crate) fn expired_keys(
     Ok(keys)
 }
 
+/// Returns true if a stored key of `database` may have expired.
+pub(crate) fn has_due_entries(
+    reader: &dyn Reader,
+    database: Database,
+    now: StoreTime,
+) -> Result<bool> {
+    let first = ExpiryEntry::due(reader, database, now).next();
+    Ok(first.transpose()?.is_some())
+}
+
 /// Returns the stored expiry times that have passed: the relative ones, and the absolute ones.
 fn due_times(now: StoreTime) -> [Range<u64>; 2] {
     [0..now.steady_ms, ABSOLUTE..ABSOLUTE | now.unix_ms()]

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use resp::Reply;
 use storage::{Batch, Direction, KeyRange, Op};
 
@@ -14,16 +14,13 @@ use crate::context::key_entry::KeyEntry;
 use crate::context::lookups;
 use crate::error::{CommandResult, WRONG_TYPE, refuse};
 use crate::keyspace::{
-    Content, Descriptor, Header, InlineRecords, Kind, Large, RECORD_PREFIX_BYTES, Records,
+    Content, Descriptor, Header, InlineRecords, Kind, Large, Packed, RECORD_PREFIX_BYTES, Records,
 };
 use crate::{Context, Error, Result};
 
 /// Maximum size of the records that are stored in the metadata, in bytes. Each change writes and
 /// replicates all of them.
 const MAX_INLINE_BYTES: usize = 1 << 10;
-/// The same for a hash. Programs keep many of them, such as one for each job, and create and delete
-/// each as a whole. With a record for each field, that takes about five times as long.
-const MAX_INLINE_HASH_BYTES: usize = 2 << 10;
 /// Number of consecutive records from which one deletion of their range replaces single deletions.
 const MIN_RANGE_RECORDS: usize = 100;
 /// Number of deleted records from which it can be cheaper to copy the others.
@@ -50,8 +47,8 @@ pub(crate) struct Collection<'a> {
     deleted_ranges: Vec<KeyRange>,
     /// Number of records that were deleted, singly or in ranges.
     deleted_records: u64,
-    /// A first byte of keys, and all records that have it, with their changes.
-    loaded: Option<(u8, BTreeMap<Bytes, Bytes>)>,
+    /// The fields of a small hash, set or sorted set, which then has no records.
+    packed: Option<Packed>,
     /// True if the old value of the key is removed at the end.
     replaces: bool,
     is_changed: bool,
@@ -96,22 +93,22 @@ impl<'a> Collection<'a> {
             Content::Collection(descriptor) if kinds.contains(&descriptor.kind) => descriptor,
             _ => return refuse(WRONG_TYPE),
         };
+        collection.packed = None;
         match &descriptor.records {
             Records::Large(large) => collection.large = Some(*large),
+            Records::Packed(packed) => collection.packed = Some(packed.clone()),
             Records::Inline(records) => {
-                let records = records.iter();
-                collection.changes = records.map(|(key, value)| (key, Some(value))).collect();
+                let records = records.iter().map(|(key, value)| (key, Some(value)));
+                collection.changes.extend(records);
             }
         }
 
-        Ok(Self {
-            kind: descriptor.kind,
-            len: descriptor.len,
-            header: descriptor.header,
-            expires_at_ms: metadata.expires_at_ms,
-            replaces: false,
-            ..collection
-        })
+        collection.kind = descriptor.kind;
+        collection.len = descriptor.len;
+        collection.header = descriptor.header;
+        collection.expires_at_ms = metadata.expires_at_ms;
+        collection.replaces = false;
+        Ok(collection)
     }
 
     /// Creates an empty collection without an expiry. Saving it replaces `key`, whatever its type.
@@ -128,7 +125,7 @@ impl<'a> Collection<'a> {
             changes: BTreeMap::new(),
             deleted_ranges: Vec::new(),
             deleted_records: 0,
-            loaded: None,
+            packed: kind.can_be_packed().then(Packed::default),
             replaces: true,
             is_changed: true,
             inserted_bytes: 0,
@@ -166,6 +163,24 @@ impl<'a> Collection<'a> {
         String::from_utf8_lossy(self.key).into_owned()
     }
 
+    /// Returns the fields if they are packed. The collection then has no records.
+    pub(crate) fn packed(&self) -> Option<&Packed> {
+        self.packed.as_ref()
+    }
+
+    /// Replaces the packed fields by `len` others.
+    pub(crate) fn set_packed(&mut self, packed: Packed, len: u64) {
+        self.packed = Some(packed);
+        self.len = len;
+        self.is_changed = true;
+    }
+
+    /// Removes the packed fields and returns them, so that the caller can add them as records.
+    pub(crate) fn take_packed(&mut self) -> Packed {
+        self.len = 0;
+        self.packed.take().unwrap_or_default()
+    }
+
     /// Returns the value of the record `key`.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         visits::count();
@@ -199,36 +214,24 @@ impl<'a> Collection<'a> {
         }
     }
 
-    /// Reads all records whose keys begin with `tag`. Scans among them then need no requests to a
-    /// remote store, and do not pass over deleted records.
-    pub(crate) fn load(&mut self, tag: u8) -> Result<()> {
-        let records = self.scan(&KeyRange::prefix(&[tag]), Direction::Forward);
-        let records = records.collect::<Result<_>>()?;
-        self.loaded = Some((tag, records));
-        Ok(())
-    }
-
     /// Returns the keys and values of the records in `range`.
     pub(crate) fn scan(
         &self,
         range: &KeyRange,
         direction: Direction,
     ) -> Stored<'_, (Bytes, Bytes)> {
-        let begins_with = |tag, bound: &Bound<Bytes>| match bound {
-            Bound::Included(key) | Bound::Excluded(key) => key.first() == Some(tag),
-            Bound::Unbounded => false,
-        };
-        if let Some((tag, loaded)) = &self.loaded
-            && begins_with(tag, &range.start)
-            && begins_with(tag, &range.end)
-        {
-            let records = within(loaded, range, direction);
-            return Box::new(records.map(|(key, value)| Ok((key.clone(), value.clone()))));
-        }
-
         let stored = self.engine_range(range);
         let stored = stored.map(|range| self.context.reader.scan(&range, direction));
-        self.merge(stored.into_iter().flatten(), range, direction)
+        let stored = stored.into_iter().flatten().map(|record| {
+            let (engine_key, value) = record?;
+            Ok((record_key(engine_key), value))
+        });
+
+        if self.has_changes_in(range) {
+            Box::new(self.merge(stored, range, direction))
+        } else {
+            Box::new(stored)
+        }
     }
 
     /// Returns the keys of the records in `range`. This does not read their values from the disk.
@@ -236,9 +239,29 @@ impl<'a> Collection<'a> {
         let stored = self.engine_range(range);
         let stored = stored.map(|range| self.context.reader.scan_keys(&range, direction));
         let stored = stored.into_iter().flatten();
-        let records = stored.map(|key| Ok((key?, Bytes::new())));
+        let stored = stored.map(|engine_key| Ok(record_key(engine_key?)));
+        if !self.has_changes_in(range) {
+            return Box::new(stored);
+        }
+
+        let records = stored.map(|key| key.map(|key| (key, Bytes::new())));
         let merged = self.merge(records, range, direction);
         Box::new(merged.map(|record| record.map(|(key, _)| key)))
+    }
+
+    /// Returns the number of records in `range`.
+    pub(crate) fn count(&self, range: &KeyRange) -> Result<u64> {
+        if self.has_changes_in(range) {
+            let keys = self.scan_keys(range, Direction::Forward);
+            return keys.map(|key| key.map(|_| 1)).sum();
+        }
+
+        let Some(range) = self.engine_range(range) else {
+            return Ok(0);
+        };
+        let count = self.context.reader.count_keys(&range)?;
+        (0..count).for_each(|_| visits::count());
+        Ok(count)
     }
 
     /// Adds a record. The caller must know that there is none with this key.
@@ -250,11 +273,14 @@ impl<'a> Collection<'a> {
         }
         self.inserted_bytes += bytes;
 
-        if let Some(loaded) = self.loaded_with(&key) {
-            loaded.insert(key.clone(), value.clone());
-        }
         self.changes.insert(key, Some(value));
         self.is_changed = true;
+    }
+
+    /// Gives a record a new value. The caller must know that it exists, and its length so far.
+    pub(crate) fn replace(&mut self, key: Bytes, old_value_len: usize, value: Bytes) {
+        self.forget(&key, old_value_len);
+        self.insert(key, value);
     }
 
     /// Deletes a record. The caller must know that it exists, and the length of its value.
@@ -294,9 +320,12 @@ impl<'a> Collection<'a> {
 
     /// Adds or replaces a record, without reading the old one. Returns true if it is new.
     pub(crate) fn put(&mut self, key: Bytes, value: Bytes) -> Result<bool> {
-        let existed = self.remove(key.clone())?;
-        self.insert(key, value);
-        Ok(!existed)
+        let old_len = self.value_len(&key)?;
+        match old_len {
+            Some(old_len) => self.replace(key, old_len, value),
+            None => self.insert(key, value),
+        }
+        Ok(old_len.is_none())
     }
 
     /// Deletes a record without reading it. Returns true if it existed.
@@ -339,6 +368,7 @@ impl<'a> Collection<'a> {
         self.len = 0;
         self.header = Header::default();
         self.start_over(BTreeMap::new());
+        self.packed = self.kind.can_be_packed().then(Packed::default);
     }
 
     /// Fails if the changes are too large for one request. A command that can add far more than its
@@ -403,17 +433,14 @@ impl<'a> Collection<'a> {
             usage.keys = usage.keys.saturating_sub(1);
             usage.bytes = usage.bytes.saturating_sub(record_bytes(key, value_len));
         }
-        if let Some(loaded) = self.loaded_with(key) {
-            loaded.remove(key);
-        }
         self.deleted_records += 1;
         self.is_changed = true;
     }
 
-    /// Returns the loaded records if `key` belongs among them.
-    fn loaded_with(&mut self, key: &[u8]) -> Option<&mut BTreeMap<Bytes, Bytes>> {
-        let (tag, loaded) = self.loaded.as_mut()?;
-        (key.first() == Some(tag)).then_some(loaded)
+    /// Returns false if this command has changed no record in `range`, and has none in memory.
+    fn has_changes_in(&self, range: &KeyRange) -> bool {
+        let mut changes = within(&self.changes, range, Direction::Forward);
+        !self.deleted_ranges.is_empty() || changes.next().is_some()
     }
 
     fn is_in_deleted_range(&self, key: &[u8]) -> bool {
@@ -450,7 +477,6 @@ impl<'a> Collection<'a> {
         self.large = None;
         self.changes = records;
         self.deleted_ranges.clear();
-        self.loaded = None;
         self.replaces = true;
         self.is_changed = true;
     }
@@ -458,6 +484,10 @@ impl<'a> Collection<'a> {
     /// Returns the records or their location, for the descriptor. Appends the changes of a large
     /// collection to `batch`.
     fn write_records(&mut self, batch: &mut Batch) -> CommandResult<Records> {
+        if let Some(packed) = self.packed.take() {
+            return Ok(Records::Packed(packed));
+        }
+
         let changes = std::mem::take(&mut self.changes);
         let mut large = if let Some(large) = self.large {
             large
@@ -466,11 +496,7 @@ impl<'a> Collection<'a> {
             let records = records.filter_map(|(key, value)| Some((key, value.as_ref()?)));
             let sizes = records.clone().map(|(key, value)| key.len() + value.len());
             let bytes: usize = sizes.sum();
-            let max_bytes = match self.kind {
-                Kind::Hash => MAX_INLINE_HASH_BYTES,
-                _ => MAX_INLINE_BYTES,
-            };
-            if bytes <= max_bytes {
+            if bytes <= MAX_INLINE_BYTES {
                 return Ok(Records::Inline(InlineRecords::new(records)));
             }
 
@@ -504,29 +530,26 @@ impl<'a> Collection<'a> {
 
     fn engine_range(&self, range: &KeyRange) -> Option<KeyRange> {
         let large = self.large.as_ref().filter(|_| !range.is_empty())?;
-        let bound = |bound: &Bound<Bytes>, outermost| match bound {
-            Bound::Unbounded => outermost,
-            _ => bound.as_ref().map(|key| large.engine_key(key)),
-        };
-        let all = large.range();
+        let engine_key = |key: &Bytes| large.engine_key(key);
         Some(KeyRange {
-            start: bound(&range.start, all.start),
-            end: bound(&range.end, all.end),
+            start: match &range.start {
+                Bound::Unbounded => large.range().start,
+                start => start.as_ref().map(engine_key),
+            },
+            end: match &range.end {
+                Bound::Unbounded => large.range().end,
+                end => end.as_ref().map(engine_key),
+            },
         })
     }
 
     /// Applies the changes in `range` to the records of a scan of the engine.
-    fn merge<'b>(
+    fn merge<'b, S: Iterator<Item = Result<(Bytes, Bytes)>>>(
         &'b self,
-        stored: impl Iterator<Item = storage::Result<(Bytes, Bytes)>> + 'b,
+        stored: S,
         range: &KeyRange,
         direction: Direction,
-    ) -> Stored<'b, (Bytes, Bytes)> {
-        let stored = stored.map(|record| {
-            visits::count();
-            let (key, value) = record?;
-            Ok((key.slice(RECORD_PREFIX_BYTES..), value))
-        });
+    ) -> impl Iterator<Item = Result<(Bytes, Bytes)>> + use<'a, 'b, S> {
         let is_deleted = |record: &Result<(Bytes, Bytes)>| {
             record
                 .as_ref()
@@ -536,7 +559,7 @@ impl<'a> Collection<'a> {
         let mut changes = within(&self.changes, range, direction).peekable();
 
         // Both sides advance together, so a short scan does not pass over distant deletions.
-        Box::new(std::iter::from_fn(move || {
+        std::iter::from_fn(move || {
             loop {
                 let order = match (stored.peek(), changes.peek()) {
                     (Some(Err(_)), _) | (_, None) => return stored.next(),
@@ -557,7 +580,7 @@ impl<'a> Collection<'a> {
                     return Some(Ok((key.clone(), value.clone())));
                 }
             }
-        }))
+        })
     }
 }
 
@@ -574,6 +597,13 @@ fn within<'a, T>(
         Direction::Reverse => entries.next_back(),
     })
     .inspect(|_| visits::count())
+}
+
+/// Returns the key of a record that a scan of the engine has found, and counts the visit.
+fn record_key(mut engine_key: Bytes) -> Bytes {
+    visits::count();
+    engine_key.advance(RECORD_PREFIX_BYTES);
+    engine_key
 }
 
 /// Returns the size of a record with its whole engine key, in bytes.

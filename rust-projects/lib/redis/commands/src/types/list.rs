@@ -100,10 +100,14 @@ impl<'a> List<'a> {
                 Ok(page) => page,
                 Err(error) => return vec![Err(error)],
             };
-            let elements = (start..).zip(page.elements());
-            let wanted = elements.filter(|(index, _)| indexes.contains(index));
-            let wanted = wanted.map(|(index, element)| self.element_slice(&page, element, index));
-            end.order(wanted.collect())
+
+            let mut wanted = Vec::with_capacity(page.len as usize);
+            for (index, element) in (start..indexes.end).zip(page.elements()) {
+                if index >= indexes.start {
+                    wanted.push(self.element_slice(&page, element, index));
+                }
+            }
+            end.order(wanted)
         }))
     }
 
@@ -194,9 +198,7 @@ impl<'a> List<'a> {
             found.offsets.sort_unstable();
             removed += found.offsets.len();
 
-            let elements = (0..).zip(found.page.elements());
-            let kept = elements.filter(|(offset, _)| found.offsets.binary_search(offset).is_err());
-            changed.push((found.id, Page::new(kept.map(|(_, element)| element))));
+            changed.push((found.id, found.page.without(&found.offsets)));
             if removed == limit {
                 break;
             }

@@ -8,7 +8,8 @@
 //!   sorted set   m digest(member)             member, score
 //!                s score member               (empty)
 //!                q start of keys              a reference for long members
-//!                r level lower-bound          number of members from this bound to the next
+//!                r c id                       the children of a node in the tree of ranks
+//!                r s id                       the number of members below each of them
 //!   list         e0                           the head: a page of elements
 //!                e1 position length size      an inner page
 //!                e2                           the tail
@@ -22,7 +23,8 @@
 //! ```
 //!
 //! In a key, `group` and `consumer` are the digests of the names. [`pages`] explains positions
-//! and buckets.
+//! and buckets. A small hash, set or sorted set has [packed](crate::keyspace::Packed) fields
+//! instead.
 
 mod collection;
 mod groups;

@@ -118,6 +118,22 @@ impl Page {
         encodings(&self.encoded).map(content)
     }
 
+    /// Returns this page without the elements at `indexes`, which must be in order.
+    pub(super) fn without(&self, indexes: &[u64]) -> Self {
+        let mut removed = indexes.iter().peekable();
+        let mut encoded = Vec::with_capacity(self.bytes());
+        for (index, element) in (0..).zip(encodings(&self.encoded)) {
+            if removed.next_if_eq(&&index).is_none() {
+                encoded.extend_from_slice(element);
+            }
+        }
+
+        Self {
+            encoded: encoded.into(),
+            len: self.len - indexes.len() as u64,
+        }
+    }
+
     /// Returns the first `count` elements, and the others.
     pub(super) fn split_at(&self, count: u64) -> (Self, Self) {
         let lengths = encodings(&self.encoded).map(<[u8]>::len);

@@ -1,299 +1,487 @@
 //! Finds the rank of a key in the score index of a sorted set, and the key at a rank.
 //!
-//! The keys are divided into *buckets*, and a record holds the size of each bucket. The buckets of
-//! one level are grouped into those of the next, as in a counted B-tree. A set of up to 256
-//! members has no levels.
+//! The keys are divided into *buckets* of up to 256. A B-tree above the buckets stores the number
+//! of keys below each child (an *order-statistic tree*: Cormen et al., *Introduction to
+//! Algorithms*, section 14.1). A set that fits into one bucket needs no tree.
 //!
 //! ```text
-//!   level 2   [ 610                         ][ 350             ]
-//!   level 1   [ 200     ][ 160   ][ 250     ][ 130   ][ 220    ]
-//!   keys      ||||||||||||||||||||||||||||||||||||||||||||||||||
+//!   level 2   [ 610                        | 350             ]
+//!   level 1   [ 200    | 160   | 250       ][ 130   | 220    ]
+//!   keys      ||||||||||||||||||||||||||||||||||||||||||||||||
 //! ```
 //!
-//! A bucket is named by its lower bound, which is also a bound on each level below.
+//! A node has two records. One has its level, and the lower bound and the id of each child. The
+//! other has the sizes of the children. Most changes write only this short second record, and none
+//! if a key moves within its bucket.
+//!
+//! Nodes and buckets are not merged, but removed when they are empty (Johnson and Shasha, *B-trees
+//! with Inserts and Deletes: Why Free-at-Empty Is Better Than Merge-at-Half*, JCSS 47, 1993).
 
-use std::ops::Bound;
+use std::borrow::Cow;
 
 use bytes::Bytes;
 use storage::{Direction, KeyRange};
 
 use super::{Collection, Stored};
-use crate::Result;
-use crate::keyspace::{put_number, take_number};
+use crate::keyspace::{put_bytes, put_number, split_bytes, split_number};
+use crate::{Error, Result};
 
 /// The first byte of all keys in the score index, and so the bound of the first bucket.
 pub(super) const INDEX: &[u8] = b"s";
-const TAG: u8 = b'r';
-/// Number of bytes before the bound in the key of a bucket: [`TAG`] and the level.
-const PREFIX_BYTES: usize = 2;
-/// Maximum size of a bucket on level 1, and the factor from one level to the next.
-const CAPACITY: u64 = if cfg!(test) { 8 } else { 256 };
-const FANOUT: u64 = if cfg!(test) { 4 } else { 128 };
-/// A bucket may be merged once its size is at most its capacity divided by this number.
-const MERGE_DIVISOR: u64 = 8;
-/// Number of buckets per change up to which [`prefetch`] loads all buckets.
-const BUCKETS_PER_CHANGE: u64 = 4;
+/// The smallest key after the score index.
+const INDEX_END: &[u8] = b"t";
 
-#[derive(Clone)]
-struct Bucket {
-    bound: Bytes,
+/// The first byte of the keys of all nodes. The second one tells their two records apart.
+const TAG: u8 = b'r';
+const CHILDREN: u8 = b'c';
+const SIZES: u8 = b's';
+/// The id of the root. The others come from [`crate::keyspace::Header::next_rank_node`].
+const ROOT: u64 = 0;
+
+/// Maximum number of keys in a bucket.
+const CAPACITY: u64 = if cfg!(test) { 8 } else { 256 };
+/// Maximum number of children of a node.
+const FANOUT: usize = if cfg!(test) { 4 } else { 64 };
+
+/// The two records of a node.
+struct StoredNode {
+    id: u64,
+    children: Bytes,
+    sizes: Bytes,
+}
+
+/// A decoded node. On level 1, its children are buckets.
+struct Node<'a> {
+    level: u64,
+    /// At least one. The bound of the first child is ignored: it has the node's own bound.
+    children: Vec<Child<'a>>,
+}
+
+/// A bucket or a node, as its parent knows it.
+struct Child<'a> {
+    /// Its keys are not less than this bound, and less than that of the next child.
+    bound: Cow<'a, [u8]>,
+    /// The id of a node; 0 for a bucket.
+    id: u64,
+    /// Number of keys.
     size: u64,
 }
 
-/// Announces `count` changes of the index. If there are only a few buckets for each change, one
-/// scan of all buckets replaces the scans of all changes.
-pub(super) fn prefetch(set: &mut Collection<'_>, count: usize) -> Result<()> {
-    if count > 1 && levels(set) > 0 && set.len / CAPACITY <= BUCKETS_PER_CHANGE * count as u64 {
-        set.load(TAG)?;
-    }
-    Ok(())
+/// A change that was just made to the score index.
+#[derive(Clone, Copy)]
+pub(super) struct Change<'a> {
+    /// The removed keys, in order.
+    pub(super) removed: &'a [Bytes],
+    pub(super) added: Option<&'a [u8]>,
 }
 
-/// Counts `key`, which was just added to the index and to the length of `set`.
-pub(super) fn add(set: &mut Collection<'_>, key: &[u8]) -> Result<()> {
-    for level in 1..=levels(set) {
-        let bucket = last_bucket(set, level, Bound::Included(key))?;
-        resize(set, level, &bucket, bucket.size + 1)?;
+/// Counts `change`. The length of `set` must already include it.
+pub(super) fn record(set: &mut Collection<'_>, change: Change<'_>) -> Result<()> {
+    match root(set)? {
+        Some(_) if set.len <= CAPACITY / 2 => remove_tree(set),
+        Some(root) => update(set, &root, INDEX, change).map(drop),
+        None if set.len > CAPACITY => build_tree(set),
+        None => Ok(()),
     }
-
-    // A new top level begins as one bucket with all keys, which `store` then splits.
-    let level = levels(set) + 1;
-    if set.len > capacity(level) {
-        set.header.rank_levels = level;
-        store(set, level, INDEX, set.len)?;
-    }
-    Ok(())
-}
-
-/// Stops counting `keys`, which are in order, and were just removed from the index.
-pub(super) fn remove(set: &mut Collection<'_>, mut keys: &[Bytes]) -> Result<()> {
-    // From the last key to the first, no search passes the buckets that were merged before.
-    while let Some(last) = keys.last().filter(|_| levels(set) > 0) {
-        let lowest = last_bucket(set, 1, Bound::Included(last))?;
-        let before = keys.partition_point(|key| *key < lowest.bound);
-        shrink(set, &lowest, (keys.len() - before) as u64)?;
-        keys = &keys[..before];
-    }
-    Ok(())
-}
-
-/// Subtracts `count` from `lowest`, a bucket of level 1, and from the buckets above it.
-fn shrink(set: &mut Collection<'_>, lowest: &Bucket, count: u64) -> Result<()> {
-    let mut parent_bound = Bytes::from_static(INDEX);
-    let mut small = Vec::new();
-
-    for level in (1..=levels(set)).rev() {
-        let bucket = match level {
-            1 => lowest.clone(),
-            _ => last_bucket(set, level, Bound::Included(&lowest.bound))?,
-        };
-        let size = bucket.size.saturating_sub(count);
-        resize(set, level, &bucket, size)?;
-
-        // The first child of a bucket must stay, because the level above uses its bound.
-        if size <= capacity(level) / MERGE_DIVISOR && bucket.bound != parent_bound {
-            small.push((level, bucket.bound.clone()));
-        }
-        parent_bound = bucket.bound;
-    }
-
-    for (level, bound) in small {
-        merge(set, level, &bound)?;
-    }
-    Ok(())
-}
-
-/// Merges the bucket with this `bound` into the previous one: on the level `top`, and then on each
-/// level below. Stops at a level on which the result would be too large.
-fn merge(set: &mut Collection<'_>, top: u8, bound: &[u8]) -> Result<()> {
-    for level in (1..=top).rev() {
-        let bucket = last_bucket(set, level, Bound::Included(bound))?;
-        let previous = last_bucket(set, level, Bound::Excluded(bound))?;
-        if previous.size + bucket.size > capacity(level) {
-            break;
-        }
-
-        set.delete(record_key(level, bound), encode(bucket.size).len());
-        resize(set, level, &previous, previous.size + bucket.size)?;
-    }
-    Ok(())
 }
 
 /// Returns the number of keys in the index that are less than `key`.
 pub(super) fn count_before(set: &Collection<'_>, key: &[u8]) -> Result<u64> {
-    let mut from = Bytes::from_static(INDEX);
-    let mut count = 0;
-
-    // On each level, count the buckets before the one that contains `key`, and descend into it.
-    for level in (1..=levels(set)).rev() {
-        let mut last_size = 0;
-        for bucket in buckets(set, level, &from, Bound::Included(key), Direction::Forward) {
-            let bucket = bucket?;
-            count += last_size;
-            from = bucket.bound;
-            last_size = bucket.size;
-        }
-    }
-
-    let mut keys = buckets(set, 0, &from, Bound::Excluded(key), Direction::Forward);
-    keys.try_fold(count, |count, key| Ok(count + key?.size))
+    let bucket = descend(set, |node, _| node.child_for(key))?;
+    let within = set.count(&keys_between(&bucket.bound, key))?;
+    Ok(bucket.keys_before + within)
 }
 
 /// Returns the key that has `rank` keys before it. `rank` must be below the length of `set`.
-pub(super) fn key_at(set: &Collection<'_>, mut rank: u64) -> Result<Bytes> {
-    let mut from = Bytes::from_static(INDEX);
-    for level in (0..=levels(set)).rev() {
-        (from, rank) = find(set, level, &from, rank)?;
-    }
-    Ok(from)
+pub(super) fn key_at(set: &Collection<'_>, rank: u64) -> Result<Bytes> {
+    let bucket = descend(set, |node, before| node.child_at(rank - before))?;
+    let key = keys_from(set, &bucket.bound).nth((rank - bucket.keys_before) as usize);
+    key.ok_or_else(|| set.damaged())?
 }
 
-/// Builds all buckets again if one is wrong. Returns true in this case.
+/// Builds the tree again if it is wrong. Returns true in this case.
 pub(super) fn repair(set: &mut Collection<'_>) -> Result<bool> {
-    let records = set.scan_keys(&KeyRange::prefix(&[TAG]), Direction::Forward);
-    let records: Vec<_> = records.collect::<Result<_>>()?;
-    let mut is_sound = records.iter().all(|key| key.get(1) <= Some(&levels(set)));
-    for level in 1..=levels(set) {
-        is_sound &= agrees_with_level_below(set, level)?;
-    }
-    if is_sound {
+    let nodes = match root(set)? {
+        None => Some(0),
+        Some(root) => match verify(set, &root, INDEX, INDEX_END) {
+            Ok(nodes) => Some(nodes),
+            Err(Error::MissingChunk { .. }) => None,
+            Err(error) => return Err(error),
+        },
+    };
+
+    let records = set.count(&node_keys())?;
+    if nodes.is_some_and(|nodes| records == 2 * nodes) {
         return Ok(false);
     }
 
-    for key in records {
-        set.remove(key)?;
-    }
-    set.header.rank_levels = 0;
-
-    while set.len > capacity(levels(set) + 1) {
-        set.header.rank_levels += 1;
-        // Each step is a multiple of the one below, so the levels share their bounds.
-        let level = levels(set);
-        let step = capacity(level) / 2;
-        let keys = whole_level(set, 0).step_by(step as usize);
-        let mut firsts: Vec<_> = keys.collect::<Result<_>>()?;
-        if let Some(first) = firsts.first_mut() {
-            first.bound = Bytes::from_static(INDEX);
-        }
-
-        for (index, first) in (0..).zip(firsts) {
-            let size = step.min(set.len.saturating_sub(index * step));
-            set.insert(record_key(level, &first.bound), encode(size));
-        }
+    if set.len > CAPACITY {
+        build_tree(set)?;
+    } else {
+        remove_tree(set)?;
     }
     Ok(true)
 }
 
-/// Returns true if each bucket of `level` has the total size of its children, and begins at the
-/// bound of one. On level 1, a bound may be a key that was removed.
-fn agrees_with_level_below(set: &Collection<'_>, level: u8) -> Result<bool> {
-    let upper: Vec<_> = whole_level(set, level).collect::<Result<_>>()?;
-    if upper.first().is_none_or(|first| first.bound != INDEX) {
-        return Ok(false);
-    }
-
-    let mut sizes = vec![0; upper.len()];
-    let mut shared_bounds = 0;
-    for lower in whole_level(set, level - 1) {
-        let lower = lower?;
-        let index = upper.partition_point(|bucket| bucket.bound <= lower.bound) - 1;
-        sizes[index] += lower.size;
-        shared_bounds += usize::from(upper[index].bound == lower.bound);
-    }
-
-    let has_right_sizes = upper.iter().map(|bucket| bucket.size).eq(sizes);
-    Ok(has_right_sizes && (level == 1 || shared_bounds == upper.len()))
+/// The place of a bucket in the index.
+struct Bucket {
+    bound: Vec<u8>,
+    keys_before: u64,
 }
 
-fn whole_level<'a>(set: &'a Collection<'_>, level: u8) -> Stored<'a, Bucket> {
-    buckets(set, level, INDEX, Bound::Unbounded, Direction::Forward)
-}
+/// Walks from the root to a bucket. `choose` gets each node with the number of keys before it, and
+/// returns the index of a child. Without a tree, all keys count as one bucket.
+fn descend(set: &Collection<'_>, choose: impl Fn(&Node<'_>, u64) -> usize) -> Result<Bucket> {
+    let mut bucket = Bucket {
+        bound: INDEX.to_vec(),
+        keys_before: 0,
+    };
 
-/// Finds the bucket with the key that comes `rank` keys after the bound `from`. Returns its bound,
-/// and the rank of the key within it.
-fn find(set: &Collection<'_>, level: u8, from: &[u8], mut rank: u64) -> Result<(Bytes, u64)> {
-    for bucket in buckets(set, level, from, Bound::Unbounded, Direction::Forward) {
-        let Bucket { bound, size } = bucket?;
-        if rank < size {
-            return Ok((bound, rank));
+    let mut next = root(set)?;
+    while let Some(stored) = next {
+        let node = stored.decode().ok_or_else(|| set.damaged())?;
+        let index = choose(&node, bucket.keys_before);
+        let child = &node.children[index];
+
+        bucket.keys_before += size_of_all(&node.children[..index]);
+        if index > 0 {
+            bucket.bound = child.bound.to_vec();
         }
-        rank -= size;
+        next = node.read_child(set, index)?;
     }
-    Err(set.damaged())
+    Ok(bucket)
 }
 
-fn resize(set: &mut Collection<'_>, level: u8, bucket: &Bucket, size: u64) -> Result<()> {
-    set.delete(record_key(level, &bucket.bound), encode(bucket.size).len());
-    store(set, level, &bucket.bound, size)
-}
+/// Counts `change` in a node with this lower `bound`, and in the nodes below it. Returns the upper
+/// half of the node if it was split.
+fn update(
+    set: &mut Collection<'_>,
+    stored: &StoredNode,
+    bound: &[u8],
+    mut change: Change<'_>,
+) -> Result<Option<Child<'static>>> {
+    let mut node = stored.decode().ok_or_else(|| set.damaged())?;
+    let mut has_same_children = true;
 
-/// Adds a bucket, or two halves if it is too large. The level below must be up to date.
-fn store(set: &mut Collection<'_>, level: u8, bound: &[u8], mut size: u64) -> Result<()> {
-    if size > capacity(level) {
-        // The new bound must also be one on the level below. So split at the start of the child
-        // that has the middle key, unless this is the first child.
-        let (middle, rank) = find(set, level - 1, bound, size / 2)?;
-        let first_size = size / 2 - rank;
-        if first_size > 0 {
-            set.insert(record_key(level, &middle), encode(size - first_size));
-            size = first_size;
+    // Going from the last child to the first keeps the indexes of the remaining ones valid.
+    while let Some(last_key) = change.last_key() {
+        let index = node.child_for(last_key);
+        let child_bound = node.bound_of(index, bound);
+        let own = change.split_off(child_bound);
+        let size = own.applied_to(node.children[index].size);
+
+        let upper_half = match node.read_child(set, index)? {
+            Some(child) => update(set, &child, child_bound, own)?,
+            None if size > CAPACITY => Some(split_bucket(set, child_bound, size)?),
+            None => None,
+        };
+
+        has_same_children &= upper_half.is_none() && size > 0;
+        node.children[index].size = size;
+        if let Some(upper_half) = upper_half {
+            node.children[index].size = size.saturating_sub(upper_half.size);
+            node.children.insert(index + 1, upper_half);
+        } else if size == 0 {
+            node.children.remove(index);
         }
     }
-    set.insert(record_key(level, bound), encode(size));
+
+    if has_same_children {
+        let sizes = node.encode_sizes();
+        if sizes != stored.sizes {
+            set.replace(record_key(SIZES, stored.id), stored.sizes.len(), sizes);
+        }
+        return Ok(None);
+    }
+
+    set.delete(record_key(CHILDREN, stored.id), stored.children.len());
+    set.delete(record_key(SIZES, stored.id), stored.sizes.len());
+    Ok(store(set, stored.id, node))
+}
+
+/// Stores `node` under the free `id`, unless it is empty. If it has too many children, returns its
+/// upper half for the parent. The root becomes the parent of both its halves instead.
+fn store(set: &mut Collection<'_>, id: u64, mut node: Node<'_>) -> Option<Child<'static>> {
+    if node.children.len() <= FANOUT {
+        if !node.children.is_empty() {
+            node.insert(set, id);
+        }
+        return None;
+    }
+
+    let upper = Node {
+        level: node.level,
+        children: node.children.split_off(FANOUT / 2),
+    };
+    let upper = upper.insert_with_new_id(set);
+    if id != ROOT {
+        node.insert(set, id);
+        return Some(upper);
+    }
+
+    let root = Node {
+        level: node.level + 1,
+        children: vec![node.insert_with_new_id(set), upper],
+    };
+    root.insert(set, ROOT);
+    None
+}
+
+/// Returns the upper half of the bucket that has this `bound` and this `size`.
+fn split_bucket(set: &Collection<'_>, bound: &[u8], size: u64) -> Result<Child<'static>> {
+    let lower_size = size / 2;
+    let mut keys = keys_from(set, bound).skip(lower_size as usize - 1);
+    let last_lower = keys.next().ok_or_else(|| set.damaged())??;
+    let first_upper = keys.next().ok_or_else(|| set.damaged())??;
+
+    Ok(Child {
+        bound: separator(&last_lower, &first_upper).to_vec().into(),
+        id: 0,
+        size: size - lower_size,
+    })
+}
+
+/// Replaces the tree by one with half-full buckets and nodes.
+fn build_tree(set: &mut Collection<'_>) -> Result<()> {
+    remove_tree(set)?;
+    set.header.next_rank_node = ROOT + 1;
+
+    let mut children: Vec<Child<'_>> = Vec::new();
+    let mut previous = Bytes::new();
+    for key in keys_from(set, INDEX) {
+        let key = key?;
+        match children.last_mut() {
+            Some(bucket) if bucket.size < CAPACITY / 2 => bucket.size += 1,
+            _ => children.push(Child {
+                bound: separator(&previous, &key).to_vec().into(),
+                id: 0,
+                size: 1,
+            }),
+        }
+        previous = key;
+    }
+
+    // Group the children of each level into nodes, until they fit into the root.
+    let mut level = 1;
+    while children.len() > FANOUT {
+        let mut rest = std::mem::take(&mut children).into_iter().peekable();
+        while rest.peek().is_some() {
+            let node = Node {
+                level,
+                children: rest.by_ref().take(FANOUT / 2).collect(),
+            };
+            children.push(node.insert_with_new_id(set));
+        }
+        level += 1;
+    }
+
+    store(set, ROOT, Node { level, children });
     Ok(())
 }
 
-fn last_bucket(set: &Collection<'_>, level: u8, end: Bound<&[u8]>) -> Result<Bucket> {
-    let last = buckets(set, level, INDEX, end, Direction::Reverse).next();
-    last.ok_or_else(|| set.damaged())?
-}
-
-/// Returns the buckets with bounds from `start` to `end`. On level 0, each key is a bucket.
-fn buckets<'a>(
-    set: &'a Collection<'_>,
-    level: u8,
-    start: &[u8],
-    end: Bound<&[u8]>,
-    direction: Direction,
-) -> Stored<'a, Bucket> {
-    let range = KeyRange {
-        start: Bound::Included(record_key(level, start)),
-        end: match end {
-            Bound::Unbounded => KeyRange::prefix(&record_key(level, INDEX)).end,
-            _ => end.map(|end| record_key(level, end)),
-        },
-    };
-
-    if level == 0 {
-        let keys = set.scan_keys(&range, direction);
-        return Box::new(keys.map(|key| key.map(|bound| Bucket { bound, size: 1 })));
+fn remove_tree(set: &mut Collection<'_>) -> Result<()> {
+    let records = set.scan_keys(&node_keys(), Direction::Forward);
+    for key in records.collect::<Result<Vec<_>>>()? {
+        set.remove(key)?;
     }
-    Box::new(set.scan(&range, direction).map(move |record| {
-        let (key, mut value) = record?;
-        Ok(Bucket {
-            bound: key.slice(PREFIX_BYTES..),
-            size: take_number(&mut value).ok_or_else(|| set.damaged())?,
-        })
-    }))
+
+    set.header.next_rank_node = 0;
+    Ok(())
 }
 
-fn levels(set: &Collection<'_>) -> u8 {
-    set.header.rank_levels
+/// Checks that a node and those below it count the keys from `start` to before `end`. Returns the
+/// number of these nodes, or else the error for damage.
+fn verify(set: &Collection<'_>, stored: &StoredNode, start: &[u8], end: &[u8]) -> Result<u64> {
+    let node = stored
+        .decode()
+        .filter(|_| stored.id < set.header.next_rank_node);
+    let node = node.ok_or_else(|| set.damaged())?;
+
+    let mut nodes = 1;
+    for (index, child) in node.children.iter().enumerate() {
+        let child_start = node.bound_of(index, start);
+        let next = node.children.get(index + 1);
+        let child_end = next.map_or(end, |next| &next.bound);
+
+        let keys = set.count(&keys_between(child_start, child_end))?;
+        if keys != child.size || child_start >= child_end {
+            return Err(set.damaged());
+        }
+        if let Some(below) = node.read_child(set, index)? {
+            nodes += verify(set, &below, child_start, child_end)?;
+        }
+    }
+    Ok(nodes)
 }
 
-fn capacity(level: u8) -> u64 {
-    CAPACITY.saturating_mul(FANOUT.saturating_pow(u32::from(level) - 1))
-}
-
-fn record_key(level: u8, bound: &[u8]) -> Bytes {
-    match level {
-        0 => Bytes::copy_from_slice(bound),
-        _ => [&[TAG, level], bound].concat().into(),
+/// Returns the root, if there is a tree. A set is right without one, and its next change builds the
+/// tree if it needs one. That also serves a set that has lost its root, or was written by an
+/// earlier version.
+fn root(set: &Collection<'_>) -> Result<Option<StoredNode>> {
+    match set.header.next_rank_node {
+        0 => Ok(None),
+        _ => StoredNode::read(set, ROOT),
     }
 }
 
-fn encode(size: u64) -> Bytes {
-    let mut value = Vec::new();
-    put_number(size, &mut value);
-    value.into()
+impl<'a> Change<'a> {
+    fn last_key(&self) -> Option<&'a [u8]> {
+        let last_removed = self.removed.last().map(|key| &key[..]);
+        last_removed.max(self.added)
+    }
+
+    /// Takes the part of the change that concerns the keys from `bound` on.
+    fn split_off(&mut self, bound: &[u8]) -> Self {
+        let lower_len = self.removed.partition_point(|key| key < bound);
+        let (lower, upper) = self.removed.split_at(lower_len);
+        self.removed = lower;
+
+        Self {
+            removed: upper,
+            added: self.added.take_if(|key| *key >= bound),
+        }
+    }
+
+    /// Returns the number of keys after the change, if there were `size` before.
+    fn applied_to(&self, size: u64) -> u64 {
+        let with_added = size + u64::from(self.added.is_some());
+        with_added.saturating_sub(self.removed.len() as u64)
+    }
+}
+
+impl StoredNode {
+    /// Returns `None` if a record is missing.
+    fn read(set: &Collection<'_>, id: u64) -> Result<Option<Self>> {
+        let children = set.get(&record_key(CHILDREN, id))?;
+        let sizes = set.get(&record_key(SIZES, id))?;
+
+        let records = children.zip(sizes);
+        Ok(records.map(|(children, sizes)| Self {
+            id,
+            children,
+            sizes,
+        }))
+    }
+
+    fn level(&self) -> Option<u64> {
+        split_number(&self.children).map(|(level, _)| level)
+    }
+
+    /// Returns `None` if the records do not fit together.
+    fn decode(&self) -> Option<Node<'_>> {
+        let (level, mut rest) = split_number(&self.children)?;
+        let mut sizes = &self.sizes[..];
+
+        let mut children = Vec::with_capacity(FANOUT + 1);
+        while !rest.is_empty() {
+            let (bound, after_bound) = split_bytes(rest)?;
+            let (id, after_id) = split_number(after_bound)?;
+            let (size, other_sizes) = split_number(sizes)?;
+            rest = after_id;
+            sizes = other_sizes;
+
+            let bound = bound.into();
+            children.push(Child { bound, id, size });
+        }
+        (sizes.is_empty() && !children.is_empty()).then_some(Node { level, children })
+    }
+}
+
+impl Node<'_> {
+    /// Returns the index of the child to which `key` belongs.
+    fn child_for(&self, key: &[u8]) -> usize {
+        self.children[1..].partition_point(|child| *child.bound <= *key)
+    }
+
+    /// Returns the index of the child with the key that has `rank` keys of this node before it.
+    fn child_at(&self, rank: u64) -> usize {
+        let mut end = 0;
+        let index = self.children.iter().position(|child| {
+            end += child.size;
+            rank < end
+        });
+        index.unwrap_or(self.children.len() - 1)
+    }
+
+    /// Returns the lower bound of a child. `own_bound` is that of this node.
+    fn bound_of<'b>(&'b self, index: usize, own_bound: &'b [u8]) -> &'b [u8] {
+        match index {
+            0 => own_bound,
+            _ => &self.children[index].bound,
+        }
+    }
+
+    /// Reads the node of a child. Returns `None` if the child is a bucket.
+    fn read_child(&self, set: &Collection<'_>, index: usize) -> Result<Option<StoredNode>> {
+        if self.level <= 1 {
+            return Ok(None);
+        }
+
+        let child = StoredNode::read(set, self.children[index].id)?;
+        let child = child.filter(|child| child.level() == Some(self.level - 1));
+        child.map(Some).ok_or_else(|| set.damaged())
+    }
+
+    /// Adds the records of this node under the free `id`.
+    fn insert(&self, set: &mut Collection<'_>, id: u64) {
+        let mut children = Vec::new();
+        put_number(self.level, &mut children);
+        for child in &self.children {
+            put_bytes(&child.bound, &mut children);
+            put_number(child.id, &mut children);
+        }
+
+        set.insert(record_key(CHILDREN, id), children.into());
+        set.insert(record_key(SIZES, id), self.encode_sizes());
+    }
+
+    /// Adds the records of this node, and returns its entry for a parent.
+    fn insert_with_new_id(&self, set: &mut Collection<'_>) -> Child<'static> {
+        let id = set.header.next_rank_node;
+        set.header.next_rank_node += 1;
+        self.insert(set, id);
+
+        Child {
+            bound: self.children[0].bound.to_vec().into(),
+            id,
+            size: size_of_all(&self.children),
+        }
+    }
+
+    fn encode_sizes(&self) -> Bytes {
+        let mut sizes = Vec::with_capacity(4 * self.children.len());
+        for child in &self.children {
+            put_number(child.size, &mut sizes);
+        }
+        sizes.into()
+    }
+}
+
+fn size_of_all(children: &[Child<'_>]) -> u64 {
+    children.iter().map(|child| child.size).sum()
+}
+
+/// Returns the shortest start of `key` that is greater than `previous`.
+fn separator<'a>(previous: &[u8], key: &'a [u8]) -> &'a [u8] {
+    let pairs = previous.iter().zip(key);
+    let common = pairs.take_while(|(one, other)| one == other).count();
+    &key[..=common]
+}
+
+fn keys_between(start: &[u8], end: &[u8]) -> KeyRange {
+    KeyRange::half_open(start.to_vec(), end.to_vec())
+}
+
+/// Returns the keys of the index from `bound` on.
+fn keys_from<'a>(set: &'a Collection<'_>, bound: &[u8]) -> Stored<'a, Bytes> {
+    set.scan_keys(&keys_between(bound, INDEX_END), Direction::Forward)
+}
+
+/// Returns the keys of the records of all nodes.
+fn node_keys() -> KeyRange {
+    keys_between(&[TAG, CHILDREN], &[TAG, SIZES + 1])
+}
+
+fn record_key(record: u8, id: u64) -> Bytes {
+    [&[TAG, record][..], &id.to_be_bytes()].concat().into()
 }

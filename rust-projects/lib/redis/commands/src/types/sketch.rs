@@ -11,9 +11,12 @@
 //!                                       1vvvvvnn             n + 1 times the value v + 1
 //! ```
 //!
-//! This module neither reads nor fills the cache, so that counting is not a write.
+//! Commands work on both forms as they are stored. Counting is not a write here, unlike in Redis.
+//! So each change of a dense sketch fills the cache. A sparse one is quick to count.
 
 use std::f64::consts::LN_2;
+
+use bytes::Bytes;
 
 const INDEX_BITS: u32 = 14;
 const REGISTERS: usize = 1 << INDEX_BITS;
@@ -22,11 +25,13 @@ const VALUE_BITS: usize = 64 - INDEX_BITS as usize;
 
 /// Size of a register in the dense form.
 const REGISTER_BITS: usize = 6;
+const REGISTER_MASK: u8 = (1 << REGISTER_BITS) - 1;
+const DENSE_BYTES: usize = REGISTERS * REGISTER_BITS / 8;
 const HEADER_BYTES: usize = 16;
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 /// The highest bit marks a cached count as outdated.
-const NO_CACHED_COUNT: [u8; 8] = (1_u64 << 63).to_le_bytes();
+const NO_CACHED_COUNT: u64 = 1 << 63;
 /// Length above which the dense form is written, as in the default configuration of Redis.
 const MAX_SPARSE_BYTES: usize = 3000;
 
@@ -35,16 +40,34 @@ const DAMAGED: &str = "INVALIDOBJ Corrupted HLL object detected";
 
 /// A summary of a set. Each element belongs to one register, which holds the highest position of
 /// the lowest set bit among the hashes of its elements.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Sketch {
-    registers: Vec<u8>,
+#[derive(Debug, Clone)]
+pub(crate) enum Sketch {
+    /// The runs in the order of their registers. Neighbours can have the same value.
+    Sparse(Vec<Run>),
+    Dense {
+        bits: Bytes,
+        cached_count: Option<u64>,
+    },
+}
+
+/// Consecutive registers with the same value.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Run {
+    value: u8,
+    len: u16,
+}
+
+/// The register of an element, and the value that the register must at least have.
+#[derive(Clone, Copy)]
+struct Observation {
+    register: usize,
+    value: u8,
 }
 
 impl Default for Sketch {
     fn default() -> Self {
-        Self {
-            registers: vec![0; REGISTERS],
-        }
+        let len = REGISTERS as u16;
+        Self::Sparse(vec![Run { value: 0, len }])
     }
 }
 
@@ -53,116 +76,269 @@ impl Sketch {
     pub(crate) const MAX_BYTES: usize = HEADER_BYTES + 2 * REGISTERS;
 
     /// Parses a value. The error is the reply for the client.
-    pub(crate) fn decode(value: &[u8]) -> Result<Self, &'static str> {
+    pub(crate) fn decode(value: &Bytes) -> Result<Self, &'static str> {
         match value.split_first_chunk::<HEADER_BYTES>() {
-            Some(([b'H', b'Y', b'L', b'L', SPARSE, ..], runs)) => {
-                Self::from_sparse(runs).ok_or(DAMAGED)
+            Some(([b'H', b'Y', b'L', b'L', SPARSE, ..], codes)) => {
+                decode_runs(codes).map(Self::Sparse).ok_or(DAMAGED)
             }
-            Some(([b'H', b'Y', b'L', b'L', DENSE, ..], bits))
-                if bits.len() * 8 == REGISTERS * REGISTER_BITS =>
+            Some((&[b'H', b'Y', b'L', b'L', DENSE, _, _, _, ref count @ ..], bits))
+                if bits.len() == DENSE_BYTES =>
             {
-                Ok(Self::from_dense(bits))
+                let count = u64::from_le_bytes(*count);
+                Ok(Self::Dense {
+                    bits: value.slice_ref(bits),
+                    cached_count: (count & NO_CACHED_COUNT == 0).then_some(count),
+                })
             }
             _ => Err(NOT_A_SKETCH),
         }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let (form, body) = match self.to_sparse() {
-            Some(runs) => (SPARSE, runs),
-            None => (DENSE, self.to_dense()),
+        let with_header = |form: u8, count: u64, body: &[u8]| {
+            [b"HYLL", &[form, 0, 0, 0][..], &count.to_le_bytes(), body].concat()
         };
-        [&b"HYLL"[..], &[form, 0, 0, 0], &NO_CACHED_COUNT, &body].concat()
-    }
 
-    fn from_dense(bits: &[u8]) -> Self {
-        let mut sketch = Self::default();
-        let (quadruples, _) = sketch.registers.as_chunks_mut();
-        let (triples, _) = bits.as_chunks();
-
-        // Three bytes hold four registers.
-        for (registers, &[a, b, c]) in quadruples.iter_mut().zip(triples) {
-            *registers = [a, a >> 6 | b << 2, b >> 4 | c << 4, c >> 2].map(|byte| byte & 0x3f);
+        match self {
+            Self::Dense { bits, .. } => with_header(DENSE, self.estimate(), bits),
+            Self::Sparse(runs) => match encode_runs(runs) {
+                Some(codes) => with_header(SPARSE, NO_CACHED_COUNT, &codes),
+                None => Self::dense(&self.registers()).encode(),
+            },
         }
-        sketch
     }
 
-    fn to_dense(&self) -> Vec<u8> {
-        let pack = |&[a, b, c, d]: &[u8; 4]| [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
-        let (quadruples, _) = self.registers.as_chunks();
-        quadruples.iter().flat_map(pack).collect()
-    }
+    /// Adds `elements`. Returns true if a register has changed.
+    pub(crate) fn add(&mut self, elements: &[Bytes]) -> bool {
+        let mut observations = elements.iter().map(|element| Observation::of(element));
+        let mut has_changed = false;
 
-    fn from_sparse(mut runs: &[u8]) -> Option<Self> {
-        let mut sketch = Self::default();
-        let mut rest = &mut sketch.registers[..];
-        while let Some(&code) = runs.split_off_first() {
-            // The module's comment shows the three codes. `last` is their n: the length minus 1.
-            let (value, last) = match code >> 6 {
-                0 => (0, code.into()),
-                1 => (
-                    0,
-                    u16::from_be_bytes([code & 0x3f, *runs.split_off_first()?]),
-                ),
-                _ => ((code >> 2 & 0x1f) + 1, (code & 3).into()),
-            };
-            rest.split_off_mut(..=usize::from(last))?.fill(value);
-        }
-        rest.is_empty().then_some(sketch)
-    }
-
-    /// Returns `None` if the sparse form is too long, or cannot hold a value.
-    fn to_sparse(&self) -> Option<Vec<u8>> {
-        let mut runs = Vec::new();
-        for run in self.registers.chunk_by(u8::eq) {
-            match (run[0], run.len() as u16 - 1) {
-                (0, last @ ..64) => runs.push(last as u8),
-                (0, last) => runs.extend((0x4000 | last).to_be_bytes()),
-                (value @ ..=32, _) => {
-                    let code = |part: &[u8]| 0x80 | (value - 1) << 2 | (part.len() as u8 - 1);
-                    runs.extend(run.chunks(4).map(code));
-                }
-                _ => return None,
-            }
-
-            if HEADER_BYTES + runs.len() > MAX_SPARSE_BYTES {
-                return None;
+        // With many runs, each search would take long, and the result is dense anyway.
+        while let Self::Sparse(runs) = self
+            && let Some(observation) = observations.next()
+        {
+            has_changed |= raise_in_runs(runs, observation);
+            if runs.len() > MAX_SPARSE_BYTES {
+                *self = Self::dense(&self.registers());
             }
         }
-        Some(runs)
+
+        // In a large sketch, most elements change nothing. The bits are then not copied.
+        if let Self::Dense { bits, cached_count } = self {
+            let mut raising = Vec::from_iter(observations.filter(|seen| seen.exceeds(bits)));
+            if !raising.is_empty() {
+                // Of two values for one register, the greater must come last.
+                raising.sort_unstable_by_key(|seen| seen.value);
+                let mut changed = bits.to_vec();
+                raising.iter().for_each(|seen| seen.write_to(&mut changed));
+
+                *bits = changed.into();
+                *cached_count = None;
+                has_changed = true;
+            }
+        }
+        has_changed
     }
 
-    pub(crate) fn add(&mut self, element: &[u8]) {
-        let hash = murmur_hash_64a(element);
-        // The lowest bits choose the register, and the others give the value. The extra bit ends
-        // the count if all of those are 0.
-        let position = (hash >> INDEX_BITS | 1 << VALUE_BITS).trailing_zeros() as u8 + 1;
-        let register = &mut self.registers[hash as usize % REGISTERS];
-        *register = position.max(*register);
-    }
-
-    /// Adds the elements of `other`.
-    pub(crate) fn merge(&mut self, other: &Self) {
-        for (register, &value) in self.registers.iter_mut().zip(&other.registers) {
+    /// Adds the elements of `other`. Returns true if a register has changed.
+    pub(crate) fn merge(&mut self, other: &Self) -> bool {
+        let old = self.registers();
+        let mut union = other.registers();
+        for (register, &value) in union.iter_mut().zip(&old) {
             *register = value.max(*register);
         }
+
+        if union == old {
+            return false;
+        }
+        *self = match (&*self, other) {
+            (Self::Sparse(_), Self::Sparse(_)) => Self::sparse(&union),
+            _ => Self::dense(&union),
+        };
+        true
     }
 
     /// Estimates the number of elements with algorithm 6 of Otmar Ertl, "New cardinality estimation
     /// algorithms for HyperLogLog sketches", arXiv:1702.01284.
     pub(crate) fn estimate(&self) -> u64 {
-        let mut counts = [0_u32; 1 << REGISTER_BITS];
-        for &value in &self.registers {
-            counts[usize::from(value)] += 1;
+        if let Self::Dense { cached_count, .. } = self
+            && let Some(count) = cached_count
+        {
+            return *count;
         }
 
-        let counts = counts.map(f64::from);
+        let counts = self.histogram().map(f64::from);
         let m = REGISTERS as f64;
         let highest = m * tau(1.0 - counts[VALUE_BITS + 1] / m);
         let middle = counts[1..=VALUE_BITS].iter();
         let z = middle.rfold(highest, |z, count| 0.5 * (z + count)) + m * sigma(counts[0] / m);
         (0.5 / LN_2 * m * m / z).round() as u64
     }
+
+    /// Returns for each value the number of registers that have it.
+    fn histogram(&self) -> [u32; 1 << REGISTER_BITS] {
+        // With one table, each increment would wait for the previous one of the same value.
+        let mut tables = [[0; 1 << REGISTER_BITS]; 4];
+        match self {
+            Self::Sparse(runs) => {
+                for run in runs {
+                    tables[0][usize::from(run.value)] += u32::from(run.len);
+                }
+            }
+            Self::Dense { bits, .. } => {
+                for values in quadruples(bits) {
+                    for (table, value) in tables.iter_mut().zip(values) {
+                        table[usize::from(value)] += 1;
+                    }
+                }
+            }
+        }
+        std::array::from_fn(|value| tables.iter().map(|table| table[value]).sum())
+    }
+
+    /// Returns the values of all registers.
+    fn registers(&self) -> Vec<u8> {
+        let mut registers = Vec::with_capacity(REGISTERS);
+        match self {
+            Self::Sparse(runs) => {
+                for run in runs {
+                    registers.resize(registers.len() + usize::from(run.len), run.value);
+                }
+            }
+            Self::Dense { bits, .. } => registers.extend(quadruples(bits).flatten()),
+        }
+        registers
+    }
+
+    fn dense(registers: &[u8]) -> Self {
+        let pack = |&[a, b, c, d]: &[u8; 4]| [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
+        let (quadruples, _) = registers.as_chunks();
+        Self::Dense {
+            bits: quadruples.iter().flat_map(pack).collect(),
+            cached_count: None,
+        }
+    }
+
+    fn sparse(registers: &[u8]) -> Self {
+        let run = |equal: &[u8]| Run {
+            value: equal[0],
+            len: equal.len() as u16,
+        };
+        Self::Sparse(registers.chunk_by(u8::eq).map(run).collect())
+    }
+}
+
+impl Observation {
+    fn of(element: &[u8]) -> Self {
+        // The lowest bits choose the register, and the others give the value. The extra bit ends
+        // the count if all of those are 0.
+        let hash = murmur_hash_64a(element);
+        Self {
+            register: hash as usize % REGISTERS,
+            value: (hash >> INDEX_BITS | 1 << VALUE_BITS).trailing_zeros() as u8 + 1,
+        }
+    }
+
+    /// Returns the offset of the three dense bytes that contain the register, and its lowest bit
+    /// within them.
+    fn place(self) -> (usize, usize) {
+        (self.register / 4 * 3, self.register % 4 * REGISTER_BITS)
+    }
+
+    /// Returns true if the register has a smaller value in the dense `bits`.
+    fn exceeds(self, bits: &[u8]) -> bool {
+        let (offset, shift) = self.place();
+        self.value > (word_at(bits, offset) >> shift) as u8 & REGISTER_MASK
+    }
+
+    fn write_to(self, bits: &mut [u8]) {
+        let (offset, shift) = self.place();
+        let others = word_at(bits, offset) & !(u32::from(REGISTER_MASK) << shift);
+        let word = others | u32::from(self.value) << shift;
+        bits[offset..offset + 3].copy_from_slice(&word.to_le_bytes()[..3]);
+    }
+}
+
+/// Returns the three bytes at `offset` as a number.
+fn word_at(bits: &[u8], offset: usize) -> u32 {
+    u32::from_le_bytes([bits[offset], bits[offset + 1], bits[offset + 2], 0])
+}
+
+/// Returns the values in the dense `bits`. Three bytes hold four registers.
+fn quadruples(bits: &[u8]) -> impl Iterator<Item = [u8; 4]> {
+    let (triples, _) = bits.as_chunks();
+    let unpack = |&[a, b, c]: &[u8; 3]| [a, a >> 6 | b << 2, b >> 4 | c << 4, c >> 2];
+    triples
+        .iter()
+        .map(move |triple| unpack(triple).map(|byte| byte & REGISTER_MASK))
+}
+
+/// Raises a register to the observed value. Returns true if it had a smaller one.
+fn raise_in_runs(runs: &mut Vec<Run>, seen: Observation) -> bool {
+    let mut index = 0;
+    let mut before = seen.register as u16;
+    while before >= runs[index].len {
+        before -= runs[index].len;
+        index += 1;
+    }
+
+    let old = runs[index];
+    if old.value >= seen.value {
+        return false;
+    }
+
+    let raised = Run {
+        value: seen.value,
+        len: 1,
+    };
+    let after = old.len - before - 1;
+    let parts = [
+        Run { len: before, ..old },
+        raised,
+        Run { len: after, ..old },
+    ];
+    runs.splice(index..=index, parts.into_iter().filter(|run| run.len > 0));
+    true
+}
+
+/// Returns `None` unless `codes` describe all registers.
+fn decode_runs(mut codes: &[u8]) -> Option<Vec<Run>> {
+    let mut runs = Vec::with_capacity(codes.len() + 2);
+    let mut registers = 0;
+    while let Some(&code) = codes.split_off_first() {
+        // The module's comment shows the three codes. `last` is their n: the length minus 1.
+        let (value, last) = match code >> 6 {
+            0 => (0, code.into()),
+            1 => (
+                0,
+                u16::from_be_bytes([code & 0x3f, *codes.split_off_first()?]),
+            ),
+            _ => ((code >> 2 & 0x1f) + 1, (code & 3).into()),
+        };
+
+        let len = last + 1;
+        registers += usize::from(len);
+        runs.push(Run { value, len });
+    }
+    (registers == REGISTERS).then_some(runs)
+}
+
+/// Returns `None` if the sparse form is too long, or cannot hold a value.
+fn encode_runs(runs: &[Run]) -> Option<Vec<u8>> {
+    let mut codes = Vec::with_capacity(2 * runs.len());
+    for equal in runs.chunk_by(|one, other| one.value == other.value) {
+        let len: u16 = equal.iter().map(|run| run.len).sum();
+        match (equal[0].value, len - 1) {
+            (0, last @ ..64) => codes.push(last as u8),
+            (0, last) => codes.extend((0x4000 | last).to_be_bytes()),
+            (value @ ..=32, last) => {
+                let code = |start: u16| 0x80 | (value - 1) << 2 | (last - start).min(3) as u8;
+                codes.extend((0..len).step_by(4).map(code));
+            }
+            _ => return None,
+        }
+    }
+    (HEADER_BYTES + codes.len() <= MAX_SPARSE_BYTES).then_some(codes)
 }
 
 /// Returns the paper's σ(x) = x + Σ x^(2^k) · 2^(k-1), for k ≥ 1.
@@ -208,10 +384,40 @@ mod tests {
 
     use super::*;
 
+    fn elements(numbers: std::ops::Range<u32>) -> Vec<Bytes> {
+        numbers
+            .map(|number| format!("element:{number}").into())
+            .collect()
+    }
+
     fn sketch_of_numbers(count: u32) -> Sketch {
         let mut sketch = Sketch::default();
-        (0..count).for_each(|number| sketch.add(format!("element:{number}").as_bytes()));
+        sketch.add(&elements(0..count));
         sketch
+    }
+
+    fn stored(sketch: &Sketch) -> Sketch {
+        Sketch::decode(&sketch.encode().into()).unwrap()
+    }
+
+    #[test]
+    fn single_additions_and_unions_give_the_same_sketch() {
+        let mut growing = Sketch::default();
+        for (count, element) in (1..).zip(elements(0..2500)) {
+            let before = growing.registers();
+            let has_changed = growing.add(&[element]);
+            assert_eq!(has_changed, growing.registers() != before);
+            growing = stored(&growing);
+
+            if count % 500 == 0 {
+                let mut union = sketch_of_numbers(count / 2);
+                let mut rest = Sketch::default();
+                rest.add(&elements(count / 2..count));
+                assert!(union.merge(&rest));
+                assert_eq!(union.encode(), growing.encode());
+            }
+        }
+        assert!(matches!(growing, Sketch::Dense { .. }));
     }
 
     #[test]
@@ -225,7 +431,8 @@ mod tests {
         ] {
             let sketch = sketch_of_numbers(count);
             assert_eq!(sketch.estimate(), estimate);
-            assert_eq!(Sketch::decode(&sketch.encode()), Ok(sketch));
+            assert_eq!(stored(&sketch).estimate(), estimate);
+            assert_eq!(stored(&sketch).registers(), sketch.registers());
         }
     }
 
@@ -241,9 +448,9 @@ mod tests {
             for (index, byte) in damage {
                 *index.get_mut(&mut damaged) = byte;
             }
-            for sketch in [damaged, random, noise].iter().flat_map(|value| Sketch::decode(value)) {
+            for sketch in [damaged, random, noise].map(Bytes::from).iter().flat_map(Sketch::decode) {
                 sketch.estimate();
-                prop_assert_eq!(Sketch::decode(&sketch.encode()), Ok(sketch));
+                prop_assert_eq!(stored(&sketch).registers(), sketch.registers());
             }
         }
     }

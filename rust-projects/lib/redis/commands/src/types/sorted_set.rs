@@ -1,7 +1,7 @@
 //! Sorted sets: a [`Table`] from members to scores, and an index in the order of the scores.
 //!
 //! A key of the index is the score and the member. A [long member](super::long_members) is cut off,
-//! and the record's value has all of it.
+//! and the record's value has all of it. A packed table is itself in this order, and has no index.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -11,11 +11,11 @@ use bytes::{Buf, Bytes};
 use storage::{Direction, KeyRange};
 
 use super::long_members::{self, LONG_MEMBER_BYTES, group_in};
-use super::ranks::{self, INDEX};
+use super::ranks::{self, Change, INDEX};
 use super::table::digest;
 use super::{Collection, Stored, Table};
 use crate::Result;
-use crate::keyspace::Fault;
+use crate::keyspace::{Fault, Packed, PackedField};
 
 /// Offset at which the score ends and the member begins, in a key of the index.
 const SCORE_END: usize = INDEX.len() + size_of::<f64>();
@@ -82,6 +82,12 @@ impl Cut {
 
     fn before(entry: &Entry) -> Self {
         Self::at_member(entry.score, &entry.member, Side::Before)
+    }
+
+    /// Returns true if this point lies after `field`.
+    fn follows(&self, field: &PackedField<'_>) -> bool {
+        let score = sortable_bits(decode_score(field.value));
+        (score, field.name) < (self.score, &self.member[..])
     }
 
     fn is_long(&self) -> bool {
@@ -164,16 +170,6 @@ impl<'a> SortedSet<'a> {
         Ok(self.members.get(member)?.as_deref().map(decode_score))
     }
 
-    /// Announces changes of `members`, so that a remote store gets few requests.
-    pub(crate) fn prefetch_changes<'b>(
-        &mut self,
-        members: impl ExactSizeIterator<Item = &'b Bytes>,
-    ) -> Result<()> {
-        ranks::prefetch(&mut self.members.collection, members.len())?;
-        self.members.prefetch(members);
-        Ok(())
-    }
-
     /// Sets the score of `member`.
     pub(crate) fn insert(&mut self, member: &Bytes, score: f64) -> Result<()> {
         self.replace(member, self.score(member)?, score)
@@ -186,21 +182,61 @@ impl<'a> SortedSet<'a> {
             return Ok(());
         }
 
-        self.members.insert(member, &score.to_be_bytes())?;
-        let collection = &mut self.members.collection;
-        if let Some(old) = old {
-            let (key, value) = Cut::at_member(old, member, Side::Before).record(collection)?;
-            collection.delete(key.clone(), value.len());
-            finish_removal(collection, &[key])?;
+        if self.records().packed().is_some() {
+            self.members.remove(member)?;
+            return self.add_to_packed(member, score);
         }
 
+        let mut old_key = None;
+        if let Some(old) = old {
+            self.members.replace_record(member, &score.to_be_bytes());
+            let collection = &mut self.members.collection;
+            let (key, value) = Cut::at_member(old, member, Side::Before).record(collection)?;
+            collection.delete(key.clone(), value.len());
+            long_members::release_references(collection, std::slice::from_ref(&key))?;
+            old_key = Some(key);
+        } else {
+            self.members.add_record(member, &score.to_be_bytes());
+        }
+
+        let collection = &mut self.members.collection;
         let (key, value) = Cut::at_member(score, member, Side::Before).new_record(collection)?;
         collection.insert(key.clone(), value);
-        ranks::add(collection, &key)
+
+        let change = Change {
+            removed: old_key.as_slice(),
+            added: Some(&key),
+        };
+        ranks::record(collection, change)
+    }
+
+    /// Adds a new member to a packed set. If it does not fit, all members get records.
+    fn add_to_packed(&mut self, member: &Bytes, score: f64) -> Result<()> {
+        let collection = &mut self.members.collection;
+        let len = collection.len;
+        let packed = collection.take_packed();
+
+        let cut = Cut::at_member(score, member, Side::Before);
+        let next = packed.fields().find(|field| !cut.follows(field));
+        let span = next.map_or(packed.end(), |next| next.span.start..next.span.start);
+        if let Some(changed) = packed.with(span, member, &score.to_be_bytes()) {
+            collection.set_packed(changed, len + 1);
+            return Ok(());
+        }
+
+        for field in packed.fields() {
+            let entry = packed_entry(&packed, &field);
+            self.replace(&entry.member, None, entry.score)?;
+        }
+        self.replace(member, None, score)
     }
 
     /// Removes `member`. Returns whether it existed.
     pub(crate) fn remove(&mut self, member: &Bytes) -> Result<bool> {
+        if self.records().packed().is_some() {
+            return self.members.remove(member);
+        }
+
         let key = match self.score(member) {
             Ok(Some(score)) => {
                 let (key, _) =
@@ -220,6 +256,11 @@ impl<'a> SortedSet<'a> {
 
     /// Removes `entries`, which are different entries of this set.
     pub(crate) fn remove_all(&mut self, entries: &[Entry]) -> Result<()> {
+        if self.records().packed().is_some() {
+            let remove = |entry: &Entry| self.members.remove(&entry.member).map(drop);
+            return entries.iter().try_for_each(remove);
+        }
+
         let mut keys = Vec::with_capacity(entries.len());
         for entry in entries {
             let (key, _) = Cut::before(entry).record(self.records())?;
@@ -232,6 +273,17 @@ impl<'a> SortedSet<'a> {
     /// Removes the entries between two points, and returns their number. Reads no long member,
     /// unless one of the points lies within its group.
     pub(crate) fn remove_between(&mut self, cuts: &Range<Cut>) -> Result<u64> {
+        if let Some(packed) = self.records().packed() {
+            let removed = Vec::from_iter(packed_between(packed, cuts.clone()));
+            let count = removed.len() as u64;
+            if let Some((first, last)) = removed.first().zip(removed.last()) {
+                let rest = packed.without(first.span.start..last.span.end);
+                let len = self.len().saturating_sub(count);
+                self.members.collection.set_packed(rest, len);
+            }
+            return Ok(count);
+        }
+
         let divided_groups = [&cuts.start, &cuts.end]
             .into_iter()
             .filter(|cut| cut.is_long());
@@ -244,7 +296,7 @@ impl<'a> SortedSet<'a> {
         for key in self.records().scan_keys(&range, Direction::Forward) {
             let key = key?;
             let is_divided = divided_groups.iter().any(|group| key.starts_with(group));
-            if is_divided && !cuts.contains(&Cut::before(&self.decode(&key)?)) {
+            if is_divided && !cuts.contains(&Cut::before(&self.decode(key.clone())?)) {
                 layout = Layout::Scattered;
             } else {
                 keys.push(key);
@@ -262,7 +314,6 @@ impl<'a> SortedSet<'a> {
             return Ok(());
         }
 
-        ranks::prefetch(&mut self.members.collection, keys.len())?;
         let long_keys = keys.iter().filter(|key| group_in(key).is_some());
         self.records().prefetch(long_keys.cloned());
 
@@ -320,6 +371,10 @@ impl<'a> SortedSet<'a> {
 
     /// Returns the number of entries before `cut`.
     pub(crate) fn rank(&self, cut: &Cut) -> Result<u64> {
+        if let Some(packed) = self.records().packed() {
+            return Ok(packed_between(packed, Cut::FIRST..cut.clone()).count() as u64);
+        }
+
         let prefix = cut.prefix(self.records())?;
         let mut rank = ranks::count_before(self.records(), &prefix)?;
         if cut.is_long() {
@@ -332,11 +387,24 @@ impl<'a> SortedSet<'a> {
 
     /// Returns the entries between two points.
     pub(crate) fn between(&self, cuts: Range<Cut>, direction: Direction) -> Stored<'_, Entry> {
+        if let Some(packed) = self.records().packed() {
+            let fields = packed_between(packed, cuts);
+            let entry = |field| Ok(packed_entry(packed, &field));
+            return match direction {
+                Direction::Forward => Box::new(fields.map(entry)),
+                Direction::Reverse => Box::new(Vec::from_iter(fields).into_iter().rev().map(entry)),
+            };
+        }
+
         let keys = match index_range(self.records(), &cuts) {
             Ok(keys) => keys,
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };
 
+        // Only a long member can divide a group, whose other part is then outside.
+        if !cuts.start.is_long() && !cuts.end.is_long() {
+            return self.entries(&keys, direction);
+        }
         let is_inside = move |entry: &Result<Entry>| match entry {
             Ok(entry) => cuts.contains(&Cut::before(entry)),
             Err(_) => true,
@@ -364,14 +432,18 @@ impl<'a> SortedSet<'a> {
     }
 
     /// Corrects the first of these that is wrong: the members and the index, the length, the
-    /// buckets for ranks. The table and the index each have all entries, so one restores the other.
+    /// tree of ranks. The table and the index each have all entries, so one restores the other.
     pub(crate) fn repair(&mut self) -> Result<Option<Fault>> {
+        if self.records().packed().is_some() {
+            return self.members.repair();
+        }
+
         let mut only_indexed = Vec::new();
         for key in self
             .records()
             .scan_keys(&KeyRange::prefix(INDEX), Direction::Forward)
         {
-            let entry = self.decode(&key?)?;
+            let entry = self.decode(key?)?;
             if !self.members.contains(&entry.member)? {
                 only_indexed.push(entry);
             }
@@ -409,9 +481,15 @@ impl<'a> SortedSet<'a> {
             return Ok(Cut::LAST);
         }
 
+        if let Some(packed) = self.records().packed() {
+            let field = packed.fields().nth(rank as usize);
+            let field = field.ok_or_else(|| self.records().damaged())?;
+            return Ok(Cut::before(&packed_entry(packed, &field)));
+        }
+
         let key = ranks::key_at(self.records(), rank)?;
         let Some(group) = group_in(&key) else {
-            return Ok(Cut::before(&self.decode(&key)?));
+            return Ok(Cut::before(&self.decode(key)?));
         };
 
         // The keys of a group are not in the order of its members.
@@ -429,7 +507,7 @@ impl<'a> SortedSet<'a> {
         Box::new(std::iter::from_fn(move || {
             if group.is_empty() {
                 match keys.next()? {
-                    Ok(key) if group_in(&key).is_none() => return Some(self.decode(&key)),
+                    Ok(key) if group_in(&key).is_none() => return Some(self.decode(key)),
                     Ok(key) => group = self.read_group(&key, &mut keys, direction),
                     Err(error) => return Some(Err(error)),
                 }
@@ -447,9 +525,9 @@ impl<'a> SortedSet<'a> {
     ) -> Vec<Result<Entry>> {
         let is_in_group =
             |key: &Result<Bytes>| matches!(key, Ok(key) if group_in(key) == group_in(first));
-        let mut group = vec![self.decode(first)];
+        let mut group = vec![self.decode(first.clone())];
         while let Some(key) = keys.next_if(is_in_group) {
-            group.push(key.and_then(|key| self.decode(&key)));
+            group.push(key.and_then(|key| self.decode(key)));
         }
 
         group.sort_by_key(|entry| entry.as_ref().ok().map(|entry| entry.member.clone()));
@@ -459,13 +537,17 @@ impl<'a> SortedSet<'a> {
         group
     }
 
-    fn decode(&self, key: &Bytes) -> Result<Entry> {
-        let member = match group_in(key) {
-            Some(_) => self.records().get(key)?,
-            None => (key.len() >= SCORE_END).then(|| key.slice(SCORE_END..)),
+    fn decode(&self, mut key: Bytes) -> Result<Entry> {
+        let damaged = || self.records().damaged();
+        let mut score = key.get(INDEX.len()..SCORE_END).ok_or_else(damaged)?;
+        let score = from_sortable_bits(score.get_u64());
+
+        let member = if group_in(&key).is_some() {
+            self.records().get(&key)?.ok_or_else(damaged)?
+        } else {
+            key.advance(SCORE_END);
+            key
         };
-        let member = member.ok_or_else(|| self.records().damaged())?;
-        let score = from_sortable_bits((&key[INDEX.len()..]).get_u64());
         Ok(Entry { member, score })
     }
 }
@@ -486,7 +568,27 @@ fn index_range(set: &Collection<'_>, cuts: &Range<Cut>) -> Result<KeyRange> {
 /// Stops counting `keys`, which are in order, and were just removed from the index of `set`.
 fn finish_removal(set: &mut Collection<'_>, keys: &[Bytes]) -> Result<()> {
     long_members::release_references(set, keys)?;
-    ranks::remove(set, keys)
+    let change = Change {
+        removed: keys,
+        added: None,
+    };
+    ranks::record(set, change)
+}
+
+/// Returns the fields of a packed set that lie between two points.
+fn packed_between(packed: &Packed, cuts: Range<Cut>) -> impl Iterator<Item = PackedField<'_>> {
+    let Range { start, end } = cuts;
+    let from_start = packed
+        .fields()
+        .skip_while(move |field| start.follows(field));
+    from_start.take_while(move |field| end.follows(field))
+}
+
+fn packed_entry(packed: &Packed, field: &PackedField<'_>) -> Entry {
+    Entry {
+        member: packed.share(field.name),
+        score: decode_score(field.value),
+    }
 }
 
 /// Returns the score in a value of a [`Table`]. The members of a plain set have the score 1.
@@ -554,6 +656,36 @@ mod tests {
         }
     }
 
+    #[test]
+    fn set_without_a_tree_has_ranks_and_gets_a_tree_at_its_next_change() {
+        let engine = MemoryEngine::new();
+        let local = LocalState::default();
+        let context = Context::unlimited(&engine, &local);
+        let collection = Collection::open(&context, b"z", Kind::SortedSet);
+        let mut set = SortedSet::new(collection.ok().unwrap());
+
+        let mut model = BTreeMap::from_iter((0..100).map(|number| (member(number), 1)));
+        for member in model.keys() {
+            set.insert(member, 1.0).unwrap();
+        }
+
+        // An earlier version had other records for ranks, and their levels in the header.
+        let old_records = BTreeMap::from([("r\x01s".into(), "d".into())]);
+        let collection = &mut set.members.collection;
+        collection
+            .make_equal(&KeyRange::prefix(b"r"), old_records)
+            .unwrap();
+        collection.header.next_rank_node = 1;
+        assert_eq!(set.repair().unwrap(), None);
+        check_ranks(&set, &model);
+
+        model.insert(member(100), 0);
+        set.insert(&member(100), 0.0).unwrap();
+        assert!(set.records().header.next_rank_node > 1);
+        assert_eq!(set.repair().unwrap(), None);
+        check_ranks(&set, &model);
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(12))]
 
@@ -587,9 +719,9 @@ mod tests {
                     assert_eq!(set.remove_between(&cuts).unwrap(), ranks.end - ranks.start);
                 }
                 assert_eq!(set.repair().unwrap(), None);
-                // Sometimes go on with buckets that a repair has built.
-                if round % 5 == 3 {
-                    set.members.collection.header.rank_levels += 1;
+                // Sometimes go on with a tree that a repair has built.
+                if round % 5 == 3 && set.records().header.next_rank_node > 0 {
+                    set.members.collection.header.next_rank_node = 0;
                     assert_eq!(set.repair().unwrap(), Some(Fault::Ranks));
                 }
                 check_ranks(&set, &model);

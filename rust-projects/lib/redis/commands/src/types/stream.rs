@@ -277,9 +277,7 @@ impl<'a> Stream<'a> {
 
         let mut rest = Page::default();
         if old.len > 1 {
-            let (before, mut after) = pages::read(&self.collection, old)?.split_at(offset);
-            after.take(End::Left, 1);
-            rest = Page::join(&[&before, &after]);
+            rest = pages::read(&self.collection, old)?.without(&[offset]);
         }
         pages::rewrite(&mut self.collection, old, rest)?;
 
@@ -331,15 +329,26 @@ impl<'a> Stream<'a> {
         let first_page = pages::all(&self.collection, End::Left).next().transpose()?;
         self.collection.header.first_id = match first_page {
             None => Id::MIN,
-            Some(page) => match only_id(page) {
-                Some(id) => id,
-                None => self
-                    .read_slots(page)?
-                    .first()
-                    .map_or(Id::MIN, |slot| *slot.ids.end()),
-            },
+            Some(page) => self.first_id_in(page)?,
         };
         Ok(())
+    }
+
+    /// Returns the id of the first entry of a page. Does not read a large entry.
+    fn first_id_in(&self, id: PageId) -> Result<Id> {
+        if let Some(only_id) = only_id(id) {
+            return Ok(only_id);
+        }
+
+        let page = pages::read(&self.collection, id)?;
+        let first = page.elements().next().flatten();
+        if let Some((first_id, _)) = first.and_then(pages::split_entry) {
+            return Ok(first_id);
+        }
+
+        // The neighbours of a damaged entry limit its id.
+        let slots = self.slots(id, &page)?;
+        Ok(slots.first().map_or(Id::MIN, |slot| *slot.ids.end()))
     }
 
     /// Returns the only page that can have the entry `id`: the first one that does not end before.

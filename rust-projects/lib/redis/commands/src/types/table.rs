@@ -1,7 +1,9 @@
-//! Hashes, sets, and the members of sorted sets: names with values, in the order of their digests.
+//! Hashes, sets, and the members of sorted sets: names with values.
 //!
-//! The engine keeps all keys in memory, and a digest keeps them short. It also serves as a cursor
-//! that is valid on every server, and lets a command seek to a random member.
+//! A small table is [`Packed`]. Once it outgrows that form, each field is a record, whose key is
+//! the digest of its name. The engine keeps all keys in memory, and a digest keeps them short. It
+//! also serves as a cursor that is valid on every server, and lets a command seek to a random
+//! member.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,7 +13,7 @@ use sha2::{Digest, Sha256};
 use storage::{Direction, KeyRange};
 
 use super::{Collection, Stored};
-use crate::keyspace::{Fault, put_bytes, take_bytes};
+use crate::keyspace::{Fault, Packed, PackedField, put_bytes, split_bytes};
 use crate::{Error, Result};
 
 const TAG: u8 = b'm';
@@ -58,15 +60,24 @@ impl<'a> Table<'a> {
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>> {
-        let Some(record) = self.collection.get(&key(name))? else {
+        if let Some(packed) = self.collection.packed() {
+            return Ok(packed.find(name).map(|field| packed.share(field.value)));
+        }
+
+        let Some(mut record) = self.collection.get(&key(name))? else {
             return Ok(None);
         };
-        let (_, value) = self.decode(record)?;
-        Ok(Some(value))
+        let (_, value) = split_bytes(&record).ok_or_else(|| self.collection.damaged())?;
+        record.advance(record.len() - value.len());
+        Ok(Some(record))
     }
 
     /// Returns the length of the value of `name` in bytes, without reading it.
     pub(crate) fn value_len(&self, name: &[u8]) -> Result<Option<usize>> {
+        if let Some(packed) = self.collection.packed() {
+            return Ok(packed.find(name).map(|field| field.value.len()));
+        }
+
         let record_len = self.collection.value_len(&key(name))?;
         Ok(record_len.map(|len| len.saturating_sub(encoded_len(name.len()))))
     }
@@ -84,6 +95,23 @@ impl<'a> Table<'a> {
 
     /// Sets the value of `name`, without reading the old one. Returns true if `name` is new.
     pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> Result<bool> {
+        if let Some(packed) = self.collection.packed() {
+            let (span, is_new) = match packed.fields().find(|field| field.name >= name) {
+                Some(old) if old.name == name => (old.span, false),
+                Some(next) => (next.span.start..next.span.start, true),
+                None => (packed.end(), true),
+            };
+            if let Some(changed) = packed.with(span, name, value) {
+                let len = self.len() + u64::from(is_new);
+                self.collection.set_packed(changed, len);
+                return Ok(is_new);
+            }
+
+            for field in self.collection.take_packed().fields() {
+                self.add_record(field.name, field.value);
+            }
+        }
+
         let is_new = self.collection.put(key(name), encode(name, value))?;
         self.collection.len += u64::from(is_new);
         Ok(is_new)
@@ -91,20 +119,45 @@ impl<'a> Table<'a> {
 
     /// Works like [`Table::insert`], but changes nothing if `name` exists.
     pub(crate) fn insert_new(&mut self, name: &[u8], value: &[u8]) -> Result<bool> {
-        let key = key(name);
-        let is_new = self.collection.value_len(&key)?.is_none();
-        if is_new {
-            self.collection.insert(key, encode(name, value));
-            self.collection.len += 1;
+        if self.contains(name)? {
+            return Ok(false);
         }
-        Ok(is_new)
+
+        match self.collection.packed() {
+            Some(_) => drop(self.insert(name, value)?),
+            None => self.add_record(name, value),
+        }
+        Ok(true)
     }
 
     /// Removes `name`, without reading its value. Returns true if it existed.
     pub(crate) fn remove(&mut self, name: &[u8]) -> Result<bool> {
+        if let Some(packed) = self.collection.packed() {
+            let Some(field) = packed.find(name) else {
+                return Ok(false);
+            };
+            let rest = packed.without(field.span);
+            let len = self.len().saturating_sub(1);
+            self.collection.set_packed(rest, len);
+            return Ok(true);
+        }
+
         let existed = self.collection.remove(key(name))?;
         self.collection.len = self.len().saturating_sub(existed.into());
         Ok(existed)
+    }
+
+    /// Adds the record of a field. The caller must know that `name` is new.
+    pub(super) fn add_record(&mut self, name: &[u8], value: &[u8]) {
+        self.collection.insert(key(name), encode(name, value));
+        self.collection.len += 1;
+    }
+
+    /// Changes the record of a field. The caller must know that it exists, with a value of the same
+    /// length.
+    pub(super) fn replace_record(&mut self, name: &[u8], value: &[u8]) {
+        let record = encode(name, value);
+        self.collection.replace(key(name), record.len(), record);
     }
 
     /// Removes the name with this `digest`. The caller must know that it exists, its length, and
@@ -118,6 +171,12 @@ impl<'a> Table<'a> {
 
     /// Returns all fields.
     pub(crate) fn fields(&self) -> Result<Stored<'_, Field>> {
+        if let Some(packed) = self.collection.packed() {
+            return Ok(Box::new(
+                packed.fields().map(|field| Ok(share(packed, &field))),
+            ));
+        }
+
         let records = self.records_from(0);
         let fields = records.map(|record| record.and_then(|(_, value)| self.decode(value)));
         if self.len() > SMALL_LEN {
@@ -136,7 +195,8 @@ impl<'a> Table<'a> {
         cursor: u64,
         mut is_full: impl FnMut(&Field) -> bool,
     ) -> Result<(u64, Vec<Field>)> {
-        if cursor == 0 && self.len() <= SMALL_LEN && self.collection.stored_bytes() <= SMALL_BYTES {
+        let is_small = self.len() <= SMALL_LEN && self.collection.stored_bytes() <= SMALL_BYTES;
+        if self.collection.packed().is_some() || (cursor == 0 && is_small) {
             return Ok((0, self.fields()?.collect::<Result<_>>()?));
         }
 
@@ -145,7 +205,7 @@ impl<'a> Table<'a> {
         let mut last = None;
         for record in self.records_from(cursor << CURSOR_SHIFT) {
             let (key, value) = record?;
-            let cursor = key.slice(1..).get_u64() >> CURSOR_SHIFT;
+            let cursor = (&key[1..]).get_u64() >> CURSOR_SHIFT;
             if last.is_some_and(|last| cursor > last) {
                 return Ok((cursor, fields));
             }
@@ -228,10 +288,10 @@ impl<'a> Table<'a> {
 
     /// Corrects the length if it is wrong.
     pub(crate) fn repair(&mut self) -> Result<Option<Fault>> {
-        let names = self
-            .collection
-            .scan_keys(&range_from(0), Direction::Forward);
-        let len = names.map(|name| name.map(|_| 1)).sum::<Result<u64>>()?;
+        let len = match self.collection.packed() {
+            Some(packed) => packed.fields().count() as u64,
+            None => self.collection.count(&range_from(0))?,
+        };
         if len == self.collection.len {
             return Ok(None);
         }
@@ -265,6 +325,14 @@ impl<'a> Table<'a> {
     }
 
     fn random_field(&self) -> Result<Field> {
+        if let Some(packed) = self.collection.packed() {
+            let field = packed.fields().nth(self.random_below(self.len() as usize));
+            return Ok(share(
+                packed,
+                &field.ok_or_else(|| self.collection.damaged())?,
+            ));
+        }
+
         let skipped = self.random_below(NEIGHBOURS);
         let keys = |start| {
             self.collection
@@ -275,12 +343,12 @@ impl<'a> Table<'a> {
         let around = [self.collection.context.random(), 0]
             .into_iter()
             .flat_map(keys);
-        let neighbours: Vec<_> = around.take(skipped + 1).collect::<Result<_>>()?;
+        let mut chosen = None;
+        for key in around.take(skipped + 1) {
+            chosen = Some(key?);
+        }
 
-        let record = neighbours
-            .last()
-            .map(|key| self.collection.get(key))
-            .transpose()?;
+        let record = chosen.map(|key| self.collection.get(&key)).transpose()?;
         self.decode(record.flatten().ok_or_else(|| self.collection.damaged())?)
     }
 
@@ -294,9 +362,23 @@ impl<'a> Table<'a> {
     }
 
     fn decode(&self, mut record: Bytes) -> Result<Field> {
-        let name = take_bytes(&mut record).ok_or_else(|| self.collection.damaged())?;
+        let (name, value) = split_bytes(&record).ok_or_else(|| self.collection.damaged())?;
+        let value_offset = record.len() - value.len();
+
+        // Sharing the record between both parts would cost more than copying the name.
+        if value.is_empty() {
+            record.advance(value_offset - name.len());
+            return Ok((record, Bytes::new()));
+        }
+        let name = Bytes::copy_from_slice(name);
+        record.advance(value_offset);
         Ok((name, record))
     }
+}
+
+/// Returns a `field` of `packed`, without copying it.
+fn share(packed: &Packed, field: &PackedField<'_>) -> Field {
+    (packed.share(field.name), packed.share(field.value))
 }
 
 /// Returns the record of a field.

@@ -78,14 +78,14 @@ fn job_with_a_payload_of_one_kib_is_one_record() {
 fn new_collection_does_not_share_records_with_an_old_one() {
     let store = &mut Store::new();
     // After each restart, the same key gets the same random numbers at the same time.
-    for (len, removal) in [(300, "RENAME k kept"), (200, "DEL k"), (100, "PING")] {
+    for (len, removal) in [(900, "RENAME k kept"), (800, "DEL k"), (700, "PING")] {
         store.restart();
         fill(store, "SADD k", len);
         store.call(removal);
     }
     reclaim(store);
-    assert_eq!(store.call("SINTERCARD 1 kept"), Reply::Integer(300));
-    assert_eq!(store.call("SINTERCARD 1 k"), Reply::Integer(100));
+    assert_eq!(store.call("SINTERCARD 1 kept"), Reply::Integer(900));
+    assert_eq!(store.call("SINTERCARD 1 k"), Reply::Integer(700));
 }
 
 #[test]
@@ -107,7 +107,9 @@ fn busy_queue_keeps_a_bounded_number_of_records() {
 #[test]
 fn long_members_with_one_start_leave_no_records() {
     let store = &mut Store::new();
-    fill(store, "ZADD z", 100);
+    // This set is too large to be packed, and too small for a tree of ranks.
+    fill(store, "ZADD z", 200);
+    store.call("ZPOPMAX z 100");
     let before = record_count(store);
 
     let start = "x".repeat(300);

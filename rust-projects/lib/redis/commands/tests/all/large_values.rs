@@ -132,7 +132,7 @@ fn only_the_last_chunk_can_be_shorter_than_a_page() {
         expected[offset] = b'x';
     }
     let records = stored(&store.data);
-    let short = records.iter().filter(|(_, value)| value.len() < 8192);
+    let short = records.iter().filter(|(_, value)| value.len() < 1024);
     // The other three are the metadata, the entry in the list of large values, and the next id.
     assert_eq!(short.count(), 1 + 3);
     assert!(store.call("GET k") == Reply::bulk(expected));

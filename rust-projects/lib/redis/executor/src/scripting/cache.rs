@@ -42,8 +42,11 @@ pub(super) fn get(reader: &dyn Reader, sha: &[u8]) -> Result<Option<Bytes>> {
     if sha.len() != HASH_DIGITS {
         return Ok(None);
     }
-    match reader.get(&key(Source::Load, sha))? {
-        None => reader.get(&key(Source::Eval, sha)),
+
+    let [loaded, evaluated] = [Source::Load, Source::Eval].map(|source| key(source, sha));
+    reader.prefetch(&[&loaded, &evaluated]);
+    match reader.get(&loaded)? {
+        None => reader.get(&evaluated),
         found => Ok(found),
     }
 }

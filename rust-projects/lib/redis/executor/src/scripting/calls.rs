@@ -2,14 +2,10 @@
 
 use bytes::Bytes;
 use commands::{Command, CommandKind, Context, StagedChanges};
-use mlua::{MultiValue, Value};
 use resp::Reply;
 use storage::Batch;
 
 use super::limits::{Guard, ITEM_BYTES, Limit};
-use super::sandbox::error_reply;
-
-const INVALID_ARGUMENT: &str = "ERR Lua redis lib command arguments must be strings or integers";
 
 /// The data as one script sees it, and the script's changes.
 pub(super) struct Calls<'a> {
@@ -32,31 +28,34 @@ impl<'a> Calls<'a> {
         }
     }
 
-    /// Executes the command with the arguments `values`. Returns an error only if the script must
-    /// stop.
-    pub(super) fn call(&mut self, values: MultiValue, guard: &Guard) -> mlua::Result<Reply> {
-        guard.check()?;
-        let Some(args) = arguments(values, guard)? else {
-            return Ok(Reply::error(INVALID_ARGUMENT));
+    /// Executes the command `args`. Returns `None` if the script must stop; `guard` then knows why.
+    pub(super) fn call(&mut self, args: &[Bytes], guard: &Guard) -> Option<Reply> {
+        let command = match self.parse(args) {
+            Ok(command) => command,
+            Err(message) => return Some(Reply::error(message)),
         };
 
-        match self.parse(&args) {
-            Ok(command) => self
-                .execute(&command, guard)
-                .map_err(|limit| guard.stop(limit)),
-            Err(message) => Ok(Reply::error(message)),
+        match self.execute(&command) {
+            Err(error) => {
+                self.failure = Some(error);
+                guard.fail();
+                None
+            }
+            Ok(_) if self.memory_bytes() > guard.max_bytes() => {
+                guard.stop(Limit::Changes);
+                None
+            }
+            Ok(reply) => Some(reply),
         }
     }
 
-    /// `redis.acl_check_cmd`: returns true if the user may send the command `values`.
-    pub(super) fn is_permitted(&self, values: MultiValue, guard: &Guard) -> mlua::Result<bool> {
-        let args = arguments(values, guard)?.ok_or_else(|| error_reply(INVALID_ARGUMENT))?;
-        let if_unknown = "ERR Invalid command passed to redis.acl_check_cmd()";
-        let command = find(&args, if_unknown).map_err(error_reply)?;
-        Ok(self
-            .context
-            .user
-            .is_none_or(|user| user.check(&command).is_ok()))
+    /// `redis.acl_check_cmd`: replies whether the user may send the command `args`.
+    pub(super) fn is_permitted(&self, args: &[Bytes]) -> Reply {
+        let user = self.context.user;
+        match find(args, "ERR Invalid command passed to redis.acl_check_cmd()") {
+            Ok(command) => Reply::Boolean(user.is_none_or(|user| user.check(&command).is_ok())),
+            Err(message) => Reply::error(message),
+        }
     }
 
     /// Finds the command, or returns Redis' error message if this script must not call it.
@@ -71,7 +70,7 @@ impl<'a> Calls<'a> {
         Ok(command)
     }
 
-    fn execute(&mut self, command: &Command<'_>, guard: &Guard) -> Result<Reply, Limit> {
+    fn execute(&mut self, command: &Command<'_>) -> commands::Result<Reply> {
         let context = Context {
             reader: self.changes.reader(),
             // As in Redis, a script that has written may finish. Otherwise it could delete a value
@@ -79,17 +78,16 @@ impl<'a> Calls<'a> {
             is_full: self.context.is_full && self.changes.count() == 0,
             ..self.context
         };
-        let reply = commands::execute(command, &context, &mut self.batch).map_err(|error| {
-            self.failure = Some(error);
-            Limit::Unreadable
-        })?;
+        let reply = commands::execute(command, &context, &mut self.batch)?;
         self.context.database = command.database_after(&reply, &context);
 
         self.changes.take(&mut self.batch);
-        if self.changes.bytes() + ITEM_BYTES * self.changes.count() > guard.max_bytes() {
-            return Err(Limit::Changes);
-        }
         Ok(reply)
+    }
+
+    /// Returns the memory of the changes so far, in bytes.
+    fn memory_bytes(&self) -> usize {
+        self.changes.bytes() + ITEM_BYTES * self.changes.count()
     }
 
     /// Returns the changes of all commands, or the error if one of them could not read the data.
@@ -115,26 +113,4 @@ fn find<'a>(args: &'a [Bytes], if_unknown: &'static str) -> Result<Command<'a>, 
         }
         _ => if_unknown,
     })
-}
-
-/// Converts Lua values to the arguments of a command. Returns `None` unless all of them are strings
-/// or numbers.
-fn arguments(values: MultiValue, guard: &Guard) -> mlua::Result<Option<Vec<Bytes>>> {
-    let mut args = Vec::with_capacity(values.len());
-    let mut bytes = 0;
-    for value in values {
-        let arg = match value {
-            Value::String(text) => Bytes::copy_from_slice(&text.as_bytes()),
-            Value::Integer(number) => number.to_string().into(),
-            Value::Number(number) => number.to_string().into(),
-            _ => return Ok(None),
-        };
-
-        bytes += ITEM_BYTES + arg.len();
-        if bytes > guard.max_bytes() {
-            return Err(guard.stop(Limit::Command));
-        }
-        args.push(arg);
-    }
-    Ok(Some(args))
 }

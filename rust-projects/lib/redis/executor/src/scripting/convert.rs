@@ -1,114 +1,13 @@
-//! Converts between replies and Lua values, by the rules of Redis.
+//! Converts the result of a script to a reply, by the rules of Redis.
 
 use bytes::Bytes;
-use mlua::{IntoLua, Lua, Result, Table, Value};
+use mlua::{Result, Table, Value};
 use resp::{Protocol, Reply};
 
 use super::limits::{Guard, ITEM_BYTES, Limit, MAX_DEPTH};
 
 /// Maximum length of a status or an error message from a script. The rest is cut off.
 const MAX_LINE_BYTES: usize = 4096;
-
-/// Converts the reply to a command to the value that a script with `protocol` gets.
-pub(super) fn to_lua(lua: &Lua, reply: Reply, protocol: Protocol) -> Result<Value> {
-    match protocol {
-        Protocol::Resp2 => from_resp2(lua, reply),
-        Protocol::Resp3 => from_resp3(lua, reply),
-    }
-}
-
-fn from_resp2(lua: &Lua, reply: Reply) -> Result<Value> {
-    match reply {
-        Reply::Simple(text) => tagged(lua, "ok", &*text),
-        Reply::Error(text) => tagged(lua, "err", &*text),
-        Reply::Integer(number) => Ok(Value::Number(number as f64)),
-        Reply::Boolean(is_true) => Ok(Value::Integer(is_true.into())),
-        Reply::Double(number) => lua
-            .create_string(resp::format_double(number))
-            .map(Value::String),
-        Reply::Bulk(text) | Reply::BigNumber(text) | Reply::Verbatim { text, .. } => {
-            lua.create_string(text).map(Value::String)
-        }
-        Reply::Null | Reply::NullArray => Ok(Value::Boolean(false)),
-        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
-            list(lua, items)
-        }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => {
-            list(lua, pairs.into_iter().flat_map(<[_; 2]>::from))
-        }
-        Reply::NestedMap(pairs) => list(lua, pairs.into_iter().map(pair_as_array)),
-    }
-}
-
-fn from_resp3(lua: &Lua, reply: Reply) -> Result<Value> {
-    match reply {
-        Reply::Simple(_) | Reply::Error(_) | Reply::Integer(_) | Reply::Bulk(_) => {
-            from_resp2(lua, reply)
-        }
-        Reply::Null | Reply::NullArray => Ok(Value::Nil),
-        Reply::Boolean(is_true) => Ok(Value::Boolean(is_true)),
-        Reply::Double(number) => tagged(lua, "double", number),
-        Reply::BigNumber(digits) => tagged(lua, "big_number", lua.create_string(digits)?),
-        Reply::Verbatim { format, text } => {
-            let fields = [
-                ("format", lua.create_string(format)?),
-                ("string", lua.create_string(text)?),
-            ];
-            tagged(lua, "verbatim_string", lua.create_table_from(fields)?)
-        }
-        Reply::Array(items) | Reply::Push(items) | Reply::Several(items) => {
-            let items = items.into_iter().map(Resp3);
-            lua.create_sequence_from(items).map(Value::Table)
-        }
-        Reply::Pairs(pairs) => {
-            let items = pairs.into_iter().map(pair_as_array).map(Resp3);
-            lua.create_sequence_from(items).map(Value::Table)
-        }
-        Reply::Set(members) => {
-            let pairs = members.into_iter().map(|member| (Resp3(member), true));
-            tagged(lua, "set", lua.create_table_from(pairs)?)
-        }
-        Reply::Map(pairs) | Reply::NestedMap(pairs) => {
-            let pairs = pairs
-                .into_iter()
-                .map(|(key, value)| (Resp3(key), Resp3(value)));
-            tagged(lua, "map", lua.create_table_from(pairs)?)
-        }
-    }
-}
-
-/// Returns a table whose only key names the type of `value`.
-fn tagged(lua: &Lua, tag: &str, value: impl IntoLua) -> Result<Value> {
-    lua.create_table_from([(tag, value)]).map(Value::Table)
-}
-
-fn pair_as_array((key, value): (Reply, Reply)) -> Reply {
-    Reply::Array(vec![key, value])
-}
-
-/// Converts `items` to a Lua table, by the rules for RESP2.
-pub(super) fn list(lua: &Lua, items: impl IntoIterator<Item = Reply>) -> Result<Value> {
-    let items = items.into_iter().map(Resp2);
-    lua.create_sequence_from(items).map(Value::Table)
-}
-
-/// An item of a table, which is converted only when Lua stores it.
-struct Resp2(Reply);
-
-impl IntoLua for Resp2 {
-    fn into_lua(self, lua: &Lua) -> Result<Value> {
-        from_resp2(lua, self.0)
-    }
-}
-
-/// The same as [`Resp2`], for a script that uses RESP3.
-struct Resp3(Reply);
-
-impl IntoLua for Resp3 {
-    fn into_lua(self, lua: &Lua) -> Result<Value> {
-        from_resp3(lua, self.0)
-    }
-}
 
 /// Converts the result of a script with `protocol` to its reply. Calls no metamethods.
 pub(super) fn to_reply(value: Value, protocol: Protocol, guard: &Guard) -> Result<Reply> {

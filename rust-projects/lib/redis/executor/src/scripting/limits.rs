@@ -1,6 +1,6 @@
 //! The limits on a script.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -30,8 +30,6 @@ pub(super) enum Limit {
     Command,
     Reply,
     Depth,
-    /// A command has failed, and its error is reported instead.
-    Unreadable,
 }
 
 impl Limit {
@@ -45,7 +43,7 @@ impl Limit {
         };
 
         Error::ScriptStopped(match self {
-            Self::Killed => "killed by user with SCRIPT KILL or FUNCTION KILL".to_owned(),
+            Self::Killed => return Error::ScriptKilled,
             Self::Time => return Error::Timeout(limits.time),
             Self::Text(bytes) => format!(
                 "it is {bytes} bytes long, the limit is {}; pass data as arguments, or raise --max-script-size",
@@ -58,7 +56,6 @@ impl Limit {
             Self::Depth => format!(
                 "its reply has more than {MAX_DEPTH} levels; check if a table contains itself"
             ),
-            Self::Unreadable => "the stored data could not be read".to_owned(),
         })
     }
 }
@@ -113,6 +110,9 @@ pub(super) struct Guard {
     max_text_bytes: AtomicUsize,
     max_bytes: AtomicUsize,
     exceeded: OnceLock<Limit>,
+    /// True if a command of the current script has failed. Unlike after an exceeded limit, the Lua
+    /// state can run further scripts.
+    has_failed: AtomicBool,
     /// Total size of the errors of Rust functions so far. They are outside of Lua's memory, but
     /// only Lua's garbage collector frees them.
     error_bytes: AtomicUsize,
@@ -127,6 +127,7 @@ impl Guard {
             max_text_bytes: AtomicUsize::new(usize::MAX),
             max_bytes: AtomicUsize::new(usize::MAX),
             exceeded: OnceLock::new(),
+            has_failed: AtomicBool::new(false),
             error_bytes: AtomicUsize::new(0),
         }
     }
@@ -145,6 +146,8 @@ impl Guard {
 
     /// Sets the limits of the next script. `deadline` replaces their time.
     pub(super) fn begin(&self, limits: ScriptLimits, deadline: Duration) {
+        self.has_failed.store(false, Ordering::Relaxed);
+
         let warning = (self.clock)() + WARNING_TIME;
         self.deadline_us.store(micros(deadline), Ordering::Relaxed);
         self.warning_us.store(micros(warning), Ordering::Relaxed);
@@ -177,10 +180,18 @@ impl Guard {
         mlua::Error::runtime("the script was stopped")
     }
 
-    /// Returns an error if the time is over, or if the script has exceeded another limit before.
+    /// Makes all further checks of the current script fail, because one of its commands has failed.
+    pub(super) fn fail(&self) {
+        self.has_failed.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns an error if the time is over, or if the script was stopped before.
     pub(super) fn check(&self) -> mlua::Result<()> {
         if let Some(limit) = self.exceeded() {
             return Err(self.stop(limit));
+        }
+        if self.has_failed.load(Ordering::Relaxed) {
+            return Err(mlua::Error::runtime("the script was stopped"));
         }
 
         let now_us = micros((self.clock)());

@@ -22,13 +22,14 @@
 //! - `cache` stores the scripts for EVALSHA, and `functions` the libraries for FCALL.
 //! - `sandbox` runs a script. `sandbox.lua` lists all functions that a script can call, and
 //!   `limits` stops it.
-//! - `calls` executes the Redis commands of a script, and `convert` converts between replies and
-//!   Lua values.
+//! - `bridge` passes the Redis commands of a script to `calls`, which executes them, and passes
+//!   their replies back. `convert` turns the script's result into a reply.
 //! - `json`, `msgpack`, `structs` and `bit` are the libraries `cjson`, `cmsgpack`, `struct` and
 //!   `bit`.
 //! - `lua_changes.h` lets the time limit interrupt Lua's pattern matching.
 
 mod bit;
+mod bridge;
 mod cache;
 mod calls;
 mod convert;
@@ -278,14 +279,7 @@ impl Interpreter {
         let exceeded = sandbox.guard.exceeded();
         self.sandbox.set(Some(sandbox).filter(Sandbox::is_reusable));
         // An exceeded limit overrides even a success, so that a killed script changes nothing.
-        // `Unreadable` only stands for the error of a command, which is reported instead.
-        match (result, exceeded) {
-            (Err(Failure::Data(error)), Some(Limit::Unreadable) | None) => {
-                Err(Failure::Data(error))
-            }
-            (_, Some(limit)) => Err(limit.into()),
-            (result, None) => result,
-        }
+        exceeded.map_or(result, |limit| Err(limit.into()))
     }
 }
 

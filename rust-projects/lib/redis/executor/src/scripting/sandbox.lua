@@ -180,7 +180,10 @@ function loading_redis.log(level, ...)
   if level < 0 or level > 3 then fail("Invalid debug level.") end
 end
 
-local redis = { sha1hex = host.sha1hex, REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3 }
+local redis = {
+  call = host.call, pcall = host.pcall, acl_check_cmd = host.acl_check_cmd, sha1hex = host.sha1hex,
+  REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
+}
 for name, value in pairs(loading_redis) do redis[name] = value end
 
 function redis.status_reply(text)
@@ -341,8 +344,8 @@ local function protect(code, variables, body)
 end
 
 -- Runs the script `code`. With a `position`, `code` is a library, and this runs one of its functions.
-local function run(code, position, keys, arguments, redis_call, redis_pcall, acl_check_cmd, seed)
-  redis.call, redis.pcall, redis.acl_check_cmd = redis_call, redis_pcall, acl_check_cmd
+local function run(code, position, seed)
+  local keys, arguments = host.inputs()
   set_seed(seed)
   reset_cjson()
   if not position then return protect(code, { KEYS = keys, ARGV = arguments }, code) end

@@ -1,6 +1,5 @@
 //! A Lua state that compiles and runs scripts.
 
-use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +11,13 @@ use mlua::{
     Error, FromLuaMulti, Function, HookTriggers, IntoLuaMulti, Lua, LuaOptions, LuaString,
     MultiValue, StdLib, Table, Value, VmState,
 };
-use resp::{Protocol, Reply};
+use resp::Reply;
 use storage::Batch;
 
 use super::calls::Calls;
 use super::limits::{Guard, Limit};
 use super::script::{Kind, Script, sha1_hex};
-use super::{Clock, Failure, Result, bit, convert, json, msgpack, refuse, structs};
+use super::{Clock, Failure, Result, bit, bridge, convert, json, msgpack, refuse, structs};
 
 /// Number of Lua instructions between two checks of the time.
 const CHECK_INSTRUCTIONS: u32 = 1000;
@@ -28,7 +27,7 @@ const MAX_KEPT_BYTES: usize = 8 << 20;
 /// Maximum number of stack frames that are searched to find the script's current line.
 const MAX_SEARCHED_CALLS: usize = 16;
 
-/// An error reply, for example to `redis.call`, wrapped as a Lua error.
+/// An error reply, wrapped as a Lua error.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct CommandError(String);
@@ -183,9 +182,8 @@ impl Sandbox {
         entry: Entry<'_>,
         args: [&[Bytes]; 2],
         seed: u64,
-        calls: Calls<'_>,
+        mut calls: Calls<'_>,
     ) -> Result<(Reply, Batch)> {
-        let lua = &self.lua;
         let guard = &*self.guard;
         let (code, position, name, kind) = match entry {
             Entry::Script { script, sha } => (script, None, sha, Kind::Script),
@@ -196,36 +194,18 @@ impl Sandbox {
             } => (library, Some(position), name, Kind::Library),
         };
 
-        let [keys, values] =
-            args.map(|args| convert::list(lua, args.iter().cloned().map(Reply::Bulk)));
         // Hash the seed, so that all its 64 bits affect the 32 that are passed to Lua.
         let mut hasher = DefaultHasher::new();
         hasher.write_u64(seed);
         let seed = hasher.finish() as u32;
-        lua.set_app_data(Protocol::Resp2);
 
-        let calls = RefCell::new(calls);
-        let execute = |values| calls.borrow_mut().call(values, guard);
-        // These functions borrow `calls`, so they work only within the scope. `redis.call` raises
-        // an error reply as a Lua error, and `redis.pcall` returns it as a value.
-        let result = lua.scope(|scope| {
-            let call = scope.create_function(|lua, values| match execute(values)? {
-                Reply::Error(message) => Err(error_reply(message)),
-                reply => convert::to_lua(lua, reply, protocol(lua)),
-            })?;
-            let pcall = scope.create_function(|lua, values| {
-                convert::to_lua(lua, execute(values)?, protocol(lua))
-            })?;
-            let may_call =
-                scope.create_function(|_, values| calls.borrow().is_permitted(values, guard))?;
-            self.run
-                .call((code, position, keys?, values?, call, pcall, may_call, seed))
-        });
+        let script = || self.run.call((code, position, seed));
+        let (result, protocol) = bridge::connect(&mut calls, guard, args, script);
 
-        let changes = calls.into_inner().finish().map_err(Failure::Data)?;
+        let changes = calls.finish().map_err(Failure::Data)?;
         let (is_ok, value, line): LuaCallResult = result?;
         if is_ok {
-            return Ok((convert::to_reply(value, protocol(lua), guard)?, changes));
+            return Ok((convert::to_reply(value, protocol, guard)?, changes));
         }
 
         let message = self.error_message(value)?;
@@ -257,14 +237,6 @@ fn host_functions(lua: &Lua, guard: &Arc<Guard>) -> mlua::Result<Table> {
         guard.check()
     };
     let sha1hex = |_: &Lua, text: LuaString| Ok(sha1_hex(&text.as_bytes()));
-    let use_resp3 = |lua: &Lua, is_on: bool| {
-        lua.set_app_data(if is_on {
-            Protocol::Resp3
-        } else {
-            Protocol::Resp2
-        });
-        Ok(())
-    };
 
     let host = lua.create_table_from([
         ("catch", function(lua, guard, catch)?),
@@ -279,19 +251,14 @@ fn host_functions(lua: &Lua, guard: &Arc<Guard>) -> mlua::Result<Table> {
         ("unpack_struct", function(lua, guard, structs::unpack)?),
         ("struct_size", function(lua, guard, struct_size)?),
         ("sha1hex", lua.create_function(sha1hex)?),
-        ("use_resp3", lua.create_function(use_resp3)?),
         (
             "current_line",
             lua.create_function(|lua, ()| Ok(current_line(lua)))?,
         ),
     ])?;
     host.raw_set("redis_version", commands::REDIS_VERSION)?;
+    bridge::register(lua, &host)?;
     Ok(host)
-}
-
-/// Returns the protocol that the running script has chosen with `redis.setresp`.
-fn protocol(lua: &Lua) -> Protocol {
-    lua.app_data_ref().map_or(Protocol::Resp2, |chosen| *chosen)
 }
 
 impl From<Error> for Failure {

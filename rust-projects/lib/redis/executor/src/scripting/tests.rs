@@ -253,8 +253,8 @@ fn script_cannot_evade_the_memory_limits() {
 #[test]
 fn caught_errors_count_towards_the_memory_limit() {
     let name = "f".repeat(30_000);
-    let code =
-        format!("local {name} = redis.call for i = 1, 3000 do pcall(function() {name}() end) end");
+    let calls = format!("for i = 1, 3000 do pcall(function() {name}() end) end");
+    let code = format!("local {name} = redis.sha1hex {calls}");
     Store::new(stopped_clock).expect_stop(&code, Limit::Memory);
 }
 
@@ -387,4 +387,28 @@ fn script_that_has_written_may_exceed_the_memory_limit() {
         store.eval("#!lua flags=allow-oom\nreturn redis.call('incr', 'b')"),
         ":2"
     );
+}
+
+#[test]
+fn command_with_a_full_stack_of_arguments_gets_its_reply() {
+    let code = "local args = {} for i = 1, 7990 do args[i] = i end
+        return redis.call('MSET', unpack(args))";
+    assert_eq!(Store::new(stopped_clock).eval(code), "+OK");
+}
+
+#[test]
+fn number_beyond_64_bits_is_not_passed_as_the_greatest_integer() {
+    let reply = Store::new(stopped_clock).eval("return redis.call('INCRBY', 'k', 2^63)");
+    assert!(reply.contains("not an integer"), "{reply}");
+}
+
+#[test]
+fn reply_that_exceeds_the_memory_limit_stops_the_script() {
+    let store = Store::new(stopped_clock);
+    store.send(&["SET", "large", &"x".repeat(1 << 20)]);
+
+    // Each string differs, so that Lua cannot share them.
+    let code = "local kept = {}
+        for i = 1, 100 do pcall(function() kept[i] = redis.call('GETRANGE', 'large', i, -1) end) end";
+    store.expect_stop(code, Limit::Memory);
 }

@@ -154,7 +154,7 @@ fn add(
     let scores = scores.collect::<CommandResult<Vec<_>>>()?;
 
     let mut set = open(context, key)?;
-    set.prefetch_changes(pairs.iter().map(|[_, member]| member))?;
+    set.members.prefetch(pairs.iter().map(|[_, member]| member));
 
     let mut counted = 0_u64;
     let mut last_score = Reply::Null;
@@ -196,7 +196,7 @@ fn add(
 /// `ZREM key member ...`: removes members and returns how many existed.
 pub(crate) fn zrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut set = open(context, &args[1])?;
-    set.prefetch_changes(args[2..].iter())?;
+    set.members.prefetch(args[2..].iter());
 
     let mut removed = 0;
     for member in &args[2..] {

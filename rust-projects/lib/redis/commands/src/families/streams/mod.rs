@@ -99,7 +99,9 @@ fn not_negative(text: &[u8], error: &'static str) -> CommandResult<u64> {
 }
 
 fn id_reply(id: Id) -> Reply {
-    Reply::bulk(id.to_string())
+    // A reply can have thousands of ids, and `to_string` takes several times as long.
+    let [mut ms, mut seq] = [itoa::Buffer::new(); 2];
+    Reply::bulk([ms.format(id.ms()), "-", seq.format(id.seq())].concat())
 }
 
 fn entry_reply((id, contents): (Id, Vec<Bytes>)) -> Reply {
