@@ -15,6 +15,7 @@ mod backend;
 mod maintenance;
 mod reader;
 mod relay;
+mod scanned;
 mod scheduler;
 mod transaction;
 
@@ -62,6 +63,8 @@ pub(super) struct Store {
     attempts: Counter,
     /// Number of transactions that have ended.
     transactions: Counter,
+    /// Number of fetches and scans that transactions have sent to the cluster.
+    reads: Counter,
     unknown_outcomes: Counter,
     expired_keys: Counter,
 }
@@ -93,6 +96,7 @@ impl Data for Store {
             scheduler: Mutex::new(Scheduler::new(max_running)),
             attempts: Counter::default(),
             transactions: Counter::default(),
+            reads: Counter::default(),
             unknown_outcomes: Counter::default(),
             expired_keys: Counter::default(),
         });
@@ -216,6 +220,7 @@ impl ServerInfo for Store {
         info.set("Stats", "expired_keys", self.expired_keys.get());
         info.set("Stats", "store_transactions", self.transactions.get());
         info.set("Stats", "store_attempts", self.attempts.get());
+        info.set("Stats", "store_reads", self.reads.get());
         info.set(
             "Stats",
             "store_unknown_outcomes",

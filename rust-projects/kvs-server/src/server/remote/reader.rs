@@ -1,17 +1,27 @@
-//! The reader of one transaction. It fetches many keys with one request, and remembers the keys
-//! that commands have read.
+//! The reader of one transaction. It saves round trips to the cluster, and remembers the keys that
+//! commands have read.
+//!
+//! - It fetches the keys that were announced together with the first one that is needed.
+//! - It fetches no key and no range twice.
+//! - It can *guess* that a key does not exist, and check many guesses with one request. Scripts
+//!   build the names of keys as they run, so nothing can announce them. Most of them do not exist.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::{Database, keyspace};
+use resp_server::prometheus::Counter;
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 use storage_tikv::{MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
+use super::scanned::ScannedKeys;
+
 /// Maximum number of keys that are fetched together.
 const FETCH_KEYS: usize = 256;
+/// Number of keys that a scan reads ahead.
+const SCAN_KEYS: usize = 64;
 /// Size of the fetched values, in bytes, at which the reader forgets them.
 pub(super) const MAX_CACHED_BYTES: usize = 8 << 20;
 
@@ -19,36 +29,47 @@ pub(super) struct TransactionReader<'a> {
     view: &'a View,
     /// Time limit for counting the keys of a column.
     timeout: Duration,
+    /// Counts the fetches and the scans that reach the cluster.
+    reads: &'a Counter,
     state: Mutex<State<'a>>,
 }
 
 struct State<'a> {
     cache: HashMap<Bytes, Option<Bytes>>,
     cached_bytes: usize,
-    /// Keys that commands will probably read next. They are fetched together with the next key
-    /// that is missing.
-    expected: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
+    scanned: ScannedKeys,
+    /// Keys that the current command will probably read next.
+    announced: VecDeque<Bytes>,
+    /// The keys that the requests name.
+    declared: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
+    /// The metadata keys that were reported as absent without a fetch; `None` if guessing is off.
+    guesses: Option<BTreeSet<Bytes>>,
     /// The metadata records that were read. Each change of a key writes its metadata, so locks on
     /// the metadata also protect the other records.
     metadata_keys: BTreeSet<Bytes>,
 }
 
 impl<'a> TransactionReader<'a> {
-    /// Creates a reader that fetches the `expected` keys in advance.
+    /// Creates a reader that fetches the `declared` keys in advance.
     pub(super) fn new(
         view: &'a View,
-        expected: impl Iterator<Item = Bytes> + Send + 'a,
+        declared: impl Iterator<Item = Bytes> + Send + 'a,
         timeout: Duration,
+        reads: &'a Counter,
     ) -> Self {
         let state = State {
             cache: HashMap::new(),
             cached_bytes: 0,
-            expected: Box::new(expected),
+            scanned: ScannedKeys::default(),
+            announced: VecDeque::new(),
+            declared: Box::new(declared),
+            guesses: None,
             metadata_keys: BTreeSet::new(),
         };
         Self {
             view,
             timeout,
+            reads,
             state: Mutex::new(state),
         }
     }
@@ -66,8 +87,12 @@ impl<'a> TransactionReader<'a> {
                 state.cached_bytes = 0;
             }
 
-            let expected = state.expected.by_ref().take(FETCH_KEYS - 1);
-            let keys: Vec<_> = expected.chain([key.clone()]).collect();
+            let announced = std::iter::from_fn(|| state.announced.pop_front());
+            let expected = announced.chain(&mut state.declared);
+            let unknown = expected.filter(|key| !state.cache.contains_key(key));
+            let keys = BTreeSet::from_iter(unknown.take(FETCH_KEYS - 1).chain([key.clone()]));
+
+            self.reads.inc();
             let values = self
                 .view
                 .multi_get(&Vec::from_iter(keys.iter().map(AsRef::as_ref)))?;
@@ -80,9 +105,60 @@ impl<'a> TransactionReader<'a> {
         Ok(state.cache[key].clone())
     }
 
+    /// Calls `work`, and meanwhile reports the keys whose metadata is not fetched yet as absent.
+    /// Then fetches these. Returns the result of `work`, and whether all guesses were right, unless
+    /// this fetch fails.
+    pub(super) fn guessing<T>(&self, work: impl FnOnce() -> T) -> (T, Result<bool>) {
+        self.state().guesses = Some(BTreeSet::new());
+        let result = work();
+
+        let guesses = self.state().guesses.take().unwrap_or_default();
+        self.state().announced = guesses.iter().cloned().collect();
+        let were_right = guesses
+            .iter()
+            .try_fold(true, |so_far, key| Ok(self.fetch(key)?.is_none() && so_far));
+        (result, were_right)
+    }
+
     /// Returns the metadata keys that were read since the last call.
     pub(super) fn take_metadata_keys(&self) -> BTreeSet<Bytes> {
         std::mem::take(&mut self.state().metadata_keys)
+    }
+
+    /// Fetches the keys of `range`, in pages.
+    fn fetch_keys(
+        &self,
+        range: KeyRange,
+        direction: Direction,
+    ) -> impl Iterator<Item = Vec<Result<Bytes>>> + Send + use<'_, 'a> {
+        let mut keys = self.view.scan_keys(&range, direction);
+        let mut unread = Some(range).filter(|range| !range.is_empty());
+
+        std::iter::from_fn(move || {
+            let page = Vec::from_iter(keys.by_ref().take(SCAN_KEYS));
+            if let Some(range) = unread.take() {
+                self.reads.inc();
+                if let Ok(first) = Result::<Vec<_>>::from_iter(page.iter().cloned()) {
+                    self.state()
+                        .scanned
+                        .add(&range, direction, &first, SCAN_KEYS);
+                }
+            }
+            (!page.is_empty()).then_some(page)
+        })
+    }
+}
+
+impl State<'_> {
+    /// Returns true if the metadata `key` may be reported as absent, and notes this guess.
+    fn guess(&mut self, key: &Bytes) -> bool {
+        match &mut self.guesses {
+            Some(guesses) if guesses.contains(key) => true,
+            Some(guesses) if guesses.len() < FETCH_KEYS && !self.cache.contains_key(key) => {
+                guesses.insert(key.clone())
+            }
+            _ => false,
+        }
     }
 }
 
@@ -94,10 +170,16 @@ impl Reader for TransactionReader<'_> {
         }
 
         let key = Bytes::copy_from_slice(key);
-        let value = self.fetch(&key)?;
+        if Database::of_value_key(&key).is_none() {
+            return self.fetch(&key);
+        }
+
+        let is_guessed = self.state().guess(&key);
+        let value = if is_guessed { None } else { self.fetch(&key)? };
+
         let read = &mut self.state().metadata_keys;
         // With more metadata records, a transaction cannot write anyway.
-        if Database::of_value_key(&key).is_some() && read.len() <= MAX_BATCH_KEYS {
+        if read.len() <= MAX_BATCH_KEYS {
             read.insert(key);
         }
         Ok(value)
@@ -109,27 +191,28 @@ impl Reader for TransactionReader<'_> {
 
     fn prefetch(&self, keys: &[&[u8]]) {
         let possible = keys.iter().filter(|key| key.len() <= MAX_KEY_BYTES);
-        let keys = Vec::from_iter(possible.map(|key| Bytes::copy_from_slice(key)));
-        self.state().expected = Box::new(keys.into_iter());
+        self.state().announced = possible.map(|key| Bytes::copy_from_slice(key)).collect();
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        self.reads.inc();
         self.view.scan(range, direction)
     }
 
     /// Reads a few keys ahead, and expects that the command reads their metadata.
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let mut keys = self.view.scan_keys(range, direction);
-        let pages = std::iter::from_fn(move || {
-            let page: Vec<_> = keys.by_ref().take(64).collect();
-            let metadata_keys =
-                Vec::from_iter(page.iter().flatten().filter_map(keyspace::metadata_key_of));
-            if !metadata_keys.is_empty() {
-                self.state().expected = Box::new(metadata_keys.into_iter());
+        let (known, rest) = self.state().scanned.start_of(range, direction);
+        let known = Vec::from_iter(known.into_iter().map(Ok));
+        let pages = std::iter::once(known).chain(self.fetch_keys(rest, direction));
+
+        let announce = |page: &Vec<Result<Bytes>>| {
+            let keys = page.iter().flatten().filter_map(keyspace::metadata_key_of);
+            let keys = VecDeque::from_iter(keys);
+            if !keys.is_empty() {
+                self.state().announced = keys;
             }
-            (!page.is_empty()).then_some(page)
-        });
-        Box::new(pages.flatten())
+        };
+        Box::new(pages.inspect(announce).flatten())
     }
 
     /// Counts the keys, but not the size of their values.

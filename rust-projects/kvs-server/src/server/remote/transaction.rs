@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use commands::{Database, Overlay};
+use commands::{CommandKind, Database, Overlay};
 use executor::Error::Storage;
-use executor::{Budget, Effects, Interpreter, Request, Result, Version, Watch, Watcher};
+use executor::{Body, Budget, Effects, Interpreter, Request, Result, Version, Watch, Watcher};
 use resp::Reply;
 use resp_server::Refusal;
 use storage::{Batch, Error, Op, Reader};
@@ -33,6 +33,10 @@ const MAX_LOCK_AGE: Duration = Duration::from_millis(500);
 /// Replaces both limits for jobs that were given up before. Under contention, they make more
 /// progress together than in many small transactions.
 const CONTENDED_TIME: Duration = Duration::from_secs(2);
+/// Number of times that a script may run on guesses, and the time of each run. Each run can go one
+/// step further in a chain of keys that name each other.
+const GUESSING_RUNS: usize = 4;
+const GUESSING_TIME: Duration = Duration::from_secs(1);
 
 thread_local! {
     static SCRIPTS: OnceCell<Interpreter> = const { OnceCell::new() };
@@ -158,7 +162,8 @@ fn attempt(store: &Store, view: &View, jobs: &[&[Request]]) -> Result<Attempt> {
     store.local.set_keyspace_events(events);
 
     let keys_of = |job: usize| jobs[job].iter().flat_map(Request::keys);
-    let reader = &TransactionReader::new(view, (0..jobs.len()).flat_map(keys_of), store.timeout);
+    let declared = (0..jobs.len()).flat_map(keys_of);
+    let reader = &TransactionReader::new(view, declared, store.timeout, &store.reads);
     let mut transaction = Transaction {
         store,
         view,
@@ -282,13 +287,69 @@ impl Transaction<'_, '_> {
             }
         }
 
-        let store = self.store;
         let began = Instant::now();
         let budget = Budget {
-            scripts: store.clients.settings().script_limits(),
-            ..store.budget
+            scripts: self.store.clients.settings().script_limits(),
+            ..self.store.budget
         };
-        let reply = SCRIPTS.with(|scripts| {
+        let reply = match request.body() {
+            Body::Command(call) if call.command().kind() == CommandKind::Script => {
+                self.execute_script(request, &budget, effects)
+            }
+            _ => self.execute_once(request, &budget, effects),
+        };
+
+        if request.can_be_slow() {
+            self.slow_time += began.elapsed();
+        }
+        reply
+    }
+
+    /// Runs a script on the guess that its undeclared keys do not exist. If one of them does, runs
+    /// it again, now with all keys that it has asked for. The last run does not guess.
+    fn execute_script(
+        &mut self,
+        request: &Request,
+        budget: &Budget,
+        effects: &mut Effects,
+    ) -> Result<Reply> {
+        // A wrong guess can lead a script into an endless loop.
+        let mut short_budget = *budget;
+        short_budget.scripts.time = budget.scripts.time.min(GUESSING_TIME);
+
+        for _ in 0..GUESSING_RUNS {
+            let run = || self.execute_once(request, &short_budget, effects);
+            let (reply, were_right) = self.reader.guessing(run);
+            let has_timed_out = matches!(reply, Err(executor::Error::Timeout(_)));
+            if matches!(were_right, Ok(true)) && !has_timed_out {
+                return reply;
+            }
+
+            // The overlay may have counted keys that were only guessed.
+            let overlay = std::mem::replace(&mut self.overlay, Overlay::new(self.reader));
+            self.overlay = Overlay::with_changes(self.reader, overlay.into_changes());
+            self.reader.take_metadata_keys();
+            effects.clear();
+
+            if matches!(reply, Err(executor::Error::ScriptKilled)) {
+                return reply;
+            }
+            were_right?;
+            if has_timed_out {
+                break;
+            }
+        }
+        self.execute_once(request, budget, effects)
+    }
+
+    fn execute_once(
+        &self,
+        request: &Request,
+        budget: &Budget,
+        effects: &mut Effects,
+    ) -> Result<Reply> {
+        let store = self.store;
+        SCRIPTS.with(|scripts| {
             let scripts = scripts.get_or_init(|| {
                 Interpreter::new(budget.clock).listed_in(store.running_scripts.clone())
             });
@@ -297,13 +358,8 @@ impl Transaction<'_, '_> {
                 watcher: Some(self),
                 ..executor::View::new(&self.overlay, store.time_of(self.view), &store.local)
             };
-            executor::execute(request, &view, &budget, effects)
-        });
-
-        if request.can_be_slow() {
-            self.slow_time += began.elapsed();
-        }
-        reply
+            executor::execute(request, &view, budget, effects)
+        })
     }
 
     /// Returns true if a key that has no record was not written after `since`, except for the

@@ -15,7 +15,7 @@ use resp::{Client, Reply};
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use test_support::client_commands::exchange;
 use test_support::{
-    DEADLINE, FakeClock, Process, call, connect, free_ports, memory_bytes, skip, until,
+    DEADLINE, FakeClock, Process, call, connect, free_ports, info_number, memory_bytes, skip, until,
 };
 
 use crate::support::TikvCluster;
@@ -169,6 +169,43 @@ fn assert_changes_count_once(mut cluster: TikvCluster, fault: impl FnOnce(&mut T
         "{extra}"
     );
     assert_eq!(read(READ_ACCOUNTS), 0);
+}
+
+#[test]
+fn script_fetches_its_undeclared_keys_together() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    pipeline(client, &["MSET k7 1 k70 2"]);
+
+    let add_up = "local sum = 0
+        for n = 1, 200 do sum = sum + (redis.call('GET', 'k' .. n) or 0) end
+        return sum";
+    assert_eq!(call(client, &["EVAL", add_up, "0"]), Reply::Integer(3));
+
+    // The server's own tasks read too.
+    let reads = info_number(port, "store_reads");
+    assert!(reads < 100, "{reads} reads");
+}
+
+#[test]
+fn wrong_guesses_about_a_scripts_keys_have_no_effect() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    pipeline(client, &["MSET a b b c c d d e e f f g g end"]);
+
+    // This chain is longer than the number of runs that may guess.
+    let follow = "local key = 'a'
+        while key ~= 'end' do
+            key = redis.call('GET', key) or redis.call('SET', 'lost', key) and 'end'
+        end
+        return redis.call('INCR', 'runs')";
+    assert_eq!(call(client, &["EVAL", follow, "0"]), Reply::Integer(1));
+    assert_eq!(pipeline(client, &["EXISTS lost"]), Some(Reply::Integer(0)));
+
+    let wait = "while redis.call('EXISTS', 'a') == 0 do end return 1";
+    assert_eq!(call(client, &["EVAL", wait, "0"]), Reply::Integer(1));
 }
 
 #[test]
