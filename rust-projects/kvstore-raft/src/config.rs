@@ -62,9 +62,10 @@ pub struct Config {
     #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
     pub segment_bytes: u64,
-    /// Memory in which the storage engine caches values, in MiB
-    #[arg(long, value_name = "MIB", default_value_t = 64)]
-    pub cache_mib: u32,
+    /// Memory in which the storage engine caches values, in MiB [default: an eighth of the memory
+    /// of the machine or the container]
+    #[arg(long, value_name = "MIB")]
+    pub cache_mib: Option<u32>,
     /// Options for Redis clients.
     #[command(flatten)]
     pub clients: resp_server::ClientOptions,

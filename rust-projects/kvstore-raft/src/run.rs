@@ -147,7 +147,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         inbox.timed_files(),
         &config.data_dir,
         config.segment_bytes,
-        (config.cache_mib as usize) << 20,
+        resp_server::cache_bytes(config.cache_mib),
     );
     let opened = opened.map_err(DataDirError::from)?;
     let supervisor = Supervisor {

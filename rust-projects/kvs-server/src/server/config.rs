@@ -68,9 +68,10 @@ pub struct Args {
     #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     pub sync_interval_ms: u64,
 
-    /// Memory in which the engine kvs caches values, in MiB
-    #[arg(long, value_name = "MIB", default_value_t = 64)]
-    pub cache_mib: u32,
+    /// Memory in which the engine kvs caches values, in MiB [default: an eighth of the memory of
+    /// the machine or the container]
+    #[arg(long, value_name = "MIB")]
+    pub cache_mib: Option<u32>,
 
     /// Maximum length of a value, in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 512 << 20, value_parser = clap::value_parser!(u64).range(1..=512 << 20))]
@@ -200,7 +201,7 @@ impl Config {
                 }
                 Sync::Never => SyncPolicy::Never,
             },
-            cache_bytes: (args.cache_mib as usize) << 20,
+            cache_bytes: resp_server::cache_bytes(args.cache_mib),
             clients: args.clients.clone(),
             max_value_bytes: usize::try_from(args.max_value_bytes).unwrap_or(usize::MAX),
             threads: args.threads.map_or_else(default_threads, usize::from),

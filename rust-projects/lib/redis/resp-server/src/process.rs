@@ -1,5 +1,6 @@
 //! The server's process: its use of memory and processor time, and the signals that stop it.
 
+use std::path::Path;
 use std::{fs, io};
 
 use tokio::runtime::Builder;
@@ -42,6 +43,38 @@ impl Usage {
 /// Returns the memory of the machine, in bytes; `None` if the system has no `/proc`.
 pub(crate) fn system_memory_bytes() -> Option<u64> {
     size_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")
+}
+
+/// Returns the size of the engine's cache in bytes: `mib` MiB, or by default an eighth of the
+/// memory that this process may use. If that is unknown, the default is 64 MiB.
+pub fn cache_bytes(mib: Option<u32>) -> usize {
+    let read = |path: &Path| fs::read_to_string(path).ok();
+    let limits = [system_memory_bytes(), control_group_limit(read)];
+    let default = limits.into_iter().flatten().min().map(|bytes| bytes / 8);
+
+    let bytes = mib.map(|mib| u64::from(mib) << 20).or(default);
+    bytes.map_or(64 << 20, |bytes| bytes.try_into().unwrap_or(usize::MAX))
+}
+
+/// Returns the lowest limit on memory among the control groups of this process, in bytes.
+/// Containers and systemd set such limits. `read` returns the text of a file; see `man 7 cgroups`.
+fn control_group_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let mut limits = Vec::new();
+    for line in read(Path::new("/proc/self/cgroup"))?.lines() {
+        // A line is `id:controllers:path`. Version 2 of control groups names no controllers.
+        let (root, file, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            [_, "", group] => ("/sys/fs/cgroup", "memory.max", group),
+            [_, "memory", group] => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes", group),
+            _ => continue,
+        };
+
+        // The limits of the parent groups apply too. A group without a limit has the text `max`.
+        for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            let text = read(&Path::new(root).join(group).join(file));
+            limits.extend(text.and_then(|text| text.trim().parse::<u64>().ok()));
+        }
+    }
+    limits.into_iter().min()
 }
 
 /// Returns the size after `name` in the `text` of a file in `/proc`, in bytes.
@@ -91,5 +124,33 @@ mod tests {
             (2048, 3072)
         );
         assert_eq!((usage.user_seconds, usage.system_seconds), (1.5, 0.25));
+    }
+
+    fn limit_with(files: &[(&str, &str)]) -> Option<u64> {
+        control_group_limit(|path| {
+            let (_, text) = files.iter().find(|(name, _)| path == Path::new(name))?;
+            Some((*text).to_owned())
+        })
+    }
+
+    #[test]
+    fn lowest_memory_limit_of_all_parent_groups_counts() {
+        let service = [
+            ("/proc/self/cgroup", "0::/system.slice/kvs.service\n"),
+            (
+                "/sys/fs/cgroup/system.slice/kvs.service/memory.max",
+                "max\n",
+            ),
+            ("/sys/fs/cgroup/system.slice/memory.max", "1000\n"),
+            ("/sys/fs/cgroup/memory.max", "2000\n"),
+        ];
+        assert_eq!(limit_with(&service), Some(1000));
+        assert_eq!(limit_with(&service[..2]), None);
+
+        let old_container = [
+            ("/proc/self/cgroup", "5:cpu:/docker/1\n4:memory:/docker/1\n"),
+            ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "500\n"),
+        ];
+        assert_eq!(limit_with(&old_container), Some(500));
     }
 }
