@@ -1,7 +1,6 @@
 //! The cached parts of one segment. The cache decides which of them are loaded.
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -38,32 +37,19 @@ impl Used {
 #[derive(Debug)]
 pub(super) struct Block {
     pub(super) used: Used,
-    /// Number of valid bytes: fewer than `BLOCK` if the segment ended within this block when the
-    /// block was created.
-    pub(super) len: u32,
-    pub(super) bytes: [u8; BLOCK],
+    /// Fewer than [`BLOCK`] bytes if the segment ended within this block when the block was
+    /// created. They have their own allocation: a few bytes more than [`BLOCK`] would make the
+    /// allocator round up by a quarter.
+    pub(super) bytes: Box<[u8]>,
 }
 
 impl Block {
     /// Creates a block that consists of `parts`, which have at most [`BLOCK`] bytes together.
     pub(super) fn of(parts: &[&[u8]]) -> Arc<Self> {
-        let mut shared = Arc::new(Self {
+        Arc::new(Self {
             used: Used::default(),
-            len: 0,
-            bytes: [0; BLOCK],
-        });
-
-        let block = Arc::get_mut(&mut shared).expect("the block is new");
-        for part in parts {
-            block.bytes[block.len as usize..][..part.len()].copy_from_slice(part);
-            block.len += part.len() as u32;
-        }
-        shared
-    }
-
-    #[inline]
-    pub(super) fn get(&self, range: Range<usize>) -> Option<&[u8]> {
-        self.bytes[..self.len as usize].get(range)
+            bytes: parts.concat().into(),
+        })
     }
 }
 
@@ -81,6 +67,8 @@ pub(super) struct Blocks {
     /// The long values, by their offsets divided by [`LONG_VALUE_BYTES`]. No two of them can have
     /// the same index.
     pub(super) long_values: Box<[ArcSwapOption<LongValue>]>,
+    /// For each slot of `long_values`, whether its value was ever read.
+    pub(super) were_read: Box<[AtomicBool]>,
 }
 
 impl Blocks {
@@ -92,6 +80,7 @@ impl Blocks {
             long_values: indexes(LONG_VALUE_BYTES)
                 .map(|_| ArcSwapOption::empty())
                 .collect(),
+            were_read: indexes(LONG_VALUE_BYTES).map(|_| false.into()).collect(),
         }
     }
 }

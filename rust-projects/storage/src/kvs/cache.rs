@@ -4,8 +4,9 @@
 //! # What it is
 //!
 //! Each segment has a table with one slot for each 4 KiB of its file; a slot can hold the bytes of
-//! its block. A second table holds the values of 8 KiB and more, which readers share without a
-//! copy. All tables have one budget, and [`eviction`](super::eviction) decides what stays.
+//! its block. A second table holds the values of 8 KiB and more, from their second read on.
+//! Readers share these without a copy. All tables have one budget, and
+//! [`eviction`](super::eviction) decides what stays.
 //!
 //! # What it guarantees
 //!
@@ -28,6 +29,7 @@
 
 use std::cell::Cell;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -57,19 +59,19 @@ pub(super) fn warm<const N: usize>(segments: &SegmentSet, locations: [Option<Val
         Some((segments.with(location.segment, slot)??, location))
     });
 
-    // Borrow all blocks before this loop, because borrowing waits for the earlier loads.
-    for (block, location) in blocks.iter().flatten() {
-        if let Some(block) = &**block {
-            let start = location.offset as usize % BLOCK;
-            let len = location.len as usize;
-            let byte = |at: usize| block.bytes[at.min(BLOCK - 1)];
-            std::hint::black_box((
-                block.len,
-                byte(start),
-                byte(start + len / 2),
-                byte(start + len),
-            ));
-        }
+    // Borrow all blocks first, because borrowing waits for the earlier loads.
+    let values = blocks.each_ref().map(|found| {
+        let (block, location) = found.as_ref()?;
+        let rest = block
+            .as_ref()?
+            .bytes
+            .get(location.offset as usize % BLOCK..)?;
+        Some(&rest[..rest.len().min(location.len as usize + CHECK_LEN)])
+    });
+
+    for value in values.into_iter().flatten() {
+        let middle = value.get(value.len() / 2);
+        std::hint::black_box([value.first(), middle, value.last()].map(Option::<&u8>::copied));
     }
 }
 
@@ -82,7 +84,7 @@ pub(super) fn value_at(segment: &Segment, key: &[u8], location: ValueLocation) -
 
     let block = segment.blocks.get()?.slots.get(start / BLOCK)?.load();
     let block = block.as_ref()?;
-    let value = record_value(key, block.get(start % BLOCK..start % BLOCK + len)?)?;
+    let value = record_value(key, block.bytes.get(start % BLOCK..start % BLOCK + len)?)?;
     block.used.set();
     Some(Bytes::copy_from_slice(value))
 }
@@ -183,9 +185,7 @@ impl Cache {
                 return;
             };
             let old = slot.load_full();
-            let earlier = old
-                .as_ref()
-                .map_or(&[][..], |old| &old.bytes[..old.len as usize]);
+            let earlier = old.as_ref().map_or(&[][..], |old| &old.bytes);
             if earlier.len() != earlier_len {
                 continue;
             }
@@ -210,7 +210,7 @@ impl Cache {
             let needed_len = BLOCK.min(bytes.end - index * BLOCK);
             let block = blocks.slots.get(index).map(arc_swap::ArcSwapAny::load);
             block.is_some_and(|block| {
-                block.as_ref().map_or(0, |block| block.len) < needed_len as u32
+                block.as_ref().map_or(0, |block| block.bytes.len()) < needed_len
             })
         };
         let mut indexes = bytes.start / BLOCK..bytes.end.div_ceil(BLOCK);
@@ -236,7 +236,7 @@ impl Cache {
             let slot = &blocks.slots[index];
             match slot.load().as_ref() {
                 // Another thread has stored this block meanwhile.
-                Some(kept) if kept.len as usize >= content.len() => continue,
+                Some(kept) if kept.bytes.len() >= content.len() => continue,
                 // The segment has grown since the stored block was created.
                 Some(_) => {}
                 None => eviction.add_read(entry(blocks, Slot::Block { index })),
@@ -268,7 +268,11 @@ impl Cache {
             Some(bytes) => bytes,
             None => segment.read_value(key, version)?,
         };
-        if !allowance.spend(bytes.len()) {
+
+        // Many long values, such as the data of jobs, are read only once. Keeping one would take
+        // fresh memory, which costs more time than the read itself.
+        let was_read = blocks.were_read[index].swap(true, Ordering::Relaxed);
+        if !was_read || !allowance.spend(bytes.len()) {
             return Ok(bytes);
         }
 
@@ -323,7 +327,9 @@ fn value_in_blocks(
         }
 
         let offset = index * BLOCK;
-        let part = block.get(bytes.start.saturating_sub(offset)..BLOCK.min(bytes.end - offset))?;
+        let part = block
+            .bytes
+            .get(bytes.start.saturating_sub(offset)..BLOCK.min(bytes.end - offset))?;
         if part.len() == bytes.len() {
             // Most values lie within one block.
             return value_matches(key, part).then(|| Bytes::copy_from_slice(&part[..value_len]));
@@ -421,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn value_of_any_length_takes_one_read_and_is_then_cached() {
+    fn short_value_is_cached_at_once_and_long_one_when_read_again() {
         let (fs, reads) = disk();
         let segment = segment(&fs, 1);
         let cache = Cache::new(1 << 20);
@@ -439,9 +445,10 @@ mod tests {
         ];
         for (mark, len) in (0..).zip(lens) {
             let value = append(&segment, mark, len);
-            check(&cache, &segment, &value);
-            check(&cache, &segment, &value);
-            assert_eq!(reads.swap(0, Ordering::Relaxed), 1, "{len} bytes");
+            (0..3).for_each(|_| check(&cache, &segment, &value));
+
+            let expected = if len < LONG_VALUE_BYTES { 1 } else { 2 };
+            assert_eq!(reads.swap(0, Ordering::Relaxed), expected, "{len} bytes");
         }
     }
 
@@ -452,6 +459,7 @@ mod tests {
         let cache = Cache::new(25_000);
 
         let values = [10_000, 10_000, 10_000, 30_000].map(|len| append(&segment, 1, len));
+        check(&cache, &segment, &values[0]);
         for value in values.iter().cycle().take(10 * MISSES_PER_ADMISSION) {
             check(&cache, &segment, value);
             let slots = segment.blocks().long_values.iter();

@@ -88,7 +88,7 @@ impl EngineInner {
         let _checkpointing = lock(&self.checkpointing);
         // Compaction must not replace segments while their files are being linked.
         let _housekeeping = lock(&self.housekeeping);
-        let active = Arc::clone(&lock(&self.writer).active);
+        let active = Arc::clone(&self.writer.lock().active);
         self.commit(CommitMode::ForceSync)?;
 
         let mut ids = Vec::new();

@@ -24,7 +24,6 @@ use bytes::Bytes;
 
 use super::index::{Scan, ScanPart, Version, Visibility};
 use super::shared::{EngineInner, Writer};
-use crate::mutex::lock;
 use crate::{Direction, KeyRange, Seq};
 
 /// Minimum number of keys in a clearing. Fewer keys get their tombstones at once.
@@ -150,7 +149,7 @@ impl EngineInner {
         }
 
         // Further clearings may have begun meanwhile, and another thread may have finished some.
-        let mut writer = lock(&self.writer);
+        let mut writer = self.writer.lock();
         let last_finished = begun.last().and_then(|last| last.tombstone.range_id());
         let list = self.clearings.list.load_full();
         let finished_len =
@@ -179,10 +178,11 @@ impl EngineInner {
                 return true;
             }
 
-            let mut writer = lock(&self.writer);
+            let mut writer = self.writer.lock();
             for item in slice {
                 self.apply_clearing(&mut writer, &item.key);
             }
+            parking_lot::MutexGuard::unlock_fair(writer);
         }
         false
     }
@@ -210,6 +210,7 @@ mod tests {
     use proptest::prelude::*;
 
     use crate::file::fault::FaultFs;
+    use crate::kvs::compaction::Activity;
     use crate::kvs::{LogEngine, Options};
     use crate::{Batch, Direction, Engine, KeyRange, Op, Reader, Snapshots};
 
@@ -380,7 +381,7 @@ mod tests {
                         let may_continue = || left.replace(left.get().saturating_sub(1)) > 0;
                         engine.shared.finish_clearings(&may_continue);
                     }
-                    Step::Compact => while engine.shared.compact(&|_| true).unwrap() {},
+                    Step::Compact => while engine.shared.compact(Activity::Idle, &|_| true).unwrap() {},
                     Step::Reopen => {
                         snapshots.clear();
                         drop(engine);

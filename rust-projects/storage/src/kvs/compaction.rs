@@ -17,16 +17,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
+use parking_lot::MutexGuard;
 
-use super::format::{Change, Frame, HEADER_LEN, PlacedRecord, version_len};
+use super::format::{Change, Frame, PlacedRecord, version_len};
+use super::frames::Frames;
 use super::hint::hint_path;
 use super::index::{Positions, Version};
+use super::key_list::KeyList;
 use super::output::Output;
-use super::plan::{KeyList, Move, Plan, RangeMove, Replaced};
+use super::plan::{Move, Plan, RangeMove, Replaced};
 use super::reserve::Purpose;
-use super::segment::{self, AtDamage, PinnedRecords, Segment};
-use super::shared::EngineInner;
+use super::segment::{self, PinnedRecords, Segment};
+use super::shared::{EngineInner, Writer};
 use super::write::CommitMode;
 use crate::mutex::lock;
 use crate::{Error, Result};
@@ -34,8 +36,8 @@ use crate::{Error, Result};
 /// Number of records that compaction handles at a time, for example each time it takes the writer's
 /// lock.
 const SLICE: usize = 256;
-/// Maximum total size of the segments that one compaction reads and keeps in memory, in bytes. A
-/// single segment may be larger, and small segments may be added.
+/// Maximum total size of the segments that one compaction reads, in bytes. It keeps all their keys
+/// in memory. A single segment may be larger, and small segments may be added.
 const MAX_READ_BYTES: u64 = 128 << 20;
 /// Maximum number of segments that one compaction reads.
 const MAX_VICTIMS: usize = 64;
@@ -70,14 +72,14 @@ pub(super) enum Activity {
 impl EngineInner {
     /// Compacts some segments if there is enough garbage, and returns whether it did. `pace` limits
     /// the speed and can cancel the work.
-    pub(super) fn compact(&self, pace: Pace<'_>) -> Result<bool> {
+    pub(super) fn compact(&self, activity: Activity, pace: Pace<'_>) -> Result<bool> {
         // Let a waiting checkpoint go first.
         drop(lock(&self.checkpointing));
         let mut replaced = lock(&self.housekeeping);
         // Removing the files may have failed after an earlier compaction: try again.
         self.remove_replaced(&mut replaced)?;
 
-        let victims = self.victims();
+        let victims = self.victims(activity);
         if victims.is_empty() {
             return Ok(false);
         }
@@ -134,7 +136,7 @@ impl EngineInner {
                 .map_err(|error| self.poison(&error))?;
             segment.reopen_file(&*self.options.files);
             self.publish(segment, &plan);
-            plan.moves = Vec::new();
+            plan.moves = KeyList::default();
         }
 
         // Commit first: a record may be dropped only when the record that superseded it is durable,
@@ -186,7 +188,7 @@ impl EngineInner {
     /// returns the share of garbage in percent from which a segment is compacted. The more
     /// memory they take, the lower is the share.
     fn least_garbage_for_memory(&self) -> Option<u64> {
-        let memory = lock(&self.writer).key_memory;
+        let memory = self.writer.lock().key_memory;
         let least = |bytes: u64, always_allowed: u64| {
             let allowed = memory.live.max(always_allowed);
             (bytes > allowed).then(|| (LEAST_GARBAGE * allowed).div_ceil(bytes))
@@ -224,16 +226,27 @@ impl EngineInner {
     /// share of garbage in the whole store is too high, also segments with at least
     /// [`LEAST_GARBAGE`] percent of garbage. If disk space is scarce, or the garbage takes too
     /// much memory, less garbage is enough.
-    pub(super) fn victims(&self) -> Vec<Arc<Segment>> {
-        let active = lock(&self.writer).active.id();
+    pub(super) fn victims(&self, activity: Activity) -> Vec<Arc<Segment>> {
+        let active = self.writer.lock().active.id();
         let oldest = self.snapshots.oldest();
         let all = self.segments.all();
-        let sealed: Vec<_> = all
+        let mut sealed: Vec<_> = all
             .iter()
             .filter(|segment| segment.is_sealed() && segment.id() != active)
             .collect();
 
+        // Clients often overwrite what they have just written, so the newest segment of the log
+        // will soon have fewer records to copy (Rosenblum and Ousterhout, *The Design and
+        // Implementation of a Log-Structured File System*, 1992, section 3.6).
         let is_scarce = self.is_space_scarce();
+        if activity == Activity::Busy
+            && !is_scarce
+            && self.least_garbage_for_memory().is_none()
+            && let Some(newest) = sealed.iter().rposition(|segment| segment::is_log(segment))
+        {
+            sealed.remove(newest);
+        }
+
         let least = if is_scarce {
             Some(SCARCE_SPACE_GARBAGE)
         } else {
@@ -338,44 +351,34 @@ impl EngineInner {
         plan: &mut Plan,
         pace: Pace<'_>,
     ) -> Result<bool> {
-        let bytes = Bytes::from(victim.read_all()?);
         let positions = self.positions();
         let ranges = self.ranges_in(victim.id());
         let mut step = CopyStep {
             shared: self,
             victims,
             victim,
-            bytes: &bytes,
             positions,
             ranges,
             output,
             plan,
         };
 
-        let mut done = HEADER_LEN as u64;
-        let mut may_continue = true;
-        let mut failure = Ok(());
-        let scan = segment::scan(&bytes, &victim.header, AtDamage::Stop, |frame| {
-            if may_continue && failure.is_ok() {
-                failure = step.frame(&frame);
-                let end = frame.offset + frame.frame_len() as u64;
-                may_continue = pace(end - done);
-                done = end;
+        // Damage is an error. Unreadable records are never dropped: the operator must repair the
+        // directory.
+        let mut frames = Frames::new(victim);
+        while let Some(frame) = frames.next()? {
+            step.frame(&frame)?;
+            if !pace(frame.frame_len() as u64) {
+                return Ok(false);
             }
-        });
-
-        failure?;
-        match scan.damage {
-            // Unreadable records are never dropped: the operator must repair the directory.
-            Some(damage) => Err(Error::corrupt(&victim.path, damage.offset, damage.what)),
-            None => Ok(may_continue),
         }
+        Ok(true)
     }
 
     /// Returns the ids of the range deletions whose records are in `segment`, by the offset at
     /// which each record ends.
     fn ranges_in(&self, segment: u32) -> BTreeMap<u32, u32> {
-        let writer = lock(&self.writer);
+        let writer = self.writer.lock();
         let here = writer
             .ranges
             .iter()
@@ -398,20 +401,15 @@ impl EngineInner {
         self.segments
             .limit_open_files(&segment, &self.options.files);
 
-        // Writers can take the lock between two slices.
-        for slice in plan.moves.chunks(SLICE) {
-            let _writer = lock(&self.writer);
-            for (at, Move { key, from, to }) in slice.iter().enumerate() {
-                self.index.warm(slice, at, |moved| &moved.key);
-                let is_newest = self.index.relocate(key, *from, *to) == Some(true);
-                if is_newest {
-                    let len = version_len(key.len(), from.value_len());
-                    segment.live.fetch_add(len as i64, Ordering::Relaxed);
-                }
+        self.change_in_slices(&plan.moves, |_, key, Move { from, to }| {
+            let is_newest = self.index.relocate(key, from, to) == Some(true);
+            if is_newest {
+                let len = version_len(key.len(), from.value_len());
+                segment.live.fetch_add(len as i64, Ordering::Relaxed);
             }
-        }
+        });
 
-        let mut writer = lock(&self.writer);
+        let mut writer = self.writer.lock();
         for RangeMove { id, to } in &plan.range_moves {
             if let Some(range) = writer.ranges.get_mut(id) {
                 range.segment = segment.id();
@@ -477,25 +475,35 @@ impl EngineInner {
     /// Stops counting the removed records of the keys `stale`. Drops the tombstones that no longer
     /// hide a record. No reader needs them either, because compaction copies each value that a
     /// reader can see.
-    fn settle(&self, stale: &KeyList) {
-        for ranges in stale.ranges.chunks(SLICE) {
-            let keys: Vec<_> = ranges
-                .iter()
-                .map(|range| &stale.bytes[range.clone()])
-                .collect();
-
-            let mut writer = lock(&self.writer);
-            for (at, key) in keys.iter().enumerate() {
-                self.index.warm(&keys, at, |key| key);
-                writer.key_memory.remove_stale(key);
-                if let Some((0, newest)) = self.index.forget_stale(key)
-                    && !newest.is_put()
-                {
-                    self.index.remove(key, || self.positions());
-                    self.release_record(&mut writer, &newest, key.len());
-                    writer.key_memory.change(key, Some(newest), None);
-                }
+    fn settle(&self, stale: &KeyList<()>) {
+        self.change_in_slices(stale, |writer, key, ()| {
+            writer.key_memory.remove_stale(key);
+            if let Some((0, newest)) = self.index.forget_stale(key)
+                && !newest.is_put()
+            {
+                self.index.remove(key, || self.positions());
+                self.release_record(writer, &newest, key.len());
+                writer.key_memory.change(key, Some(newest), None);
             }
+        });
+    }
+
+    /// Calls `change` for each of `keys` under the writer's lock. After each slice, a waiting
+    /// client gets the lock.
+    fn change_in_slices<T: Copy>(&self, keys: &KeyList<T>, change: impl Fn(&mut Writer, &[u8], T)) {
+        let mut keys = keys.iter().peekable();
+        while keys.peek().is_some() {
+            // Most of the work is waiting for memory, which needs no lock.
+            let slice = Vec::from_iter(keys.by_ref().take(SLICE));
+            for at in 0..slice.len() {
+                self.index.warm(&slice, at, |(key, _)| key);
+            }
+
+            let mut writer = self.writer.lock();
+            for (key, value) in slice {
+                change(&mut writer, key, value);
+            }
+            MutexGuard::unlock_fair(writer);
         }
     }
 }
@@ -521,7 +529,6 @@ struct CopyStep<'a, 'o> {
     shared: &'a EngineInner,
     victims: &'a [Arc<Segment>],
     victim: &'a Segment,
-    bytes: &'a Bytes,
     positions: Positions,
     ranges: BTreeMap<u32, u32>,
     output: &'o mut Option<Output>,
@@ -554,7 +561,7 @@ impl CopyStep<'_, '_> {
                 let version = Version::put(seq, segment, offset, value.len() as u32);
                 match self.need(key, version) {
                     NeededBy::NoReader => {
-                        self.plan.stale.push(key);
+                        self.plan.stale.push(key, ());
                         return Ok(());
                     }
                     NeededBy::OlderReaders if self.positions.open.last() >= Some(&seq) => {
@@ -602,11 +609,7 @@ impl CopyStep<'_, '_> {
     fn copy(&mut self, placed: &PlacedRecord<'_>, key: &[u8], from: Version) -> Result<()> {
         let (segment, offset) = self.push(placed)?;
         let to = from.moved_to(segment, offset);
-        self.plan.moves.push(Move {
-            key: self.bytes.slice_ref(key),
-            from,
-            to,
-        });
+        self.plan.moves.push(key, Move { from, to });
         Ok(())
     }
 
@@ -672,8 +675,20 @@ mod tests {
             });
             true
         };
-        assert!(engine.shared.compact(&delete_once).unwrap());
+        assert!(engine.shared.compact(Activity::Idle, &delete_once).unwrap());
         assert!(disk.used_bytes() < 210_000, "{}", disk.used_bytes());
+    }
+
+    #[test]
+    fn newest_segment_is_compacted_only_while_the_engine_is_idle() {
+        let engine = open(&FaultFs::new(), 1000);
+        // Each value fills a segment. The last one is in the active segment.
+        (0..3).for_each(|_| engine.put(b"key", &[7; 800]).unwrap());
+
+        for (activity, segments) in [(Activity::Busy, 2), (Activity::Idle, 1)] {
+            engine.shared.maintain(activity, &|_| true).unwrap();
+            assert_eq!(engine.stats().segments, segments);
+        }
     }
 
     #[test]
@@ -681,10 +696,7 @@ mod tests {
         let disk = FaultFs::new();
         let engine = open(&disk, 100);
         (0..10).for_each(|number| engine.put(&[number], &[7; 100]).unwrap());
-        engine
-            .shared
-            .maintain(super::Activity::Busy, &|_| false)
-            .unwrap();
+        engine.shared.maintain(Activity::Busy, &|_| false).unwrap();
         let segments = engine.shared.segments.all();
         assert!(!disk.exists(&hint_path(&segments[5].path)).unwrap());
     }
@@ -709,14 +721,14 @@ mod tests {
                 });
                 true
             };
-            assert!(shared.compact(&start_checkpoint).unwrap());
+            assert!(shared.compact(Activity::Idle, &start_checkpoint).unwrap());
             let is_copied = |_| disk.exists("/copy/KEYPROOF".as_ref()).unwrap();
-            assert!(shared.compact(&is_copied).unwrap());
+            assert!(shared.compact(Activity::Idle, &is_copied).unwrap());
         });
     }
 
     #[test]
-    fn compaction_keeps_at_most_three_segments_in_memory() {
+    fn one_round_of_compaction_reads_at_most_three_segments() {
         let options = Options {
             files: Arc::new(FaultFs::new()),
             background: false,
@@ -736,7 +748,7 @@ mod tests {
         for segment in &shared.segments.all()[..19] {
             segment.len.store(segment_bytes, Ordering::Relaxed);
         }
-        let victims = shared.victims();
+        let victims = shared.victims(Activity::Idle);
         let bytes: u64 = victims.iter().map(|segment| segment.size()).sum();
         assert!(bytes <= 3 * segment_bytes, "{} segments", victims.len());
         assert_eq!(victims.last().unwrap().id(), 20, "a small segment is added");

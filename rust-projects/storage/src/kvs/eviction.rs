@@ -8,11 +8,11 @@
 use std::collections::VecDeque;
 use std::sync::Weak;
 
-use super::block::{Block, Blocks};
+use super::block::{BLOCK, Block, Blocks};
 
 /// Memory that a cached block takes, in bytes: the block, the counters of its `Arc`, and its entry.
 pub(super) const BLOCK_COST: usize =
-    size_of::<Block>() + 2 * size_of::<usize>() + size_of::<Entry>();
+    BLOCK + size_of::<Block>() + 2 * size_of::<usize>() + size_of::<Entry>();
 /// Maximum number of recently used entries that the hand passes before it evicts one anyway. Limits
 /// the time for which other threads wait for the lock.
 pub(super) const MAX_SPARED: usize = 64;

@@ -10,9 +10,11 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf, BufMut};
 
 use super::format::{Change, Frame, Header, put_bound, take_bound};
+use super::frames::Frames;
 use super::index::{Version, head};
+use super::key_list::KeyList;
 use super::reserve::Reserve;
-use super::segment::{self, AtDamage, Segment};
+use super::segment::Segment;
 use crate::file::FileSystem;
 use crate::log::{Cursor, put_varint};
 use crate::{Error, KeyRange, Result, Seq};
@@ -21,6 +23,9 @@ const MAGIC: &[u8; 8] = b"KPHINTS\x01";
 /// Length in bytes of the fields before the records: magic, segment id, salt, covered bytes, number
 /// of records, number of ranges, largest sequence number.
 const HEAD_LEN: usize = 8 + 4 + 8 + 8 + 4 + 4 + 8;
+
+/// Length in bytes that the fields of a record, without its key, rarely exceed.
+const USUAL_FIELDS_LEN: usize = 16;
 
 const PUT: u8 = 1;
 const TOMBSTONE: u8 = 2;
@@ -52,25 +57,25 @@ const BULKY_KEY: usize = 1024;
 
 /// Collects the records of a segment and encodes its hint file.
 #[derive(Debug)]
-pub(super) struct HintBuilder<'a> {
+pub(super) struct HintBuilder {
     header: Header,
-    records: Vec<HintRecord<'a>>,
+    records: KeyList<Version>,
     ranges: Vec<HintRange>,
     seq: Seq,
 }
 
-impl<'a> HintBuilder<'a> {
+impl HintBuilder {
     pub(super) fn new(header: Header) -> Self {
         Self {
             header,
-            records: Vec::new(),
+            records: KeyList::default(),
             ranges: Vec::new(),
             seq: 0,
         }
     }
 
     /// Adds the records of a frame, which must be intact.
-    pub(super) fn add_frame(&mut self, frame: &Frame<'a>) {
+    pub(super) fn add_frame(&mut self, frame: &Frame<'_>) {
         self.seq = self.seq.max(frame.seq);
 
         let segment = self.header.id;
@@ -80,11 +85,11 @@ impl<'a> HintBuilder<'a> {
             match placed.record.change {
                 Change::Put { key, value } => {
                     let version = Version::put(seq, segment, offset, value.len() as u32);
-                    self.records.push(HintRecord { key, version });
+                    self.records.push(key, version);
                 }
                 Change::Delete { key } => {
                     let version = Version::tombstone(seq, segment, offset);
-                    self.records.push(HintRecord { key, version });
+                    self.records.push(key, version);
                 }
                 Change::DeleteRange { range } => {
                     let record_len = 1 + range.encoded_len();
@@ -103,14 +108,14 @@ impl<'a> HintBuilder<'a> {
     /// Returns whether the keys are so long that writing them a second time costs more than the
     /// hint file saves.
     fn is_bulky(&self) -> bool {
-        let keys: usize = self.records.iter().map(|record| record.key.len()).sum();
-        keys > self.records.len() * BULKY_KEY
+        self.records.key_bytes() > self.records.len() * BULKY_KEY
     }
 
     /// Returns the bytes of the hint file. It is valid only if the segment has exactly `covered`
     /// bytes.
     pub(super) fn finish(self, covered: u64) -> Vec<u8> {
-        let mut out = Vec::with_capacity(HEAD_LEN + self.records.len() * 40);
+        let usual_len = self.records.key_bytes() + self.records.len() * USUAL_FIELDS_LEN;
+        let mut out = Vec::with_capacity(HEAD_LEN + usual_len);
         out.put_slice(MAGIC);
         out.put_u32_le(self.header.id);
         out.put_u64_le(self.header.salt);
@@ -127,7 +132,7 @@ impl<'a> HintBuilder<'a> {
             put_bound(&mut out, &range.range.end);
         }
 
-        for HintRecord { key, version } in sorted(&self.records) {
+        for (key, version) in sorted(&self.records) {
             out.push(if version.is_put() { PUT } else { TOMBSTONE });
             put_varint(&mut out, version.seq);
             put_varint(&mut out, u64::from(version.offset));
@@ -147,35 +152,26 @@ impl<'a> HintBuilder<'a> {
 /// Sorts the records by key, sequence number and offset.
 ///
 /// The comparison first uses the eight bytes that follow the common prefix of all keys, which are
-/// copied next to each record. They decide nearly every comparison, so the keys themselves, which
-/// are spread over the whole segment, are rarely read.
-fn sorted<'a>(records: &[HintRecord<'a>]) -> impl Iterator<Item = HintRecord<'a>> {
-    let first = records.first().map_or(&[][..], |record| record.key);
-    let common = records.iter().fold(first.len(), |len, record| {
-        let alike = first[..len].iter().zip(record.key);
+/// copied next to each index. They decide most comparisons without a look at the keys themselves.
+fn sorted(records: &KeyList<Version>) -> impl Iterator<Item = (&[u8], Version)> {
+    let first = records.iter().next().map_or(&[][..], |(key, _)| key);
+    let common = records.iter().fold(first.len(), |len, (key, _)| {
+        let alike = first[..len].iter().zip(key);
         alike.take_while(|(a, b)| a == b).count()
     });
 
-    let mut headed: Vec<_> = records
-        .iter()
-        .map(|record| (head(&record.key[common..]), *record))
-        .collect();
+    let heads = records.iter().map(|(key, _)| head(&key[common..]));
+    let mut order = Vec::from_iter(heads.zip(0..records.len()));
 
-    let is_whole = |key: &[u8]| key.len() - common <= size_of::<u64>();
-    headed.sort_by(|(a_head, a), (b_head, b)| {
-        let by_key = || {
-            if is_whole(a.key) && is_whole(b.key) {
-                // The keys are equal except for zero bytes at the end of one key.
-                a.key.len().cmp(&b.key.len())
-            } else {
-                a.key.cmp(b.key)
-            }
-        };
-        let by_version =
-            || (a.version.seq, a.version.offset).cmp(&(b.version.seq, b.version.offset));
-        a_head.cmp(b_head).then_with(by_key).then_with(by_version)
+    let position = |at| {
+        let (key, version) = records.get(at);
+        (key, version.seq, version.offset)
+    };
+    order.sort_by(|&(a_head, a), &(b_head, b)| {
+        let by_position = || position(a).cmp(&position(b));
+        a_head.cmp(&b_head).then_with(by_position)
     });
-    headed.into_iter().map(|(_, record)| record)
+    order.into_iter().map(|(_, at)| records.get(at))
 }
 
 /// The fields at the start of a hint file.
@@ -373,15 +369,12 @@ pub(super) fn write_hint(
 }
 
 fn encode_hint(segment: &Segment) -> Result<Option<Vec<u8>>> {
-    let bytes = segment.read_all()?;
     let mut builder = HintBuilder::new(segment.header);
-    let scan = segment::scan(&bytes, &segment.header, AtDamage::Stop, |frame| {
+    let mut frames = Frames::new(segment);
+    while let Some(frame) = frames.next()? {
         builder.add_frame(&frame);
-    });
-    if let Some(damage) = scan.damage {
-        return Err(Error::corrupt(&segment.path, damage.offset, damage.what));
     }
-    Ok((!builder.is_bulky()).then(|| builder.finish(scan.end)))
+    Ok((!builder.is_bulky()).then(|| builder.finish(frames.offset())))
 }
 
 fn store_hint(files: &dyn FileSystem, segment: &Segment, hint: &[u8]) -> Result<()> {
@@ -422,24 +415,19 @@ mod tests {
             ] {
                 keys.push([prefix, tail].concat());
             }
-            let records: Vec<_> = (0..44)
-                .map(|number| HintRecord {
-                    key: &keys[number * 7 % keys.len()],
-                    version: Version::put(100 - number as u64, 1, number as u32, 1),
-                })
-                .collect();
-            let place = |record: &HintRecord<'_>| {
-                (
-                    record.key.to_vec(),
-                    record.version.seq,
-                    record.version.offset,
-                )
-            };
-            let found: Vec<_> = sorted(&records).map(|record| place(&record)).collect();
+            let mut records = KeyList::default();
+            for number in 0..44 {
+                let version = Version::put(100 - number as u64, 1, number as u32, 1);
+                records.push(&keys[number * 7 % keys.len()], version);
+            }
+
+            let place =
+                |(key, version): (&[u8], Version)| (key.to_vec(), version.seq, version.offset);
+            let found: Vec<_> = sorted(&records).map(place).collect();
             let mut expected: Vec<_> = records.iter().map(place).collect();
             expected.sort();
             assert_eq!(found, expected);
         }
-        assert_eq!(sorted(&[]).count(), 0);
+        assert_eq!(sorted(&KeyList::default()).count(), 0);
     }
 }

@@ -409,7 +409,7 @@ fn choose_remedy(
 fn check_hint(
     hint: &[u8],
     is_used: bool,
-    builder: HintBuilder<'_>,
+    builder: HintBuilder,
     scan: &ScanEnd,
 ) -> Option<(FindingKind, &'static str)> {
     if !is_used {

@@ -112,7 +112,7 @@ fn run(shared: &EngineInner) {
             continue;
         }
 
-        let end = lock(&shared.writer).position;
+        let end = shared.writer.lock().position;
         let reads = shared.signal.reads.swap(0, Ordering::Relaxed);
         if end.abs_diff(busy_end) >= IDLE_BYTES || reads >= BUSY_READS {
             busy_at = Instant::now();
@@ -218,7 +218,7 @@ impl EngineInner {
         // If the disk is too full for a new segment, compaction of the other segments must still
         // run.
         let mut ended = self.end_wasteful_segment(activity);
-        while self.compact(pace)? {
+        while self.compact(activity, pace)? {
             // Compaction would copy the values of a clearing that has begun meanwhile.
             self.finish_clearings(&|| pace(0));
             // The active segment may have more garbage by now than the remaining ones.
@@ -232,14 +232,14 @@ impl EngineInner {
     }
 
     fn write_hints(&self, pace: Pace<'_>) -> Result<()> {
-        let active = lock(&self.writer).active.id();
-        let victims = LazyCell::new(|| self.victims());
+        let active = self.writer.lock().active.id();
+        let victims = LazyCell::new(|| self.victims(Activity::Idle));
         for segment in self.segments.all().iter() {
             let hinted = segment.hinted.load(Ordering::Relaxed);
             if hinted || !segment.is_sealed() || segment.id() == active {
                 continue;
             }
-            // A segment that is compacted next needs no hint file.
+            // A segment that is compacted soon needs no hint file.
             if segment.is_damaged() || victims.iter().any(|next| next.id() == segment.id()) {
                 continue;
             }

@@ -17,8 +17,8 @@
 //!
 //! # Limits
 //!
-//! Every key is in memory, and takes about 60 bytes in addition to the key itself (measured:
-//! `docs/benchmarks.md`). For key sets larger than memory use the engine `fjall`.
+//! Every key is in memory, and takes 60 to 80 bytes in addition to the key itself. For key sets
+//! larger than memory use the engine `fjall`.
 //!
 //! # How it works
 //!
@@ -51,9 +51,11 @@ mod clearing;
 mod compaction;
 mod eviction;
 pub mod format;
+mod frames;
 mod hint;
 mod index;
 mod inspect;
+mod key_list;
 mod maintenance;
 mod options;
 mod output;
@@ -204,7 +206,7 @@ impl LogEngine {
         let pinned = counters.pinned_bytes.load(Ordering::Relaxed);
         let failure = lock(&shared.maintenance_error).clone();
 
-        let writer = lock(&shared.writer);
+        let writer = shared.writer.lock();
         let keys = counters.keys.load(Ordering::Relaxed) - writer.cleared_keys;
         let deleted_key_bytes = writer.key_memory.deleted;
         drop(writer);
@@ -340,7 +342,7 @@ fn shared_state(
         snapshots: Registry::default(),
         reserve,
         listed: Mutex::new(recovered.listed),
-        writer: Mutex::new(Writer {
+        writer: parking_lot::Mutex::new(Writer {
             position: active.size(),
             active,
             pending: Vec::new(),

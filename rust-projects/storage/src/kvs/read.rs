@@ -10,7 +10,6 @@ use super::format::put_len;
 use super::index::{Found, Scan, ValueLocation, Version, Visibility};
 use super::segment::segment_path;
 use super::shared::EngineInner;
-use crate::mutex::lock;
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
 /// Number of keys that are prefetched together. Each key borrows a leaf from arc-swap, which has
@@ -220,7 +219,7 @@ impl Reader for View {
     }
 
     fn usage(&self, column: u8) -> Result<Usage> {
-        let writer = lock(&self.shared.writer);
+        let writer = self.shared.writer.lock();
         if self.at() == self.shared.applied() {
             return Ok(writer.columns.get(column));
         }

@@ -479,7 +479,8 @@ pub fn scan<'a>(
     result
 }
 
-fn intact_frame(raw: log::RawFrame<'_>) -> std::result::Result<Frame<'_>, String> {
+/// Returns the frame if all its records can be decoded, and otherwise the reason.
+pub(super) fn intact_frame(raw: log::RawFrame<'_>) -> std::result::Result<Frame<'_>, String> {
     let frame = Frame::from(raw);
     for record in frame.records() {
         record?;

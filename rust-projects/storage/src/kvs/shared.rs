@@ -41,7 +41,9 @@ pub(super) struct EngineInner {
     pub(super) reserve: Arc<Reserve>,
     /// The ids that the list of segments on the disk contains; empty if they are unknown.
     pub(super) listed: Mutex<Vec<u32>>,
-    pub(super) writer: Mutex<Writer>,
+    /// Background work takes this lock for one slice after the other. With the mutex of the
+    /// standard library, which is unfair, a client would wait until all slices are done.
+    pub(super) writer: parking_lot::Mutex<Writer>,
     pub(super) committer: Mutex<Committer>,
     pub(super) group: Group,
     /// Wakes the background threads.
@@ -273,7 +275,7 @@ impl EngineInner {
             .map(|segment| segment.live_bytes())
             .max();
 
-        let writer = lock(&self.writer);
+        let writer = self.writer.lock();
         let keys = self.counters.keys.load(Ordering::Relaxed);
         let tombstones = writer.key_memory.tombstone_bytes(keys);
         drop(writer);
@@ -291,7 +293,7 @@ impl EngineInner {
 
     /// Returns the active segment, and the size in bytes that it would have with a footer.
     pub(super) fn active_end(&self) -> (Arc<Segment>, u64) {
-        let writer = lock(&self.writer);
+        let writer = self.writer.lock();
         (
             Arc::clone(&writer.active),
             writer.position + FRAME_LEN as u64,

@@ -12,7 +12,7 @@ use crate::Seq;
 pub(super) struct Walk<'a> {
     path: &'a Path,
     bytes: &'a [u8],
-    pub(super) builder: HintBuilder<'a>,
+    pub(super) builder: HintBuilder,
     /// Offset at which the last intact frame ends.
     end: u64,
     last_batch: Option<Seq>,

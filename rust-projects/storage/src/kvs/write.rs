@@ -77,7 +77,7 @@ impl EngineInner {
         let max_len = work.frame_bound();
         loop {
             self.check_poison()?;
-            let mut writer = lock(&self.writer);
+            let mut writer = self.writer.lock();
 
             // Allocate space for the frame and a footer first: an applied batch cannot be undone.
             let end = writer.position + max_len + FRAME_LEN as u64;
@@ -107,7 +107,7 @@ impl EngineInner {
 
         // Hold the writer's lock only briefly, so that the next group can form during the I/O.
         let (pending, target) = {
-            let mut writer = lock(&self.writer);
+            let mut writer = self.writer.lock();
             writer.pending_bytes = 0;
             (std::mem::take(&mut writer.pending), self.applied())
         };
@@ -128,7 +128,7 @@ impl EngineInner {
         drop(committer);
 
         if let Some(spare) = spare {
-            lock(&self.writer).spare = spare;
+            self.writer.lock().spare = spare;
         }
 
         if !syncs_always && let Some(segment) = last {
@@ -150,7 +150,7 @@ impl EngineInner {
         // Hold the locks of the committer and the writer until the end, so that no frame of another
         // thread follows the footer.
         let mut committer = lock(&self.committer);
-        let mut writer = lock(&self.writer);
+        let mut writer = self.writer.lock();
         self.check_poison()?;
 
         let pending = std::mem::take(&mut writer.pending);
@@ -372,7 +372,7 @@ impl EngineInner {
         self.segments.insert(&segment);
 
         // The committer seals the old segment after it has written that segment's frames.
-        let mut writer = lock(&self.writer);
+        let mut writer = self.writer.lock();
         let full = std::mem::replace(&mut writer.active, segment);
         writer.pending.push(LogTask::Seal(full));
         writer.position = HEADER_LEN as u64;
@@ -389,7 +389,7 @@ impl EngineInner {
 
         let allowed = DELETED_SEGMENTS * self.options.segment_bytes;
         let is_behind = || {
-            let memory = lock(&self.writer).key_memory;
+            let memory = self.writer.lock().key_memory;
             memory.deleted > memory.live.max(allowed)
         };
 

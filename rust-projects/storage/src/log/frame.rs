@@ -97,6 +97,11 @@ impl<'a> RawFrame<'a> {
     }
 }
 
+/// Returns the length of the frame that begins with `header`, without verifying a checksum.
+pub fn claimed_frame_len(header: &[u8; FRAME_LEN]) -> usize {
+    FRAME_LEN + u32_at(header, LEN_AT) as usize
+}
+
 /// Begins a frame in `buffer`: drops the buffer's content, reuses the memory, and leaves room for
 /// the header. The caller appends the payload.
 pub fn begin_frame(mut buffer: Vec<u8>) -> Vec<u8> {

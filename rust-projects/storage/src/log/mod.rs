@@ -42,7 +42,9 @@ mod segment;
 mod tail;
 
 pub use codec::{Cursor, put_varint, varint_len};
-pub use frame::{FOOTER, FRAME_LEN, FrameHead, RawFrame, begin_frame, finish_frame, footer};
+pub use frame::{
+    FOOTER, FRAME_LEN, FrameHead, RawFrame, begin_frame, claimed_frame_len, finish_frame, footer,
+};
 pub use segment::{
     HEADER_LEN, SegmentHeader, allocate_ahead, create_segment, fit_segment_bytes, is_temporary,
     salt, save_segment, segment_id, segment_path, temporary_path,

@@ -154,8 +154,14 @@ impl Index {
         for (leaf, print) in &leaves {
             leaf.warm_cell(*print);
         }
-        for (leaf, print) in &leaves {
-            leaf.warm_records(*print);
+
+        // The search of a cell has branches, so it would keep the loads of records from
+        // overlapping.
+        let records = leaves
+            .each_ref()
+            .map(|(leaf, print)| leaf.probable_record(*print));
+        for ((leaf, _), record) in leaves.iter().zip(records) {
+            leaf.warm_record(record);
         }
     }
 

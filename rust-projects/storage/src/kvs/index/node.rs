@@ -69,6 +69,26 @@ fn common_prefix(one: &[u8], other: &[u8]) -> usize {
         .count()
 }
 
+/// Returns how many of the sorted `heads` are less than `head`.
+///
+/// Each step compares with three heads, and continues in one of four parts. The results are added
+/// up, because the processor would mispredict every second branch of a binary search (Schlegel,
+/// Gemulla and Lehner, *k-ary search on modern processors*, DaMoN 2009).
+#[inline]
+fn count_less(heads: &[u128], head: u128) -> usize {
+    let is_less = |at: usize| usize::from(heads[at] < head);
+    let mut start = 0;
+    let mut len = heads.len();
+
+    while len >= 4 {
+        let part = len / 4;
+        let is_passed = |parts: usize| is_less(start + parts * part - 1);
+        start += part * (is_passed(1) + is_passed(2) + is_passed(3));
+        len -= 3 * part;
+    }
+    start + (start..start + len).map(is_less).sum::<usize>()
+}
+
 impl Bounds {
     fn get(&self, at: usize) -> Bound<'_> {
         let (ends, bounds) = self.bytes.split_at(self.heads.len() * 4);
@@ -100,7 +120,7 @@ impl Bounds {
         }
 
         let head = wide_head_at(key, prefix_len);
-        let first = self.heads.partition_point(|&other| other < head);
+        let first = count_less(&self.heads, head);
         if self.heads.get(first) != Some(&head) {
             return first;
         }
@@ -310,5 +330,22 @@ impl<T: Subtree> Node<T> {
         let left = Arc::new(part(0, middle));
         let right = Arc::new(part(middle, self.children.len()));
         [(bound.into(), left), (self.bound(middle).into(), right)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_agrees_with_a_binary_search() {
+        for len in 0..70 {
+            // Each even number occurs twice.
+            let heads = Vec::from_iter((0..len).map(|number| number / 2 * 2));
+            for head in 0..=len {
+                let expected = heads.partition_point(|&other| other < head);
+                assert_eq!(count_less(&heads, head), expected, "{head} among {len}");
+            }
+        }
     }
 }

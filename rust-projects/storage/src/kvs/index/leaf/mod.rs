@@ -275,16 +275,25 @@ impl Leaf {
         std::hint::black_box(self.used.load(Ordering::Relaxed));
     }
 
-    /// Loads into the processor's cache the record in the first hash table cell for `print`, and
-    /// the memory for the next new record.
-    pub(super) fn warm_records(&self, print: u32) {
-        let record = self.cells[print as usize % CELLS]
-            .word
-            .load(Ordering::Relaxed) as u32;
-        for at in [record + LINKS_WORD, self.used.load(Ordering::Relaxed)] {
+    /// Returns the record that probably belongs to the fingerprint `print`, without reading it.
+    pub(super) fn probable_record(&self, print: u32) -> RecordAt {
+        let words = probe(print).map(|at| self.cells[at].word.load(Ordering::Acquire));
+        let mut used = words.take_while(|&word| word != 0);
+        let found = used.find(|word| (word >> 32) as u32 == print);
+        found.map_or(RecordAt::NONE, |word| RecordAt(word as u32))
+    }
+
+    /// Loads into the processor's cache `record`, its key, and the memory for the next new record.
+    pub(super) fn warm_record(&self, record: RecordAt) {
+        let load = |at: u32| {
             let word = self.area.get(at as usize);
-            std::hint::black_box(word.map(|word| word.load(Ordering::Relaxed)));
-        }
+            std::hint::black_box(word.map_or(0, |word| word.load(Ordering::Relaxed)))
+        };
+
+        load(self.used.load(Ordering::Relaxed));
+        load(record.0);
+        let links = Links::from_word(load(record.word(LINKS_WORD)));
+        load(links.key_at);
     }
 
     /// Returns the newest record of `key`, whose fingerprint is `print`.
