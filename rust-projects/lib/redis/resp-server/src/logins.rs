@@ -134,12 +134,14 @@ impl Client {
         };
 
         self.clients.deliver_posted();
-        self.is_changing_users.store(false, Relaxed);
 
         // An answer shows that a server has handled all earlier messages. The change is committed,
         // so the client gets its reply even if the question fails.
         let records = &mut Records::local(backend);
         let _ = self.clients.ask_others(&[], others, records).await;
+
+        // Any earlier, the periodic check of the logins could close the client without its reply.
+        self.is_changing_users.store(false, Relaxed);
     }
 
     /// Finishes a command such as SUBSCRIBE, which starts or ends messages to the client.

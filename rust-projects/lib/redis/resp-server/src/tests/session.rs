@@ -1,11 +1,15 @@
 //! Tests of pipelines, of the memory of a connection, and of reads that fail.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use executor::Executor;
 use resp::{Protocol, Reply};
 use storage::{Direction, Engine, Entries, KeyRange, Reader};
 
-use super::support::{Client, Store, TestBackend, assert_error, words};
+use super::support::{Client, RUNTIME, Store, TestBackend, assert_error, words};
+use crate::records::Records;
 use crate::session::{Admitted, Session};
 use crate::{ClientOptions, Memory};
 
@@ -192,4 +196,38 @@ fn client_with_no_evict_is_closed_after_smaller_ones() {
         large.connection.set_memory(Memory::Replies, 2 * budget);
         assert!(large.connection.is_closing(), "the budget always applies");
     }
+}
+
+#[test]
+fn user_that_deletes_itself_stays_until_its_reply() {
+    let store = Store::new();
+    let mut client = Client::new(&store, 1);
+    client.send("ACL SETUSER guest on >secret +@all");
+    let connection = Arc::clone(&client.connection);
+    let pipeline = &mut client.pipeline;
+    let backend = &mut TestBackend::new(&store);
+
+    RUNTIME.block_on(async {
+        let login = words("AUTH guest secret");
+        let session = &mut pipeline.session;
+        connection.exchange_records(session, &login, backend).await;
+        pipeline.push(login);
+        pipeline
+            .advance(|reply, _| assert_eq!(*reply, Reply::OK))
+            .await;
+        connection.record_session(&pipeline.session);
+
+        // The reply waits for another server. Meanwhile, the periodic check finds no such user.
+        pipeline.backend.other_servers = 1;
+        pipeline.push(words("ACL DELUSER guest"));
+        let records = &mut Records::local(backend);
+        tokio::select! {
+            biased;
+            () = pipeline.advance(|_, _| {}) => panic!("the reply did not wait"),
+            () = connection.clients.check_logins(records) => {}
+        }
+    });
+
+    assert!(connection.closes_after_reply.load(Ordering::Relaxed));
+    assert!(!connection.is_closing());
 }

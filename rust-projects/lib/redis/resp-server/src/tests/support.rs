@@ -17,7 +17,7 @@ use crate::session::{ServerInfo, Session};
 use crate::{Backend, ClientOptions, Clients};
 
 /// The runtime of all clients without a socket.
-static RUNTIME: LazyLock<Runtime> =
+pub(crate) static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_current_thread().enable_time().build().unwrap());
 
 pub(crate) struct Store {
@@ -79,6 +79,8 @@ pub(crate) struct TestBackend {
     store: Arc<Mutex<Store>>,
     clients: Arc<Clients>,
     pub(crate) budget: Budget,
+    /// Number of other servers. They never answer a question.
+    pub(crate) other_servers: usize,
 }
 
 impl TestBackend {
@@ -90,6 +92,7 @@ impl TestBackend {
                 clock: || Duration::ZERO,
                 ..Budget::default()
             },
+            other_servers: 0,
         }
     }
 }
@@ -131,6 +134,10 @@ impl Backend for TestBackend {
 
     fn unwatch(&mut self, watches: &[Watch]) {
         self.store.lock().unwrap().executor.unwatch(watches);
+    }
+
+    async fn other_servers(&mut self) -> Result<usize, Reply> {
+        Ok(self.other_servers)
     }
 }
 
