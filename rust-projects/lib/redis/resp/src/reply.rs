@@ -115,8 +115,18 @@ impl Reply {
     }
 
     /// Returns the memory that the reply takes, in bytes.
+    #[inline]
     pub fn memory_bytes(&self) -> usize {
+        // Most replies are strings. The recursion keeps the compiler from inlining the other cases.
         let heap_bytes = match self {
+            Self::Bulk(bytes) => bytes.len(),
+            _ => self.heap_bytes(),
+        };
+        size_of::<Self>() + heap_bytes
+    }
+
+    fn heap_bytes(&self) -> usize {
+        match self {
             Self::Simple(text) | Self::Error(text) => text.len(),
             Self::Bulk(bytes) | Self::BigNumber(bytes) | Self::Verbatim { text: bytes, .. } => {
                 bytes.len()
@@ -133,8 +143,7 @@ impl Reply {
             | Self::NullArray
             | Self::Double(_)
             | Self::Boolean(_) => 0,
-        };
-        size_of::<Self>() + heap_bytes
+        }
     }
 
     /// Appends the reply to `out` in the given protocol. Allocates only if `out` must grow.

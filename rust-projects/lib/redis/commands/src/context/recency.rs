@@ -4,10 +4,11 @@
 //! oldest ones. Unless stated otherwise, keys in this module are the engine keys of metadata
 //! records.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use storage::{Direction, Op, Reader};
+use storage::{Direction, KeyRange, Op, Reader};
 
 use crate::context::cursors::starting_at;
 use crate::keyspace::{self, Column};
@@ -17,6 +18,8 @@ use crate::{Database, Result};
 const MAX_SKIPPED: usize = 10_000;
 /// Maximum size of the keys that [`Recency::take_reads`] returns, in bytes.
 const MAX_READS_BYTES: usize = 1 << 20;
+/// Number of keys from which another thread frees their memory, when all are forgotten at once.
+const MIN_KEYS_FREED_ELSEWHERE: usize = 10_000;
 
 /// The keys that may be evicted.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -54,26 +57,81 @@ pub(crate) enum UseKind {
 #[derive(Debug, Default)]
 pub(crate) struct Recency {
     scope: Scope,
-    /// For each key, the sequence number of its latest use.
-    last_use: BTreeMap<Bytes, u64>,
-    /// The same keys, ordered by their last use.
-    by_use: BTreeMap<u64, (Bytes, UseKind)>,
+    /// Each database has its own lists, so that FLUSHDB need not visit its keys.
+    databases: BTreeMap<Database, UsedKeys>,
     /// Number of uses so far.
     uses: u64,
     /// The value of `uses` at the last call of [`Recency::take_reads`].
     reported: u64,
-    /// An engine key in the column of the scope. The keys of all earlier entries are in
-    /// `last_use`.
+    /// An engine key in the column of the scope. The keys of all earlier entries were used.
     first_unused: Bytes,
-    /// Total [`cost`] of the keys in `last_use`.
-    bytes: u64,
-    /// The value of `bytes` above which the oldest keys are forgotten. Otherwise, keys that a
+    /// The total [`cost`] above which the oldest keys are forgotten. Otherwise, keys that a
     /// failed script has written and read would stay forever.
     max_bytes: u64,
 }
 
-/// Returns the size of `key` for [`Recency::bytes`]. It is less than the size that the memory limit
-/// counts.
+/// The used keys of one database.
+#[derive(Debug, Default)]
+struct UsedKeys {
+    /// For each key, the sequence number of its latest use.
+    last_use: BTreeMap<Bytes, u64>,
+    /// The same keys, ordered by their last use.
+    by_use: BTreeMap<u64, (Bytes, UseKind)>,
+    /// Total [`cost`] of the keys.
+    bytes: u64,
+}
+
+impl UsedKeys {
+    /// Records that `key` had the use with the sequence number `number`.
+    fn touch(&mut self, key: &[u8], number: u64, kind: UseKind) {
+        let before = self
+            .last_use
+            .get_mut(key)
+            .map(|last| std::mem::replace(last, number));
+        let key = match before.and_then(|before| self.by_use.remove(&before)) {
+            Some((key, _)) => key,
+            None => {
+                // Copy the key, because it may share a large buffer.
+                let key = Bytes::copy_from_slice(key);
+                self.last_use.insert(key.clone(), number);
+                self.bytes += cost(&key);
+                key
+            }
+        };
+        self.by_use.insert(number, (key, kind));
+    }
+
+    fn forget(&mut self, key: &[u8]) {
+        if let Some(last) = self.last_use.remove(key) {
+            self.bytes -= cost(key);
+            self.by_use.remove(&last);
+        }
+    }
+
+    /// Forgets the keys in `range`, which must not be empty.
+    fn forget_range(&mut self, range: &KeyRange) {
+        let ends = [
+            self.last_use.first_key_value(),
+            self.last_use.last_key_value(),
+        ];
+        let has_all = ends.iter().flatten().all(|(key, _)| range.contains(key));
+        if has_all && self.last_use.len() >= MIN_KEYS_FREED_ELSEWHERE {
+            // If no thread can be started, this one frees the memory.
+            let forgotten = std::mem::take(self);
+            let _ = std::thread::Builder::new().spawn(move || drop(forgotten));
+            return;
+        }
+
+        let bounds = (range.start.clone(), range.end.clone());
+        for (key, last) in self.last_use.extract_if(bounds, |_, _| true) {
+            self.bytes -= cost(&key);
+            self.by_use.remove(&last);
+        }
+    }
+}
+
+/// Returns the size of `key` for [`UsedKeys::bytes`]. It is less than the size that the memory
+/// limit counts.
 fn cost(key: &[u8]) -> u64 {
     key.len() as u64 + 64
 }
@@ -104,37 +162,25 @@ impl Recency {
 
     /// Makes `key` the most recently used key.
     pub(crate) fn touch(&mut self, key: &[u8], kind: UseKind) {
-        self.uses += 1;
-        let before = self
-            .last_use
-            .get_mut(key)
-            .map(|last| std::mem::replace(last, self.uses));
-        let key = match before.and_then(|before| self.by_use.remove(&before)) {
-            Some((key, _)) => key,
-            None => {
-                // Copy the key, because it may share a large buffer.
-                let key = Bytes::copy_from_slice(key);
-                self.last_use.insert(key.clone(), self.uses);
-                self.bytes += cost(&key);
-                key
-            }
+        let Some((database, _)) = Database::of_value_key(key) else {
+            return;
         };
-        self.by_use.insert(self.uses, (key, kind));
+        self.uses += 1;
+        let used = self.databases.entry(database).or_default();
+        used.touch(key, self.uses, kind);
 
-        while self.bytes > self.max_bytes
-            && let Some((_, (oldest, _))) = self.by_use.pop_first()
-        {
-            self.last_use.remove(&oldest);
-            self.bytes -= cost(&oldest);
+        while self.databases.values().map(|used| used.bytes).sum::<u64>() > self.max_bytes {
+            let oldest = by_use(&self.databases).next().cloned();
+            self.forget(&oldest.expect("only keys have a cost"));
             // The forgotten key now counts as unused, and may sort before `first_unused`.
             self.first_unused.clear();
         }
     }
 
     fn forget(&mut self, key: &[u8]) {
-        if let Some(last) = self.last_use.remove(key) {
-            self.bytes -= cost(key);
-            self.by_use.remove(&last);
+        let database = Database::of_value_key(key);
+        if let Some(used) = database.and_then(|(database, _)| self.databases.get_mut(&database)) {
+            used.forget(key);
         }
     }
 
@@ -150,10 +196,8 @@ impl Recency {
                 }
                 Op::Delete { key } => self.forget(key),
                 Op::DeleteRange { range } if !range.is_empty() => {
-                    let bounds = (range.start.clone(), range.end.clone());
-                    for (key, last) in self.last_use.extract_if(bounds, |_, _| true) {
-                        self.bytes -= cost(&key);
-                        self.by_use.remove(&last);
+                    for used in self.databases.values_mut() {
+                        used.forget_range(range);
                     }
                 }
                 Op::Put { .. } | Op::DeleteRange { .. } => {}
@@ -165,9 +209,12 @@ impl Recency {
     /// `MAX_READS_BYTES`, the oldest ones are left out.
     pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
         let first = std::mem::replace(&mut self.reported, self.uses) + 1;
+        let lists = self.databases.values();
+        let newest_first = lists.map(|used| used.by_use.range(first..).rev());
+
         let mut keys = Vec::new();
         let mut bytes = 0;
-        for (_, (key, kind)) in self.by_use.range(first..).rev() {
+        for (_, (key, kind)) in merge(newest_first, |(number, _)| Reverse(**number)) {
             bytes += size_of::<Bytes>() + key.len();
             if bytes > MAX_READS_BYTES {
                 break;
@@ -192,7 +239,7 @@ impl Recency {
         // This key sorts after the keys of all columns.
         let end = Bytes::from_static(&[u8::MAX]);
         let mut next_start = Some(&mut self.first_unused);
-        let last_use = &self.last_use;
+        let databases = &self.databases;
         let mut skipped = 0;
 
         let unused = std::iter::from_fn(move || {
@@ -206,7 +253,7 @@ impl Recency {
                 }
                 let key = key?;
                 let was_used = keyspace::metadata_key_of(&key)
-                    .is_some_and(|metadata_key| last_use.contains_key(&metadata_key));
+                    .is_some_and(|metadata_key| is_used(databases, &metadata_key));
                 if !was_used {
                     // The next search starts at this key, because the caller may fail to remove it.
                     next_start = None;
@@ -218,7 +265,7 @@ impl Recency {
         });
 
         // The order can be wrong about an expiry: a script may have set it, and then have failed.
-        let used_keys = self.by_use.values().map(|(key, _)| key);
+        let used_keys = by_use(databases);
         let used = used_keys.filter_map(move |key| match is_outside(scope, reader, key) {
             Ok(true) => None,
             Ok(false) => Some(Ok(key.clone())),
@@ -226,6 +273,32 @@ impl Recency {
         });
         unused.chain(used)
     }
+}
+
+fn is_used(databases: &BTreeMap<Database, UsedKeys>, key: &[u8]) -> bool {
+    let used = Database::of_value_key(key).and_then(|(database, _)| databases.get(&database));
+    used.is_some_and(|used| used.last_use.contains_key(key))
+}
+
+/// Returns the used keys of all databases, the least recently used one first.
+fn by_use(databases: &BTreeMap<Database, UsedKeys>) -> impl Iterator<Item = &Bytes> {
+    let lists = databases.values().map(|used| used.by_use.iter());
+    merge(lists, |(number, _)| **number).map(|(_, (key, _))| key)
+}
+
+/// Merges a few `lists`, each of which is sorted by `rank`.
+fn merge<T, R: Ord + Copy>(
+    lists: impl Iterator<Item = impl Iterator<Item = T>>,
+    rank: impl Fn(&T) -> R,
+) -> impl Iterator<Item = T> {
+    let mut lists = Vec::from_iter(lists.map(Iterator::peekable));
+    std::iter::from_fn(move || {
+        let ranked = lists
+            .iter_mut()
+            .filter_map(|list| Some((rank(list.peek()?), list)));
+        let (_, first) = ranked.min_by_key(|(rank, _)| *rank)?;
+        first.next()
+    })
 }
 
 /// Returns true if `key` is stored, but does not belong to `scope`.
@@ -253,4 +326,28 @@ fn stored_from(
                 Direction::Forward,
             )
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flush_forgets_one_database_and_keeps_the_order_of_the_others() {
+        let databases = Vec::from_iter(Database::all().take(3));
+        let mut recency = Recency::default().restart(Scope::AllKeys, u64::MAX);
+        let mut kept = Vec::new();
+        for number in 0..3 * MIN_KEYS_FREED_ELSEWHERE {
+            let key = databases[number % 3].value_key(number.to_string().as_bytes());
+            recency.touch(&key, UseKind::LocalRead);
+            if number % 3 != 1 {
+                kept.push(key);
+            }
+        }
+
+        let range = databases[1].range(Column::Metadata);
+        recency.record(&[Op::DeleteRange { range }]);
+        assert!(by_use(&recency.databases).eq(&kept));
+        assert_eq!(recency.take_reads(), kept);
+    }
 }

@@ -7,7 +7,7 @@ use storage::Batch;
 use crate::Context;
 use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::families::counters::{INFINITE, OVERFLOW, decimal};
-use crate::families::replies::{Items, count};
+use crate::families::replies::{Items, SizeLimit, count};
 use crate::families::scan;
 use crate::keyspace::Kind;
 use crate::number::{Decimal, parse_i64};
@@ -135,7 +135,7 @@ pub(crate) fn look_up_names(
 ) -> CommandResult {
     table.prefetch(names.iter());
     let values = names.iter().map(|name| table.get(name));
-    let items = Items::from_elements(table.collection.context, values, |value| [to_reply(value)])?;
+    let items = Items::from_elements(table.collection.context, values, to_reply)?;
     Ok(items.into_reply())
 }
 
@@ -158,22 +158,22 @@ pub(crate) fn hlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
 /// `HGETALL key`: returns all fields with their values.
 pub(crate) fn hgetall(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let hash = read(context, &args[1])?;
-    let to_items = |(field, value)| [field, value].map(Reply::Bulk);
-    let items = Items::from_elements(context, hash.fields()?, to_items)?;
+    let to_pair = |(field, value)| (Reply::Bulk(field), Reply::Bulk(value));
+    let items = Items::from_elements(context, hash.fields()?, to_pair)?;
     Ok(Reply::Map(items.into_pairs()))
 }
 
 /// `HKEYS key`: returns the names of all fields.
 pub(crate) fn hkeys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let hash = read(context, &args[1])?;
-    let items = Items::from_elements(context, hash.fields()?, |(field, _)| [Reply::Bulk(field)])?;
+    let items = Items::from_elements(context, hash.fields()?, |(field, _)| Reply::Bulk(field))?;
     Ok(items.into_reply())
 }
 
 /// `HVALS key`: returns the values of all fields.
 pub(crate) fn hvals(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let hash = read(context, &args[1])?;
-    let items = Items::from_elements(context, hash.fields()?, |(_, value)| [Reply::Bulk(value)])?;
+    let items = Items::from_elements(context, hash.fields()?, |(_, value)| Reply::Bulk(value))?;
     Ok(items.into_reply())
 }
 
@@ -222,16 +222,16 @@ pub(crate) fn random_names(
     } else {
         if table.len() > 0 {
             let bytes = (wanted.unsigned_abs() as usize).saturating_mul(size_of::<Reply>());
-            Items::new(context, "the reply", "use a smaller count").check_fits(bytes)?;
+            SizeLimit::new(context, "the reply", "use a smaller count").check_fits(bytes)?;
         }
         table.draw(wanted.unsigned_abs())?
     };
 
-    let items = Items::from_elements(context, fields, |(name, value)| {
-        std::iter::once(Reply::Bulk(name)).chain(to_reply.map(|to_reply| to_reply(value)))
-    })?;
     Ok(match to_reply {
-        Some(_) => Reply::Pairs(items.into_pairs()),
-        None => items.into_reply(),
+        Some(to_reply) => {
+            let to_pair = |(name, value)| (Reply::Bulk(name), to_reply(value));
+            Reply::Pairs(Items::from_elements(context, fields, to_pair)?.into_pairs())
+        }
+        None => Items::from_elements(context, fields, |(name, _)| Reply::Bulk(name))?.into_reply(),
     })
 }

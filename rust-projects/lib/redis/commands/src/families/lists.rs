@@ -356,5 +356,5 @@ pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
         return Ok(found.next().transpose()?.map_or(Reply::Null, count));
     };
     let found = found.take(or_all(wanted) as usize);
-    Ok(Items::from_elements(context, found, |index| [count(index)])?.into_reply())
+    Ok(Items::from_elements(context, found, count)?.into_reply())
 }

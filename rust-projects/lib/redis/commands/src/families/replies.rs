@@ -6,43 +6,46 @@ use resp::Reply;
 use crate::Context;
 use crate::error::{CommandResult, Stop};
 
-/// A list of reply items. Refuses the command if the items take more memory than a reply may take.
-pub(crate) struct Items {
-    items: Vec<Reply>,
-    bytes: usize,
+/// An item of a list, or the key and the value of an item of a map.
+pub(crate) trait Item {
+    fn memory_bytes(&self) -> usize;
+}
+
+impl Item for Reply {
+    #[inline]
+    fn memory_bytes(&self) -> usize {
+        Reply::memory_bytes(self)
+    }
+}
+
+impl Item for (Reply, Reply) {
+    #[inline]
+    fn memory_bytes(&self) -> usize {
+        self.0.memory_bytes() + self.1.memory_bytes()
+    }
+}
+
+/// The limit on the memory of a reply, or of a result from which a reply is built.
+pub(crate) struct SizeLimit {
     max_bytes: usize,
-    /// The name of the result in the error message.
     subject: &'static str,
-    /// The advice for the client in the error message.
     advice: &'static str,
 }
 
-impl Items {
-    /// Creates an empty list. If the list becomes too large, the error message says that `subject`
-    /// is too large and gives `advice`.
+impl SizeLimit {
+    /// Creates the limit. Its error message says that `subject` is too large, and gives `advice`.
     pub(crate) fn new(context: &Context<'_>, subject: &'static str, advice: &'static str) -> Self {
         Self {
-            items: Vec::new(),
-            bytes: 0,
             max_bytes: context.max_reply_bytes,
             subject,
             advice,
         }
     }
 
-    #[inline]
-    pub(crate) fn push(&mut self, item: Reply) -> CommandResult<()> {
-        let bytes = item.memory_bytes();
-        self.check_fits(bytes)?;
-        self.bytes += bytes;
-        self.items.push(item);
-        Ok(())
-    }
-
-    /// Refuses the command if `bytes` more bytes do not fit.
+    /// Refuses the command if `bytes` exceed the limit.
     #[inline]
     pub(crate) fn check_fits(&self, bytes: usize) -> CommandResult<()> {
-        if bytes > self.max_bytes - self.bytes {
+        if bytes > self.max_bytes {
             return Err(self.too_large());
         }
         Ok(())
@@ -55,42 +58,71 @@ impl Items {
             self.subject, self.max_bytes, self.advice
         )))
     }
+}
 
-    /// Creates a list of the `elements` of a collection, each of which gives some items.
-    pub(crate) fn from_elements<T, I: IntoIterator<Item = Reply>>(
+/// A list of reply items. Refuses the command if the items take more memory than a reply may take.
+pub(crate) struct Items<T = Reply> {
+    items: Vec<T>,
+    bytes: usize,
+    limit: SizeLimit,
+}
+
+impl<T: Item> Items<T> {
+    /// Creates an empty list. The arguments are those of [`SizeLimit::new`].
+    pub(crate) fn new(context: &Context<'_>, subject: &'static str, advice: &'static str) -> Self {
+        Self {
+            items: Vec::new(),
+            bytes: 0,
+            limit: SizeLimit::new(context, subject, advice),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn push(&mut self, item: T) -> CommandResult<()> {
+        let bytes = item.memory_bytes();
+        self.check_fits(bytes)?;
+        self.bytes += bytes;
+        self.items.push(item);
+        Ok(())
+    }
+
+    /// Refuses the command if `bytes` more bytes do not fit.
+    #[inline]
+    pub(crate) fn check_fits(&self, bytes: usize) -> CommandResult<()> {
+        self.limit.check_fits(self.bytes.saturating_add(bytes))
+    }
+
+    /// Creates a list with one item for each of the `elements` of a collection.
+    pub(crate) fn from_elements<E>(
         context: &Context<'_>,
-        elements: impl IntoIterator<Item = crate::Result<T>>,
-        to_items: impl Fn(T) -> I,
+        elements: impl IntoIterator<Item = crate::Result<E>>,
+        to_item: impl Fn(E) -> T,
     ) -> CommandResult<Self> {
         let mut items = Self::new(context, "the reply", "ask for fewer elements at a time");
         for element in elements {
-            for item in to_items(element?) {
-                items.push(item)?;
-            }
+            items.push(to_item(element?))?;
         }
         Ok(items)
     }
+}
 
+impl Items<(Reply, Reply)> {
+    pub(crate) fn into_pairs(self) -> Vec<(Reply, Reply)> {
+        self.items
+    }
+}
+
+impl Items {
     /// Creates a list of byte strings.
     pub(crate) fn from_strings(
         context: &Context<'_>,
         strings: impl IntoIterator<Item = crate::Result<Bytes>>,
     ) -> CommandResult<Self> {
-        Self::from_elements(context, strings, |string| [Reply::Bulk(string)])
+        Self::from_elements(context, strings, Reply::Bulk)
     }
 
     pub(crate) fn into_set(self) -> Reply {
         Reply::Set(self.items)
-    }
-
-    /// Returns each item at an even index together with the next one.
-    pub(crate) fn into_pairs(self) -> Vec<(Reply, Reply)> {
-        let mut pairs = Vec::with_capacity(self.items.len() / 2);
-        let mut items = self.items.into_iter();
-        while let Some(pair) = items.next().zip(items.next()) {
-            pairs.push(pair);
-        }
-        pairs
     }
 
     pub(crate) fn into_reply(self) -> Reply {

@@ -197,7 +197,7 @@ pub(crate) fn count_intersection(tables: &[Table<'_>], limit: usize) -> CommandR
 fn combine(args: &[Bytes], context: &Context<'_>, operation: Operation) -> CommandResult {
     let sets = read_all(context, &args[1..])?;
     let members = Table::combine(&sets, operation)?;
-    Ok(Items::from_elements(context, members, |(member, _)| [Reply::Bulk(member)])?.into_set())
+    Ok(Items::from_elements(context, members, |(member, _)| Reply::Bulk(member))?.into_set())
 }
 
 fn store(

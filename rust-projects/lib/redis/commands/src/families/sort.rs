@@ -10,7 +10,7 @@ use storage::{Batch, Direction};
 use crate::Context;
 use crate::context::user::User;
 use crate::error::{CommandResult, SYNTAX, refuse};
-use crate::families::replies::Items;
+use crate::families::replies::{Items, SizeLimit};
 use crate::keyspace::Kind;
 use crate::parse::arguments::{float, integer};
 use crate::parse::options::upper;
@@ -91,7 +91,7 @@ impl<'a> Options<'a> {
         context: &Context<'_>,
         elements: Stored<'_, Bytes>,
     ) -> CommandResult<Vec<Bytes>> {
-        let limit = Items::new(context, "sorting", "sort a smaller collection");
+        let limit = SizeLimit::new(context, "sorting", "sort a smaller collection");
         let mut rows = Vec::new();
         let mut bytes = 0;
         let count = self.count.unwrap_or(usize::MAX);
@@ -183,7 +183,7 @@ fn look_up(context: &Context<'_>, pattern: &[u8], element: &Bytes) -> CommandRes
     let kind = metadata.collection().map(|descriptor| descriptor.kind);
     Ok(match (kind, field) {
         (None, None) => {
-            Items::new(context, "a value", "use smaller values").check_fits(metadata.len())?;
+            SizeLimit::new(context, "a value", "use smaller values").check_fits(metadata.len())?;
             Some(metadata.into_payload(context.reader, &key)?)
         }
         (Some(Kind::Hash), Some(field)) => {

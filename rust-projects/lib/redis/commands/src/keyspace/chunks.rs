@@ -139,8 +139,14 @@ impl Chunks {
         }
 
         let end = offset + patch.len();
+        let is_appending = end > self.len && self.stored == self.len && offset <= self.len;
         self.len = self.len.max(end);
-        let pages = offset - offset % PAGE_BYTES..end.next_multiple_of(PAGE_BYTES).min(self.len);
+
+        // Once appended pages fill a chunk, they are joined. Otherwise a long value would have so
+        // many records that its deletion would make other clients wait.
+        let fills_chunk = is_appending && offset / CHUNK_BYTES < end / CHUNK_BYTES;
+        let unit = if fills_chunk { CHUNK_BYTES } else { PAGE_BYTES };
+        let pages = offset - offset % unit..end.next_multiple_of(PAGE_BYTES).min(self.len);
         let mut bytes = vec![0; pages.len()];
         for entry in self.covering(reader, &pages)? {
             let (chunk_key, chunk) = entry?;

@@ -280,7 +280,8 @@ fn build_tree(set: &mut Collection<'_>) -> Result<()> {
 }
 
 fn remove_tree(set: &mut Collection<'_>) -> Result<()> {
-    let records = set.scan_keys(&node_keys(), Direction::Forward);
+    // An earlier format had other records with this tag.
+    let records = set.scan_keys(&KeyRange::prefix(&[TAG]), Direction::Forward);
     for key in records.collect::<Result<Vec<_>>>()? {
         set.remove(key)?;
     }

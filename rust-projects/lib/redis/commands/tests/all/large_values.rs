@@ -122,6 +122,23 @@ fn repeated_key_in_one_command_is_read_once() {
     }
 }
 
+#[test]
+fn value_that_grows_by_appending_has_few_records() {
+    for step in [1000, 1024, 5000] {
+        let mut store = Store::new();
+        let mut expected = String::new();
+        for letter in ('a'..='z').cycle().take(1_000_000 / step) {
+            let part = letter.to_string().repeat(step);
+            store.run(&["APPEND", "k", &part]);
+            expected += &part;
+        }
+
+        // The pages of the last chunk are not joined yet.
+        assert!(stored(&store.data).len() < 50, "steps of {step} bytes");
+        assert!(store.call("GET k") == Reply::bulk(expected));
+    }
+}
+
 /// Otherwise a short request could copy millions of tiny records.
 #[test]
 fn only_the_last_chunk_can_be_shorter_than_a_page() {

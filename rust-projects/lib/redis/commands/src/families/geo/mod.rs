@@ -100,7 +100,7 @@ fn describe(
     let members = args[2..].iter();
     set.members.prefetch(members.clone());
     let points = members.map(|member| locate(&set, member));
-    Ok(Items::from_elements(context, points, |point| [item(point)])?.into_reply())
+    Ok(Items::from_elements(context, points, item)?.into_reply())
 }
 
 /// `GEODIST key member member [unit]`: returns the distance, or null if a member is missing.

@@ -10,7 +10,7 @@ use super::earth::{Point, Shape};
 use super::{distance_reply, locate, parse_point, parse_unit, point_reply};
 use crate::Context;
 use crate::error::{CommandResult, SYNTAX, Stop, refuse};
-use crate::families::replies::Items;
+use crate::families::replies::{Items, SizeLimit};
 use crate::families::sorted_sets::{read, store};
 use crate::parse::arguments::{float, integer, one_line};
 use crate::parse::options::upper;
@@ -206,7 +206,7 @@ impl<'a> Query<'a> {
             set.between(cut(scores.start)..cut(scores.end), Direction::Forward)
         };
 
-        let limit = Items::new(context, "the result", "search a smaller area");
+        let limit = SizeLimit::new(context, "the result", "search a smaller area");
         let mut found = Vec::new();
         let mut bytes = 0;
         for entry in shape.score_ranges(center).flat_map(cell) {
@@ -276,7 +276,7 @@ fn run<'a>(
 
     let found = query.find(context, &set)?.into_iter();
     let Some(target) = query.target else {
-        let items = Items::from_elements(context, found.map(Ok), |found| [query.item(found)])?;
+        let items = Items::from_elements(context, found.map(Ok), |found| query.item(found))?;
         return Ok(items.into_reply());
     };
 

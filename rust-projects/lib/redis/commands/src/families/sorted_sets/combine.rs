@@ -6,7 +6,7 @@ use storage::Batch;
 use super::{Scores, entries_reply, store};
 use crate::Context;
 use crate::error::{CommandResult, SYNTAX, refuse};
-use crate::families::replies::Items;
+use crate::families::replies::SizeLimit;
 use crate::families::sets::{count_intersection, intersection_limit};
 use crate::keyspace::Kind;
 use crate::parse::arguments::{float, integer};
@@ -65,7 +65,7 @@ fn combine(
         }
     }
 
-    let limit = Items::new(context, "the result", "combine smaller sets");
+    let limit = SizeLimit::new(context, "the result", "combine smaller sets");
     let mut entries = Vec::new();
     let mut bytes = 0;
     for combined in Table::combine(&tables, operation)? {

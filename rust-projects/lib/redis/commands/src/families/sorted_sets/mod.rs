@@ -58,9 +58,10 @@ fn entries_reply(
     reply_scores: Scores,
 ) -> CommandResult {
     Ok(if reply_scores == Scores::Include {
-        Reply::Pairs(Items::from_elements(context, entries, member_and_score)?.into_pairs())
+        let to_pair = |entry: Entry| (Reply::Bulk(entry.member), Reply::Double(entry.score));
+        Reply::Pairs(Items::from_elements(context, entries, to_pair)?.into_pairs())
     } else {
-        Items::from_elements(context, entries, |entry| [Reply::Bulk(entry.member)])?.into_reply()
+        Items::from_elements(context, entries, |entry| Reply::Bulk(entry.member))?.into_reply()
     })
 }
 
@@ -329,7 +330,7 @@ pub(crate) fn zmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     let Some((key, entries)) = pop_first(keys, context, batch, side, count)? else {
         return Ok(Reply::NullArray);
     };
-    let nested = |entry| [Reply::Array(member_and_score(entry).into())];
+    let nested = |entry| Reply::Array(member_and_score(entry).into());
     let entries = Items::from_elements(context, entries.into_iter().map(Ok), nested)?;
     Ok(Reply::Array(vec![Reply::Bulk(key), entries.into_reply()]))
 }

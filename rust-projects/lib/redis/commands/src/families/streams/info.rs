@@ -141,7 +141,7 @@ fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> CommandResult {
                 parts.push(Reply::Bulk(pending.consumer));
             }
             parts.extend([pending.delivered_ms, pending.deliveries].map(count));
-            [Reply::Array(parts)]
+            Reply::Array(parts)
         });
         Ok(items?.into_reply())
     };

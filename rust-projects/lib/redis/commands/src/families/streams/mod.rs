@@ -118,7 +118,7 @@ fn entries_reply(
 ) -> CommandResult {
     let entries = stream.entries(ids, direction).take(max);
     let context = stream.collection.context;
-    let items = Items::from_elements(context, entries, |entry| [entry_reply(entry)])?;
+    let items = Items::from_elements(context, entries, entry_reply)?;
     Ok(items.into_reply())
 }
 

@@ -77,12 +77,7 @@ pub(crate) fn xpending(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
         let idle = count(idle_ms(&pending, context));
         let id = id_reply(pending.id);
         let consumer = Reply::Bulk(pending.consumer);
-        [Reply::Array(vec![
-            id,
-            consumer,
-            idle,
-            count(pending.deliveries),
-        ])]
+        Reply::Array(vec![id, consumer, idle, count(pending.deliveries)])
     });
     Ok(items?.into_reply())
 }
@@ -99,7 +94,7 @@ fn summary(stream: &Stream<'_>, group: &[u8]) -> CommandResult {
     let owners = consumers.filter(|consumer| consumer.pending > 0).map(Ok);
     let owners = Items::from_elements(stream.collection.context, owners, |owner| {
         let pending = Reply::bulk(owner.pending.to_string());
-        [Reply::Array(vec![Reply::Bulk(owner.name), pending])]
+        Reply::Array(vec![Reply::Bulk(owner.name), pending])
     })?;
 
     let [first, last] = ends.map(id_reply);

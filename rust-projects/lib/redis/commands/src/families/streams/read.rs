@@ -183,8 +183,7 @@ pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
             read_after(&read(context, key)?, id, &request, &mut budget)?
         };
         if let Some(entries) = entries {
-            found.push(Reply::Bulk(key.clone()))?;
-            found.push(entries)?;
+            found.push((Reply::Bulk(key.clone()), entries))?;
         }
     }
 
