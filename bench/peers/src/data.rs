@@ -2,15 +2,13 @@
 
 use std::collections::HashSet;
 
-use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, RngCore, SeedableRng};
 use serde::{Deserialize, Serialize};
-use storage::Batch;
 
 /// Length of the keys of [`Pairs`], in bytes.
-pub(crate) const KEY_BYTES: usize = 24;
+const KEY_BYTES: usize = 24;
 /// Length of the values of [`Pairs`], in bytes.
 pub(crate) const VALUE_BYTES: usize = 100;
 /// Size of the random data from which all values are cut, in bytes. Random values cannot be
@@ -28,12 +26,18 @@ pub(crate) struct Scale {
     pub(crate) batch: usize,
     /// Number of pairs with keys and values of up to 100,000 bytes.
     pub(crate) large_pairs: usize,
-    /// Number of times that every value is overwritten.
-    pub(crate) rounds: usize,
     /// Number of requests to a server without pipelining.
     pub(crate) requests: usize,
     /// Number of requests to a server with pipelining.
     pub(crate) pipelined_requests: usize,
+    /// Number of elements of a large collection.
+    pub(crate) elements: usize,
+    /// Number of keys of a large store.
+    pub(crate) many_keys: usize,
+    /// Number of jobs that a queue processes.
+    pub(crate) jobs: usize,
+    /// Number of jobs in a backlog.
+    pub(crate) waiting_jobs: usize,
 }
 
 impl Scale {
@@ -41,18 +45,24 @@ impl Scale {
         pairs: 1_000_000,
         batch: 1000,
         large_pairs: 1000,
-        rounds: 5,
         requests: 100_000,
-        pipelined_requests: 1_000_000,
+        pipelined_requests: 500_000,
+        elements: 20_000,
+        many_keys: 10_000_000,
+        jobs: 3000,
+        waiting_jobs: 1_000_000,
     };
 
     pub(crate) const QUICK: Self = Self {
         pairs: 20_000,
         batch: 1000,
         large_pairs: 50,
-        rounds: 2,
         requests: 5_000,
         pipelined_requests: 20_000,
+        elements: 1000,
+        many_keys: 100_000,
+        jobs: 100,
+        waiting_jobs: 2000,
     };
 }
 
@@ -83,17 +93,10 @@ impl Pairs {
         &self.keys[index * KEY_BYTES..][..KEY_BYTES]
     }
 
-    /// Returns a value for the pair number `index`. Each `round` of writes has another value.
-    pub(crate) fn value(&self, index: usize, round: usize) -> &[u8] {
-        let at = (index + round).wrapping_mul(VALUE_STRIDE) % (POOL_BYTES - VALUE_BYTES);
+    /// Returns the value of the pair number `index`.
+    pub(crate) fn value(&self, index: usize) -> &[u8] {
+        let at = index.wrapping_mul(VALUE_STRIDE) % (POOL_BYTES - VALUE_BYTES);
         &self.pool[at..][..VALUE_BYTES]
-    }
-
-    /// Adds the pair number `index` to a batch, with its value for this `round` of writes.
-    pub(crate) fn put(&self, batch: &mut Batch, index: usize, round: usize) {
-        let key = Bytes::copy_from_slice(self.key(index));
-        let value = Bytes::copy_from_slice(self.value(index, round));
-        batch.put(key, value);
     }
 
     /// Returns the indexes of all pairs in a random order, which depends on `seed`.

@@ -10,10 +10,12 @@ use super::error::Result;
 use super::job::{Figures, Job, Order, disk_bytes, figures, memory, timed};
 use super::report::Section;
 use super::settings::{Bench, rotated};
-use super::stores::{Buffering, EngineName, check_reads};
+use super::stores::{EngineName, check_reads};
 
 /// Maximum length of the large keys and values, in bytes.
 const MAX_LARGE_BYTES: usize = 100_000;
+/// Single puts are slow, so only one in this many pairs is written that way.
+const SINGLES_DIVISOR: usize = 10;
 
 /// A measurement of one engine.
 #[derive(Debug, Serialize, Deserialize)]
@@ -21,10 +23,7 @@ pub(crate) enum EngineJob {
     /// Write pairs in batches, flush them, and read them in random order.
     PutBatches(EngineName),
     /// Write pairs one by one, then flush them.
-    PutSingles {
-        engine: EngineName,
-        buffering: Buffering,
-    },
+    PutSingles(EngineName),
     /// Write large pairs, flush them, and read them in random order.
     Large(EngineName),
 }
@@ -35,7 +34,7 @@ impl Job for EngineJob {
     fn run(order: &Order<Self>) -> Result<Figures> {
         match order.job {
             Self::PutBatches(engine) => put_batches(order, engine),
-            Self::PutSingles { engine, buffering } => put_singles(order, engine, buffering),
+            Self::PutSingles(engine) => put_singles(order, engine),
             Self::Large(engine) => large(order, engine),
         }
     }
@@ -45,19 +44,7 @@ impl Job for EngineJob {
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     for run in 0..bench.runs {
         for name in rotated(run, &EngineName::ALL) {
-            let mut jobs = vec![
-                EngineJob::PutBatches(name),
-                EngineJob::PutSingles {
-                    engine: name,
-                    buffering: Buffering::Off,
-                },
-            ];
-            if name.has_choice_of_buffering() {
-                jobs.push(EngineJob::PutSingles {
-                    engine: name,
-                    buffering: Buffering::On,
-                });
-            }
+            let mut jobs = vec![EngineJob::PutBatches(name), EngineJob::PutSingles(name)];
             if name.takes_long_keys() {
                 jobs.push(EngineJob::Large(name));
             }
@@ -79,12 +66,12 @@ fn put_batches(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> 
     let pairs = Pairs::new(count, order.seed);
     let reads = pairs.shuffled(!order.seed);
     let before = memory("VmRSS");
-    let mut store = engine.open(&order.dir, Buffering::Off)?;
+    let mut store = engine.open(&order.dir)?;
 
     let ((), put_s) = timed(|| {
         for start in (0..count).step_by(batch) {
             let end = count.min(start + batch);
-            let mut part = (start..end).map(|index| (pairs.key(index), pairs.value(index, 0)));
+            let mut part = (start..end).map(|index| (pairs.key(index), pairs.value(index)));
             store.put_batch(&mut part)?;
         }
         store.flush()
@@ -95,7 +82,7 @@ fn put_batches(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> 
         let mut correct = 0;
         for &index in &reads {
             let index = index as usize;
-            correct += usize::from(lookup.holds(pairs.key(index), pairs.value(index, 0))?);
+            correct += usize::from(lookup.holds(pairs.key(index), pairs.value(index))?);
         }
         Ok(correct)
     })?;
@@ -111,43 +98,31 @@ fn put_batches(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> 
 }
 
 /// Writes pairs one by one, then flushes them.
-fn put_singles(
-    order: &Order<EngineJob>,
-    engine: EngineName,
-    buffering: Buffering,
-) -> Result<Figures> {
-    let count = order.scale.pairs;
+fn put_singles(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> {
+    let count = order.scale.pairs / SINGLES_DIVISOR;
     let pairs = Pairs::new(count, order.seed);
-    let mut store = engine.open(&order.dir, buffering)?;
+    let mut store = engine.open(&order.dir)?;
 
     let ((), seconds) = timed(|| {
         for index in 0..count {
-            store.put(pairs.key(index), pairs.value(index, 0))?;
+            store.put(pairs.key(index), pairs.value(index))?;
         }
         store.flush()
     })?;
 
     let lookup = store.lookup()?;
     let last = count - 1;
-    let correct = lookup.holds(pairs.key(last), pairs.value(last, 0))?;
+    let correct = lookup.holds(pairs.key(last), pairs.value(last))?;
     check_reads(engine, usize::from(correct), 1)?;
 
-    let name = match buffering {
-        Buffering::On => "put_buffered_per_s",
-        Buffering::Off => "put_single_per_s",
-    };
-    Ok(figures([(name, count as f64 / seconds)]))
+    Ok(figures([("put_single_per_s", count as f64 / seconds)]))
 }
 
 /// Writes large pairs, flushes them, and reads them in random order.
 fn large(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> {
     let count = order.scale.large_pairs;
     let mut pairs = large_pairs(count, MAX_LARGE_BYTES, order.seed);
-    let bytes: usize = pairs
-        .iter()
-        .map(|(key, value)| key.len() + value.len())
-        .sum();
-    let mut store = engine.open(&order.dir, Buffering::Off)?;
+    let mut store = engine.open(&order.dir)?;
 
     let ((), put_s) = timed(|| {
         for (key, value) in &pairs {
@@ -168,8 +143,7 @@ fn large(order: &Order<EngineJob>, engine: EngineName) -> Result<Figures> {
     check_reads(engine, correct, count)?;
 
     Ok(figures([
-        ("large_s", put_s),
-        ("large_bytes_per_s", bytes as f64 / put_s),
+        ("large_put_per_s", count as f64 / put_s),
         ("large_get_per_s", count as f64 / get_s),
     ]))
 }

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -39,9 +38,6 @@ pub(crate) struct Order<J> {
     pub(crate) seed: u64,
 }
 
-/// Line that a job prints when it is ready to be killed.
-const READY: &str = "ready";
-
 /// Runs the measurement that `order` describes as JSON, and prints the results.
 pub(crate) fn run_child<J: Job>(order: &str) -> Result<()> {
     let order: Order<J> =
@@ -49,15 +45,6 @@ pub(crate) fn run_child<J: Job>(order: &str) -> Result<()> {
     let figures = J::run(&order)?;
     println!("{}", serde_json::to_string(&figures)?);
     Ok(())
-}
-
-/// Tells the parent process that it can kill this one: see [`crash`].
-pub(crate) fn wait_to_be_killed() {
-    println!("{READY}");
-    let _ = std::io::stdout().flush();
-    // Wait until the parent kills this process. If the parent ends first, the pipe closes and this
-    // function returns.
-    let _ = std::io::stdin().lock().read_line(&mut String::new());
 }
 
 /// Runs the measurement `order` in a new process, and returns the results.
@@ -72,33 +59,6 @@ pub(crate) fn measure(order: &Order<impl Job>) -> Result<Figures> {
     let printed = String::from_utf8_lossy(&output.stdout);
     let figures = printed.lines().next_back().unwrap_or_default();
     serde_json::from_str(figures).map_err(cannot(format!("parse what {:?} printed", order.job)))
-}
-
-/// Runs the measurement `order` in a new process, and kills the process with SIGKILL when it is
-/// ready.
-pub(crate) fn crash(order: &Order<impl Job>) -> Result<()> {
-    let mut child = command(order)?
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .map_err(cannot("start a measurement"))?;
-
-    // Kill the process even if its output cannot be read.
-    let stdout = child.stdout.take().expect("stdout is piped");
-    let mut line = String::new();
-    let read = BufReader::new(stdout).read_line(&mut line);
-    child.kill().map_err(cannot("kill a measurement"))?;
-    child.wait().map_err(cannot("wait for a measurement"))?;
-    read.map_err(cannot("read from a measurement"))?;
-
-    match line.trim() {
-        READY => Ok(()),
-        printed => Err(format!(
-            "`{:?}`: expected `{READY}`, but the process printed `{printed}`",
-            order.job
-        )
-        .into()),
-    }
 }
 
 /// Waits until the disk is idle, and returns the command that runs `order`.
@@ -157,6 +117,8 @@ pub(crate) fn disk_bytes(dir: &Path) -> Result<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+
     use super::*;
 
     #[test]

@@ -7,6 +7,15 @@ use std::process::Command;
 use serde::Serialize;
 use test_support::root;
 
+/// The outside programs that the comparisons of the store need.
+pub(crate) const PEERS: [&str; 5] = [
+    "valkey-server",
+    "kvrocks",
+    "etcd",
+    "redis-benchmark",
+    "node",
+];
+
 /// The machine and the commit of a measurement. Values that cannot be determined are "unknown".
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Machine {
@@ -29,20 +38,46 @@ impl Machine {
     /// Collects the data about this machine. `dir` is the directory in which the measurement stores
     /// its data.
     pub(crate) fn read(dir: &Path) -> Self {
-        let version = |program| output_of(program, &["--version"]);
-        let peers = ["redis-server", "etcd", "node"].map(|program| (program, version(program)));
+        let version = |program| version_in(&output_of(program, &["--version"]));
+        let peers = PEERS.map(|program| (program, version(program)));
         Self {
             date: output_of("date", &["-u", "+%Y-%m-%d"]),
             commit: output_of("git", &["describe", "--always", "--dirty", "--abbrev=12"]),
             cores: std::thread::available_parallelism().map_or(0, Into::into),
             processor: field(&read("/proc/cpuinfo"), "model name"),
-            memory: field(&read("/proc/meminfo"), "MemTotal"),
-            kernel: or_unknown(&read("/proc/sys/kernel/osrelease")),
+            memory: in_gib(&field(&read("/proc/meminfo"), "MemTotal")),
+            kernel: version_in(&read("/proc/sys/kernel/osrelease")),
             file_system: file_system(&read("/proc/mounts"), dir),
-            rustc: output_of("rustc", &["--version"]),
+            rustc: version("rustc"),
             load: or_unknown(read("/proc/loadavg").split(' ').next().unwrap_or_default()),
             peers: peers.into(),
         }
+    }
+
+    /// Describes the measurement in a paragraph of Markdown.
+    pub(crate) fn description(&self) -> String {
+        let Self {
+            date,
+            commit,
+            cores,
+            processor,
+            memory,
+            kernel,
+            file_system,
+            rustc,
+            ..
+        } = self;
+        let peers = self
+            .peers
+            .iter()
+            .map(|(name, version)| format!("{name} {version}"));
+        let peers = Vec::from_iter(peers).join(", ");
+
+        format!(
+            "Measured on {date} at commit {commit}, with rustc {rustc}.\n\
+            The machine: {processor}, {cores} cores, {memory} of memory, Linux {kernel}, {file_system}.\n\
+            The other programs: {peers}.\n"
+        )
     }
 }
 
@@ -52,6 +87,24 @@ fn or_unknown(text: &str) -> String {
     match text.trim() {
         "" => UNKNOWN.to_owned(),
         text => text.to_owned(),
+    }
+}
+
+/// Returns the first number in `text` that has a dot, such as "9.1.0".
+fn version_in(text: &str) -> String {
+    let mut numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.');
+    or_unknown(
+        numbers
+            .find(|number| number.contains('.'))
+            .unwrap_or_default(),
+    )
+}
+
+/// Converts a size such as "24681188 kB" to whole GiB.
+fn in_gib(size: &str) -> String {
+    match size.trim_end_matches(" kB").parse::<f64>() {
+        Ok(kib) => format!("{:.0} GiB", kib / f64::from(1 << 20)),
+        Err(_) => UNKNOWN.to_owned(),
     }
 }
 

@@ -17,7 +17,8 @@ mod error;
 mod job;
 mod load;
 mod machine;
-mod open;
+mod page;
+mod queue;
 mod raft;
 mod report;
 mod server;
@@ -37,20 +38,20 @@ mod zk;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 
 use data::Scale;
 use engine::EngineJob;
 use error::{Result, cannot};
 use job::Job;
 use machine::Machine;
-use open::OpenJob;
 use report::{Results, Section};
 use settings::Bench;
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo run --release -p bench -- server --runs 3
+  cargo run --release -p bench --features tikv -- --page   # all about the store
+  cargo run --release -p bench -- rates commands --runs 5
   cargo run --release -p bench --features tikv -- raft txn --json FILE
   cargo run -p bench -- engine --quick        # a try with tiny sizes
   cargo run --release -p bench --features zk -- zk wallet";
@@ -60,15 +61,18 @@ Examples:
 #[command(name = "bench", after_help = EXAMPLES)]
 struct Arguments {
     /// Comparisons to run
-    #[arg(value_enum, required = true)]
+    #[arg(value_enum, required_unless_present = "page")]
     targets: Vec<Target>,
+    /// Run all comparisons of the store, and write the tables and plots of docs/benchmarks.md
+    #[arg(long, conflicts_with_all = ["targets", "runs", "trials"])]
+    page: bool,
     /// Use tiny sizes to check that everything works; the results mean nothing
     #[arg(long)]
     quick: bool,
-    /// Number of repetitions [default: 5, with --quick 1]
+    /// Number of repetitions [default: 3, with --quick 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     runs: Option<u32>,
-    /// Number of times that `raft` kills the leader [default: 100, with --quick 2]
+    /// Number of times that `failover` kills the leader [default: 9, with --quick 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     trials: Option<u32>,
     /// Data directory, on the disk to be measured [default: below the build directory]
@@ -89,20 +93,26 @@ struct Arguments {
     program: Option<PathBuf>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Target {
     /// The storage engine, compared with sled, redb and fjall
     Engine,
-    /// Time to open a store, memory and disk space
-    Open,
-    /// kvs-server, compared with Valkey and Redis
-    Server,
-    /// Lua scripts, compared with Valkey and Redis
-    Scripts,
+    /// SETs and GETs per second, compared with Valkey
+    Rates,
+    /// Processor time of commands and scripts, compared with Valkey and Kvrocks
+    Commands,
     /// Values of four times the cache, compared with Kvrocks
     LargeData,
+    /// BullMQ on one server and on three nodes, compared with Valkey
+    Queue,
+    /// Memory of a million waiting BullMQ jobs, compared with Valkey
+    Backlog,
+    /// Memory, restart, a new node and pauses with ten million keys, compared with Valkey
+    ManyKeys,
     /// kvs-node, compared with etcd
     Raft,
+    /// Time until a cluster writes again after its leader was killed, compared with etcd
+    Failover,
     /// Transactions, compared with raw keys
     #[cfg(feature = "tikv")]
     Txn,
@@ -120,19 +130,46 @@ enum Target {
     Wallet,
 }
 
+impl Target {
+    /// Returns the name on the command line.
+    fn name(self) -> String {
+        let value = self.to_possible_value();
+        value.expect("no target is hidden").get_name().to_owned()
+    }
+
+    /// Returns true if the target measures only other programs, so that `bench` may be slow.
+    fn allows_debug_build(self) -> bool {
+        match self {
+            Self::Rates | Self::LargeData | Self::Queue | Self::Backlog => true,
+            #[cfg(feature = "zk")]
+            Self::Wallet => true,
+            _ => false,
+        }
+    }
+}
+
+/// Returns the targets of `--page`. Fails now, and not after half an hour, if one cannot run.
+fn targets_of_page() -> Result<Vec<Target>> {
+    let mut missing = Vec::from(machine::PEERS);
+    missing.retain(|program| !test_support::is_installed(program));
+    if !missing.is_empty() {
+        let missing = missing.join(", ");
+        return Err(format!("--page needs {missing}: see docs/benchmarks.md").into());
+    }
+    queue::packages()?;
+
+    let target = |name| Target::from_str(name, false);
+    let targets = page::sections().into_iter().map(target);
+    let targets: std::result::Result<_, _> = targets.collect();
+    targets.map_err(|_| "--page needs a build with `--features tikv`".into())
+}
+
 /// Creates the data directory. Returns an error if the results would mean nothing, for example
 /// because the directory is in memory.
-fn prepare(arguments: &Arguments) -> Result<Bench> {
+fn prepare(arguments: &Arguments, targets: &[Target]) -> Result<Bench> {
     let quick = arguments.quick;
-    // Some comparisons may run in a debug build, because they measure only
-    // other programs.
-    let measures_itself = arguments.targets.iter().any(|target| match target {
-        Target::Server | Target::Scripts | Target::LargeData => false,
-        #[cfg(feature = "zk")]
-        Target::Wallet => false,
-        _ => true,
-    });
-    if cfg!(debug_assertions) && measures_itself && !quick {
+    let allows_debug_build = quick || targets.iter().all(|target| target.allows_debug_build());
+    if cfg!(debug_assertions) && !allows_debug_build {
         return Err("this is an unoptimised build: use `cargo run --release -p bench`, or add --quick to try it".into());
     }
 
@@ -149,7 +186,7 @@ fn prepare(arguments: &Arguments) -> Result<Bench> {
         return Err(format!("{dir} is in memory (tmpfs), where a sync costs nothing: pass --dir with a directory on a disk").into());
     }
 
-    let (runs, trials) = if quick { (1, 2) } else { (5, 100) };
+    let (runs, trials) = if quick { (1, 2) } else { (3, 9) };
     Ok(Bench {
         scale: if quick { Scale::QUICK } else { Scale::FULL },
         quick,
@@ -163,43 +200,57 @@ fn prepare(arguments: &Arguments) -> Result<Bench> {
 
 /// Runs the comparisons of all targets, and prints their results.
 fn run(arguments: &Arguments) -> Result<()> {
-    let bench = &prepare(arguments)?;
-    let mut results = Results::new(arguments.json.clone());
-    let mut compare = |name, measure: &dyn Fn(&Bench, &mut Section) -> Result<()>| {
-        eprintln!("bench: measuring {name}");
-        let mut section = bench.section();
-        measure(bench, &mut section)?;
-        results.add(name, section)
+    let targets = if arguments.page {
+        targets_of_page()?
+    } else {
+        arguments.targets.clone()
     };
+    let bench = prepare(arguments, &targets)?;
+    let machine = Machine::read(&bench.dir);
+    let mut results = Results::new(arguments.json.clone());
 
-    for target in &arguments.targets {
-        match target {
-            Target::Engine => compare("engine", &engine::section)?,
-            Target::Open => compare("open", &open::section)?,
-            Target::Server => compare("server", &server::commands)?,
-            Target::Scripts => compare("scripts", &server::scripts)?,
-            Target::LargeData => compare("large-data", &server::large_data)?,
-            Target::Raft => {
-                compare("raft", &raft::load)?;
-                compare("raft failover", &raft::fail_over)?;
-            }
-            #[cfg(feature = "tikv")]
-            Target::Txn => compare("txn", &txn::section)?,
-            #[cfg(feature = "tikv")]
-            Target::SharedStore => compare("shared-store", &shared_store::section)?,
-            #[cfg(feature = "zk")]
-            Target::Zk => compare("zk", &zk::section)?,
-            #[cfg(feature = "zk")]
-            Target::ZkScaling => compare("zk-scaling", &|bench, section| {
-                zk::scaling::section(bench, &arguments.scaling, section)
-            })?,
-            #[cfg(feature = "zk")]
-            Target::Wallet => compare("wallet", &|bench, section| {
-                wallet::section(bench, &arguments.wallet, section)
-            })?,
-        }
+    for (number, target) in (1..).zip(&targets) {
+        let name = target.name();
+        eprintln!("bench: measuring {name} ({number} of {})", targets.len());
+        results.add(&name, measure(*target, &bench, arguments)?)?;
+    }
+
+    if arguments.page {
+        // The figures of `--quick` must not replace the real ones.
+        let docs = test_support::root().join("docs");
+        let target = if bench.quick { &bench.dir } else { &docs };
+        page::write(&results, &machine, &docs, target)?;
     }
     Ok(())
+}
+
+#[cfg_attr(not(feature = "zk"), expect(unused_variables))]
+fn measure(target: Target, bench: &Bench, arguments: &Arguments) -> Result<Section> {
+    let mut results = bench.section();
+    let section = &mut results;
+
+    match target {
+        Target::Engine => engine::section(bench, section),
+        Target::Rates => server::rates::set_and_get(bench, section),
+        Target::Commands => server::commands::section(bench, section),
+        Target::LargeData => server::rates::large_data(bench, section),
+        Target::Queue => queue::section(bench, section),
+        Target::Backlog => queue::backlog(bench, section),
+        Target::ManyKeys => server::many_keys::section(bench, section),
+        Target::Raft => raft::load(bench, section),
+        Target::Failover => raft::fail_over(bench, section),
+        #[cfg(feature = "tikv")]
+        Target::Txn => txn::section(bench, section),
+        #[cfg(feature = "tikv")]
+        Target::SharedStore => shared_store::section(bench, section),
+        #[cfg(feature = "zk")]
+        Target::Zk => zk::section(bench, section),
+        #[cfg(feature = "zk")]
+        Target::ZkScaling => zk::scaling::section(bench, &arguments.scaling, section),
+        #[cfg(feature = "zk")]
+        Target::Wallet => wallet::section(bench, &arguments.wallet, section),
+    }?;
+    Ok(results)
 }
 
 fn main() -> ExitCode {
@@ -207,7 +258,6 @@ fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args().collect();
     let outcome = match &arguments[..] {
         [_, verb, order] if verb == EngineJob::VERB => job::run_child::<EngineJob>(order),
-        [_, verb, order] if verb == OpenJob::VERB => job::run_child::<OpenJob>(order),
         #[cfg(feature = "zk")]
         [_, verb, order] if verb == zk::ProofJob::VERB => job::run_child::<zk::ProofJob>(order),
         _ => run(&Arguments::parse()),

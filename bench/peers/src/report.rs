@@ -86,6 +86,12 @@ impl Results {
         let text = serde_json::to_string_pretty(&self.sections)?;
         std::fs::write(path, text + "\n").map_err(cannot(format!("write {}", path.display())))
     }
+
+    /// Returns the results of the comparison `name`.
+    pub(crate) fn section(&self, name: &str) -> Result<&Section> {
+        let section = self.sections.get(name);
+        section.ok_or_else(|| format!("{name} was not measured").into())
+    }
 }
 
 impl Section {
@@ -113,10 +119,15 @@ impl Section {
             .collect()
     }
 
+    /// Returns the median of [`Self::values`], or `None` if there are none.
+    pub(crate) fn median(&self, subject: &str, figure: &str) -> Option<f64> {
+        median(self.values(subject, figure).into_values().collect())
+    }
+
     /// Returns the median over all runs of the ratio `first / other` for `figure`, or `None` if
     /// there are no values. Taking the ratio within each run cancels load that slows down both
     /// subjects.
-    fn ratio(&self, first: &str, other: &str, figure: &str) -> Option<f64> {
+    pub(crate) fn ratio(&self, first: &str, other: &str, figure: &str) -> Option<f64> {
         let others = self.values(other, figure);
         let firsts = self.values(first, figure).into_iter();
         let ratios = firsts.filter_map(|(run, first)| Some(first / others.get(&run)?));
@@ -150,8 +161,7 @@ impl Section {
         let _ = writeln!(text, "|---|{}", "---:|".repeat(subjects.len()));
         for figure in figures {
             let cells = subjects.iter().map(|subject| {
-                let values = self.values(subject, figure).into_values().collect();
-                let Some(median) = median(values) else {
+                let Some(median) = self.median(subject, figure) else {
                     return String::new();
                 };
                 let ratio = self.ratio(subjects[0], subject, figure);
@@ -172,7 +182,7 @@ fn short(value: f64) -> String {
     match value.abs() {
         large if large >= 1000.0 => format!("{value:.0}"),
         medium if medium >= 1.0 => format!("{value:.2}"),
-        _ => format!("{value:.6}"),
+        _ => format!("{value:.8}"),
     }
 }
 

@@ -3,17 +3,16 @@
 //!
 //! `tikv-client` runs one transaction with one-phase commit for each operation.
 
-use std::process::Command;
-
 use resp::Reply;
-use test_support::{DEADLINE, Resp, free_ports};
+use test_support::{DEADLINE, Resp};
 
 use super::error::{Result, cannot, wrong};
 use super::job::{Figures, quiet_disk};
 use super::load::{Client, Load, Pair};
+use super::queue::SHARED_STORE;
 use super::raft::{Cluster, Setup, Side};
 use super::report::Section;
-use super::server;
+use super::server::connection::Connection;
 use super::settings::{Bench, rotated};
 use super::tikv::{self, CLIENTS, Operation, counter};
 
@@ -24,10 +23,12 @@ const CASES: [(&str, Operation); 3] = [
     ("incr", Operation::Increment),
 ];
 
+/// Number of times that a command is repeated while its reads are counted.
+const COUNTED_COMMANDS: usize = 100;
+
 /// Measures both sides with 64 clients in each run of the benchmark.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
-    let kvs_server = test_support::build("kvs-server")?;
     let runtime = tokio::runtime::Runtime::new().map_err(cannot("start tokio"))?;
 
     // Split the keys of both sides into quarters.
@@ -40,28 +41,22 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
 
     for run in 0..bench.runs {
         let dir = bench.temporary()?;
-        let port = free_ports(1).start;
         quiet_disk();
         let setup = Setup::default_of(Side::Kvs);
         let cluster =
             runtime.block_on(Cluster::start_with(setup, &kvs_node, dir.path(), &options))?;
 
-        let mut command = Command::new(&kvs_server);
-        command.arg(format!(
-            "--store=tikv://{}/bench",
-            cluster.peer_addrs().join(",")
-        ));
-        command.args([&format!("--addr=127.0.0.1:{port}"), "--log-level=warn"]);
-        let mut server = server::start(command, port)?;
+        let (mut server, port) = cluster.start_shared_store()?;
 
         let load = tikv::load(bench, run);
-        for side in rotated(run, &["kvs-server", "tikv-client"]) {
+        for side in rotated(run, &[SHARED_STORE, "tikv-client"]) {
             let figures = match side {
-                "kvs-server" => runtime.block_on(measure_server(port, load))?,
+                SHARED_STORE => runtime.block_on(measure_server(port, load))?,
                 _ => measure_tikv_client(&cluster, load)?,
             };
             section.add(run, side, figures);
         }
+        section.add(run, SHARED_STORE, count_reads(port)?);
 
         server.terminate()?;
         cluster.stop()?;
@@ -84,11 +79,35 @@ async fn measure_server(port: u16, load: Load) -> Result<Figures> {
     for (command, _) in CASES {
         figures.extend(load.measure(command, connect(port, command).await?).await?);
     }
+    Ok(figures)
+}
 
-    // With `tikv-client`, nearly all transactions on one key would end in a conflict.
-    let hot_key = Load { keys: 1, ..load };
-    let clients = connect(port, "incr").await?;
-    figures.extend(hot_key.measure("incr_hot_key", clients).await?);
+/// Counts how often some commands read from the cluster, one after the other.
+fn count_reads(port: u16) -> Result<Figures> {
+    let mut client = Connection::open(port)?;
+    client.call_all((0..1000).map(|n| format!("ZADD zset {n} old:{n}")), 100)?;
+    let script = client.load_script("for _, key in ipairs(KEYS) do redis.call('INCR', key) end")?;
+
+    let commands = [
+        ("set_reads", "SET string {n}"),
+        ("get_reads", "GET string"),
+        ("mget_reads", "MGET a b c d e f g h i j"),
+        ("hset_reads", "HSET hash field {n}"),
+        ("lpush_reads", "LPUSH list {n}"),
+        ("zadd_reads", "ZADD zset {n} new:{n}"),
+        ("xadd_reads", "XADD stream * job {n}"),
+        ("script_reads", &format!("EVALSHA {script} 3 a b c")),
+    ];
+
+    let mut figures = Figures::new();
+    for (name, command) in commands {
+        let before = client.counter("store_reads")?;
+        for n in 0..COUNTED_COMMANDS {
+            client.call(&command.replace("{n}", &n.to_string()))?;
+        }
+        let reads = client.counter("store_reads")? - before;
+        figures.insert(name.to_owned(), reads as f64 / COUNTED_COMMANDS as f64);
+    }
     Ok(figures)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Each engine has its default settings, except that all engines have a cache of 1 GiB and no
 //! periodic flushes. An engine gets keys and values as slices; if it copies them, this is part of
-//! the measured time. Measurements of our engine alone use its default settings ([`open_kvs`]).
+//! the measured time.
 
 use std::path::Path;
 
@@ -31,14 +31,6 @@ pub(crate) enum EngineName {
     Fjall,
 }
 
-/// The choice whether an engine collects single writes in its own memory before it passes them to
-/// the operating system.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Buffering {
-    Off,
-    On,
-}
-
 impl EngineName {
     /// All engines; the first one is ours.
     pub(crate) const ALL: [Self; 4] = [Self::Kvs, Self::Sled, Self::Redb, Self::Fjall];
@@ -53,11 +45,6 @@ impl EngineName {
         }
     }
 
-    /// Returns true if the engine supports [`Buffering::On`].
-    pub(crate) fn has_choice_of_buffering(self) -> bool {
-        matches!(self, Self::Kvs | Self::Fjall)
-    }
-
     /// Returns true if the engine accepts keys of 100,000 bytes, as the measurement of large pairs
     /// needs.
     pub(crate) fn takes_long_keys(self) -> bool {
@@ -65,17 +52,18 @@ impl EngineName {
     }
 
     /// Opens a store in the empty directory `dir`.
-    pub(crate) fn open(self, dir: &Path, buffering: Buffering) -> Result<Box<dyn Store>> {
-        let buffered = buffering == Buffering::On;
-
+    pub(crate) fn open(self, dir: &Path) -> Result<Box<dyn Store>> {
         Ok(match self {
             Self::Kvs => {
                 let options = Options {
                     cache_bytes: CACHE_BYTES as usize,
-                    ..kvs_options(SyncPolicy::Never)
+                    limits: Limits {
+                        key_bytes: 100_000,
+                        ..Limits::default()
+                    },
+                    ..Options::default().with_sync(SyncPolicy::Never)
                 };
-                let engine = LogEngine::open(dir, options)?;
-                Box::new(Kvs { engine, buffered })
+                Box::new(LogEngine::open(dir, options)?)
             }
             Self::Sled => {
                 let config = sled::Config::new()
@@ -92,27 +80,11 @@ impl EngineName {
             Self::Fjall => {
                 let database = fjall::Database::builder(dir)
                     .cache_size(CACHE_BYTES)
-                    .manual_journal_persist(buffered)
                     .open()?;
                 let pairs = database.keyspace("pairs", fjall::KeyspaceCreateOptions::default)?;
                 Box::new(Fjall { database, pairs })
             }
         })
-    }
-}
-
-/// Opens our engine with its default settings, except that it accepts keys of 100,000 bytes.
-pub(crate) fn open_kvs(dir: &Path, sync: SyncPolicy) -> Result<LogEngine> {
-    Ok(LogEngine::open(dir, kvs_options(sync))?)
-}
-
-fn kvs_options(sync: SyncPolicy) -> Options {
-    Options {
-        limits: Limits {
-            key_bytes: 100_000,
-            ..Limits::default()
-        },
-        ..Options::default().with_sync(sync)
     }
 }
 
@@ -137,37 +109,26 @@ pub(crate) trait Lookup {
     fn holds(&self, key: &[u8], expected: &[u8]) -> Result<bool>;
 }
 
-struct Kvs {
-    engine: LogEngine,
-    buffered: bool,
-}
-
-impl Store for Kvs {
+impl Store for LogEngine {
     fn put_batch(&mut self, pairs: PairsIn<'_, '_>) -> Result<()> {
         let mut batch = Batch::new();
         for (key, value) in pairs {
             batch.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
         }
-        Ok(self.engine.write(&batch)?)
+        Ok(self.write(&batch)?)
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
-        if !self.buffered {
-            return Ok(self.engine.put(key, value)?);
-        }
-        let mut batch = Batch::new();
-        batch.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-        self.engine.submit(&batch)?;
-        Ok(())
+        Ok(Engine::put(self, key, value)?)
     }
 
     fn flush(&mut self) -> Result<()> {
-        self.engine.sync()?;
+        self.sync()?;
         Ok(())
     }
 
     fn lookup(&self) -> Result<Box<dyn Lookup + '_>> {
-        Ok(Box::new(&self.engine))
+        Ok(Box::new(self))
     }
 }
 
@@ -304,20 +265,18 @@ mod tests {
     #[test]
     fn every_compared_engine_returns_the_written_pairs() {
         for name in EngineName::ALL {
-            for buffering in [Buffering::Off, Buffering::On] {
-                let dir = tempfile::tempdir().unwrap();
-                let mut store = name.open(dir.path(), buffering).unwrap();
-                store.put(b"single", b"1").unwrap();
-                let batch = [(&b"a"[..], &b"2"[..]), (b"b", b"3")];
-                let mut batch = batch.into_iter();
-                store.put_batch(&mut batch).unwrap();
-                store.flush().unwrap();
-                let lookup = store.lookup().unwrap();
-                for (key, value) in [("single", "1"), ("a", "2"), ("b", "3")] {
-                    let holds = |expected: &str| lookup.holds(key.as_bytes(), expected.as_bytes());
-                    assert!(holds(value).unwrap(), "{name:?} lost {key}");
-                    assert!(!holds("other").unwrap(), "{name:?} sees what is not there");
-                }
+            let dir = tempfile::tempdir().unwrap();
+            let mut store = name.open(dir.path()).unwrap();
+            store.put(b"single", b"1").unwrap();
+            let batch = [(&b"a"[..], &b"2"[..]), (b"b", b"3")];
+            let mut batch = batch.into_iter();
+            store.put_batch(&mut batch).unwrap();
+            store.flush().unwrap();
+            let lookup = store.lookup().unwrap();
+            for (key, value) in [("single", "1"), ("a", "2"), ("b", "3")] {
+                let holds = |expected: &str| lookup.holds(key.as_bytes(), expected.as_bytes());
+                assert!(holds(value).unwrap(), "{name:?} lost {key}");
+                assert!(!holds("other").unwrap(), "{name:?} sees what is not there");
             }
         }
     }

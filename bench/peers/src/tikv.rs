@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tikv_client::transaction::HeartbeatOption;
 use tikv_client::{
-    CheckLevel, Config, RawClient, Timestamp, Transaction, TransactionClient, TransactionOptions,
+    CheckLevel, Config, RawClient, Transaction, TransactionClient, TransactionOptions,
 };
 use tokio::runtime::Runtime;
 
@@ -16,18 +16,13 @@ use crate::settings::Bench;
 
 /// Number of concurrent clients.
 pub(crate) const CLIENTS: usize = 64;
-/// Number of reads that use the same timestamp, before a new one is requested.
-const GETS_PER_TIMESTAMP: usize = 64;
 /// Maximum time to wait until all commits in the background have ended.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The operation that all clients repeat.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Operation {
-    RawGet,
     RawPut,
-    /// A read at a timestamp that was acquired before.
-    Get,
     /// A read in a transaction of its own, with a new timestamp.
     BeginAndGet,
     /// A transaction that writes, with two-phase commit.
@@ -47,7 +42,7 @@ pub(crate) fn load(bench: &Bench, run: usize) -> Load {
     Load {
         keys: if bench.quick { 1000 } else { 100_000 },
         keys_per_operation: 1,
-        duration: Duration::from_secs_f64(if bench.quick { 0.3 } else { 4.0 }),
+        duration: Duration::from_secs_f64(if bench.quick { 0.3 } else { 2.0 }),
         seed: run as u64,
     }
 }
@@ -92,21 +87,12 @@ struct TikvClient {
     operation: Operation,
     raw: RawClient,
     transactions: TransactionClient,
-    /// The timestamp of [`Operation::Get`].
-    timestamp: Timestamp,
-    gets: usize,
 }
 
 impl Client for TikvClient {
     async fn execute(&mut self, mut pairs: Vec<Pair>) -> Result<bool> {
         match self.operation {
-            Operation::RawGet | Operation::Get | Operation::BeginAndGet => {
-                for (key, _) in pairs {
-                    self.get(key)
-                        .await?
-                        .ok_or_else(|| wrong("a key is missing"))?;
-                }
-            }
+            Operation::BeginAndGet => self.read(pairs).await?,
             Operation::RawPut if pairs.len() == 1 => {
                 let (key, value) = pairs.remove(0);
                 self.raw.put(key, value).await?;
@@ -125,26 +111,20 @@ impl TikvClient {
             operation,
             raw: RawClient::new_with_config(cluster.peer_addrs(), config.clone()).await?,
             transactions: TransactionClient::new_with_config(cluster.peer_addrs(), config).await?,
-            timestamp: Timestamp::default(),
-            gets: 0,
         })
     }
 
-    async fn get(&mut self, key: Vec<u8>) -> tikv_client::Result<Option<Vec<u8>>> {
-        if self.operation == Operation::RawGet {
-            return self.raw.get(key).await;
-        }
-
-        if self.operation == Operation::BeginAndGet || self.gets.is_multiple_of(GETS_PER_TIMESTAMP)
-        {
-            self.timestamp = self.transactions.current_timestamp().await?;
-        }
-        self.gets += 1;
-
-        // Use a new snapshot for each read, because a snapshot caches the values that it has read.
+    /// Reads the keys of `pairs` at a new timestamp.
+    async fn read(&self, pairs: Vec<Pair>) -> Result<()> {
+        let timestamp = self.transactions.current_timestamp().await?;
         let options = TransactionOptions::new_optimistic().drop_check(CheckLevel::None);
-        let mut snapshot = self.transactions.snapshot(self.timestamp.clone(), options);
-        snapshot.get(key).await
+        let mut snapshot = self.transactions.snapshot(timestamp, options);
+
+        for (key, _) in pairs {
+            let value = snapshot.get(key).await?;
+            value.ok_or_else(|| wrong("a key is missing"))?;
+        }
+        Ok(())
     }
 
     /// Writes `pairs` in a transaction. Returns false after a conflict.

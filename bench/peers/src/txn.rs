@@ -13,8 +13,8 @@ use super::report::Section;
 use super::settings::{Bench, rotated};
 use super::tikv::{self, Operation};
 
-/// Numbers of keys per transaction.
-const SIZES: [usize; 3] = [1, 2, 8];
+/// Numbers of keys per transaction, with their names in the tables.
+const SIZES: [(usize, &str); 2] = [(1, "1 key"), (8, "8 keys")];
 /// A number of keys that is so small that transactions often conflict.
 const CONTENDED_KEYS: usize = 64;
 
@@ -30,38 +30,38 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
         let load = tikv::load(bench, run);
         tikv::fill(&cluster, load)?;
 
-        let mut figures = Figures::new();
-        for (operation, load) in rotated(run, &cases(load)) {
-            let name = format!(
-                "{operation:?}_{}_of_{}_keys",
-                load.keys_per_operation, load.keys
-            );
-            figures.extend(tikv::measure(&cluster, &name, operation, load)?);
+        for (keys_per_operation, subject) in SIZES {
+            let load = Load {
+                keys_per_operation,
+                ..load
+            };
+            let mut figures = Figures::new();
+            for (name, operation, load) in rotated(run, &cases(load)) {
+                figures.extend(tikv::measure(&cluster, &name, operation, load)?);
+            }
+            section.add(run, subject, figures);
         }
 
         cluster.stop()?;
-        section.add(run, "kvs-node", figures);
     }
     Ok(())
 }
 
-/// Returns the measured operations, each with its variant of `load`.
-fn cases(load: Load) -> Vec<(Operation, Load)> {
-    use Operation::{Async, BeginAndGet, Get, OnePhase, Pessimistic, RawGet, RawPut, TwoPhase};
+/// Returns the measured operations, each with its name and its variant of `load`.
+fn cases(load: Load) -> Vec<(String, Operation, Load)> {
+    use Operation::{Async, BeginAndGet, OnePhase, Pessimistic, RawPut, TwoPhase};
 
-    let mut cases = vec![(RawGet, load), (Get, load), (BeginAndGet, load)];
-    for keys_per_operation in SIZES {
-        let load = Load {
-            keys_per_operation,
-            ..load
-        };
-        cases.extend([RawPut, TwoPhase, Async, OnePhase, Pessimistic].map(|write| (write, load)));
+    let mut cases = Vec::new();
+    for operation in [BeginAndGet, RawPut, TwoPhase, Async, OnePhase, Pessimistic] {
+        cases.push((format!("{operation:?}"), operation, load));
+    }
 
-        let contended = Load {
-            keys: CONTENDED_KEYS,
-            ..load
-        };
-        cases.extend([(TwoPhase, contended), (Pessimistic, contended)]);
+    let contended = Load {
+        keys: CONTENDED_KEYS,
+        ..load
+    };
+    for operation in [TwoPhase, Pessimistic] {
+        cases.push((format!("{operation:?}_contended"), operation, contended));
     }
     cases
 }

@@ -9,7 +9,8 @@ use resp::Reply;
 
 use super::etcd::{Etcd, MemberStatus};
 use crate::error::{Error, Result};
-use test_support::{Info, Process, Resp, free_addrs, initial_token, node_command};
+use crate::server;
+use test_support::{Info, Process, Resp, free_addrs, free_ports, initial_token, node_command};
 
 /// Number of nodes in a cluster.
 const NODES: usize = 3;
@@ -157,12 +158,32 @@ impl Cluster {
     }
 
     /// Returns the addresses at which the nodes serve other nodes and TiKV clients.
-    #[cfg(feature = "tikv")]
     pub(crate) fn peer_addrs(&self) -> Vec<String> {
         self.addrs
             .iter()
             .map(|addr| addr.peer.to_string())
             .collect()
+    }
+
+    /// Returns the port on which a node serves clients.
+    pub(crate) fn port(&self, id: usize) -> u16 {
+        self.addrs[id - 1].client.port()
+    }
+
+    /// Returns the processor time that all nodes have used.
+    pub(crate) fn processor_seconds(&self) -> Result<f64> {
+        self.nodes.iter().map(server::processor_seconds).sum()
+    }
+
+    /// Starts a `kvs-server` that keeps its data in this cluster, and returns it with its port.
+    pub(crate) fn start_shared_store(&self) -> Result<(Process, u16)> {
+        let port = free_ports(1).start;
+        let nodes = self.peer_addrs().join(",");
+
+        let mut command = Command::new(test_support::build("kvs-server")?);
+        command.arg(format!("--store=tikv://{nodes}/bench"));
+        command.args([&format!("--addr=127.0.0.1:{port}"), "--log-level=warn"]);
+        Ok((server::start(command, port)?, port))
     }
 
     /// Returns the number of the node that reports to be the leader.

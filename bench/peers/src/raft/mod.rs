@@ -24,29 +24,13 @@ use super::report::Section;
 use super::settings::{Bench, rotated};
 
 /// Numbers of concurrent writing clients.
-const WRITERS: [usize; 4] = [1, 16, 64, 256];
+const WRITERS: [usize; 3] = [1, 64, 256];
 /// Number of concurrent reading clients.
 const READERS: usize = 64;
 
-/// The clusters in the failover measurement: etcd with its default election timeout, kvs-node with
-/// the same timeout, and kvs-node with its own default.
-const FAILOVERS: [Setup; 3] = [
-    Setup {
-        side: Side::Etcd,
-        election_timeout_ms: 1000,
-    },
-    Setup {
-        side: Side::Kvs,
-        election_timeout_ms: 1000,
-    },
-    Setup {
-        side: Side::Kvs,
-        election_timeout_ms: 500,
-    },
-];
-
-/// Returns the setups whose programs are installed. If etcd is missing, adds a note to the section.
-fn installed(setups: &[Setup], section: &mut Section) -> Vec<Setup> {
+/// Returns the default setups of the installed stores. Adds a note to the section if etcd is
+/// missing.
+fn installed(section: &mut Section) -> Vec<Setup> {
     let has_etcd = test_support::is_installed("etcd");
     if !has_etcd {
         section.note(
@@ -54,7 +38,7 @@ fn installed(setups: &[Setup], section: &mut Section) -> Vec<Setup> {
         );
     }
 
-    let mut setups = setups.to_vec();
+    let mut setups = Vec::from(Side::ALL.map(Setup::default_of));
     setups.retain(|setup| has_etcd || setup.side != Side::Etcd);
     setups
 }
@@ -66,10 +50,10 @@ pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
     let load = Load {
         keys: 10_000,
         keys_per_operation: 1,
-        duration: Duration::from_secs_f64(if bench.quick { 0.3 } else { 8.0 }),
+        duration: Duration::from_secs_f64(if bench.quick { 0.3 } else { 4.0 }),
         seed: 1,
     };
-    let setups = installed(&Side::ALL.map(Setup::default_of), section);
+    let setups = installed(section);
 
     for run in 0..bench.runs {
         for setup in rotated(run, &setups) {
@@ -104,7 +88,7 @@ pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
 pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
     let runtime = Runtime::new().map_err(cannot("start tokio"))?;
-    let setups = installed(&FAILOVERS, section);
+    let setups = installed(section);
 
     // Run the trials in blocks, and continue with the next cluster after each block.
     let block = bench.trials.div_ceil(bench.runs);
@@ -114,7 +98,7 @@ pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
             quiet_disk();
             let mut cluster = runtime.block_on(Cluster::start(setup, &kvs_node, dir.path()))?;
 
-            let subject = format!("{}, {} ms", setup.side.text(), setup.election_timeout_ms);
+            let subject = setup.side.text();
             for trial in run * block..bench.trials.min((run + 1) * block) {
                 let seconds = runtime.block_on(failover::trial(&mut cluster, trial))?;
                 let millis = seconds * 1e3;
@@ -123,7 +107,7 @@ pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
                     trial + 1
                 );
                 let figures = Figures::from([("downtime_s".to_owned(), seconds)]);
-                section.add(trial, &subject, figures);
+                section.add(trial, subject, figures);
             }
 
             cluster.stop()?;

@@ -13,7 +13,7 @@ use super::plot::{self, Line};
 use super::programs::{measure_command, measure_zk_prove, snarkjs, snarkjs_command};
 use crate::error::{Result, cannot};
 use crate::job::{self, Figures};
-use crate::report::{Section, median};
+use crate::report::Section;
 use crate::settings::{Bench, rotated};
 
 /// The description of a plot.
@@ -177,8 +177,8 @@ fn write_plots(
         let mut lines = Vec::new();
         for name in provers {
             let point = |&log2: &u32| {
-                let values = section.values(name, &figure(plot.quantity, log2));
-                Some((log2, median(values.into_values().collect())? / plot.unit))
+                let median = section.median(name, &figure(plot.quantity, log2))?;
+                Some((log2, median / plot.unit))
             };
             let points = sizes.iter().filter_map(point).collect();
             lines.push(Line { name, points });

@@ -1,0 +1,304 @@
+//! The content of the page: which figures it shows, and under which names.
+
+use crate::queue::{NODES, SHARED_STORE};
+use crate::server::{KVROCKS, KVS, VALKEY};
+
+/// A table with a column for each subject.
+pub(super) struct Table {
+    /// The name of its place in the page.
+    pub(super) name: &'static str,
+    /// The comparison that has the figures.
+    pub(super) section: &'static str,
+    /// The heading of the first column.
+    pub(super) heading: &'static str,
+    /// Our subjects. The first one is compared with the peers.
+    pub(super) ours: &'static [&'static str],
+    pub(super) peers: &'static [&'static str],
+    pub(super) rows: &'static [Row],
+    pub(super) has_plot: bool,
+}
+
+pub(super) struct Row {
+    pub(super) label: &'static str,
+    pub(super) figure: &'static str,
+}
+
+pub(super) const fn row(label: &'static str, figure: &'static str) -> Row {
+    Row { label, figure }
+}
+
+/// A comparison for the beginning of the page.
+pub(super) struct Headline {
+    pub(super) label: &'static str,
+    pub(super) section: &'static str,
+    pub(super) figure: &'static str,
+    /// Our subject, and the peer.
+    pub(super) subjects: [&'static str; 2],
+}
+
+const fn headline(
+    label: &'static str,
+    section: &'static str,
+    figure: &'static str,
+    subjects: [&'static str; 2],
+) -> Headline {
+    Headline {
+        label,
+        section,
+        figure,
+        subjects,
+    }
+}
+
+#[rustfmt::skip]
+pub(super) const HEADLINES: [Headline; 13] = [
+    headline("Durable SETs per second", "rates", "always_p1_set_per_s", [KVS, VALKEY]),
+    headline("Pipelined GETs per second", "rates", "interval_p16_get_per_s", [KVS, VALKEY]),
+    headline("Processor time of ZINCRBY", "commands", "zincrby_s", [KVS, VALKEY]),
+    headline("Processor time of HSET", "commands", "hset_s", [KVS, KVROCKS]),
+    headline("Reads from the disk per second", "large-data", "get_per_s", [KVS, KVROCKS]),
+    headline("Durable BullMQ jobs per second", "queue", "jobs_per_s", [KVS, VALKEY]),
+    headline("Memory of a million waiting jobs", "backlog", "memory_bytes", [KVS, VALKEY]),
+    headline("Memory of ten million keys", "many-keys", "memory_bytes", [KVS, VALKEY]),
+    headline("Disk space of ten million keys", "many-keys", "disk_bytes", [KVS, VALKEY]),
+    headline("Restart with ten million keys", "many-keys", "restart_s", [KVS, VALKEY]),
+    headline("Copy of ten million keys to a new node", "many-keys", "catch_up_s", [KVS, VALKEY]),
+    headline("Replicated writes, 1 client", "raft", "put_1_per_s", ["kvs-node", "etcd"]),
+    headline("Replicated writes, 64 clients", "raft", "put_64_per_s", ["kvs-node", "etcd"]),
+];
+
+/// The values that most tables share.
+const BESIDE_VALKEY: Table = Table {
+    name: "",
+    section: "",
+    heading: "",
+    ours: &[KVS],
+    peers: &[VALKEY],
+    rows: &[],
+    has_plot: false,
+};
+
+pub(super) const TABLES: [Table; 16] = [
+    Table {
+        name: "rates",
+        section: "rates",
+        heading: "requests",
+        rows: &[
+            row("SET, sync before each reply", "always_p1_set_per_s"),
+            row("the same in pipelines of 16", "always_p16_set_per_s"),
+            row("SET, sync every second", "interval_p1_set_per_s"),
+            row("the same in pipelines of 16", "interval_p16_set_per_s"),
+            row("GET", "interval_p1_get_per_s"),
+            row("the same in pipelines of 16", "interval_p16_get_per_s"),
+        ],
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "commands",
+        section: "commands",
+        heading: "processor time of",
+        peers: &[VALKEY, KVROCKS],
+        rows: &[
+            row("GET", "get_s"),
+            row("INCR", "incr_s"),
+            row("SET with an expiry", "set_ex_s"),
+            row("HGET", "hget_s"),
+            row("HSET", "hset_s"),
+            row("HGETALL of 100 fields", "hgetall_s"),
+            row("LRANGE of 100 elements", "lrange_s"),
+            row("LMOVE", "lmove_s"),
+            row("SISMEMBER", "sismember_s"),
+            row("ZRANGEBYSCORE of 10 members", "zrange_s"),
+            row("ZRANK", "zrank_s"),
+            row("ZINCRBY", "zincrby_s"),
+            row("XADD", "xadd_s"),
+            row("PFADD", "pfadd_s"),
+            row("a script with ten INCR", "script_call_s"),
+            row("a script that converts JSON", "script_cjson_s"),
+        ],
+        has_plot: true,
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "large-data",
+        section: "large-data",
+        peers: &[KVROCKS],
+        rows: &[
+            row("GETs", "get_per_s"),
+            row("99th percentile of the latency", "get_p99_s"),
+            row("processor time of a GET", "get_processor_s"),
+            row("memory", "memory_bytes"),
+        ],
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "queue",
+        section: "queue",
+        ours: &[KVS, NODES, SHARED_STORE],
+        rows: &[
+            row("jobs", "jobs_per_s"),
+            row("processor time of a job", "job_processor_s"),
+        ],
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "job-reads",
+        section: "queue",
+        heading: "for each job",
+        ours: &[SHARED_STORE],
+        peers: &[],
+        rows: &[
+            row("transactions", "store_attempts"),
+            row("reads", "store_reads"),
+        ],
+        has_plot: false,
+    },
+    Table {
+        name: "backlog",
+        section: "backlog",
+        rows: &[
+            row("memory", "memory_bytes"),
+            row("disk space", "disk_bytes"),
+        ],
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "many-keys",
+        section: "many-keys",
+        rows: &[
+            row("memory", "memory_bytes"),
+            row("memory after overwriting", "overwritten_memory_bytes"),
+            row("disk space after overwriting", "disk_bytes"),
+            row("restart after SIGKILL", "restart_s"),
+            row("catch-up of a new node", "catch_up_s"),
+            row("removal of a million expired keys", "expiry_s"),
+        ],
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "waits",
+        section: "many-keys",
+        heading: "longest wait of a reader, while",
+        rows: &[
+            row("all keys are written", "write_wait_s"),
+            row("all keys are overwritten", "overwrite_wait_s"),
+            row("a new node catches up", "catch_up_wait_s"),
+            row("a million keys expire at once", "expiry_wait_s"),
+            row("`FLUSHALL ASYNC` runs", "flush_wait_s"),
+        ],
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "raft",
+        section: "raft",
+        heading: "",
+        ours: &["kvs-node"],
+        peers: &["etcd"],
+        rows: &[
+            row("writes of 1 client", "put_1_per_s"),
+            row("writes of 64 clients", "put_64_per_s"),
+            row("writes of 256 clients", "put_256_per_s"),
+            row("reads of 64 clients", "get_64_per_s"),
+            row("median latency of a write, 1 client", "put_1_p50_s"),
+            row("99th percentile, 64 clients", "put_64_p99_s"),
+        ],
+        has_plot: false,
+    },
+    Table {
+        name: "failover",
+        section: "failover",
+        heading: "",
+        ours: &["kvs-node"],
+        peers: &["etcd"],
+        rows: &[row("time until the next write", "downtime_s")],
+        has_plot: false,
+    },
+    Table {
+        name: "txn",
+        section: "txn",
+        heading: "operations",
+        ours: &["1 key", "8 keys"],
+        peers: &[],
+        rows: &[
+            row("raw put, without a transaction", "RawPut_per_s"),
+            row("one-phase commit", "OnePhase_per_s"),
+            row("async commit", "Async_per_s"),
+            row("two-phase commit", "TwoPhase_per_s"),
+            row("pessimistic, two-phase commit", "Pessimistic_per_s"),
+            row("read at a new timestamp", "BeginAndGet_per_s"),
+        ],
+        has_plot: false,
+    },
+    Table {
+        name: "contention",
+        section: "txn",
+        heading: "transactions that fail",
+        ours: &["1 key", "8 keys"],
+        peers: &[],
+        rows: &[
+            row("optimistic, 100,000 keys", "TwoPhase_conflicts"),
+            row("optimistic, 64 keys", "TwoPhase_contended_conflicts"),
+            row("pessimistic, 100,000 keys", "Pessimistic_conflicts"),
+            row("pessimistic, 64 keys", "Pessimistic_contended_conflicts"),
+        ],
+        has_plot: false,
+    },
+    Table {
+        name: "shared-store",
+        section: "shared-store",
+        heading: "operations",
+        ours: &[SHARED_STORE],
+        peers: &["tikv-client"],
+        rows: &[
+            row("GET", "get_per_s"),
+            row("SET", "set_per_s"),
+            row("INCR", "incr_per_s"),
+        ],
+        has_plot: false,
+    },
+    Table {
+        name: "store-reads",
+        section: "shared-store",
+        heading: "reads of",
+        ours: &[SHARED_STORE],
+        peers: &[],
+        rows: &[
+            row("SET", "set_reads"),
+            row("GET", "get_reads"),
+            row("MGET of 10 keys", "mget_reads"),
+            row("HSET in a small hash", "hset_reads"),
+            row("LPUSH", "lpush_reads"),
+            row("ZADD to a set of 1,000", "zadd_reads"),
+            row("XADD", "xadd_reads"),
+            row("a script with three keys", "script_reads"),
+        ],
+        has_plot: false,
+    },
+    Table {
+        name: "engine",
+        section: "engine",
+        heading: "",
+        ours: &["kvs"],
+        peers: &["redb", "fjall", "sled"],
+        rows: &[
+            row("puts in batches", "put_batch_per_s"),
+            row("single puts", "put_single_per_s"),
+            row("random gets", "get_per_s"),
+            row("memory", "rss_after_get_bytes"),
+            row("disk space", "disk_bytes"),
+        ],
+        has_plot: false,
+    },
+    Table {
+        name: "large-pairs",
+        section: "engine",
+        heading: "",
+        ours: &["kvs"],
+        peers: &["redb", "sled"],
+        rows: &[
+            row("puts", "large_put_per_s"),
+            row("gets", "large_get_per_s"),
+        ],
+        has_plot: false,
+    },
+];

@@ -1,0 +1,128 @@
+//! `queue` and `backlog`: BullMQ, with a sync before each reply. `queue.cjs` is the client.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use tokio::runtime::Runtime;
+
+use crate::error::{Result, cannot};
+use crate::job::{Figures, disk_bytes, figures};
+use crate::raft::{Cluster, Setup, Side};
+use crate::report::Section;
+use crate::server::connection::Connection;
+use crate::server::{CACHE_MIB, Program, Server, Sync, compare, processor_seconds};
+use crate::settings::Bench;
+
+/// The names of the clusters in the tables.
+pub(crate) const NODES: &str = "three kvs-node";
+pub(crate) const SHARED_STORE: &str = "kvs-server --store";
+
+/// Size of a job's data in [`section`], and in [`backlog`].
+const JOB_BYTES: usize = 200;
+const BACKLOG_JOB_BYTES: usize = 4096;
+const BACKLOG_CACHE_MIB: usize = 64;
+
+/// Measures how fast jobs are added and processed: on single servers, on three nodes, and on a
+/// `kvs-server` that keeps its data in three nodes.
+pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
+    let jobs = bench.scale.jobs;
+    compare(section, &[Program::Valkey], |program| {
+        let server = Server::start(bench, program, Sync::Always, CACHE_MIB)?;
+        process_jobs(server.port, jobs, || server.processor_seconds())
+    })?;
+
+    let kvs_node = test_support::build("kvs-node")?;
+    let runtime = Runtime::new().map_err(cannot("start tokio"))?;
+    for run in 0..section.runs {
+        eprintln!("bench: run {}: {NODES}", run + 1);
+        let dir = bench.temporary()?;
+        let setup = Setup::default_of(Side::Kvs);
+        let cluster = runtime.block_on(Cluster::start(setup, &kvs_node, dir.path()))?;
+
+        let leader = cluster.port(runtime.block_on(cluster.leader())?);
+        let figures = process_jobs(leader, jobs, || cluster.processor_seconds())?;
+        section.add(run, NODES, figures);
+
+        eprintln!("bench: run {}: {SHARED_STORE}", run + 1);
+        section.add(run, SHARED_STORE, process_in_shared_store(&cluster, jobs)?);
+        cluster.stop()?;
+    }
+    Ok(())
+}
+
+/// Measures the memory of many large jobs that wait. It takes minutes, so it runs only once.
+pub(crate) fn backlog(bench: &Bench, section: &mut Section) -> Result<()> {
+    let jobs = bench.scale.waiting_jobs;
+    section.runs = 1;
+
+    compare(section, &[Program::Valkey], |program| {
+        let server = Server::start(bench, program, Sync::Always, BACKLOG_CACHE_MIB)?;
+        run_client("add", server.port, jobs, BACKLOG_JOB_BYTES)?;
+        server.connect()?.expect("LLEN bull:jobs:wait", jobs)?;
+        server.wait_until_idle()?;
+
+        Ok(figures([
+            ("memory_bytes", server.memory_bytes()),
+            ("disk_bytes", disk_bytes(server.dir.path())? as f64),
+        ]))
+    })
+}
+
+fn process_in_shared_store(cluster: &Cluster, jobs: usize) -> Result<Figures> {
+    let (server, port) = cluster.start_shared_store()?;
+    let of_all = || Ok(cluster.processor_seconds()? + processor_seconds(&server)?);
+    let mut figures = process_jobs(port, jobs, of_all)?;
+
+    let mut client = Connection::open(port)?;
+    for counter in ["store_attempts", "store_reads"] {
+        let per_job = client.counter(counter)? as f64 / jobs as f64;
+        figures.insert(counter.to_owned(), per_job);
+    }
+    Ok(figures)
+}
+
+/// Adds `jobs` jobs, and then processes them. `processor_seconds` returns the time that the servers
+/// have used so far.
+fn process_jobs(
+    port: u16,
+    jobs: usize,
+    processor_seconds: impl Fn() -> Result<f64>,
+) -> Result<Figures> {
+    let before = processor_seconds()?;
+    let seconds = run_client("process", port, jobs, JOB_BYTES)?;
+    let processor_s = processor_seconds()? - before;
+
+    Ok(figures([
+        ("jobs_per_s", jobs as f64 / seconds),
+        ("job_processor_s", processor_s / jobs as f64),
+    ]))
+}
+
+/// Runs `queue.cjs`. Returns the seconds that it has worked, without the start of Node.js.
+fn run_client(action: &str, port: u16, jobs: usize, job_bytes: usize) -> Result<f64> {
+    let script = test_support::root().join("bench/peers/src/queue.cjs");
+    let output = Command::new("node")
+        .env("NODE_PATH", packages()?)
+        .arg(script)
+        .arg(action)
+        .args([port.into(), jobs, job_bytes].map(|number| number.to_string()))
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(cannot("run node"))?;
+
+    if !output.status.success() {
+        return Err(format!("`queue.cjs {action}`: {}", output.status).into());
+    }
+    Ok(String::from_utf8(output.stdout)?.trim().parse()?)
+}
+
+/// Returns the directory with the BullMQ that the tests of frameworks use.
+pub(crate) fn packages() -> Result<PathBuf> {
+    let frameworks = "rust-projects/testing/cluster-tests/frameworks";
+    let packages = test_support::root().join(frameworks).join("node_modules");
+    if packages.join("bullmq").exists() {
+        Ok(packages)
+    } else {
+        Err(format!("BullMQ is not installed: run `npm ci` in {frameworks}").into())
+    }
+}
