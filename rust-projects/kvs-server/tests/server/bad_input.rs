@@ -187,6 +187,21 @@ fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
 }
 
 #[test]
+fn idle_server_returns_the_memory_of_a_large_request() {
+    let (server, _dir) = in_memory(&[]);
+    let before = resident_bytes(&server);
+
+    let mut raw = server.raw();
+    raw.set_large(100 << 20);
+    assert!(resident_bytes(&server) > before + (50 << 20));
+    raw.ask(b"DEL k\r\n", b":1\r\n");
+
+    wait_until("the memory is returned", || {
+        resident_bytes(&server) < before + (50 << 20)
+    });
+}
+
+#[test]
 fn getrange_reply_does_not_keep_the_whole_value_in_memory() {
     let (server, _dir) = on_disk(&[]);
     let mut raw = server.raw();

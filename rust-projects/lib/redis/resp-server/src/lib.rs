@@ -83,7 +83,7 @@ pub use info::Info;
 pub use listener::{Address, bind};
 pub use log::LogThread;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
-pub use process::{cache_bytes, ignore_hangup, stop_signal};
+pub use process::{cache_bytes, ignore_hangup, return_free_memory, stop_signal};
 pub use records::follow_records;
 pub use reloading::Reloading;
 pub use server::{Server, StartError};
