@@ -26,6 +26,7 @@ mod settings;
 #[cfg(feature = "tikv")]
 mod shared_store;
 mod stores;
+mod svg;
 #[cfg(feature = "tikv")]
 mod tikv;
 #[cfg(feature = "tikv")]
@@ -63,13 +64,14 @@ struct Arguments {
     /// Comparisons to run
     #[arg(value_enum, required_unless_present = "page")]
     targets: Vec<Target>,
-    /// Run all comparisons of the store, and write the tables and plots of docs/benchmarks.md
+    /// Run all comparisons of the store, and write the tables and plots of docs/benchmarks.md;
+    /// with --quick, write a copy to the data directory instead
     #[arg(long, conflicts_with_all = ["targets", "runs", "trials"])]
     page: bool,
     /// Use tiny sizes to check that everything works; the results mean nothing
     #[arg(long)]
     quick: bool,
-    /// Number of repetitions [default: 3, with --quick 1]
+    /// Number of repetitions; `backlog` and `many-keys` run only once [default: 3, with --quick 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     runs: Option<u32>,
     /// Number of times that `failover` kills the leader [default: 9, with --quick 2]
@@ -137,7 +139,8 @@ impl Target {
         value.expect("no target is hidden").get_name().to_owned()
     }
 
-    /// Returns true if the target measures only other programs, so that `bench` may be slow.
+    /// Returns true if other programs do the measured work, so that the speed of `bench` itself
+    /// does not matter.
     fn allows_debug_build(self) -> bool {
         match self {
             Self::Rates | Self::LargeData | Self::Queue | Self::Backlog => true,

@@ -7,10 +7,10 @@ use tokio::runtime::Runtime;
 
 use crate::error::{Result, cannot};
 use crate::job::{Figures, disk_bytes, figures};
-use crate::raft::{Cluster, Setup, Side};
+use crate::raft::{Cluster, Side};
 use crate::report::Section;
 use crate::server::connection::Connection;
-use crate::server::{CACHE_MIB, Program, Server, Sync, compare, processor_seconds};
+use crate::server::{CACHE_MIB, Program, Server, SyncPolicy, compare, processor_seconds};
 use crate::settings::Bench;
 
 /// The names of the clusters in the tables.
@@ -27,7 +27,7 @@ const BACKLOG_CACHE_MIB: usize = 64;
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let jobs = bench.scale.jobs;
     compare(section, &[Program::Valkey], |program| {
-        let server = Server::start(bench, program, Sync::Always, CACHE_MIB)?;
+        let server = Server::start(bench, program, SyncPolicy::Always, CACHE_MIB)?;
         process_jobs(server.port, jobs, || server.processor_seconds())
     })?;
 
@@ -36,8 +36,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     for run in 0..section.runs {
         eprintln!("bench: run {}: {NODES}", run + 1);
         let dir = bench.temporary()?;
-        let setup = Setup::default_of(Side::Kvs);
-        let cluster = runtime.block_on(Cluster::start(setup, &kvs_node, dir.path()))?;
+        let cluster = runtime.block_on(Cluster::start(Side::Kvs, &kvs_node, dir.path()))?;
 
         let leader = cluster.port(runtime.block_on(cluster.leader())?);
         let figures = process_jobs(leader, jobs, || cluster.processor_seconds())?;
@@ -56,7 +55,7 @@ pub(crate) fn backlog(bench: &Bench, section: &mut Section) -> Result<()> {
     section.runs = 1;
 
     compare(section, &[Program::Valkey], |program| {
-        let server = Server::start(bench, program, Sync::Always, BACKLOG_CACHE_MIB)?;
+        let server = Server::start(bench, program, SyncPolicy::Always, BACKLOG_CACHE_MIB)?;
         run_client("add", server.port, jobs, BACKLOG_JOB_BYTES)?;
         server.connect()?.expect("LLEN bull:jobs:wait", jobs)?;
         server.wait_until_idle()?;

@@ -10,7 +10,7 @@ use super::error::{Result, cannot, wrong};
 use super::job::{Figures, quiet_disk};
 use super::load::{Client, Load, Pair};
 use super::queue::SHARED_STORE;
-use super::raft::{Cluster, Setup, Side};
+use super::raft::{Cluster, Side};
 use super::report::Section;
 use super::server::connection::Connection;
 use super::settings::{Bench, rotated};
@@ -42,9 +42,12 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     for run in 0..bench.runs {
         let dir = bench.temporary()?;
         quiet_disk();
-        let setup = Setup::default_of(Side::Kvs);
-        let cluster =
-            runtime.block_on(Cluster::start_with(setup, &kvs_node, dir.path(), &options))?;
+        let cluster = runtime.block_on(Cluster::start_with(
+            Side::Kvs,
+            &kvs_node,
+            dir.path(),
+            &options,
+        ))?;
 
         let (mut server, port) = cluster.start_shared_store()?;
 

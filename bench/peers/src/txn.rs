@@ -8,7 +8,7 @@
 use super::error::{Result, cannot};
 use super::job::{Figures, quiet_disk};
 use super::load::Load;
-use super::raft::{Cluster, Setup, Side};
+use super::raft::{Cluster, Side};
 use super::report::Section;
 use super::settings::{Bench, rotated};
 use super::tikv::{self, Operation};
@@ -25,8 +25,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     for run in 0..bench.runs {
         let dir = bench.temporary()?;
         quiet_disk();
-        let setup = Setup::default_of(Side::Kvs);
-        let cluster = runtime.block_on(Cluster::start(setup, &kvs_node, dir.path()))?;
+        let cluster = runtime.block_on(Cluster::start(Side::Kvs, &kvs_node, dir.path()))?;
         let load = tikv::load(bench, run);
         tikv::fill(&cluster, load)?;
 

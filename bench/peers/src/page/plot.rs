@@ -37,7 +37,6 @@ pub(super) fn svg(bars: &[Bar]) -> String {
     let equal = x(1.0);
     let height = TOP + bars.len() as f64 * ROW_HEIGHT + GAP;
     let mut shapes = vec![
-        format!(r#"<rect width="{WIDTH}" height="{height}" fill="white"/>"#),
         format!(
             r#"<text x="{equal}" y="20" dx="-{GAP}" text-anchor="end" font-weight="bold" fill="{LOSS_COLOUR}">keyproof is worse</text>"#
         ),
@@ -69,13 +68,7 @@ pub(super) fn svg(bars: &[Bar]) -> String {
         r##"<path d="M{equal} {GAP}V{height}" stroke="#444"/>"##
     ));
 
-    format!(
-        r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" font-family="sans-serif" font-size="13">
-{}
-</svg>
-"#,
-        shapes.join("\n")
-    )
+    crate::svg::image(WIDTH, height, &shapes)
 }
 
 #[cfg(test)]

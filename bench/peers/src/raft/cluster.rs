@@ -36,25 +36,12 @@ impl Side {
             Self::Etcd => "etcd",
         }
     }
-}
 
-/// A store to measure, with its election timeout.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Setup {
-    pub(crate) side: Side,
-    pub(crate) election_timeout_ms: u64,
-}
-
-impl Setup {
-    /// Returns the default settings of a store.
-    pub(crate) fn default_of(side: Side) -> Self {
-        let election_timeout_ms = match side {
-            Side::Kvs => 500,
-            Side::Etcd => 1000,
-        };
-        Self {
-            side,
-            election_timeout_ms,
+    /// Returns the store's default election timeout.
+    fn election_timeout_ms(self) -> u64 {
+        match self {
+            Self::Kvs => 500,
+            Self::Etcd => 1000,
         }
     }
 
@@ -69,9 +56,9 @@ impl Setup {
         let addr = addrs[id - 1].client;
         let peer_addr = addrs[id - 1].peer;
         let data_dir = dir.join(id.to_string());
-        let timeout = self.election_timeout_ms;
+        let timeout = self.election_timeout_ms();
 
-        if self.side == Side::Kvs {
+        if self == Self::Kvs {
             let log = dir.join(format!("{id}.log"));
             let mut command = node_command(kvs_node, id, &data_dir, [addr, peer_addr], &log)?;
             command.arg(format!("--election-timeout-ms={timeout}"));
@@ -111,20 +98,20 @@ struct NodeAddrs {
 
 /// A running cluster, whose nodes are numbered from 1. Dropping it stops the nodes.
 pub(crate) struct Cluster {
-    setup: Setup,
+    side: Side,
     nodes: Vec<Process>,
     addrs: Vec<NodeAddrs>,
 }
 
 impl Cluster {
     /// Starts a new cluster with its data in `dir`, and waits until all nodes are ready.
-    pub(crate) async fn start(setup: Setup, kvs_node: &Path, dir: &Path) -> Result<Self> {
-        Self::start_with(setup, kvs_node, dir, &[]).await
+    pub(crate) async fn start(side: Side, kvs_node: &Path, dir: &Path) -> Result<Self> {
+        Self::start_with(side, kvs_node, dir, &[]).await
     }
 
     /// Works like [`Self::start`], and passes further `options` to each node.
     pub(crate) async fn start_with(
-        setup: Setup,
+        side: Side,
         kvs_node: &Path,
         dir: &Path,
         options: &[String],
@@ -135,22 +122,18 @@ impl Cluster {
             .collect();
         let mut nodes = Vec::new();
         for id in 1..=NODES {
-            let mut command = setup.command(kvs_node, dir, id, &addrs)?;
+            let mut command = side.command(kvs_node, dir, id, &addrs)?;
             command.args(options);
             nodes.push(Process::start(command)?);
         }
 
-        let cluster = Self {
-            setup,
-            nodes,
-            addrs,
-        };
+        let cluster = Self { side, nodes, addrs };
         cluster.wait_until_up_to_date().await?;
         Ok(cluster)
     }
 
     fn failed(&self, reason: &str) -> Error {
-        format!("`{}`: {reason}", self.setup.side.text()).into()
+        format!("`{}`: {reason}", self.side.text()).into()
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = usize> + use<> {
@@ -225,7 +208,7 @@ impl Cluster {
 
     async fn status(&self, id: usize) -> Option<MemberStatus> {
         let addr = self.addrs[id - 1].client;
-        match self.setup.side {
+        match self.side {
             Side::Kvs => {
                 let info = Info::of(addr).await?;
                 Some(MemberStatus {
@@ -251,7 +234,7 @@ impl Cluster {
     /// Returns the client address and the protocol of a node.
     pub(crate) fn endpoint(&self, id: usize) -> Endpoint {
         Endpoint {
-            side: self.setup.side,
+            side: self.side,
             addr: self.addrs[id - 1].client,
         }
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 
 use self::cluster::Connection;
-pub(crate) use self::cluster::{Cluster, Setup, Side};
+pub(crate) use self::cluster::{Cluster, Side};
 use super::data::VALUE_BYTES;
 use super::error::{Result, cannot, wrong};
 use super::job::{Figures, quiet_disk};
@@ -28,9 +28,9 @@ const WRITERS: [usize; 3] = [1, 64, 256];
 /// Number of concurrent reading clients.
 const READERS: usize = 64;
 
-/// Returns the default setups of the installed stores. Adds a note to the section if etcd is
+/// Returns the installed stores. Adds a note to the section if etcd is
 /// missing.
-fn installed(section: &mut Section) -> Vec<Setup> {
+fn installed(section: &mut Section) -> Vec<Side> {
     let has_etcd = test_support::is_installed("etcd");
     if !has_etcd {
         section.note(
@@ -38,9 +38,9 @@ fn installed(section: &mut Section) -> Vec<Setup> {
         );
     }
 
-    let mut setups = Vec::from(Side::ALL.map(Setup::default_of));
-    setups.retain(|setup| has_etcd || setup.side != Side::Etcd);
-    setups
+    let mut sides = Vec::from(Side::ALL);
+    sides.retain(|side| has_etcd || *side != Side::Etcd);
+    sides
 }
 
 /// Measures throughput and latency of reads and writes.
@@ -53,17 +53,17 @@ pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
         duration: Duration::from_secs_f64(if bench.quick { 0.3 } else { 4.0 }),
         seed: 1,
     };
-    let setups = installed(section);
+    let sides = installed(section);
 
     for run in 0..bench.runs {
-        for setup in rotated(run, &setups) {
-            let side = setup.side.text();
-            eprintln!("bench: run {}: {side}", run + 1);
+        for side in rotated(run, &sides) {
+            let subject = side.text();
+            eprintln!("bench: run {}: {subject}", run + 1);
             let dir = bench.temporary()?;
             quiet_disk();
 
             let figures = runtime.block_on(async {
-                let cluster = Cluster::start(setup, &kvs_node, dir.path()).await?;
+                let cluster = Cluster::start(side, &kvs_node, dir.path()).await?;
                 let mut figures = Figures::new();
                 for count in WRITERS {
                     let writers = connect(&cluster, count, LeaderClient::Writer).await?;
@@ -78,7 +78,7 @@ pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
                 cluster.stop()?;
                 Result::Ok(figures)
             })?;
-            section.add(run, side, figures);
+            section.add(run, subject, figures);
         }
     }
     Ok(())
@@ -88,17 +88,17 @@ pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
 pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
     let runtime = Runtime::new().map_err(cannot("start tokio"))?;
-    let setups = installed(section);
+    let sides = installed(section);
 
     // Run the trials in blocks, and continue with the next cluster after each block.
     let block = bench.trials.div_ceil(bench.runs);
     for run in 0..bench.runs {
-        for setup in rotated(run, &setups) {
+        for side in rotated(run, &sides) {
             let dir = bench.temporary()?;
             quiet_disk();
-            let mut cluster = runtime.block_on(Cluster::start(setup, &kvs_node, dir.path()))?;
+            let mut cluster = runtime.block_on(Cluster::start(side, &kvs_node, dir.path()))?;
 
-            let subject = setup.side.text();
+            let subject = side.text();
             for trial in run * block..bench.trials.min((run + 1) * block) {
                 let seconds = runtime.block_on(failover::trial(&mut cluster, trial))?;
                 let millis = seconds * 1e3;

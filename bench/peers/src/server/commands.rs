@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::connection::Connection;
-use super::{CACHE_MIB, Program, Server, Sync, compare};
+use super::{CACHE_MIB, Program, Server, SyncPolicy, compare};
 use crate::error::Result;
 use crate::job::Figures;
 use crate::report::Section;
@@ -63,7 +63,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let duration = Duration::from_millis(if bench.quick { 50 } else { 600 });
 
     compare(section, &[Program::Valkey, Program::Kvrocks], |program| {
-        let server = Server::start(bench, program, Sync::Interval, CACHE_MIB)?;
+        let server = Server::start(bench, program, SyncPolicy::Interval, CACHE_MIB)?;
         let mut client = server.connect()?;
         fill(&mut client, size)?;
         server.wait_until_idle()?;

@@ -13,7 +13,8 @@ use test_support::{Process, free_addrs, initial_token, node_command};
 
 use super::connection::Connection;
 use super::{
-    CACHE_MIB, Program, Server, Sync, compare, start, wait_until, wait_until_idle, wait_until_ready,
+    CACHE_MIB, Program, Server, SyncPolicy, compare, start, wait_until, wait_until_idle,
+    wait_until_ready,
 };
 use crate::data::VALUE_BYTES;
 use crate::error::Result;
@@ -42,7 +43,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     section.runs = 1;
 
     compare(section, &[Program::Valkey], |program| {
-        let mut server = Server::start(bench, program, Sync::Interval, CACHE_MIB)?;
+        let mut server = Server::start(bench, program, SyncPolicy::Interval, CACHE_MIB)?;
         let mut all = write_twice(&server, keys)?;
         all.extend(restart(&mut server, keys)?);
 
@@ -134,7 +135,7 @@ fn add_node(bench: &Bench, keys: usize) -> Result<Figures> {
 
 /// Measures how a new replica of Valkey gets the data of `primary`.
 fn add_replica(bench: &Bench, valkey: &Program, primary: &Server, keys: usize) -> Result<Figures> {
-    let replica = Server::start(bench, valkey, Sync::Interval, CACHE_MIB)?;
+    let replica = Server::start(bench, valkey, SyncPolicy::Interval, CACHE_MIB)?;
     let mut client = replica.connect()?;
     client.call(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
 

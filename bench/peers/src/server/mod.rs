@@ -78,7 +78,7 @@ impl Program {
 
 /// The time at which a server syncs a write to the disk.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Sync {
+pub(crate) enum SyncPolicy {
     /// Within a second after the reply. Kvrocks has no such option, and leaves it to the kernel.
     Interval,
     /// Before the reply.
@@ -113,14 +113,14 @@ impl Server {
     pub(crate) fn start(
         bench: &Bench,
         program: &Program,
-        sync: Sync,
+        sync: SyncPolicy,
         cache_mib: usize,
     ) -> Result<Self> {
         let dir = bench.temporary()?;
         let port = free_ports(1).start;
         let (kvs_sync, valkey_sync, kvrocks_sync) = match sync {
-            Sync::Interval => ("interval", "everysec", "no"),
-            Sync::Always => ("always", "always", "yes"),
+            SyncPolicy::Interval => ("interval", "everysec", "no"),
+            SyncPolicy::Always => ("always", "always", "yes"),
         };
 
         // The last option of each server takes the directory.

@@ -10,7 +10,7 @@ use rand::distr::{Alphanumeric, SampleString};
 use rustix::fs::{Advice, fadvise};
 use test_support::is_installed;
 
-use super::{CACHE_MIB, Program, Server, Sync, compare};
+use super::{CACHE_MIB, Program, Server, SyncPolicy, compare};
 use crate::data::VALUE_BYTES;
 use crate::error::{Result, cannot};
 use crate::job::{Figures, quiet_disk};
@@ -33,7 +33,10 @@ pub(crate) fn set_and_get(bench: &Bench, section: &mut Section) -> Result<()> {
 
     compare(section, &[Program::Valkey], |program| {
         let mut figures = Figures::new();
-        for (sync, sync_name) in [(Sync::Interval, "interval"), (Sync::Always, "always")] {
+        for (sync, sync_name) in [
+            (SyncPolicy::Interval, "interval"),
+            (SyncPolicy::Always, "always"),
+        ] {
             for (pipeline, requests) in [(1, scale.requests), (16, scale.pipelined_requests)] {
                 let server = Server::start(bench, program, sync, CACHE_MIB)?;
                 server.connect()?.call_all((0..KEYS).map(set), 100)?;
@@ -63,7 +66,7 @@ pub(crate) fn large_data(bench: &Bench, section: &mut Section) -> Result<()> {
     };
 
     compare(section, &[Program::Kvrocks], |program| {
-        let server = Server::start(bench, program, Sync::Interval, cache_mib)?;
+        let server = Server::start(bench, program, SyncPolicy::Interval, cache_mib)?;
         server.connect()?.call_all((0..keys).map(set), 16)?;
         server.wait_until_idle()?;
         quiet_disk();

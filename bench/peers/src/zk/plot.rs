@@ -34,7 +34,6 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
     let y = |exponent: f64| (BOTTOM - (exponent - low) / (high - low) * (BOTTOM - TOP)).round();
 
     let mut shapes = vec![
-        format!(r#"<rect width="{WIDTH}" height="{HEIGHT}" fill="white"/>"#),
         format!(r#"<text x="8" y="20" font-weight="bold">{title} (logarithmic scales)</text>"#),
         format!(r#"<text x="{RIGHT}" y="{BOTTOM}" dy="42" text-anchor="end">constraints</text>"#),
     ];
@@ -79,13 +78,7 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
         ));
     }
 
-    format!(
-        r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" font-family="sans-serif" font-size="13">
-{}
-</svg>
-"#,
-        shapes.join("\n")
-    )
+    crate::svg::image(WIDTH, HEIGHT, &shapes)
 }
 
 #[cfg(test)]
