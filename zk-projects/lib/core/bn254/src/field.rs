@@ -57,7 +57,13 @@ impl Arithmetic for Fq2 {
         Self::new(self.c0.minus(&other.c0), self.c1.minus(&other.c1))
     }
 
+    #[cfg(target_family = "wasm")]
+    fn times(&self, other: &Self) -> Self {
+        wasm::complex_product(self, other)
+    }
+
     /// Karatsuba's method: three products instead of four.
+    #[cfg(not(target_family = "wasm"))]
     fn times(&self, other: &Self) -> Self {
         let low = self.c0.times(&other.c0);
         let high = self.c1.times(&other.c1);
@@ -124,6 +130,18 @@ mod tests {
         }
         check(&samples::<ark_bn254::FqConfig>());
         check(&samples::<ark_bn254::FrConfig>());
+
+        let parts: Vec<Fq> = samples();
+        for a in &parts {
+            for b in &parts {
+                for (x, y) in [
+                    (Fq2::new(*a, *b), Fq2::new(*b, *a)),
+                    (Fq2::new(*a, *a), Fq2::new(*b, -*b)),
+                ] {
+                    assert_eq!(wasm::complex_product(&x, &y), x * y);
+                }
+            }
+        }
     }
 
     #[test]

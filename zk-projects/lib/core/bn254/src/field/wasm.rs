@@ -1,40 +1,99 @@
 //! Field arithmetic for WebAssembly, which has neither a carry flag nor a product of 128 bits.
 //!
-//! The factors of a Montgomery multiplication are split into nine limbs of 29 bits. A sum of 18
-//! products of such limbs fits into 64 bits, so the inner loop needs no carries.
+//! The factors of a Montgomery multiplication are split into nine limbs of 29 bits. A sum of 27
+//! products of such limbs fits into 64 bits, so a whole column of the product needs no carries.
+//! Adding one column after the other also needs few registers. This is the method FIPS of [Koç,
+//! Acar, Kaliski: Analyzing and Comparing Montgomery Multiplication Algorithms][kak].
+//!
+//! [kak]: https://doi.org/10.1109/40.502403
 
-use ark_ff::{BigInt, Fp256, MontBackend, MontConfig};
+use ark_bn254::{Fq, Fq2};
+use ark_ff::{AdditiveGroup, BigInt, Fp256, MontBackend, MontConfig};
 
 type Element<M> = Fp256<MontBackend<M, 4>>;
+type Limbs = [u64; LIMBS];
 
 const LIMBS: usize = 9;
 const BITS: usize = 29;
 const MASK: u64 = (1 << BITS) - 1;
-/// The loop divides by 2^261, but arkworks' form needs a division by 2^256. So one factor is
+/// A product divides by 2^261, but arkworks' form needs a division by 2^256. So one factor is
 /// shifted left by this many bits.
 const EXCESS: usize = LIMBS * BITS - 256;
+
+/// Repeats a block for each index of a limb. The compiler would keep a loop, which takes almost
+/// twice as long.
+macro_rules! for_each_limb {
+    ($index:ident, $body:block) => { for_each_limb!($index, $body, 0 1 2 3 4 5 6 7 8) };
+    ($index:ident, $body:block, $($value:literal)*) => {$({ let $index: usize = $value; $body })*};
+}
 
 /// Returns `a * b`. The modulus must be below 2^254.
 #[inline(always)]
 pub(super) fn product<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> Element<M> {
-    let a = split(&a.0.0, 0);
-    let b = split(&b.0.0, EXCESS);
+    sum_of_products([(&split(&a.0.0, 0), &split(&b.0.0, EXCESS))])
+}
+
+/// Returns `a * b`. Four products with two reductions are faster here than Karatsuba's method.
+#[inline(never)]
+pub(super) fn complex_product(a: &Fq2, b: &Fq2) -> Fq2 {
+    let a0 = &split(&a.c0.0.0, 0);
+    let a1 = &split(&a.c1.0.0, 0);
+    let minus_a1 = &split(&difference(&Fq::ZERO, &a.c1).0.0, 0);
+    let b0 = &split(&b.c0.0.0, EXCESS);
+    let b1 = &split(&b.c1.0.0, EXCESS);
+
+    let real = sum_of_products([(a0, b0), (minus_a1, b1)]);
+    let imaginary = sum_of_products([(a0, b1), (a1, b0)]);
+    Fq2::new(real, imaginary)
+}
+
+/// Returns the sum of one or two products, divided by 2^261.
+#[inline(always)]
+fn sum_of_products<M: MontConfig<4>, const N: usize>(pairs: [(&Limbs, &Limbs); N]) -> Element<M> {
     let modulus = const { split(&M::MODULUS.0, 0) };
+    let mut sum = 0;
 
-    let mut sum = [0; LIMBS];
-    for limb in a {
-        // Add a multiple of the modulus that makes the lowest limb 0, and drop this limb.
-        let lowest = sum[0] + limb * b[0];
-        let factor = lowest.wrapping_mul(M::INV) & MASK;
-        for index in 1..LIMBS {
-            sum[index - 1] = sum[index] + limb * b[index] + factor * modulus[index];
+    // Choose each limb of `factor` so that adding `factor * modulus` makes one more column zero.
+    let mut factor = [0; LIMBS];
+    for_each_limb!(column, {
+        for (a, b) in pairs {
+            sum = add_column(sum, a, b, column);
         }
-        sum[0] += (lowest + factor * modulus[0]) >> BITS;
-        sum[LIMBS - 1] = 0;
-    }
+        sum = add_column(sum, &factor, &modulus, column);
+        factor[column] = sum.wrapping_mul(M::INV) & MASK;
+        sum = (sum + factor[column] * modulus[0]) >> BITS;
+    });
 
-    // The result is below 1.25 times the modulus.
-    subtract::<M>(join(sum), M::MODULUS.0)
+    // The upper columns are the result.
+    let mut result = [0; LIMBS];
+    for_each_limb!(index, {
+        for (a, b) in pairs {
+            sum = add_column(sum, a, b, LIMBS + index);
+        }
+        sum = add_column(sum, &factor, &modulus, LIMBS + index);
+        result[index] = sum & MASK;
+        sum >>= BITS;
+    });
+    debug_assert_eq!(sum, 0);
+
+    // The result is below 1.5 times the modulus, and rarely reaches the modulus.
+    let words = join(result);
+    if words[3] < M::MODULUS.0[3] {
+        Element::new_unchecked(BigInt(words))
+    } else {
+        subtract::<M>(words, M::MODULUS.0)
+    }
+}
+
+/// Adds all products `a[i] * b[j]` with `i + j = column` to `sum`.
+#[inline(always)]
+fn add_column(mut sum: u64, a: &Limbs, b: &Limbs, column: usize) -> u64 {
+    for index in 0..LIMBS {
+        if let Some(other) = b.get(column.wrapping_sub(index)) {
+            sum += a[index] * other;
+        }
+    }
+    sum
 }
 
 /// Returns `a + b`.
@@ -78,7 +137,7 @@ fn add(mut a: [u64; 4], b: [u64; 4]) -> [u64; 4] {
 
 /// Returns the limbs of `words << shift`.
 #[inline(always)]
-const fn split(words: &[u64; 4], shift: usize) -> [u64; LIMBS] {
+const fn split(words: &[u64; 4], shift: usize) -> Limbs {
     let mut limbs = [words[0] << shift & MASK; LIMBS];
     let mut index = 1;
     while index < LIMBS {
@@ -95,19 +154,16 @@ const fn split(words: &[u64; 4], shift: usize) -> [u64; LIMBS] {
     limbs
 }
 
-/// Returns the number with these limbs, which may have more than 29 bits.
+/// Returns the number with these limbs.
 #[inline(always)]
-fn join(limbs: [u64; LIMBS]) -> [u64; 4] {
+fn join(limbs: Limbs) -> [u64; 4] {
     let mut words = [0; 4];
-    let mut carry = 0;
     for (index, limb) in limbs.into_iter().enumerate() {
         let word = index * BITS / 64;
         let bit = index * BITS % 64;
-        let value = (limb + carry) & MASK;
-        carry = (limb + carry) >> BITS;
-        words[word] |= value << bit;
+        words[word] |= limb << bit;
         if bit + BITS > 64 && word < 3 {
-            words[word + 1] |= value >> (64 - bit);
+            words[word + 1] |= limb >> (64 - bit);
         }
     }
     words

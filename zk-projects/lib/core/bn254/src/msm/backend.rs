@@ -3,7 +3,7 @@
 
 use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
 
-use super::batch;
+use super::{Sum, batch};
 #[cfg(target_arch = "x86_64")]
 use crate::avx512::{Ifma, Packed, PackedG1, PackedG2};
 use crate::field::Arithmetic;
@@ -35,16 +35,30 @@ pub trait Curve: SWCurveConfig<ScalarField = ark_bn254::Fr, BaseField: Arithmeti
     /// The type of the curve's points in the AVX-512 code.
     #[cfg(target_arch = "x86_64")]
     type Wide: Packed<Curve = Self>;
+
+    /// Creates an empty sum with windows of `window` bits. This function is not generic, so the
+    /// buckets are compiled once and for speed, even if the caller is optimised for size.
+    fn empty_sum(window: usize) -> Sum<Self>;
 }
 
 impl Curve for ark_bn254::g1::Config {
     #[cfg(target_arch = "x86_64")]
     type Wide = PackedG1;
+
+    #[inline(never)]
+    fn empty_sum(window: usize) -> Sum<Self> {
+        Sum::with_backend(Backend::best(), window)
+    }
 }
 
 impl Curve for ark_bn254::g2::Config {
     #[cfg(target_arch = "x86_64")]
     type Wide = PackedG2;
+
+    #[inline(never)]
+    fn empty_sum(window: usize) -> Sum<Self> {
+        Sum::with_backend(Backend::best(), window)
+    }
 }
 
 /// Two neighbouring points in a list, and the index for their sum in another list.

@@ -59,7 +59,7 @@ impl<P: Curve> Sum<P> {
     /// Creates an empty sum that is fastest for this number of [`long_scalars`].
     #[must_use]
     pub fn new(long_scalars: usize) -> Self {
-        Self::with_backend(Backend::best(), best_window(long_scalars))
+        P::empty_sum(best_window(long_scalars))
     }
 
     fn with_backend(backend: Backend, window: usize) -> Self {
