@@ -82,11 +82,18 @@ impl Report {
         self
     }
 
+    /// Adds a line to the text.
+    #[must_use]
+    pub fn with_line(self, line: &str) -> Self {
+        let text = format!("{}\n{line}", self.text);
+        Self { text, ..self }
+    }
+
     /// Adds the origin of the key, and a warning if the key is insecure.
     #[must_use]
     pub fn with_key(mut self, origin: Origin) -> Self {
         if origin == Origin::Insecure {
-            self.text = format!("{}\n{INSECURE}", self.text);
+            self = self.with_line(INSECURE);
         }
         self.with("key", json!(origin))
     }

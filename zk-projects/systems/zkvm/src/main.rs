@@ -20,12 +20,16 @@ use zk_prove_zkvm::receipt::{self, PROTOCOL};
 const EXAMPLES: &str = "\
 Examples:
   zk-prove zkvm demo last-value
-  zk-prove zkvm prove preimage --input secret.txt --out proof
+  zk-prove zkvm prove preimage --input input.txt --out proof
   zk-prove zkvm verify preimage --proof proof/proof.json --public proof/public.json
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
 
+const NOT_HIDING: &str =
+    "WARNING: this proof does not hide the input. Do not publish it if the input is secret.";
+
 /// Proves the result of a Rust program with RISC Zero. There are no keys and no trusted setup.
+/// The proofs do not hide the input.
 #[derive(Parser)]
 #[command(version, bin_name = "zk-prove zkvm", after_help = EXAMPLES, arg_required_else_help = true)]
 struct Arguments {
@@ -39,13 +43,14 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a program, prove the run, and verify the proof before it is written
+    /// Run a program, prove the run, and verify the proof before it is written. The proof does not
+    /// hide the input
     #[command(
         subcommand,
-        after_help = "Example:\n  zk-prove zkvm prove preimage --input secret.txt --out proof"
+        after_help = "Example:\n  zk-prove zkvm prove preimage --input input.txt --out proof"
     )]
     Prove(Prove),
-    /// Verify a proof without the private input; exit code 1 if it is invalid
+    /// Verify a proof without the input; exit code 1 if it is invalid
     ///
     /// Compare the digest that this command prints with the one that you trust.
     #[command(
@@ -73,9 +78,9 @@ enum Command {
 
 #[derive(Subcommand)]
 enum Prove {
-    /// Prove that you know bytes with a certain SHA-256 digest
+    /// Prove that you know bytes with a certain SHA-256 digest. The proof does not hide them
     #[command(
-        after_help = "Example:\n  zk-prove zkvm prove preimage --input secret.txt --out proof"
+        after_help = "Example:\n  zk-prove zkvm prove preimage --input input.txt --out proof"
     )]
     Preimage {
         /// File with the bytes, readable only by its owner; - for standard input
@@ -85,7 +90,8 @@ enum Prove {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
-    /// Prove the last value of a key in a log segment of the storage engine
+    /// Prove the last value of a key in a log segment of the storage engine. The proof does not
+    /// hide the rest of the segment
     #[command(
         after_help = "Example:\n  zk-prove zkvm prove last-value --segment kvs-data/0000000001.segment --key rgreeting --out proof"
     )]
@@ -150,6 +156,7 @@ fn prove(
     let public = serde_json::to_string_pretty(&claim)?;
     let written = files::write_proof(out, PROTOCOL, &proof, &public)?;
     let report = Report::proved(&written, proof.len(), None, executing_ms + proving_ms);
+    let report = report.with_line(NOT_HIDING).with("hides_input", false);
     Ok(report.with("cycles", cycles))
 }
 
@@ -177,8 +184,8 @@ fn demo(statement: Statement, json: bool) -> Result<Report> {
     let mut demo = Demo::new("zkvm", json)?;
     let (name, inputs) = match statement {
         Statement::Preimage => {
-            demo.write("secret.txt", &hex::encode(OsRng.r#gen::<[u8; 16]>()))?;
-            ("preimage", "--input secret.txt")
+            demo.write("input.txt", &hex::encode(OsRng.r#gen::<[u8; 16]>()))?;
+            ("preimage", "--input input.txt")
         }
         Statement::LastValue => {
             write_balances(&demo.path("data"))?;
