@@ -1,97 +1,169 @@
-// Runs the WebAssembly that circom 2 creates for a circuit, and returns the values of all wires as a .wtns file.
+// Runs the witness programs of circom 2.0.0 to 2.2.3. The crate `circom` describes their calling convention.
+import { PRIME, SCALAR_BYTES, concat, toBigInt, unusable } from "./files.js";
 
-const PRIME = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;
 /** Number of 32-bit words of a field element. */
 const WORDS = 8;
+/** circom's exception for a constraint or an assertion that does not hold. */
+const ASSERTION_FAILED = 4;
+/** Largest length of a message of the program. */
+const MAX_MESSAGE_BYTES = 1000;
 
-/** Computes the witness. `input` maps the names of signals to numbers, decimal strings, or arrays and objects of them. */
-export async function calculateWitness(wasm, input) {
-  const circuit = await start(wasm);
-  circuit.init(1);
-  const signals = flatten(input, "", new Map());
-  for (const [name, values] of signals) {
-    const hash = fnv1a(name);
-    const [high, low] = [Number(hash >> 32n), Number(hash & 0xffffffffn)];
-    const size = circuit.getInputSignalSize(high, low);
-    if (size <= 0) throw new Error(`the circuit has no input "${name}"`);
-    if (size !== values.length) throw new Error(`the input "${name}" needs ${size} values, but has ${values.length}`);
-    values.forEach((value, index) => {
-      const number = toElement(name, value);
-      for (let word = 0; word < WORDS; word++) circuit.writeSharedRWMemory(word, Number((number >> BigInt(32 * word)) & 0xffffffffn));
-      circuit.setInputSignal(high, low, index);
-    });
+/** Returns a .wtns file. `signals` is the result of `readSignals`. `log` is optional, and gets the lines of circom's `log()`. */
+export async function computeWitness(wasm, signals, log) {
+  try {
+    const circuit = await start(wasm, log);
+    circuit.init(0);
+    checkInputs(circuit, signals);
+
+    // The last input starts the computation.
+    for (const [name, values] of signals) {
+      const [high, low] = halves(fnv1a(name));
+      for (const [index, value] of values.entries()) {
+        writeShared(circuit, value);
+        circuit.setInputSignal(high, low, index);
+      }
+    }
+    return witnessFile(circuit);
+  } catch (error) {
+    // Errors of a subclass come from the engine: a trap, a missing function, or too little memory.
+    throw error.name === "Error" ? error : new Error(`the witness program has failed: ${error.message}`);
   }
-  const given = [...signals.values()].reduce((sum, values) => sum + values.length, 0);
-  if (given !== circuit.getInputSize()) throw new Error(`the circuit has ${circuit.getInputSize()} input values, but got ${given}`);
-  return witnessFile(circuit);
 }
 
-async function start(wasm) {
-  let exports;
-  let details = "";
-  const runtime = {
+async function start(wasm, log) {
+  const module = await WebAssembly.compile(wasm).catch(() => {
+    throw unusable("wasm", "it is damaged, or not WebAssembly. Check its address, and the order of the arguments");
+  });
+  if (!WebAssembly.Module.exports(module).some(({ name }) => name === "getFieldNumLen32")) {
+    throw unusable("wasm", "it is not a witness program of circom 2");
+  }
+
+  const runtime = hostFunctions(module, () => circuit, log);
+  const { exports: circuit } = await WebAssembly.instantiate(module, { runtime });
+
+  circuit.getRawPrime();
+  if (circuit.getFieldNumLen32() !== WORDS || toBigInt(sharedBytes(circuit)) !== PRIME) {
+    throw unusable("wasm", "the circuit was compiled for another curve than BN254");
+  }
+  return circuit;
+}
+
+/** Returns the functions that the program imports. `circuit` returns its exports. */
+function hostFunctions(module, circuit, log) {
+  // Before circom 2.0.7, `log()` has no strings, and a failed assertion does not print its place.
+  const isOld = !WebAssembly.Module.imports(module).some(({ name }) => name === "writeBufferMessage");
+  const places = [];
+  const line = [];
+  const endLine = () => log(line.splice(0).join(" "));
+
+  return {
     exceptionHandler(code) {
-      throw new Error(`${code === 4 ? "the input does not satisfy the circuit" : `the circuit stopped with error ${code}`}${details}`);
+      if (code !== ASSERTION_FAILED) throw new Error(`the witness program has stopped with exception ${code}`);
+      if (places.length === 0) places.push(readMessage(circuit()));
+      // The tests of many circuits search for the words "Assert Failed".
+      throw new Error(`the input does not satisfy the circuit. Error: Assert Failed. ${places.join("\n")}`);
     },
     printErrorMessage() {
-      details += ": ";
-      for (let code; (code = exports.getMessageChar()); ) details += String.fromCharCode(code);
+      places.push(readMessage(circuit()));
     },
-    // The circuit's log can contain secrets, so it is not shown.
-    writeBufferMessage() {},
-    showSharedRWMemory() {},
+    writeBufferMessage() {
+      if (!log) return;
+      const text = readMessage(circuit());
+      if (text === "\n") endLine();
+      else line.push(text);
+    },
+    showSharedRWMemory() {
+      if (!log) return;
+      line.push(toBigInt(sharedBytes(circuit())));
+      if (isOld) endLine();
+    },
+    // Programs of circom 2.2.0 import this function, but never call it.
+    printDebug() {},
   };
-  const started = await WebAssembly.instantiate(wasm, { runtime }).catch(() => undefined);
-  exports = started?.instance.exports;
-  if (exports?.getFieldNumLen32?.() !== WORDS) throw new Error("the .wasm file is not a circuit of circom 2 over BN254");
-  return exports;
 }
 
-/** Collects the values of each signal in `found`. A field of an object is the signal "name.field". */
-function flatten(value, name, found) {
-  const isObject = (item) => typeof item === "object" && item !== null && !Array.isArray(item);
-  const items = [value].flat(Infinity);
-  if (isObject(value)) {
-    for (const [field, item] of Object.entries(value)) flatten(item, name ? `${name}.${field}` : field, found);
-  } else if (items.some(isObject)) {
-    value.forEach((item, index) => flatten(item, `${name}[${index}]`, found));
-  } else {
-    found.set(name, items);
+function readMessage(circuit) {
+  const bytes = [];
+  while (bytes.length < MAX_MESSAGE_BYTES) {
+    const byte = circuit.getMessageChar();
+    if (byte === 0) break;
+    bytes.push(byte);
   }
-  return found;
+  return new TextDecoder().decode(new Uint8Array(bytes));
 }
 
-/** Converts a value to a field element. The errors do not contain the value, which may be secret. */
-function toElement(name, value) {
-  if (typeof value === "number" && !Number.isSafeInteger(value)) throw new Error(`write large numbers of the input "${name}" as strings`);
-  if (typeof value !== "boolean" && !/^(-?\d+|0x[\da-f]+)$/i.test(value)) throw new Error(`the input "${name}" is not an integer`);
-  const number = BigInt(value);
-  if (number >= PRIME || number <= -PRIME) throw new Error(`the input "${name}" is not below the field's modulus`);
-  return (number + PRIME) % PRIME;
+function checkInputs(circuit, signals) {
+  const { total, sizeOf } = circuit.getInputSignalSize
+    ? { total: circuit.getInputSize(), sizeOf: (hash) => circuit.getInputSignalSize(...halves(hash)) }
+    : readInputTable(circuit);
+
+  let given = 0;
+  for (const [name, { length }] of signals) {
+    const size = sizeOf(fnv1a(name));
+    if (size <= 0) throw new Error(`the circuit has no input "${name}"`);
+    if (size !== length) throw new Error(`the input "${name}" has a wrong number of values: ${length} instead of ${size}`);
+    given += length;
+  }
+
+  if (given !== total) throw new Error(`inputs are missing: the circuit takes ${total} values in all, but got ${given}`);
+}
+
+/** Finds the sizes of the inputs before circom 2.0.4. The module `sizes` of the crate `circom` describes the table. */
+function readInputTable(circuit) {
+  const table = { offset: 40, entries: 256, entryBytes: 12, counterOffset: 5160 };
+  const memory = new DataView(circuit.memory.buffer, circuit.getSharedRWMemoryStart());
+  const total = memory.getUint32(table.counterOffset, true);
+
+  const starts = new Map();
+  for (let entry = 0; entry < table.entries; entry++) {
+    const offset = table.offset + entry * table.entryBytes;
+    const hash = memory.getBigUint64(offset, true);
+    if (hash !== 0n) starts.set(hash, memory.getUint32(offset + 8, true));
+  }
+
+  // Each input ends where the next one begins.
+  const bounds = [...starts.values()].sort((a, b) => a - b);
+  bounds.push(bounds[0] + total);
+  function sizeOf(hash) {
+    const start = starts.get(hash);
+    const end = bounds.find((bound) => bound > start);
+    return end === undefined ? 0 : end - start;
+  }
+  return { total, sizeOf };
 }
 
 /** Returns the hash by which the circuit finds a signal. */
 function fnv1a(text) {
-  return new TextEncoder().encode(text).reduce((hash, byte) => BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n), 0xcbf29ce484222325n);
+  let hash = 0xcbf29ce484222325n;
+  for (const byte of new TextEncoder().encode(text)) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
+  return hash;
+}
+
+const halves = (hash) => [Number(hash >> 32n), Number(hash & 0xffffffffn)];
+
+/** Returns a view of the memory through which circom passes field elements. */
+const sharedBytes = (circuit) => new Uint8Array(circuit.memory.buffer, circuit.getSharedRWMemoryStart(), SCALAR_BYTES);
+
+function writeShared(circuit, number) {
+  for (let word = 0; word < WORDS; word++) circuit.writeSharedRWMemory(word, Number(BigInt.asUintN(32, number >> BigInt(32 * word))));
 }
 
 /** Writes the format of docs/format-zk-files.md. */
 function witnessFile(circuit) {
-  const wires = circuit.getWitnessSize();
-  const file = new DataView(new ArrayBuffer(76 + 4 * WORDS * wires));
-  let at = 0;
-  const put = (word) => file.setUint32(4 * at++, word, true);
-  const putShared = () => {
-    for (let word = 0; word < WORDS; word++) put(circuit.readSharedRWMemory(word));
-  };
-  const [magic, version, sections] = [0x736e7477, 2, 2];
-  [magic, version, sections, 1, 8 + 4 * WORDS, 0, 4 * WORDS].forEach(put);
-  circuit.getRawPrime();
-  putShared();
-  [wires, 2, 4 * WORDS * wires, 0].forEach(put);
-  for (let wire = 0; wire < wires; wire++) {
+  const count = circuit.getWitnessSize();
+  const shared = sharedBytes(circuit);
+  const values = new Uint8Array(count * SCALAR_BYTES);
+  for (let wire = 0; wire < count; wire++) {
     circuit.getWitness(wire);
-    putShared();
+    values.set(shared, wire * SCALAR_BYTES);
   }
-  return file.buffer;
+
+  const u32 = (number) => new Uint8Array(Uint32Array.of(number).buffer);
+  const u64 = (number) => new Uint8Array(BigUint64Array.of(BigInt(number)).buffer);
+  circuit.getRawPrime();
+  const header = concat([u32(SCALAR_BYTES), shared, u32(count)]);
+
+  const version = 2;
+  const sections = [header, values].map((content, index) => [u32(index + 1), u64(content.length), content]);
+  return concat([new TextEncoder().encode("wtns"), u32(version), u32(sections.length), ...sections.flat()]);
 }

@@ -1,5 +1,6 @@
 // The page of `zk-prove browser`.
-import { load, ready } from "/prover/index.js";
+import { groth16, zKey } from "/prover/index.js";
+import { run, startWorkers } from "/prover/pages.js";
 
 const element = (id) => document.getElementById(id);
 const show = (id, text) => (element(id).textContent = text);
@@ -7,7 +8,7 @@ const show = (id, text) => (element(id).textContent = text);
 const files = {};
 /** The meaning of the example's public signals. */
 const EXAMPLE_SIGNALS = ["Merkle root of all deposits", "Nullifier hash, against a second withdrawal", "Hash of recipient and fee"];
-let prover;
+let verificationKey;
 let proved;
 
 /** Runs `task` while the page shows `title` with a running clock. `task` returns the final status. */
@@ -23,7 +24,7 @@ async function work(title, task) {
   show("status", status ?? "");
   element("progress").hidden = true;
   element("files").disabled = element("example").disabled = false;
-  element("prove").disabled = !(prover && (files.wtns || (files.wasm && files.json)));
+  element("prove").disabled = !(verificationKey && (files.wtns || (files.wasm && files.json)));
 }
 
 async function add(chosen) {
@@ -33,14 +34,14 @@ async function add(chosen) {
     if (kind === "wtns") files.wasm = files.json = undefined;
     if (kind === "wasm" || kind === "json") files.wtns = undefined;
     files[kind] = file;
-    if (kind === "zkey") prover = void prover?.close();
+    if (kind === "zkey") verificationKey = undefined;
   }
   show("input", files.wtns?.name ?? `${files.wasm?.name ?? "no .wasm"}, ${files.json?.name ?? "no input.json"}`);
-  if (prover || !files.zkey) return;
+  if (verificationKey || !files.zkey) return;
   show("key", files.zkey.name);
   show("origin", "–");
-  prover = await load(files.zkey);
-  const { constraints, insecure, contributors } = prover.info;
+  const { constraints, insecure, contributors } = await run("describe-key", new Uint8Array(await files.zkey.arrayBuffer()));
+  verificationKey = await zKey.exportVerificationKey(files.zkey);
   show("key", `${files.zkey.name}, ${constraints.toLocaleString("en")} constraints`);
   show("origin", insecure || !contributors.length ? "one person, who can forge proofs. Use it only for development." : `a ceremony, according to the file: ${contributors.join(", ")}`);
 }
@@ -62,8 +63,8 @@ async function readInput() {
 }
 
 async function prove(seconds) {
-  proved = await prover.prove(files.wtns ? { witness: files.wtns } : { wasm: files.wasm, input: await readInput() });
-  const status = `Proved in ${seconds()}, with ${Math.ceil((await prover.memory()) / 2 ** 20)} MiB of memory.`;
+  proved = await (files.wtns ? groth16.prove(files.zkey, files.wtns) : groth16.fullProve(await readInput(), files.wasm, files.zkey));
+  const status = `Proved in ${seconds()}.`;
   for (const [id, content] of [["proof", proved.proof], ["public", proved.publicSignals]]) {
     URL.revokeObjectURL(element(id).href);
     element(id).href = URL.createObjectURL(new Blob([JSON.stringify(content, null, 1)], { type: "application/json" }));
@@ -85,8 +86,8 @@ document.ondrop = (event) => {
 element("example").onclick = () => work("Loading the example", loadExample);
 element("prove").onclick = () => work("Proving", prove);
 element("verify").onclick = async () => {
-  const isValid = await prover.verify(proved);
+  const isValid = await groth16.verify(verificationKey, proved.publicSignals, proved.proof);
   element("verdict").className = isValid ? "good" : "bad";
   show("verdict", isValid ? "The proof is valid for these public signals." : "The proof is not valid.");
 };
-work("Loading the prover", () => ready.then(() => ""));
+work("Loading the prover", () => startWorkers().then(() => ""));

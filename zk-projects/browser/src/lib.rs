@@ -6,22 +6,22 @@
 //! 1. The caller gets room for each argument from [`argument`], and fills it. The first two
 //!    arguments are the name of the operation and a random seed of 32 bytes.
 //! 2. The caller calls [`run`].
-//! 3. The caller reads a text at [`result`]: a JSON document, or an error message.
+//! 3. The caller reads the bytes at [`result`]: the result, or an error message.
 
 #![allow(unsafe_code, reason = "exports functions to JavaScript")]
 
+mod groth16;
+mod login;
 mod operations;
 mod voting;
 
 use std::cell::RefCell;
 
-use proof::prove::Prover;
 use zeroize::Zeroizing;
 
 thread_local! {
     static ARGUMENTS: RefCell<Vec<Zeroizing<Vec<u8>>>> = const { RefCell::new(Vec::new()) };
-    static RESULT: RefCell<String> = const { RefCell::new(String::new()) };
-    static PROVER: RefCell<Option<Prover>> = const { RefCell::new(None) };
+    static RESULT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Adds an argument of `length` bytes to the next call, and returns its address.
@@ -36,17 +36,18 @@ pub extern "C" fn argument(length: usize) -> *mut u8 {
 pub extern "C" fn run() -> isize {
     let arguments = ARGUMENTS.take();
     let arguments: Vec<&[u8]> = arguments.iter().map(|bytes| &bytes[..]).collect();
-    let (text, sign) = match PROVER.with_borrow_mut(|prover| operations::run(prover, &arguments)) {
-        Ok(json) => (json, 1),
-        Err(error) => (error.to_string(), -1),
+    let (bytes, sign) = match operations::run(&arguments) {
+        Ok(bytes) => (bytes, 1),
+        Err(error) => (error.to_string().into_bytes(), -1),
     };
-    let length = text.len().cast_signed();
-    RESULT.set(text);
+
+    let length = bytes.len().cast_signed();
+    RESULT.set(bytes);
     sign * length
 }
 
 /// Returns the address of the last result.
 #[unsafe(no_mangle)]
 pub extern "C" fn result() -> *const u8 {
-    RESULT.with_borrow(|text| text.as_ptr())
+    RESULT.with_borrow(Vec::as_ptr)
 }

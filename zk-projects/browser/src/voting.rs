@@ -4,7 +4,6 @@ use gadgets::encoding::number_bytes;
 use gadgets::identity::Identity;
 use proof::circuit::witness;
 use proof::files::json::read_verifying_key;
-use proof::prove::Prover;
 use proof::solidity::proof_words;
 use proof::verify::Verifier;
 use rand_chacha::ChaCha20Rng;
@@ -15,6 +14,7 @@ use vote::paper::BallotPaper;
 use vote::record::Record;
 use zeroize::Zeroizing;
 
+use crate::groth16::prove;
 use crate::operations::Result;
 
 /// Creates a voter's secret, and the leaf with which the voter registers.
@@ -26,7 +26,7 @@ pub(crate) fn new_voter(random: &mut ChaCha20Rng) -> String {
 /// Encrypts and proves a ballot. Returns its receipt, a fingerprint that distinguishes it from
 /// another ballot of this voter, and the ABI-encoded arguments of `Vote.cast`.
 pub(crate) fn ballot(
-    prover: &Prover,
+    key: &[u8],
     voter: &Identity,
     paper: &[u8],
     choice: usize,
@@ -37,7 +37,7 @@ pub(crate) fn ballot(
     let nullifier = private.nullifier();
     let wires = Zeroizing::new(witness::<Ballot>(&public, &private)?);
 
-    let mut words = proof_words(&prover.prove(&wires, random)?).to_vec();
+    let mut words = proof_words(&prove(key, &wires, random)?).to_vec();
     words.extend([public.commitment, nullifier].map(number_bytes));
     words.extend(private.ciphertexts().map(number_bytes));
 

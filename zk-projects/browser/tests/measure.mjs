@@ -1,69 +1,62 @@
-// Measures the prover in Chromium: `ZK_PROVE=$PWD/target/release/zk-prove node zk-projects/browser/tests/measure.mjs`. Needs Linux.
-import { readFileSync } from "node:fs";
+// Compares the elapsed time of `fullProve` with that of snarkjs, in Node.js and in Chromium.
+// Usage: node zk-projects/browser/tests/measure.mjs INPUT.json CIRCUIT.wasm KEY.zkey [ROUNDS]
+import { execFileSync } from "node:child_process";
+import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { launch, place, run, serve } from "./support.mjs";
+import { installPackage, launch, place, serveFiles } from "./support.mjs";
 
-const ROUNDS = 9;
-const own = (path) => fileURLToPath(new URL(path, import.meta.url));
-const median = (values) => Math.round(values.sort((a, b) => a - b)[values.length >> 1]);
-const browser = await launch();
-const session = await browser.newBrowserCDPSession();
+const [inputFile, wasm, zkey, rounds = 3] = process.argv.slice(2);
+const input = JSON.parse(readFileSync(inputFile));
 
-/** Returns the processor time of all processes of the browser, in milliseconds. */
-async function processorTime() {
-  const { processInfo } = await session.send("SystemInfo.getProcessInfo");
-  return processInfo.reduce((sum, { cpuTime }) => sum + 1000 * cpuTime, 0);
-}
+installPackage();
+symlinkSync(new URL("../../node_modules/snarkjs", import.meta.url), join(place, "node_modules/snarkjs"));
+copyFileSync(wasm, join(place, "circuit.wasm"));
+copyFileSync(zkey, join(place, "key.zkey"));
+writeFileSync(join(place, "index.html"), "<!doctype html>");
 
-/** Proves the mixer's circuit in turn with this prover and with snarkjs. Both have the files in memory. */
-async function mixer() {
-  const circuit = (extension) => own(`../../mixer-circom/mixer.${extension}`);
-  run(`setup ${circuit("r1cs")} --out keys`);
-  const { public: shown, private: hidden } = JSON.parse(run("example-input mixer"));
-  const page = await (await browser.newContext({ bypassCSP: true })).newPage();
-  await page.route("**/key", (route) => route.fulfill({ path: join(place, "keys/withdraw.zkey") }));
-  await page.route("**/circuit", (route) => route.fulfill({ path: circuit("wasm") }));
-  await page.goto(await serve("browser"));
-  await page.addScriptTag({ content: readFileSync(own("../../node_modules/snarkjs/build/snarkjs.min.js"), "utf8") });
-  await page.evaluate(async (input) => {
-    const [key, wasm] = await Promise.all(["/key", "/circuit"].map(async (url) => new Uint8Array(await (await fetch(url)).arrayBuffer())));
-    window.prover = await (await import("/prover/index.js")).load(key);
-    window.provers = { keyproof: () => prover.prove({ wasm, input }), snarkjs: () => snarkjs.groth16.fullProve(input, wasm, key) };
-  }, { ...shown, ...hidden });
-  const times = { keyproof: [], snarkjs: [] };
-  for (let round = 0; round < ROUNDS; round++) {
-    for (const name in times) {
-      const before = await processorTime();
-      await page.evaluate((name) => provers[name](), name);
-      times[name].push((await processorTime()) - before);
-    }
+/** Returns the seconds of the first call, which also starts the workers, and of the second one. */
+async function proveTwice(groth16, input) {
+  const seconds = {};
+  for (const call of ["first", "second"]) {
+    const began = performance.now();
+    await groth16.fullProve(input, "circuit.wasm", "key.zkey");
+    seconds[call] = (performance.now() - began) / 1000;
   }
-  const memory = (await page.evaluate(() => prover.memory())) >> 20;
-  console.log(`mixer, processor time: keyproof ${median(times.keyproof)} ms with ${memory} MiB, snarkjs ${median(times.snarkjs)} ms`);
+  return seconds;
+}
+const measurement = (library) => `(${proveTwice})(${library}.groth16, ${JSON.stringify(input)})`;
+
+function inNode(name) {
+  const script = `console.log(JSON.stringify(await ${measurement(`(await import("${name}"))`)})); process.exit();`;
+  writeFileSync(join(place, "measure.js"), script);
+  return JSON.parse(execFileSync(process.execPath, ["measure.js"], { cwd: place }));
 }
 
-/** Measures the time from the click until the wallet leaves with its answer. Each login loads the page anew. */
-async function login() {
-  run("login issue --wallet ann --born 2001-05-14 --region DE");
-  const service = await serve(`login serve --min-age 18 --wallet-url ${await serve("login answer")}`);
-  const times = [];
-  for (let round = 0; round < ROUNDS; round++) {
-    const page = await browser.newPage();
-    await page.goto(`${service}/login/start`);
-    await page.getByLabel("Your wallet file").waitFor();
-    await page.getByLabel("Your wallet file").setInputFiles(join(place, "ann"));
-    await page.locator("#agree:enabled").waitFor();
-    const [began, leaving] = [performance.now(), page.waitForRequest((request) => request.url().startsWith(service))];
-    await page.dispatchEvent("#agree", "click");
-    await leaving;
-    times.push(performance.now() - began);
-    await page.close();
+let browser;
+async function inChromium(name) {
+  browser ??= await launch();
+  const page = await browser.newPage();
+  await page.goto(`${await serveFiles()}/index.html`);
+
+  if (name === "snarkjs") await page.addScriptTag({ url: "/node_modules/snarkjs/build/snarkjs.min.js" });
+  const library = name === "snarkjs" ? name : `(await import("/node_modules/${name}/dist/index.js"))`;
+  return page.evaluate(`(async () => ${measurement(library)})()`).finally(() => page.close());
+}
+
+const median = (runs, call) => runs.map((run) => run[call]).sort((a, b) => a - b)[runs.length >> 1];
+
+for (const [platform, measure] of [["Node.js", inNode], ["Chromium", inChromium]]) {
+  const ours = [];
+  const theirs = [];
+  for (let round = 0; round < rounds; round++) {
+    ours.push(await measure("keyproof-prover"));
+    theirs.push(await measure("snarkjs"));
   }
-  console.log(`login, from click to proof: ${median(times)} ms`);
-}
 
-await mixer();
-await login();
+  for (const call of ["first", "second"]) {
+    const own = median(ours, call);
+    const other = median(theirs, call);
+    console.log(`${platform}, ${call} call: ${own.toFixed(2)} s, snarkjs ${other.toFixed(2)} s, ratio ${(own / other).toFixed(2)}`);
+  }
+}
 await browser.close();
-process.exit();

@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFile, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { extname, join } from "node:path";
 import { createInterface } from "node:readline";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
@@ -45,6 +46,28 @@ export async function kill(url) {
   const server = servers.findLast((server) => server.url === url);
   server.kill("SIGKILL");
   await once(server, "close");
+}
+
+/** Packs the package, and installs it in a new project in `place`. */
+export function installPackage() {
+  const npm = (directory, ...words) => execFileSync("npm", [...words, "--loglevel=error"], { cwd: directory, encoding: "utf8" }).trim();
+  const archive = npm(new URL("../package", import.meta.url), "pack", "--pack-destination", place).split("\n").at(-1);
+
+  writeFileSync(join(place, "package.json"), JSON.stringify({ type: "module" }));
+  npm(place, "install", "--offline", "--no-audit", `./${archive}`);
+}
+
+/** Serves the files in `place` to all origins, on a free port. Returns the URL. */
+export async function serveFiles() {
+  const types = { ".html": "text/html", ".js": "text/javascript" };
+  const server = createServer((request, response) => {
+    const path = join(place, new URL(request.url, "http://localhost").pathname);
+    const headers = { "Access-Control-Allow-Origin": "*", "Content-Type": types[extname(path)] ?? "application/octet-stream" };
+    readFile(path, (error, content) => response.writeHead(error ? 404 : 200, headers).end(content));
+  });
+
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return `http://127.0.0.1:${server.unref().address().port}`;
 }
 
 export function launch() {

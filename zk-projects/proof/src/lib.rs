@@ -1,5 +1,48 @@
 //! Groth16 over BN254: statements, snarkjs' files, setup, prove, verify, Solidity.
 //!
+//! # Prove a Circom circuit
+//!
+//! You need the `.zkey` of snarkjs or `zk-prove`, and the `.wasm` of circom. Add this crate, and
+//! the crate that runs the `.wasm`. `URL` is the address from which you have cloned keyproof:
+//!
+//! ```sh
+//! cargo add --git URL proof circom
+//! ```
+//!
+//! ```
+//! use std::fs;
+//!
+//! use circom::{Calculator, Limits, read_inputs};
+//! use proof::OsRng;
+//! use proof::files::{json, zkey};
+//! use proof::prove::Prover;
+//! use proof::verify::Verifier;
+//!
+//! fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! #   std::env::set_current_dir("tests/golden/ranges")?;
+//!     // Load the circuit once, for any number of proofs.
+//!     let calculator = Calculator::new(&fs::read("circuit.wasm")?, Limits::default())?;
+//!     let prover = Prover::new(zkey::read(&fs::read("final.zkey")?)?)?;
+//!
+//!     let inputs = read_inputs(br#"{"tag": 7, "price": 200, "amount": 255}"#)?;
+//!     let witness = calculator.witness(&inputs)?;
+//!     let proof = prover.prove(&witness, &mut OsRng)?;
+//!     let public = prover.public(&witness);
+//!
+//!     // The verifier needs only the small verification key.
+//!     let key = json::read_verifying_key(&fs::read("verification_key.json")?)?;
+//!     Verifier::new(key)?.verify(public, &proof)?;
+//!
+//!     // These are snarkjs' proof.json and public.json.
+//!     println!("{}", json::write_proof(&proof));
+//!     println!("{}", json::write_public(public));
+//!     Ok(())
+//! }
+//! ```
+//!
+//! The example's files are in `tests/golden/ranges`. Build with `--release`. For a single proof
+//! with a large key, [`prove::prove_from_file`] needs less memory.
+//!
 //! # Read the code
 //!
 //! 1. `examples/prove.rs`: a circuit, its key, a proof and a forgery. Run it with `cargo run
@@ -24,3 +67,7 @@ pub mod setup;
 pub mod solidity;
 pub mod statement;
 pub mod verify;
+
+/// The random numbers of the operating system, for proofs and keys.
+#[doc(no_inline)]
+pub use ark_std::rand::rngs::OsRng;

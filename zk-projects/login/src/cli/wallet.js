@@ -1,5 +1,5 @@
 // The wallet's page. A link can only fill it: nothing is proved without a click.
-import { load } from "/prover/index.js";
+import { fetchKey, run } from "/prover/pages.js";
 
 const element = (id) => document.getElementById(id);
 const show = (id, text) => (element(id).textContent = text);
@@ -14,7 +14,7 @@ const remembered = localStorage.getItem(WALLET);
 async function fetchList() {
   const response = await fetch("/list");
   if (!response.ok) throw new Error(await response.text());
-  return response.arrayBuffer();
+  return new Uint8Array(await response.arrayBuffer());
 }
 
 /** Returns an element for a site's address. A line that is too long breaks between the parts of the address. */
@@ -36,8 +36,8 @@ async function review(wallet, loading) {
   element("review").hidden = true;
   show("problem", "");
   show("status", "Loading the key and the issuer's list …");
-  const [prover, list] = await loading;
-  const call = (name, ...values) => prover.call(name, wallet, service, ...values);
+  const [key, list] = await loading;
+  const call = (name, ...values) => run(name, wallet, service, ...values);
   const historyKey = await call("login-history");
   const inputs = () => [request, list, String(Math.floor(Date.now() / 1000))];
   const stored = localStorage.getItem(historyKey);
@@ -59,7 +59,7 @@ async function review(wallet, loading) {
     if (!remembered && element("remember").checked) localStorage.setItem(WALLET, wallet);
     element("review").hidden = true;
     show("status", "Creating the proof …");
-    call("login-answer", ...inputs())
+    call("login-answer", key, ...inputs())
       .then((answer) => location.replace(`${found.service}/login#answer=${answer}`))
       .catch(fail);
   };
@@ -88,7 +88,7 @@ element("forget").onclick = () => {
 
 if (URL.canParse(service) && request) {
   const digest = document.querySelector("main").dataset.key;
-  const loading = Promise.all([load(`/${digest}.zkey`, { digest }), fetchList()]);
+  const loading = Promise.all([fetchKey(digest), fetchList()]);
   loading.catch(fail);
   element("title").replaceChildren("Log in to ", address(new URL(service).host));
   if (remembered) review(remembered, loading).catch(fail);

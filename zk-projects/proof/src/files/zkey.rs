@@ -24,6 +24,7 @@ use crate::key::{
     ReadError, VerifyingKey,
 };
 use crate::r1cs::{Matrix, R1cs, evaluate};
+use crate::verify::Verifier;
 use bn254::curve::{NUMBER_BYTES, Point, read_doubled_montgomery, write_doubled_montgomery};
 use bn254::field::Arithmetic;
 use bn254::msm::PIECE;
@@ -112,15 +113,13 @@ impl<'a> KeyFile<'a> {
         let points =
             |section, count, bytes| List::new(sections.section(section)?, count, bytes, "points");
         let ic = points(IC, inputs, G1Affine::BYTES)?;
-        let mut terms = sections.section(COEFFICIENTS)?;
-        let count = terms.u32()? as usize;
         let lists = Lists {
             a_g1: points(A, wires, G1Affine::BYTES)?,
             b_g1: points(B_G1, wires, G1Affine::BYTES)?,
             b_g2: points(B_G2, wires, G2Affine::BYTES)?,
             l_g1: points(L, wires - inputs, G1Affine::BYTES)?,
             h_g1: points(H, header.domain_size as usize, G1Affine::BYTES)?,
-            coefficients: List::new(terms, count, COEFFICIENT_BYTES, "coefficients")?,
+            coefficients: coefficient_list(sections.section(COEFFICIENTS)?)?,
         };
 
         let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
@@ -352,6 +351,73 @@ impl<'a> KeyFile<'a> {
     }
 }
 
+/// The short sections of a proving key, for [`crate::prove::split`].
+pub struct KeySummary {
+    pub(crate) header: Header,
+    ceremony: Ceremony,
+}
+
+impl KeySummary {
+    /// Reads the sections 1, 2, 3 and 10 of a `.zkey`. The others may be missing.
+    ///
+    /// # Errors
+    ///
+    /// [`FormatError`] with the offset of the error.
+    pub fn read(bytes: &[u8]) -> Result<Self, FormatError> {
+        let sections = Sections::parse(MAGIC, VERSION, bytes)?;
+        read_protocol(sections.section(PROTOCOL)?)?;
+        let mut header = read_header(sections.section(HEADER)?)?;
+        let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
+
+        let inputs = header.public as usize + 1;
+        let ic = List::new(sections.section(IC)?, inputs, G1Affine::BYTES, "points")?;
+        header.verifying.ic = ic.read(read_point)?;
+
+        Ok(Self { header, ceremony })
+    }
+
+    /// Returns the number of wires, including the wire of the constant 1.
+    #[must_use]
+    pub fn wires(&self) -> u32 {
+        self.header.wires
+    }
+
+    /// Returns the number of the points H.
+    #[must_use]
+    pub fn domain_size(&self) -> u32 {
+        self.header.domain_size
+    }
+
+    /// Makes those checks of [`ProvingKey::check`] that need no long list, and returns the key's
+    /// verifier.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyError`] if the key must not be used.
+    pub fn check(&self) -> Result<Verifier, KeyError> {
+        let Self { header, ceremony } = self;
+        check::secrets(&header.verifying, header.beta_g1, header.delta_g1, ceremony)?;
+        Ok(Verifier::from_checked(header.verifying.clone()))
+    }
+
+    /// Decodes the content of the key's section with the matrices, piece by piece.
+    pub(crate) fn coefficients<'a>(
+        &'a self,
+        section: &'a [u8],
+    ) -> Result<Pieces<'a, Coefficient>, FormatError> {
+        let list = coefficient_list(Cursor::new(MAGIC, section, 0))?;
+        Ok(Box::new(list.chunks(PIECE).map(|piece| {
+            let terms = piece.read(|cursor| self.header.read_coefficient(cursor))?;
+            Ok(terms.into())
+        })))
+    }
+}
+
+fn coefficient_list(mut section: Cursor<'_>) -> Result<List<'_>, FormatError> {
+    let count = section.u32()? as usize;
+    List::new(section, count, COEFFICIENT_BYTES, "coefficients")
+}
+
 fn b_g2_hasher() -> Sha256 {
     Sha256::new_with_prefix("keyproof: B in G2\0")
 }
@@ -396,11 +462,11 @@ fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
     Err(cursor.error_at(at, format!("the key is for {name}, not for Groth16")))
 }
 
-struct Header {
+pub(crate) struct Header {
     /// The verification key. [`read_header`] leaves its list `ic` empty.
-    verifying: VerifyingKey,
-    beta_g1: G1Affine,
-    delta_g1: G1Affine,
+    pub(crate) verifying: VerifyingKey,
+    pub(crate) beta_g1: G1Affine,
+    pub(crate) delta_g1: G1Affine,
     wires: u32,
     public: u32,
     domain_size: u32,

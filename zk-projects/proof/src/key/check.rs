@@ -20,14 +20,13 @@
 //! checks cannot find out whether a contributor deleted the secret, or whether the key belongs to
 //! the circuit. For that, verify the whole ceremony against constraints and powers of tau.
 
-use ark_bn254::{Bn254, G1Affine, G2Affine};
+use ark_bn254::{G1Affine, G2Affine};
 use ark_ec::AffineRepr;
-use ark_ec::pairing::Pairing;
 use ark_ff::One;
 
 use super::{Ceremony, Coefficient, MatrixName, ProvingKey, VerifyingKey};
 use bn254::curve::{EncodingError, Point};
-use ptau::ratio::have_small_ratio;
+use ptau::ratio::{have_small_ratio, same_ratio};
 
 /// Reasons why a key is unsafe or malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -345,5 +344,8 @@ impl PublicRows {
 
 /// Returns true if both points are the same multiple of their generators.
 fn have_same_secret(in_g1: G1Affine, in_g2: G2Affine) -> bool {
-    Bn254::pairing(in_g1, G2Affine::generator()) == Bn254::pairing(G1Affine::generator(), in_g2)
+    same_ratio(
+        (G1Affine::generator(), in_g1),
+        (G2Affine::generator(), in_g2),
+    )
 }

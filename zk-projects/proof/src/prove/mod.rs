@@ -39,8 +39,9 @@
 
 mod arithmetic;
 mod arkworks;
+pub mod split;
 
-use ark_bn254::{Fr, G1Affine, G1Projective, G2Projective};
+use ark_bn254::{Fr, G1Affine, G1Projective, G2Affine, G2Projective};
 use ark_ec::CurveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::{One, Zero};
@@ -274,27 +275,21 @@ fn checked_proof(
 fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
     let verifying = key.verifying;
 
-    // Returns A, and the term that hiding A adds to C.
-    let compute_a = || -> Result<(G1Projective, G1Projective), ReadError> {
+    // Returns A0, and B0 in G1 if the proof needs it.
+    let compute_a0 = || -> Result<(G1Projective, G1Projective), ReadError> {
         let a0 = msm(key.a_g1, wires)? + verifying.alpha_g1;
         if a0.is_zero() {
-            // A malicious setup can cause this for a witness that it has guessed, and dividing by r
-            // would not hide it. A0 = delta gives a valid proof too, if B0 is added to C0.
-            let b0 = msm(key.b_g1, wires)? + key.beta_g1;
-            return Ok((key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b0));
+            return Ok((a0, msm(key.b_g1, wires)? + key.beta_g1));
         }
 
         // Check the unused list too: otherwise the witness would decide whether a key is refused.
         for points in key.b_g1 {
             points?;
         }
-        Ok((a0 * (Fr::one() / r), a0 * s))
+        Ok((a0, G1Projective::zero()))
     };
 
-    let compute_b = || -> Result<G2Projective, ReadError> {
-        let b0 = msm(key.b_g2, wires)? + verifying.beta_g2;
-        Ok((b0 + verifying.delta_g2 * s) * r)
-    };
+    let compute_b0 = || msm(key.b_g2, wires).map(|sum| sum + verifying.beta_g2);
 
     let compute_c0 = || {
         let quotient = quotient(key.coefficients, key.domain_size, wires)?;
@@ -302,13 +297,42 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
         unblinded_c(key.h_g1, quotient, key.l_g1, private)
     };
 
-    let ((b, a), c0) = rayon::join(|| rayon::join(compute_b, compute_a), compute_c0);
-    let (a, added_to_c) = a?;
-    Ok(Proof {
-        a: a.into_affine(),
-        b: b?.into_affine(),
-        c: (c0? + added_to_c).into_affine(),
-    })
+    let ((b0, a0), c0) = rayon::join(|| rayon::join(compute_b0, compute_a0), compute_c0);
+    let (a, b_g1) = a0?;
+    let unblinded = Unblinded {
+        a,
+        b_g1,
+        b_g2: b0?,
+        c: c0?,
+    };
+    Ok(unblinded.blind(key.delta_g1, verifying.delta_g2, r, s))
+}
+
+/// A0, B0 and C0: a valid proof that does not hide the witness yet.
+struct Unblinded {
+    a: G1Projective,
+    /// Used only if `a` is zero.
+    b_g1: G1Projective,
+    b_g2: G2Projective,
+    c: G1Projective,
+}
+
+impl Unblinded {
+    /// Hides the witness with the random numbers r and s.
+    fn blind(mut self, delta_g1: G1Affine, delta_g2: G2Affine, r: &Fr, s: &Fr) -> Proof {
+        if self.a.is_zero() {
+            // A malicious setup can cause this for a witness that it has guessed, and dividing by r
+            // would not hide it. A0 = delta gives a valid proof too, if B0 is added to C0.
+            self.a = delta_g1.into();
+            self.c += self.b_g1;
+        }
+
+        Proof {
+            a: (self.a * (Fr::one() / r)).into_affine(),
+            b: ((self.b_g2 + delta_g2 * s) * r).into_affine(),
+            c: (self.c + self.a * s).into_affine(),
+        }
+    }
 }
 
 /// Returns `C0 = sum of h_i H_i + sum of w_i L_i`. For speed, a single multi-scalar multiplication

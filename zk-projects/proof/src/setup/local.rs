@@ -126,16 +126,19 @@ fn lagrange(size: usize, tau: &Fr) -> Zeroizing<Vec<Fr>> {
 
 #[cfg(test)]
 mod tests {
-    use ark_bn254::{Bn254, G1Affine, G2Affine};
+    use ark_bn254::{Bn254, G1Affine, G2Affine, g1, g2};
     use ark_ec::AffineRepr;
     use ark_ec::pairing::Pairing;
     use ark_std::rand::SeedableRng;
+    use bn254::curve::{NUMBER_BYTES, write_plain};
+    use ptau::binary::Sections;
     use rand_chacha::ChaCha20Rng;
 
     use super::*;
-    use crate::prove::{ProveError, Prover};
+    use crate::files::zkey;
+    use crate::prove::{ProveError, Prover, split};
     use crate::r1cs::Term;
-    use crate::verify::VerifyError;
+    use crate::verify::{Proof, VerifyError};
 
     /// Returns the constraints `x * x = y` and `y * x + 5 = out`, with `out` public.
     fn cubic() -> R1cs {
@@ -175,6 +178,36 @@ mod tests {
         );
     }
 
+    /// Proves [`cubic`] with one job for each list of the key.
+    fn prove_in_jobs(key: &ProvingKey, wires: &[Fr], with_b_g1: bool) -> Option<Proof> {
+        let mut file = Vec::new();
+        zkey::write(key, &mut file).unwrap();
+        let summary = zkey::KeySummary::read(&file).unwrap();
+        let sections = Sections::parse("zkey", 1, &file).unwrap();
+        let [coefficients, a, b_g1, b_g2, l, h] = [4, 5, 6, 7, 8, 9].map(|number| {
+            let mut section = sections.section(number).unwrap();
+            section.take(section.left()).unwrap()
+        });
+
+        let mut scalars = Vec::new();
+        for wire in wires {
+            write_plain(*wire, &mut scalars);
+        }
+        let private = &scalars[2 * NUMBER_BYTES..];
+        let quotient = split::quotient(&summary, coefficients, &scalars).unwrap();
+
+        let in_g1 = |points, scalars| split::sum::<g1::Config>(points, scalars).unwrap();
+        let b_g1 = in_g1(b_g1, &scalars);
+        let sums = split::Sums {
+            a_g1: &in_g1(a, &scalars),
+            b_g1: if with_b_g1 { &b_g1 } else { &[] },
+            b_g2: &split::sum::<g2::Config>(b_g2, &scalars).unwrap(),
+            c_g1: &[in_g1(l, private), in_g1(h, &quotient)].concat(),
+        };
+        let verifier = summary.check().unwrap();
+        split::finish(&summary, &verifier, sums, &wires[1..2], &mut crate::OsRng).unwrap()
+    }
+
     #[test]
     fn setup_cannot_mark_the_proof_of_a_chosen_witness() {
         let mut random = ChaCha20Rng::seed_from_u64(4);
@@ -192,6 +225,10 @@ mod tests {
         let source = Source::Person { name: None };
         contribute::record(&mut key, &delta, point_g1(&mut random), source);
         assert_eq!(bn254::msm::msm(&key.a_g1, &wires), -key.verifying.alpha_g1);
+
+        assert_eq!(prove_in_jobs(&key, &wires, false), None);
+        assert!(!prove_in_jobs(&key, &wires, true).unwrap().a.is_zero());
+
         let proof = Prover::new(key)
             .unwrap()
             .prove(&wires, &mut random)

@@ -58,11 +58,13 @@ pub enum SetupError {
     )]
     Wires,
     /// The powers-of-tau file has no Lagrange points yet.
-    #[error("the powers of tau are not prepared for phase 2: run `zk-prove ptau prepare` first")]
+    #[error(
+        "the powers of tau are not prepared for phase 2: run `zk-prove powersoftau prepare phase2` first"
+    )]
     NotPrepared,
     /// There are fewer powers of tau than the circuit needs.
     #[error(
-        "the circuit needs powers of tau of size 2^{needed}, but the file has only 2^{found}: use a larger file, or begin one with `zk-prove ptau new {needed} FILE`"
+        "the circuit needs powers of tau of size 2^{needed}, but the file has only 2^{found}: use a larger file, or begin one with `zk-prove powersoftau new bn128 {needed} FILE`"
     )]
     PowersTooSmall {
         /// log2 of the size that the circuit needs.

@@ -13,13 +13,29 @@ use web::{BINARY, BrowserProver, HTML, JAVASCRIPT, ListenArgs, Origin, Request, 
 use super::CommandStatus;
 use crate::error::CliError;
 
+macro_rules! modules {
+    ($($name:literal),*) => {
+        [$(($name, include_str!(concat!("../../../browser/package/", $name)))),*]
+    };
+}
+
 /// The files of the package `keyproof-prover`, which the vote and the login serve too.
 pub(crate) static PROVER: BrowserProver = BrowserProver {
     wasm: include_bytes!("../../../browser/package/prover.wasm"),
     instance_js: include_str!("../../../browser/package/instance.js"),
-    index_js: include_str!("../../../browser/package/index.js"),
-    worker_js: include_str!("../../../browser/package/worker.js"),
-    circom_js: include_str!("../../../browser/package/circom.js"),
+    modules: &modules![
+        "assets.js",
+        "circom.js",
+        "files.js",
+        "groth16.js",
+        "index.js",
+        "input.js",
+        "jobs.js",
+        "key.js",
+        "pages.js",
+        "pool.js",
+        "worker.js"
+    ],
 };
 
 const DEFAULT_PORT: u16 = 8003;

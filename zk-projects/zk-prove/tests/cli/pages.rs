@@ -1,29 +1,41 @@
-//! Uses the web pages in Chromium. The steps are in `browser/tests/pages.mjs`.
+//! Uses the web pages in Chromium. Tests the JavaScript package. The steps are in `browser/tests`.
 
 use std::process::Command;
 
-use test_support::{Anvil, is_installed, root, skip, stderr};
+use test_support::{Anvil, is_installed, root, skip, stderr, stdout};
 
 fn run(scenario: &str) {
     if !crate::is_full_run() {
         return;
     }
 
-    run_with(Command::new("node"), scenario);
+    run_with(Command::new("node"), "pages.mjs", &[scenario]);
 }
 
-fn run_with(mut node: Command, scenario: &str) {
+fn run_with(mut node: Command, script: &str, arguments: &[&str]) {
     let projects = root().join("zk-projects");
     if !projects.join("node_modules/playwright-core").exists() || !is_installed("chromium") {
         return skip("needs chromium, and `npm ci` in zk-projects");
     }
     let output = node
-        .arg(projects.join("browser/tests/pages.mjs"))
-        .arg(scenario)
+        .arg(projects.join("browser/tests").join(script))
+        .args(arguments)
         .env("ZK_PROVE", env!("CARGO_BIN_EXE_zk-prove"))
         .output()
         .unwrap();
-    assert!(output.status.success(), "{}", stderr(&output));
+    assert!(
+        output.status.success(),
+        "{}{}",
+        stdout(&output),
+        stderr(&output)
+    );
+}
+
+#[test]
+fn packed_package_replaces_snarkjs() {
+    if crate::is_full_run() {
+        run_with(Command::new("node"), "package.mjs", &[]);
+    }
 }
 
 #[test]
@@ -59,5 +71,5 @@ fn three_invited_people_vote_once_each_despite_faults() {
     let mut node = Command::new("node");
     anvil.account("olga");
     anvil.configure(&mut node);
-    run_with(node, "voteOnNode");
+    run_with(node, "pages.mjs", &["voteOnNode"]);
 }

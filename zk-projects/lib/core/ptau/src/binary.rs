@@ -169,7 +169,9 @@ pub struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    pub(crate) fn new(file: &'static str, bytes: &'a [u8], position: usize) -> Self {
+    /// Creates a reader of `bytes` from `position` on. Errors name the kind of file, `file`.
+    #[must_use]
+    pub fn new(file: &'static str, bytes: &'a [u8], position: usize) -> Self {
         Self {
             file,
             bytes,

@@ -153,12 +153,8 @@ pub struct BrowserProver {
     pub wasm: &'static [u8],
     /// The JavaScript module that calls `wasm`.
     pub instance_js: &'static str,
-    /// The module that pages import.
-    pub index_js: &'static str,
-    /// The module that runs in a web worker.
-    pub worker_js: &'static str,
-    /// The module that runs Circom's witness programs.
-    pub circom_js: &'static str,
+    /// The name and the text of each other module.
+    pub modules: &'static [(&'static str, &'static str)],
 }
 
 /// Returns `/style.css`, or a file of `prover` below `/prover/`. Returns [`not_found`] for other
@@ -169,10 +165,14 @@ pub fn shared_file(path: &str, prover: &BrowserProver) -> Response {
         "/style.css" => respond(CSS, STYLE),
         "/prover/prover.wasm" => respond("application/wasm", prover.wasm),
         "/prover/instance.js" => respond(JAVASCRIPT, prover.instance_js),
-        "/prover/index.js" => respond(JAVASCRIPT, prover.index_js),
-        "/prover/worker.js" => respond(JAVASCRIPT, prover.worker_js),
-        "/prover/circom.js" => respond(JAVASCRIPT, prover.circom_js),
-        _ => not_found(),
+        _ => {
+            let wanted = path.strip_prefix("/prover/");
+            let module = prover
+                .modules
+                .iter()
+                .find(|(name, _)| Some(*name) == wanted);
+            module.map_or_else(not_found, |(_, text)| respond(JAVASCRIPT, *text))
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 // The voter's page. It sends two things: an invitation with a leaf, and later an encrypted ballot. They have no value in common.
 import { describe, element, follow, handler, request, show, vote } from "/common.js";
-import { load, run } from "/prover/index.js";
+import { fetchKey, run } from "/prover/pages.js";
 
 /** Milliseconds after which a ballot that is not on the chain is sent again. */
 const RESEND_AFTER = 5000;
@@ -29,9 +29,8 @@ let loading;
 let nextSending = 0;
 
 /** Loads the proving key once. After a failure, the next call tries again. */
-function prover() {
-  const digest = state.key;
-  if (!loading) (loading = load(`/${digest}.zkey`, { digest })).catch(() => (loading = undefined));
+function provingKey() {
+  if (!loading) (loading = fetchKey(state.key)).catch(() => (loading = undefined));
   return loading;
 }
 
@@ -116,9 +115,9 @@ async function cast() {
   await storeOnce("ballot", async () => {
     setActivity("Step 1 of 3: loading the proving key …");
     const paper = await (await request("/paper")).text();
-    const { call } = await prover();
+    const key = await provingKey();
     setActivity("Step 2 of 3: encrypting your choice and creating the proof. This takes some seconds …");
-    return call("vote-ballot", stored("voter").secret, paper, choice);
+    return run("vote-ballot", key, stored("voter").secret, paper, choice);
   });
   element("ballot").reset();
 }
@@ -152,7 +151,7 @@ if (isSecureContext) {
     state = latest;
     render();
     // Load the key while the voter waits or chooses.
-    if (state.key && stored("voter") && !stored("ballot")) prover();
+    if (state.key && stored("voter") && !stored("ballot")) provingKey();
     return deliver();
   });
 } else {

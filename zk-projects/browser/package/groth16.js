@@ -1,0 +1,115 @@
+// The functions of index.d.ts. They take the arguments of snarkjs, also those that they do not need.
+import { PRIME, SCALAR_BYTES, builtin, findSections, openFile, readFile, toBigInt, unusable } from "./files.js";
+import { readSignals, toInteger } from "./input.js";
+import { ProvingKey } from "./key.js";
+import { Lender, thisThread, workers } from "./pool.js";
+
+const WITNESS_HEADER = 1;
+const WITNESS_VALUES = 2;
+
+/** A permit for each proof in progress. More proofs at once would only need more memory. */
+const permits = new Lender(Array(workers.size).fill("permit"));
+
+export async function fullProve(input, wasm, zkey, logger, _witnessOptions, options) {
+  const signals = readSignals(input);
+  return proveWith(zkey, options, (pool) => runCircuit(pool, wasm, signals, logger));
+}
+
+export async function prove(zkey, witness, _logger, options) {
+  return proveWith(zkey, options, async () => witness);
+}
+
+/** Checks the key while `getWitness` runs, and then creates the proof. */
+function proveWith(zkey, options, getWitness) {
+  const pool = options?.singleThread ? thisThread : workers;
+  return permits.use(async () => {
+    const [key, wires] = await Promise.all([ProvingKey.open(zkey, pool), getWitness(pool).then(readWires)]);
+    return key.prove(wires);
+  });
+}
+
+async function runCircuit(pool, wasm, signals, logger) {
+  const log = logger?.info?.bind(logger);
+  return pool.run("witness", [await readFile(wasm, "wasm"), signals], log);
+}
+
+/** Returns the bytes of all values in a .wtns file. */
+async function readWires(source) {
+  const file = await openFile(source, "wtns");
+  const section = await findSections(file, "wtns");
+  const read = ({ start, end }) => file.read(start, end);
+
+  // The prime follows its length, which has four bytes.
+  const header = await read(section(WITNESS_HEADER));
+  if (toBigInt(header.subarray(4, 4 + SCALAR_BYTES)) !== PRIME) throw unusable("wtns", "it is for another curve than BN254");
+  return read(section(WITNESS_VALUES));
+}
+
+export async function calculateWitness(input, wasm, target) {
+  const fs = builtin("fs/promises");
+  const isPath = fs && typeof target === "string";
+  if (!isPath && target?.type !== "mem") throw new Error('the witness must go to { type: "mem" }, or to a path in Node.js');
+
+  const witness = await runCircuit(workers, wasm, readSignals(input));
+  if (isPath) {
+    // The witness contains the secrets. An existing file would keep its permissions.
+    const temporary = `${target}.${crypto.randomUUID()}`;
+    await fs.writeFile(temporary, witness, { mode: 0o600, flag: "wx" });
+    await fs.rename(temporary, target).finally(() => fs.rm(temporary, { force: true }));
+  } else {
+    target.data = witness;
+  }
+}
+
+export async function exportVerificationKey(zkey) {
+  const key = await ProvingKey.open(zkey, workers);
+  return key.verificationKey();
+}
+
+export async function verify(verificationKey, publicSignals, proof) {
+  const { protocol, curve, vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2, IC } = verificationKey ?? {};
+  if (![vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2, IC].every(Array.isArray)) {
+    throw new Error("the verification key must be the parsed content of a verification_key.json for Groth16");
+  }
+  checkKinds(proof, publicSignals);
+
+  const key = {
+    protocol,
+    curve,
+    vk_alpha_1: pointOfG1(vk_alpha_1),
+    vk_beta_2: pointOfG2(vk_beta_2),
+    vk_gamma_2: pointOfG2(vk_gamma_2),
+    vk_delta_2: pointOfG2(vk_delta_2),
+    IC: IC.map(pointOfG1),
+  };
+  const points = { pi_a: pointOfG1(proof.pi_a), pi_b: pointOfG2(proof.pi_b), pi_c: pointOfG1(proof.pi_c) };
+
+  const documents = [key, decimals(publicSignals), points].map((document) => JSON.stringify(document));
+  return workers.run("json", ["verify", ...documents]);
+}
+
+export async function exportSolidityCallData(proof, publicSignals) {
+  checkKinds(proof, publicSignals);
+
+  function word(value) {
+    const number = toInteger(value);
+    if (!(number >= 0n && number < 1n << 256n)) throw new Error("the proof and the public signals must consist of integers from 0 to 2^256 - 1");
+    return `"0x${number.toString(16).padStart(64, "0")}"`;
+  }
+  const pair = ([first, second]) => `[${word(first)}, ${word(second)}]`;
+
+  // The EVM expects the imaginary part of each coordinate first.
+  const b = proof.pi_b.slice(0, 2).map(([real, imaginary]) => pair([imaginary, real]));
+  return `${pair(proof.pi_a)},[${b}],${pair(proof.pi_c)},[${publicSignals.map(word)}]`;
+}
+
+function checkKinds(proof, publicSignals) {
+  if (![proof?.pi_a, proof?.pi_b, proof?.pi_c, publicSignals].every(Array.isArray)) {
+    throw new Error("the proof must have pi_a, pi_b and pi_c, and the public signals must be an array. Check the order of the arguments");
+  }
+}
+
+// As in snarkjs, a point may lack its third coordinate, and a number may be a BigInt or hexadecimal.
+const pointOfG1 = ([x, y, z = 1]) => decimals([x, y, z]);
+const pointOfG2 = ([x, y, z = [1, 0]]) => decimals([x, y, z]);
+const decimals = (value) => (Array.isArray(value) ? value.map(decimals) : toInteger(value)?.toString());

@@ -1,0 +1,94 @@
+/** An integer in decimal digits. */
+export type NumericString = `${number}` | string;
+
+/** The value of a signal, of an array or of a bus. Numbers are reduced modulo the field's prime. */
+export type SignalValueType = NumericString | number | bigint | boolean | Uint8Array | readonly SignalValueType[] | CircuitSignals;
+
+/** The inputs of a circuit, by name. */
+export interface CircuitSignals {
+  [signal: string]: SignalValueType;
+}
+
+/** A file in memory, as in snarkjs. */
+export interface MemoryFile {
+  type: string;
+  data?: Uint8Array;
+}
+
+/** A file: a path in Node.js, a URL, or the content. */
+export type ZKArtifact = string | URL | Uint8Array | ArrayBuffer | Blob | MemoryFile;
+
+/** The content of `proof.json`. */
+export interface Groth16Proof {
+  pi_a: NumericString[];
+  pi_b: NumericString[][];
+  pi_c: NumericString[];
+  protocol: string;
+  curve: string;
+}
+
+/** The content of `public.json`: the circuit's outputs, and then its public inputs. */
+export type PublicSignals = NumericString[];
+
+export interface ProofWithSignals {
+  proof: Groth16Proof;
+  publicSignals: PublicSignals;
+}
+
+/** The receiver of the lines that a circuit writes with `log()`, for example `console`. */
+export interface Logger {
+  info(line: string): void;
+}
+
+export interface ProverOptions {
+  /** Computes in the calling thread, for pages that may not start workers. */
+  singleThread?: boolean;
+}
+
+export namespace groth16 {
+  /**
+   * Computes the witness with circom's program, creates a proof, and verifies it.
+   *
+   * Rejects if a file is damaged, the key is unsafe, or the input does not satisfy the circuit.
+   * `witnessOptions` has no effect.
+   */
+  function fullProve(
+    input: CircuitSignals,
+    wasm: ZKArtifact,
+    zkey: ZKArtifact,
+    logger?: Logger | null,
+    witnessOptions?: object | null,
+    options?: ProverOptions,
+  ): Promise<ProofWithSignals>;
+
+  /** Like `fullProve`, for a `.wtns` file. */
+  function prove(zkey: ZKArtifact, witness: ZKArtifact, logger?: Logger | null, options?: ProverOptions): Promise<ProofWithSignals>;
+
+  /**
+   * Returns whether the proof is valid. `verificationKey` is the parsed `verification_key.json`.
+   *
+   * Rejects if the key is damaged or unsafe, or if an argument is of another kind.
+   */
+  function verify(
+    verificationKey: unknown,
+    publicSignals: readonly (NumericString | number | bigint)[],
+    proof: Groth16Proof,
+    logger?: Logger | null,
+  ): Promise<boolean>;
+
+  /** Returns the four arguments of a contract's `verifyProof`, as JSON arrays between commas. */
+  function exportSolidityCallData(proof: Groth16Proof, publicSignals: readonly (NumericString | number | bigint)[]): Promise<string>;
+}
+
+export namespace wtns {
+  /** Computes a witness, and writes it to a path in Node.js, or to the `data` of `{ type: "mem" }`. */
+  function calculate(input: CircuitSignals, wasm: ZKArtifact, witness: string | MemoryFile): Promise<void>;
+}
+
+export namespace zKey {
+  /** Returns the parsed `verification_key.json` of a proving key. */
+  function exportVerificationKey(zkey: ZKArtifact, logger?: Logger | null): Promise<any>;
+}
+
+declare const all: { groth16: typeof groth16; wtns: typeof wtns; zKey: typeof zKey };
+export default all;

@@ -1,0 +1,208 @@
+// Uses the result of `npm pack` as another project would, and compares it with snarkjs.
+// `KEYPROOF_FULL_TESTS=1 cargo test -p zk-prove --test cli packed` runs this file.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { cpSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import * as snarkjs from "snarkjs";
+import * as vite from "vite";
+import { installPackage, launch, place, run, serveFiles } from "./support.mjs";
+
+const PRIME = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;
+
+const source = (path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+const readJson = (path) => JSON.parse(readFileSync(path));
+const node = (...words) => execFileSync(process.execPath, words, { encoding: "utf8", timeout: 600_000 });
+
+installPackage();
+process.chdir(place);
+cpSync(source("proof/tests/golden/ranges"), "public", { recursive: true });
+const { groth16, wtns, zKey } = createRequire(join(place, "main.cjs"))("keyproof-prover");
+
+const wasm = "public/circuit.wasm";
+const zkey = "public/final.zkey";
+const input = readJson("public/input.json");
+const verificationKey = readJson("public/verification_key.json");
+const ofSnarkjs = { proof: readJson("public/proof.json"), publicSignals: readJson("public/public.json") };
+
+const browser = await launch();
+after(() => Promise.all([browser.close(), globalThis.curve_bn128?.terminate()]));
+
+async function assertAccepted({ proof, publicSignals }) {
+  assert.deepEqual(publicSignals, ofSnarkjs.publicSignals);
+  assert.ok(await snarkjs.groth16.verify(verificationKey, publicSignals, proof));
+}
+
+async function witnessOf(implementation, signals, program) {
+  const file = { type: "mem" };
+  await implementation.calculate(signals, program, file);
+  return Buffer.from(file.data);
+}
+
+test("concurrent calls take each kind of file, and give different proofs", async () => {
+  const bytes = readFileSync(zkey);
+  const url = `${await serveFiles()}/${zkey}`;
+  const keys = [zkey, pathToFileURL(zkey), url, bytes, new Uint8Array(bytes).buffer, new Blob([bytes]), { type: "mem", data: bytes }];
+
+  const results = await Promise.all([
+    ...keys.map((key) => groth16.fullProve(input, wasm, key)),
+    groth16.prove(zkey, "public/witness.wtns"),
+    groth16.prove(zkey, "public/witness.wtns", undefined, { singleThread: true }),
+  ]);
+
+  for (const result of results) await assertAccepted(result);
+  assert.equal(new Set(results.map(({ proof }) => proof.pi_a[0])).size, results.length);
+  assert.deepEqual(bytes, readFileSync(zkey));
+});
+
+test("a key whose lists have several pieces gives a valid proof", async () => {
+  run(`setup ${source("mixer-circom/mixer.r1cs")} --out keys`);
+  const example = JSON.parse(run("example-input mixer"));
+  const signals = { ...example.public, ...example.private };
+
+  const { proof, publicSignals } = await groth16.fullProve(signals, source("mixer-circom/mixer.wasm"), "keys/mixer.zkey");
+  assert.ok(await snarkjs.groth16.verify(await zKey.exportVerificationKey("keys/mixer.zkey"), publicSignals, proof));
+});
+
+test("exports and witnesses equal those of snarkjs", async () => {
+  const { proof, publicSignals } = ofSnarkjs;
+  assert.equal(await groth16.exportSolidityCallData(proof, publicSignals), await snarkjs.groth16.exportSolidityCallData(proof, publicSignals));
+  assert.deepEqual(await zKey.exportVerificationKey(zkey), verificationKey);
+
+  for (const tag of [7, -7n, "-7", "0xfF", "007", true, [[7]], PRIME + 7n]) {
+    assert.deepEqual(await witnessOf(wtns, { ...input, tag }, wasm), await witnessOf(snarkjs.wtns, { ...input, tag }, wasm));
+  }
+
+  writeFileSync("secret.wtns", "", { mode: 0o644 });
+  await wtns.calculate(input, wasm, "secret.wtns");
+  assert.equal(statSync("secret.wtns").mode & 0o777, 0o600);
+});
+
+test("old programs and buses give the witness of zk-prove", async () => {
+  writeFileSync(
+    "bus.circom",
+    `pragma circom 2.2.0;
+    bus Point() { signal x; signal y[2]; }
+    template Main() { input Point() p[2]; signal input none[0]; signal output out <== p[0].x * p[1].y[1]; }
+    component main = Main();`,
+  );
+  node(source("node_modules/.bin/circom2"), "bus.circom", "--wasm");
+
+  const weighted = { weight: 3, values: [1, 2], limit: 9 };
+  const oldest = source("lib/frontends/circom/golden/weighted-2.0.3.wasm");
+  for (const [program, signals] of [
+    [oldest, weighted],
+    [source("lib/frontends/circom/golden/labelled-2.0.8.wasm"), weighted],
+    ["bus_js/bus.wasm", { p: [{ x: 1, y: [2, 3] }, { x: 4, y: [5, 6] }], none: [] }],
+    ["bus_js/bus.wasm", { p: [1, 2, 3, 4, 5, 6] }],
+  ]) {
+    writeFileSync("input.json", JSON.stringify(signals));
+    run(`wtns calculate ${program} input.json expected.wtns`);
+    assert.deepEqual(await witnessOf(wtns, signals, program), readFileSync("expected.wtns"));
+  }
+
+  await assert.rejects(witnessOf(wtns, { weight: 3, values: [1, 2, 9] }, oldest), /"values" .* 3 instead of 2/);
+  await assert.rejects(witnessOf(wtns, { ...weighted, limit: 1 }, oldest), /Assert Failed/);
+});
+
+test("a logger gets the circuit's log", async () => {
+  const lines = [];
+  const program = source("lib/frontends/circom/golden/labelled-2.0.8.wasm");
+  const proving = groth16.fullProve({ weight: 3, values: [1, 2], limit: 9 }, program, zkey, { info: (line) => lines.push(line) });
+
+  await assert.rejects(proving, /same compilation/);
+  assert.deepEqual(lines, ["total: 9 é", "", `${PRIME - 1n}`]);
+});
+
+test("verify accepts only the proved signals", async () => {
+  const { proof, publicSignals } = ofSnarkjs;
+  const [total, tag] = publicSignals.map(BigInt);
+  assert.equal(await groth16.verify(verificationKey, [total, `0x${tag}`], { ...proof, pi_a: proof.pi_a.slice(0, 2) }), true);
+
+  for (const signals of [[total, tag + 1n], [total, tag + PRIME], [total, tag - PRIME], [total], [total, tag, 0], [total, "x"]]) {
+    assert.equal(await groth16.verify(verificationKey, signals, proof), false);
+  }
+  for (const pi_a of [proof.pi_c, ["1", "1", "1"], ["0", "1", "0"], []]) {
+    assert.equal(await groth16.verify(verificationKey, publicSignals, { ...proof, pi_a }), false);
+  }
+  assert.equal(await groth16.verify({ ...verificationKey, IC: verificationKey.IC.toReversed() }, publicSignals, proof), false);
+});
+
+test("each mistake has a message, and the next call works", async () => {
+  const { proof, publicSignals } = ofSnarkjs;
+  const cut = (path) => readFileSync(path).subarray(0, -100);
+  const flipped = (path, fromEnd) => readFileSync(path).map((byte, index, all) => byte ^ (index === all.length - fromEnd));
+
+  for (const [call, message] of [
+    [() => groth16.fullProve({ ...input, price: 256 }, wasm, zkey), /does not satisfy.* template Bits/],
+    [() => groth16.fullProve({ ...input, prize: 1 }, wasm, zkey), /no input "prize"/],
+    [() => groth16.fullProve({ ...input, tag: 2 ** 60 }, wasm, zkey), /"tag" is not an integer/],
+    [() => groth16.fullProve({ tag: 1 }, wasm, zkey), /inputs are missing/],
+    [() => groth16.fullProve(input, zkey, wasm), /order of the arguments/],
+    [() => groth16.fullProve(input, cut(wasm), zkey), /\.wasm .* damaged/],
+    [() => groth16.fullProve(input, wasm, cut(zkey)), /\.zkey .* incomplete/],
+    [() => groth16.fullProve(input, wasm, flipped(zkey, 2000)), /\.zkey .* not on the curve/],
+    [() => groth16.fullProve(input, wasm, "missing.zkey"), /cannot read .* missing\.zkey/],
+    [() => groth16.fullProve(input, wasm, "public/fresh.zkey"), /no contribution/],
+    [() => groth16.prove(zkey, flipped("public/witness.wtns", 32)), /does not satisfy/],
+    [() => groth16.verify(verificationKey, proof, publicSignals), /order of the arguments/],
+    [() => groth16.verify({ ...verificationKey, vk_delta_2: verificationKey.vk_gamma_2 }, publicSignals, proof), /no contribution/],
+  ]) {
+    await assert.rejects(call, message);
+    await assertAccepted(await groth16.fullProve(input, wasm, zkey));
+  }
+});
+
+test("a TypeScript program compiles, proves, and exits by itself", async () => {
+  const program = `
+    import { groth16, type Groth16Proof } from "keyproof-prover";
+    // @ts-expect-error: the key is missing
+    groth16.fullProve({}, "${wasm}").catch(() => {});
+    groth16.fullProve(${JSON.stringify(input)}, "${wasm}", "${zkey}").then((result: { proof: Groth16Proof }) => console.log(JSON.stringify(result)));`;
+  writeFileSync("typed.mts", program);
+  writeFileSync("typed.cts", program);
+  node(source("node_modules/.bin/tsc"), "--strict", "--module", "node16", "--skipDefaultLibCheck", "typed.mts", "typed.cts");
+
+  await assertAccepted(JSON.parse(node("typed.mjs")));
+  await assertAccepted(JSON.parse(node("typed.cjs")));
+});
+
+/** Writes a page that imports the package from `specifier`, and proves with the files beside it. */
+function writePage(path, specifier) {
+  const script = `
+    import { groth16 } from "${specifier}";
+    window.proving = groth16.fullProve(${JSON.stringify(input)}, "circuit.wasm", "final.zkey");`;
+  writeFileSync(path, `<!doctype html><script type="module">${script}</script>`);
+}
+
+async function assertPageProves(url) {
+  const page = await browser.newPage();
+  await page.goto(url, { timeout: 600_000 });
+  await assertAccepted(await page.evaluate(() => window.proving));
+  assert.ok(page.workers().length > 0);
+  await page.close();
+}
+
+test("a page proves with Vite, in development and in production", async (context) => {
+  writePage("index.html", "keyproof-prover");
+  const address = { host: "127.0.0.1", port: 0 };
+  const config = { root: place, logLevel: "error", server: address, preview: address };
+
+  const development = await vite.createServer(config);
+  context.after(() => development.close());
+  await development.listen();
+  await assertPageProves(development.resolvedUrls.local[0]);
+
+  await vite.build(config);
+  const production = await vite.preview(config);
+  context.after(() => production.close());
+  await assertPageProves(production.resolvedUrls.local[0]);
+});
+
+test("a page proves with the package from another origin", async () => {
+  writePage("public/other.html", `${await serveFiles()}/node_modules/keyproof-prover/dist/index.js`);
+  await assertPageProves(`${await serveFiles()}/public/other.html`);
+});

@@ -1,0 +1,138 @@
+//! A proof as separate jobs, for threads that share no memory, such as web workers.
+//!
+//! The caller cuts the sections of a `.zkey` into pieces, and moves bytes between the jobs. No job
+//! needs the whole key, so the key can be larger than the memory of WebAssembly.
+//!
+//! ```text
+//! wires ─┬──────────────> sum for each piece of A, B and L ─┬─> finish ─> proof
+//!        └─> quotient ──> sum for each piece of H ──────────┘
+//! ```
+//!
+//! Scalars are encoded as in a `.wtns`, and points as in a `.zkey`.
+//!
+//! The jobs check that each point is on its curve, but not that the points of B in G2 are in the
+//! subgroup. [`finish`] checks that for their sum, when it verifies the proof.
+
+use ark_bn254::Fr;
+use ark_ec::CurveGroup;
+use ark_ec::short_weierstrass::{Affine, Projective};
+use ark_ff::Zero;
+use bn254::curve::{NUMBER_BYTES, Point, read_plain, write_plain};
+use bn254::msm::{Curve, msm};
+use ptau::binary::{Cursor, FormatError, List};
+use ptau::ceremony::secret;
+use ptau::elements::read_point;
+use rand_chacha::rand_core::CryptoRngCore;
+use zeroize::Zeroizing;
+
+use super::{ProveError, Unblinded};
+use crate::files::zkey::KeySummary;
+use crate::key::ReadError;
+use crate::verify::{Proof, Verifier};
+
+/// The results of [`sum`] for all pieces of each list, one after the other.
+#[derive(Clone, Copy)]
+pub struct Sums<'a> {
+    /// The sums of A.
+    pub a_g1: &'a [u8],
+    /// The sums of B in G1. Leave them empty until [`finish`] asks for them.
+    pub b_g1: &'a [u8],
+    /// The sums of B in G2.
+    pub b_g2: &'a [u8],
+    /// The sums of L and of H.
+    pub c_g1: &'a [u8],
+}
+
+/// Returns the scalars for the points H. `coefficients` is the key's section with the matrices.
+///
+/// # Errors
+///
+/// A coefficient or a wire is invalid, or the key has another number of wires.
+pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<Vec<u8>, ReadError> {
+    let wires = read_scalars(wires, key.wires() as usize)?;
+    let values = super::quotient(key.coefficients(coefficients)?, key.domain_size(), &wires)?;
+
+    let mut bytes = Vec::with_capacity(values.len() * NUMBER_BYTES);
+    for value in values.iter() {
+        write_plain(*value, &mut bytes);
+    }
+    Ok(bytes)
+}
+
+/// Returns the sum of `scalar * point` over a piece of a list.
+///
+/// # Errors
+///
+/// A point or a scalar is invalid, or their numbers differ.
+pub fn sum<P: Curve>(points: &[u8], scalars: &[u8]) -> Result<Vec<u8>, FormatError>
+where
+    Affine<P>: Point,
+{
+    let points = read_points::<Affine<P>>(points)?;
+    let scalars = read_scalars(scalars, points.len())?;
+
+    let mut bytes = Vec::new();
+    let sum = msm(&points, &scalars).into_affine();
+    sum.write_montgomery(&mut bytes);
+    Ok(bytes)
+}
+
+/// Joins the sums to a proof of the inputs `public`, and verifies it. `verifier` is the result of
+/// [`KeySummary::check`].
+///
+/// Returns `None` if it needs [`Sums::b_g1`], which happens only with a malicious setup.
+///
+/// # Errors
+///
+/// [`ProveError::Rejected`] if the witness does not satisfy the key's circuit.
+pub fn finish(
+    key: &KeySummary,
+    verifier: &Verifier,
+    sums: Sums<'_>,
+    public: &[Fr],
+    random: &mut dyn CryptoRngCore,
+) -> Result<Option<Proof>, ProveError> {
+    let verifying = &key.header.verifying;
+    let unblinded = Unblinded {
+        a: total(sums.a_g1)? + verifying.alpha_g1,
+        b_g1: total(sums.b_g1)? + key.header.beta_g1,
+        b_g2: total(sums.b_g2)? + verifying.beta_g2,
+        c: total(sums.c_g1)?,
+    };
+    if unblinded.a.is_zero() && sums.b_g1.is_empty() {
+        return Ok(None);
+    }
+
+    let r = secret(random);
+    let s = secret(random);
+    let proof = unblinded.blind(key.header.delta_g1, verifying.delta_g2, &r, &s);
+    verifier
+        .verify(public, &proof)
+        .map_err(ProveError::Rejected)?;
+    Ok(Some(proof))
+}
+
+/// Decodes `count` scalars.
+///
+/// # Errors
+///
+/// There are more or fewer, or one is not below the modulus.
+pub fn read_scalars(bytes: &[u8], count: usize) -> Result<Zeroizing<Vec<Fr>>, FormatError> {
+    let list = List::new(Cursor::new("wtns", bytes, 0), count, NUMBER_BYTES, "values")?;
+    let scalars = list.read(|cursor| {
+        read_plain(cursor.take(NUMBER_BYTES)?).map_err(|error| cursor.error(error.to_string()))
+    })?;
+    Ok(Zeroizing::new(scalars))
+}
+
+fn read_points<P: Point>(bytes: &[u8]) -> Result<Vec<P>, FormatError> {
+    let count = bytes.len() / P::BYTES;
+    List::new(Cursor::new("zkey", bytes, 0), count, P::BYTES, "points")?.read(read_point)
+}
+
+fn total<P: Curve>(sums: &[u8]) -> Result<Projective<P>, ReadError>
+where
+    Affine<P>: Point,
+{
+    Ok(read_points::<Affine<P>>(sums)?.iter().sum())
+}
