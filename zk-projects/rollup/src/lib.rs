@@ -20,6 +20,7 @@ pub mod ledger;
 pub mod operation;
 pub mod operator;
 pub mod pending;
+pub mod settlement;
 pub mod state;
 pub mod statement;
 pub mod step;

@@ -23,17 +23,33 @@ use crate::progress::Bar;
 use crate::source::Source;
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:\n  zk-prove demo\n  zk-prove demo mixer")]
+#[command(
+    after_help = "Examples:\n  zk-prove demo\n  zk-prove demo mixer\n  zk-prove demo capstone"
+)]
 pub(crate) struct Demo {
-    /// One application, or with --input a circuit. Default: all applications
+    /// One application, `capstone` for the rollup with recursive proofs, or with --input a
+    /// circuit. Default: all applications
     name: Option<String>,
     /// Inputs as for `prove`: prove the circuit with a temporary key, and call its verifier
     /// contract
     #[arg(long, value_name = "FILE", requires = "name")]
     input: Option<PathBuf>,
+    /// For `capstone`: create new keys and proofs instead of the stored ones. Takes minutes and 3
+    /// GB of memory, and needs zk-prove-halo2 and solc
+    #[arg(long, conflicts_with = "input")]
+    fresh: bool,
 }
 
 pub(crate) fn run(demo: &Demo, output: Output) -> Result<CommandStatus, CliError> {
+    if demo.name.as_deref() == Some("capstone") && demo.input.is_none() {
+        return output.finish(rollup::cli::capstone::run(demo.fresh)?);
+    }
+    if demo.fresh {
+        return Err(CliError::Misuse(
+            "--fresh is only for `demo capstone`: the other demos always create new proofs",
+        ));
+    }
+
     let Some(name) = &demo.name else {
         return run_applications(applications::APPLICATIONS, output);
     };

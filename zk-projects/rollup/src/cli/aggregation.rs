@@ -21,15 +21,15 @@ use proof::statement::Statement;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Aggregator::settleCall;
+use smart_contracts::evm::{Block, Evm};
 use smart_contracts::words::word;
 
 use super::NAME;
 use crate::Batch;
 use crate::ledger::Ledger;
+use crate::settlement::BATCH_SIZE;
 use crate::statement::Steps;
 
-/// Number of operations in a batch that is aggregated.
-pub(super) const BATCH_SIZE: usize = 2;
 /// Name of the contract `Aggregator.sol` in the rollup's deployment.
 pub(super) const AGGREGATOR: &str = "rollup-aggregator";
 /// Name of the verifier's deployment, of its contract, and of its keys.
@@ -42,6 +42,30 @@ pub(super) struct Aggregation {
     /// Maximum number of batches for one proof.
     pub(super) batches: usize,
     pub(super) verifier: Address,
+}
+
+impl Aggregation {
+    /// Checks that the deployed verifier is the one for this program's circuit and these powers of
+    /// tau. The setup of Halo2 has no secret of its own, so anyone can repeat it.
+    pub(super) fn check_verifier(self, profile: &Profile, ptau: &Path) -> Result<()> {
+        let deployed = profile.latest()?.code(self.verifier)?;
+
+        let keys = tempfile::tempdir()?;
+        let expected = Verifier {
+            batches: self.batches,
+            ptau: Some(ptau.to_owned()),
+            keys: keys.path().to_owned(),
+        };
+        if deployed == expected.create_keys()?.deployed_code()? {
+            return Ok(());
+        }
+
+        Err(Error::new(format_args!(
+            "the verifier {} has other code than {} gives, and could accept forged proofs: do not use this rollup, or check that the deployer has the same powers of tau and the same versions of zk-prove and solc",
+            self.verifier,
+            ptau.display()
+        )))
+    }
 }
 
 /// The verifier of the aggregates. It has its own deployment, because one transaction is too small
@@ -58,6 +82,21 @@ pub(super) struct Verifier {
 #[derive(Deserialize)]
 struct Setup {
     creation_code: Bytes,
+}
+
+impl Setup {
+    /// Returns the code that the creation code leaves on a chain.
+    fn deployed_code(&self) -> Result<Bytes> {
+        let block = Block {
+            number: 1,
+            timestamp: 1,
+        };
+        let mut chain = Evm::new(chain::Network::LOCAL.0, block);
+        let contract = chain
+            .deploy(Address::ZERO, &self.creation_code, &[])?
+            .created;
+        Ok(chain.code(contract))
+    }
 }
 
 impl Verifier {

@@ -23,7 +23,7 @@ use crate::ledger::{Ledger, escape_call};
 use crate::operation::{Order, Wallet};
 use crate::statement::{HiddenTransfer, Roots, Steps};
 
-const EXIT_DELAY: u32 = 3 * 86_400;
+pub(super) const EXIT_DELAY: u32 = 3 * 86_400;
 const ANN_ACCOUNT: u16 = 1;
 const BEN_ACCOUNT: u16 = 2;
 const PAYMENT: Amount = Amount::whole(2);
@@ -119,17 +119,29 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     })
 }
 
+/// Opens an account with 5 ether, as the wallet's owner.
+pub(super) fn open_account(
+    profile: &mut Profile,
+    rollup: &Deployed,
+    wallet: &Wallet,
+) -> Result<()> {
+    let value = U256::from(Amount::whole(5).0);
+    let key = wallet.public_key().map(word);
+    profile.act_as(wallet.owner());
+    profile.submit(
+        "a deposit",
+        rollup.contract.address,
+        value,
+        &Rollup::openCall { key },
+    )?;
+    Ok(())
+}
+
 impl Story<'_> {
     /// Deposits 5 ether each for Ann and Ben, submits the batch, and returns the new state.
     fn deposit(&mut self) -> Result<Ledger> {
-        let contract = self.rollup.contract.address;
-        let value = U256::from(Amount::whole(5).0);
-        for wallet in [&self.ann, &self.ben] {
-            let key = wallet.public_key().map(word);
-            self.profile.act_as(wallet.owner());
-            self.profile
-                .submit("a deposit", contract, value, &Rollup::openCall { key })?;
-        }
+        open_account(self.profile, &self.rollup, &self.ann)?;
+        open_account(self.profile, &self.rollup, &self.ben)?;
 
         self.submit_batch()?;
         self.rollup.ledger()

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolValue;
 use application::{
-    Blueprint, DeployArgs, Error, Plan, Profile, ProfileArgs, ProfileReader, Report, Result,
-    notice, parse_duration,
+    AttachCommand, Blueprint, DeployArgs, Error, Plan, Profile, ProfileArgs, ProfileReader, Report,
+    Result, notice, parse_duration,
 };
 use chain::{Contract, Snapshot};
 use clap::Args;
@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 use smart_contracts::contracts::{self, ROLLUP};
 
 use super::NAME;
-use super::aggregation::{self, AGGREGATOR, Aggregation, Verifier};
-use crate::Batch;
+use super::aggregation::{AGGREGATOR, Aggregation, Verifier};
 use crate::ledger::Ledger;
+use crate::{Batch, settlement};
 
 /// The limit of `Rollup.sol`, in seconds.
 const MAX_EXIT_DELAY: u32 = 30 * 86_400;
@@ -71,7 +71,7 @@ impl Deploy {
                     return Ok(report);
                 }
                 notice(&*report.text);
-                parameters.batch_size = aggregation::BATCH_SIZE;
+                parameters.batch_size = settlement::BATCH_SIZE;
                 parameters.aggregation = aggregation;
             } else if profile.is_built_in() && !profile.has_deployment(NAME) {
                 notice("Preparing the key. This can take a minute ...");
@@ -79,6 +79,37 @@ impl Deploy {
 
             profile.deploy(NAME, &parameters, &self.options)
         })
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Attach {
+    /// Your own copy of the powers of tau of `deploy --aggregate`. Checks the code of the
+    /// verifier, which takes minutes and needs zk-prove-halo2 and solc
+    #[arg(long, value_name = "FILE")]
+    ptau: Option<PathBuf>,
+    #[command(flatten)]
+    command: AttachCommand,
+}
+
+impl Attach {
+    pub(super) fn run(&self) -> Result<Report> {
+        let check_verifier = |profile: &Profile, parameters: &Parameters| {
+            let Some(ptau) = &self.ptau else {
+                return Ok(None);
+            };
+            let Some(aggregation) = parameters.aggregation else {
+                return Err(Error::new(
+                    "this rollup has no aggregates: leave out --ptau, and check its key with `zk-prove zkey verify`",
+                ));
+            };
+
+            aggregation.check_verifier(profile, ptau)?;
+            Ok(Some(aggregation.verifier))
+        };
+
+        let AttachCommand { options, place } = &self.command;
+        place.run(|profile| profile.attach_with(options, check_verifier))
     }
 }
 
@@ -117,7 +148,7 @@ impl Blueprint for Parameters {
         let (verifier, operator) = match (self.aggregation, self.batch_size) {
             (None, 2) => (plan.verifier::<Batch<2>>()?, self.operator),
             (None, 16) => (plan.verifier::<Batch<16>>()?, self.operator),
-            (Some(Aggregation { batches, verifier }), aggregation::BATCH_SIZE) => {
+            (Some(Aggregation { batches, verifier }), settlement::BATCH_SIZE) => {
                 plan.external_verifier(verifier)?;
                 let arguments = (verifier, self.operator, U256::from(batches)).abi_encode();
                 let aggregator = plan.contract(AGGREGATOR, contracts::AGGREGATOR, &arguments)?;

@@ -2,6 +2,7 @@
 
 mod aggregation;
 mod balance;
+pub mod capstone;
 mod demo;
 mod deployment;
 mod inbox;
@@ -17,12 +18,11 @@ mod user;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Amount, Application, AttachCommand, DemoReport, Profile, ProfileArgs, Report, Result,
-    read_secret,
+    Amount, Application, DemoReport, Profile, ProfileArgs, Report, Result, read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 
-use self::deployment::{Deployed, Parameters};
+use self::deployment::Deployed;
 use crate::ledger::Ledger;
 use crate::operation::Wallet;
 use crate::pending::Refusal;
@@ -51,7 +51,7 @@ enum Command {
     Deploy(deployment::Deploy),
     /// Check the operator's public folder against the chain, and use its rollup
     #[command(after_help = "Example:\n  zk-prove rollup attach rollup-deployment --rpc-url URL")]
-    Attach(AttachCommand),
+    Attach(deployment::Attach),
     /// Deposit ether. The first deposit creates the wallet, and opens an account that the signer
     /// owns
     #[command(after_help = "Example:\n  zk-prove rollup deposit --wallet ann.wallet 5")]
@@ -145,7 +145,7 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy(deploy) => deploy.run(),
-            Command::Attach(attach) => attach.run::<Parameters>(),
+            Command::Attach(attach) => attach.run(),
             Command::Deposit {
                 wallet,
                 amount,

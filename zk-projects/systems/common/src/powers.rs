@@ -33,21 +33,26 @@ pub struct Powers {
 impl Powers {
     /// Reads 2^`log2` powers from the file `ptau`. Without a file, creates insecure powers.
     pub fn from_file_or_insecure(ptau: Option<&Path>, log2: u32) -> Result<Self> {
-        let Some(path) = ptau else {
-            return Ok(Self::insecure(log2));
-        };
+        match ptau {
+            Some(path) => Ok(Self::from_file(path, &[log2])?.remove(0)),
+            None => Ok(Self::insecure(log2)),
+        }
+    }
 
+    /// Like [`Self::read`], for the file at `path`.
+    pub fn from_file(path: &Path, sizes: &[u32]) -> Result<Vec<Self>> {
         let name = path.display();
         let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
         // SAFETY: this program never writes to the mapping. The file must not be changed while it
         // is read.
         let bytes = unsafe { Mmap::map(&file) }.with_context(|| format!("cannot read {name}"))?;
-        Self::read(&bytes, log2).map_err(|error| anyhow!("{name}: {error}"))
+        Self::read(&bytes, sizes).map_err(|error| anyhow!("{name}: {error}"))
     }
 
-    /// Verifies a whole `.ptau` file, as `zk-prove ptau verify` does, and returns its first
-    /// 2^`log2` powers.
-    pub fn read(bytes: &[u8], log2: u32) -> Result<Self> {
+    /// Verifies a whole `.ptau` file, as `zk-prove powersoftau verify` does, and returns its first
+    /// 2^k powers for each k of `sizes`.
+    pub fn read(bytes: &[u8], sizes: &[u32]) -> Result<Vec<Self>> {
+        let log2 = sizes.iter().copied().max().unwrap_or(0);
         let file = Ptau::parse(bytes)?;
         ensure!(
             file.power() >= log2,
@@ -60,6 +65,10 @@ impl Powers {
         };
         ptau::powers::verify(&file, &mut OsRng, &report)?;
 
+        sizes.iter().map(|log2| Self::first(&file, *log2)).collect()
+    }
+
+    fn first(file: &Ptau<'_>, log2: u32) -> Result<Self> {
         let lagrange = file.is_prepared().then(|| file.lagrange(List::TauG1, log2));
         Ok(Self {
             g1: file.points(List::TauG1, 0, 1 << log2)?,
@@ -130,14 +139,14 @@ mod tests {
     #[test]
     fn file_must_be_large_enough() {
         let bytes = file(contribute);
-        assert_eq!(Powers::read(&bytes, 2).unwrap().g1.len(), 4);
-        let error = Powers::read(&bytes, 4).unwrap_err().to_string();
+        assert_eq!(Powers::read(&bytes, &[2]).unwrap()[0].g1.len(), 4);
+        let error = Powers::read(&bytes, &[2, 4]).unwrap_err().to_string();
         assert!(error.contains("needs 2^4"), "{error}");
     }
 
     #[test]
     fn file_without_contribution_is_refused() {
-        assert!(Powers::read(&file(|_| ()), 2).is_err());
+        assert!(Powers::read(&file(|_| ()), &[2]).is_err());
     }
 
     #[test]
@@ -146,6 +155,6 @@ mod tests {
             contribute(powers);
             powers.tau_g1.swap(2, 3);
         });
-        assert!(Powers::read(&bytes, 2).is_err());
+        assert!(Powers::read(&bytes, &[2]).is_err());
     }
 }

@@ -69,16 +69,10 @@ pub fn insecure(sizes: &[u32]) -> Vec<Params> {
 
 /// Verifies a `.ptau` file once, and returns its powers for each size.
 fn from_file(ptau: &Path, sizes: &[u32]) -> Result<Vec<Params>> {
-    let largest = sizes.iter().copied().max().unwrap_or(1);
-    let all = parameters(&Powers::from_file_or_insecure(Some(ptau), largest)?);
-    let of_size = |&k: &u32| {
-        let mut params = all.clone();
-        if k < largest {
-            params.downsize(k);
-        }
-        params
-    };
-    Ok(sizes.iter().map(of_size).collect())
+    Ok(Powers::from_file(ptau, sizes)?
+        .iter()
+        .map(parameters)
+        .collect())
 }
 
 /// Writes reference strings from `ptau`, or insecure ones. Keeps those of an earlier call with the

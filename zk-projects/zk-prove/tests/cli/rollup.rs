@@ -58,7 +58,7 @@ fn walkthrough_on_a_node_works() {
 }
 
 /// Installs a `zk-prove-halo2` whose verifier accepts everything, because a real proof takes
-/// minutes. That program's own tests have a real one.
+/// minutes. `rollup/tests/capstone.sh` runs both real programs.
 const FAKE_HALO2: &str = r#"
 mkdir bin; cp "$(command -v zk-prove)" bin; PATH=$PWD/bin:$PATH
 cat > bin/zk-prove-halo2 << 'END'
@@ -69,6 +69,20 @@ echo '{"creation_code": "0x69600660005260206000f3600052600a6016f3"}'
 END
 chmod +x bin/zk-prove-halo2
 "#;
+
+#[test]
+fn capstone_settles_its_stored_proof_and_refuses_forgeries() {
+    let (demo, _) = split_page("zk-projects/rollup/aggregation.md", "## The demo");
+    Shell::new().follow(&demo, "");
+}
+
+#[test]
+fn fresh_capstone_fails_with_a_verifier_that_accepts_anything() {
+    if crate::is_full_run() {
+        let script = "refused BatchNotProved zk-prove demo capstone --fresh";
+        Shell::new().run(&[FAKE_HALO2, script].concat());
+    }
+}
 
 #[test]
 fn operator_fills_an_aggregate_unless_a_request_is_old() {
@@ -88,7 +102,7 @@ fn operator_fills_an_aggregate_unless_a_request_is_old() {
 }
 
 #[test]
-fn unchecked_verifier_counts_as_insecure() {
+fn verifier_counts_as_insecure_until_its_code_is_checked() {
     let script = "
         deploy='zk-prove rollup deploy --aggregate 2 --dir olga --account olga --broadcast'
         refused '1s to 30d' $deploy --ptau any.ptau --exit-delay 31d
@@ -98,9 +112,12 @@ fn unchecked_verifier_counts_as_insecure() {
         $deploy --ptau any.ptau
         $deploy --ptau any.ptau | grep 'rollup is already deployed'
         attach='zk-prove rollup attach rollup-deployment --dir ann'
-        refused 'cannot be checked' $attach
+        refused 'was not checked' $attach
         $attach --allow-insecure-keys | grep 'NOT checked'
-        $attach --allow-insecure-keys --json | grep unchecked_verifier";
+        $attach --allow-insecure-keys --json | grep unchecked_verifier
+        $attach --ptau any.ptau | grep 'Code and keys match'
+        sed -i s/0x696006/0x696007/ bin/zk-prove-halo2
+        refused 'has other code' $attach --ptau any.ptau --allow-insecure-keys";
     run_script_on_node(&["--chain-id", "11155111"], &[FAKE_HALO2, script].concat());
 }
 

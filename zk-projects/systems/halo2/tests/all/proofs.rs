@@ -70,7 +70,7 @@ fn prepared_file_gives_the_same_parameters() {
     for k in [4, 5] {
         let [computed, reordered] = [&plain, &prepared].map(|file| {
             let mut bytes = Vec::new();
-            let powers = Powers::read(file, k).unwrap();
+            let powers = Powers::read(file, &[k]).unwrap().remove(0);
             parameters(&powers).write(&mut bytes).unwrap();
             bytes
         });

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use alloy_primitives::Address;
 use chain::Network;
 use clap::Args;
 
@@ -63,6 +64,20 @@ impl Profile {
     /// If the contracts were not created from this program's code and the folder's content, a key
     /// is unusable, or the profile has another deployment with the same name.
     pub fn attach<B: Blueprint>(&mut self, arguments: &AttachArgs) -> Result<Report> {
+        self.attach_with(arguments, |_, _: &B| Ok(None))
+    }
+
+    /// Like [`Self::attach`]. `check_verifier` may check the code of a
+    /// [`Plan::external_verifier`], and then returns its address.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::attach`], and those of `check_verifier`.
+    pub fn attach_with<B: Blueprint>(
+        &mut self,
+        arguments: &AttachArgs,
+        check_verifier: impl FnOnce(&Self, &B) -> Result<Option<Address>>,
+    ) -> Result<Report> {
         self.reader.check_network::<B>()?;
 
         let folder = &arguments.folder;
@@ -75,6 +90,7 @@ impl Profile {
         // addresses show that the contracts have this program's code.
         let source = Source::Folder(folder.clone());
         let mut plan = Plan::new(self, record.clone(), source, arguments.allow_insecure_keys)?;
+        plan.checked_verifier = check_verifier(self, &parameters)?;
         parameters.plan(&mut plan)?;
         compare(&plan.record(), &record).map_err(Error::file(folder))?;
         self.save(&plan, Stage::Created)?;

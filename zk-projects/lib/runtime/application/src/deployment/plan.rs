@@ -41,6 +41,7 @@ pub struct Plan {
     has_insecure_key: bool,
     /// See [`Self::external_verifier`].
     pub(super) unchecked_verifier: Option<Address>,
+    pub(super) checked_verifier: Option<Address>,
     record: Record,
     /// The creation code of each contract, with its arguments.
     codes: Vec<Bytes>,
@@ -160,21 +161,21 @@ impl Plan {
         )))
     }
 
-    /// Records a verifier that the deployer has created before. `attach` cannot check its code, so
-    /// it counts there as a development key.
+    /// Records a verifier that the deployer has created before. For a user who attaches, it counts
+    /// as a development key, unless [`Profile::attach_with`] has checked its code.
     ///
     /// # Errors
     ///
     /// As [`Self::note_origin`].
     pub fn external_verifier(&mut self, verifier: Address) -> Result<()> {
-        if matches!(self.source, Source::Profile(_)) {
+        if matches!(self.source, Source::Profile(_)) || self.checked_verifier == Some(verifier) {
             return Ok(());
         }
 
         self.unchecked_verifier = Some(verifier);
         self.note_origin(Origin::Unknown).map_err(|_| {
             Error::new(format_args!(
-                "the code of the verifier {verifier} cannot be checked, and could accept forged proofs: pass --allow-insecure-keys if you trust the deployer"
+                "the code of the verifier {verifier} was not checked, and could accept forged proofs: pass --ptau to check it, or --allow-insecure-keys if you trust the deployer"
             ))
         })
     }
@@ -195,6 +196,7 @@ impl Plan {
             allows_insecure_keys,
             has_insecure_key: false,
             unchecked_verifier: None,
+            checked_verifier: None,
             record: Record {
                 contracts: BTreeMap::new(),
                 keys: BTreeMap::new(),
@@ -228,7 +230,7 @@ impl Plan {
     /// Returns a line about the trust that the keys need, with a line break before it.
     pub(super) fn warning(&self) -> &'static str {
         if self.unchecked_verifier.is_some() {
-            "\nWARNING: with an unchecked verifier, the deployer may be able to forge proofs."
+            "\nWARNING: with an unchecked verifier, the deployer may be able to forge proofs. --ptau checks it."
         } else if self.has_insecure_key {
             "\nWARNING: the keys are insecure development keys. Their creator can forge proofs."
         } else if matches!(self.source, Source::Folder(_)) && !self.record.keys.is_empty() {
