@@ -2,6 +2,7 @@
 
 pub(crate) mod ceremony;
 pub(crate) mod keys;
+pub(crate) mod snarkjs;
 
 use std::path::PathBuf;
 
@@ -17,7 +18,7 @@ const EXAMPLES: &str = "Examples:
   zk-prove prove --help
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown.
-Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, for a witness, or by the `groth16` commands.";
+Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, for a witness, or by the commands `groth16` and `wtns`.";
 
 /// Zero-knowledge proofs, from a circuit to a contract (Groth16 over BN254)
 #[derive(Debug, Parser)]
@@ -30,6 +31,13 @@ pub(crate) struct Arguments {
     /// Print the result as JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
+}
+
+/// Parses the arguments of this process, or exits.
+pub(crate) fn parse() -> Arguments {
+    let program = std::env::args_os().take(1);
+    let rest = snarkjs::normalize(std::env::args_os().skip(1).collect());
+    command_line::parse_from(program.chain(rest).collect())
 }
 
 /// Returns the layout of the main help page. clap itself has only one heading for all commands.
@@ -63,8 +71,8 @@ fn help_template() -> String {
 fn share_examples(command: clap::Command) -> clap::Command {
     let examples = command.get_after_help().cloned().unwrap_or_default();
     command.mut_subcommands(|inner| match inner.get_after_help() {
-        Some(_) => inner,
-        None => inner.after_help(examples.clone()),
+        Some(_) => share_examples(inner),
+        None => share_examples(inner.after_help(examples.clone())),
     })
 }
 
@@ -80,8 +88,8 @@ pub(crate) enum Command {
     /// Create the keys of a circuit
     ///
     /// The person who creates a key alone can forge proofs with it, so it is only for development.
-    /// For a secure key, hold a ceremony (see `zk-prove ptau --help`), and pass its result with
-    /// --zkey.
+    /// For a secure key, hold a ceremony (see `zk-prove powersoftau --help`), and pass its result
+    /// with --zkey.
     #[command(after_help = keys::EXAMPLES)]
     Setup(keys::Setup),
     /// Create a proof
@@ -104,7 +112,7 @@ pub(crate) enum Command {
         #[arg(help = format!("{}. Or a key, witness, proof or .ptau file", source::HELP))]
         circuit: Option<PathBuf>,
     },
-    /// Export a verifier contract, calldata, constraints or a key
+    /// Export a verifier contract, calldata or constraints
     #[command(subcommand, after_help = keys::EXAMPLES)]
     Export(Export),
     /// Print a random input of a built-in statement, for tests only
@@ -114,12 +122,15 @@ pub(crate) enum Command {
         name: String,
     },
     /// Prove and verify with .zkey and .wtns files
-    #[command(subcommand, after_help = keys::GROTH16_EXAMPLES)]
-    Groth16(Groth16),
+    #[command(subcommand, after_help = snarkjs::EXAMPLES)]
+    Groth16(snarkjs::Groth16),
+    /// Compute or check a witness
+    #[command(subcommand, after_help = snarkjs::EXAMPLES)]
+    Wtns(snarkjs::Wtns),
     /// Phase 1 of a ceremony: powers of tau, for all circuits
-    #[command(subcommand, after_help = ceremony::EXAMPLES)]
+    #[command(subcommand, name = "powersoftau", alias = "ptau", after_help = ceremony::EXAMPLES)]
     Ptau(ceremony::Ptau),
-    /// Phase 2 of a ceremony: the key of one circuit
+    /// Phase 2 of a ceremony: the key of one circuit, and its exports
     #[command(subcommand, after_help = ceremony::EXAMPLES)]
     Zkey(ceremony::Zkey),
     /// Halo2: membership, without a ceremony for the circuit
@@ -157,12 +168,6 @@ pub(crate) enum Export {
         /// File to write
         out: PathBuf,
     },
-    /// Print the verification key of a proving key
-    #[command(alias = "vkey")]
-    VerificationKey {
-        /// Proving key, a .zkey file
-        zkey: PathBuf,
-    },
 }
 
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
@@ -181,30 +186,6 @@ impl From<Abi> for solidity::Abi {
             Abi::Snarkjs => Self::Snarkjs,
         }
     }
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum Groth16 {
-    /// Compute the witness of a Circom circuit; does not need Node.js
-    Witness {
-        /// Witness program of the circuit: the .wasm file that circom wrote
-        wasm: PathBuf,
-        /// Input file, in JSON
-        input: PathBuf,
-        /// File to create for the witness; only you can read it
-        wtns: PathBuf,
-    },
-    /// Create a proof of a Circom circuit, and verify it before it is written
-    Prove(keys::Groth16Prove),
-    /// Verify a proof; exit code 1 if it is invalid
-    Verify {
-        /// Verification key: a JSON file, a .zkey, or the directory that `setup` wrote
-        vkey: PathBuf,
-        /// Public inputs, such as public.json
-        public: PathBuf,
-        /// Proof, such as proof.json
-        proof: PathBuf,
-    },
 }
 
 #[cfg(test)]

@@ -49,6 +49,12 @@ pub(crate) enum CliError {
         expected: &'static str,
         advice: String,
     },
+    #[error("{} contains {found}, and is not overwritten with {new}: see --help for the order of the arguments", path.display())]
+    WrongTarget {
+        path: PathBuf,
+        found: &'static str,
+        new: &'static str,
+    },
     #[error("{} is a key for `{found}`, with other constraints than `{expected}`: pass its keys with --keys", path.display())]
     OtherStatement {
         path: PathBuf,

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use ark_bn254::Fr;
 use circom::{Calculator, Inputs, Limits, read_inputs};
+use command_line::files::{Access, replace};
 use program::KeyDirectory;
 use proof::files::zkey::KeyFile;
 use proof::files::{json, r1cs, wtns, zkey};
@@ -37,6 +38,7 @@ pub(crate) enum Kind {
     Public,
     Noir,
     Input,
+    Contract,
 }
 
 impl Kind {
@@ -51,6 +53,7 @@ impl Kind {
             b"wtns" => Self::Witness,
             b"ptau" => Self::Powers,
             b"zkey" => Self::ProvingKey,
+            _ if text.contains("pragma solidity") => Self::Contract,
             _ if text.starts_with('[') => Self::Public,
             _ if text.contains("\"noir_version\"") || text.contains("\"abi\"") => Self::Noir,
             _ if text.contains("\"pi_a\"") => Self::Proof,
@@ -74,6 +77,7 @@ impl Kind {
             Self::Public => "public inputs",
             Self::Noir => "a Noir program",
             Self::Input => "another JSON object",
+            Self::Contract => "Solidity source code",
         }
     }
 
@@ -90,12 +94,54 @@ impl Kind {
             }
             (Self::Input, Self::Witness) => {
                 format!(
-                    "compute the witness with `zk-prove groth16 witness FILE.wasm {path} FILE.wtns`. `groth16 prove` also accepts `--wasm FILE --input {path}`"
+                    "compute the witness with `zk-prove wtns calculate FILE.wasm {path} FILE.wtns`, or use `groth16 fullprove`"
                 )
             }
             (Self::Noir, _) => format!("begin with `zk-prove setup {path}`"),
             _ => "see --help for the order of the arguments".to_owned(),
         }
+    }
+}
+
+/// A file that a command will write. It replaces an earlier result, but no file of another kind, so
+/// swapped arguments cannot destroy a key or an input.
+pub(crate) struct Target {
+    path: PathBuf,
+    kind: Kind,
+}
+
+impl Target {
+    pub(crate) fn new(path: &Path, kind: Kind) -> Result<Self, CliError> {
+        if path.is_file()
+            && let Some(found) = Kind::detect(&paths::map(path)?)
+            && found != kind
+        {
+            return Err(CliError::WrongTarget {
+                path: path.to_owned(),
+                found: found.name(),
+                new: kind.name(),
+            });
+        }
+
+        // Replace the file behind a link, and not the link.
+        let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        Ok(Self { path, kind })
+    }
+
+    pub(crate) fn write(&self, bytes: &[u8]) -> Result<(), CliError> {
+        let path = &self.path;
+        let access = match self.kind {
+            Kind::Witness => Access::Owner,
+            _ => Access::Umask,
+        };
+
+        let is_device_or_pipe = path.exists() && !path.is_file();
+        let written = if is_device_or_pipe {
+            std::fs::write(path, bytes)
+        } else {
+            replace(path, access, |out| out.write_all(bytes))
+        };
+        written.map_err(CliError::io("write", path))
     }
 }
 

@@ -6,13 +6,13 @@
 //! A proof is verified before it is written, with a key that was checked. Keys and files of a
 //! ceremony are never overwritten. A file gets its name only when it is complete. Files with
 //! secrets can be read only by their owner (mode 0600), and such a file that other users can
-//! read is refused. The `groth16` commands, `audit` and `--wtns` do not check the permissions of
-//! the files that they read.
+//! read is refused. The commands `groth16`, `wtns`, `audit` and `--wtns` do not check the
+//! permissions of the files that they read.
 //!
 //! # Limits
 //!
-//! `setup` creates insecure keys for development, and marks them as such. `ptau` and `zkey` create
-//! secure ones.
+//! `setup` creates insecure keys for development, and marks them as such. `powersoftau` and `zkey`
+//! create secure ones.
 //!
 //! # How it works
 //!
@@ -62,7 +62,7 @@ fn main() -> ExitCode {
         return ExitCode::from(MISUSE);
     }
 
-    match commands::run(command_line::parse::<args::Arguments>()) {
+    match commands::run(args::parse()) {
         Ok(CommandStatus::Done) => ExitCode::SUCCESS,
         Ok(CommandStatus::Rejected) => ExitCode::FAILURE,
         Err(error) => {

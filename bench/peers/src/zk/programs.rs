@@ -33,7 +33,6 @@ pub(super) fn measure_zk_prove(program: &Path, files: &Files, dir: &Path) -> Res
     command
         .args(["groth16", "prove"])
         .args([&files.zkey, &files.wtns])
-        .args(["--out", "."])
         .env("XDG_CACHE_HOME", dir);
     let mut figures = measure_command("first_process", &mut command, files, dir)?;
     figures.extend(measure_command("process", &mut command, files, dir)?);

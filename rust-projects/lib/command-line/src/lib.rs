@@ -12,6 +12,7 @@ pub mod files;
 pub mod secrets;
 mod terminal;
 
+use std::ffi::OsString;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::process::exit;
 
@@ -27,8 +28,13 @@ const COMPLETIONS: &str = "completions";
 /// or completions, prints the text and exits.
 #[must_use]
 pub fn parse<A: Parser>() -> A {
+    parse_from(std::env::args_os().collect())
+}
+
+/// Like [`parse`], for these arguments. The first one is the program's name.
+#[must_use]
+pub fn parse_from<A: Parser>(mut arguments: Vec<OsString>) -> A {
     let mut command = with_common_options(A::command());
-    let mut arguments: Vec<_> = std::env::args_os().collect();
     match config_file::arguments(&command, &arguments) {
         Ok(more) => arguments.extend(more),
         Err(message) => command

@@ -1,15 +1,18 @@
 //! The command-line arguments of a ceremony.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
+
+use super::snarkjs::{EXPORT_EXAMPLES, ZkeyExport};
 
 pub(crate) const EXAMPLES: &str = "Examples:
-  zk-prove ptau new 9 0.ptau
-  zk-prove ptau contribute 0.ptau 1.ptau --name ann
-  zk-prove ptau prepare 1.ptau final.ptau
+  zk-prove powersoftau new bn128 9 0.ptau
+  zk-prove powersoftau contribute 0.ptau 1.ptau --name ann
+  zk-prove powersoftau prepare phase2 1.ptau final.ptau
   zk-prove export r1cs password password.r1cs
-  zk-prove zkey new password.r1cs final.ptau 0.zkey
+  zk-prove groth16 setup password.r1cs final.ptau 0.zkey
   zk-prove zkey contribute 0.zkey final.zkey --name ann
   zk-prove setup password --zkey final.zkey --ptau final.ptau";
 
@@ -18,11 +21,14 @@ pub(crate) const EXAMPLES: &str = "Examples:
 pub(crate) enum Ptau {
     /// Create a new powers-of-tau file. It is not secure until several people have contributed
     New {
+        /// Curve of the circuits
+        #[arg(value_enum, ignore_case = true)]
+        curve: Curve,
         /// log2 of the largest number of constraints, 1 to 27
         #[arg(value_parser = clap::value_parser!(u32).range(1..=27))]
         power: u32,
-        /// File to write
-        out: PathBuf,
+        /// File to write. Default: `powersOfTauPOWER_0000.ptau`
+        out: Option<PathBuf>,
     },
     /// Add your random contribution. The random values are wiped from memory
     Contribute {
@@ -30,9 +36,8 @@ pub(crate) enum Ptau {
         from: PathBuf,
         /// File to write, with your contribution
         out: PathBuf,
-        /// Name of the contribution, recorded in the file
-        #[arg(long)]
-        name: Option<String>,
+        #[command(flatten)]
+        contributor: ContributorArgs,
     },
     /// Add a public random value that was unpredictable before, as the last contribution
     Beacon {
@@ -44,12 +49,8 @@ pub(crate) enum Ptau {
         beacon: BeaconValue,
     },
     /// Compute the data that phase 2 needs
-    Prepare {
-        /// Powers-of-tau file
-        from: PathBuf,
-        /// File to write
-        out: PathBuf,
-    },
+    #[command(subcommand)]
+    Prepare(Prepare),
     /// Verify all contributions and powers; exit code 1 if the file is invalid
     Verify {
         /// Powers-of-tau file
@@ -57,27 +58,35 @@ pub(crate) enum Ptau {
     },
 }
 
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Curve {
+    /// BN254, the curve of Ethereum's precompiled contracts
+    #[value(aliases = ["bn254", "altbn128", "alt_bn128"])]
+    Bn128,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Prepare {
+    /// Compute the Lagrange points that `groth16 setup` needs
+    Phase2 {
+        /// Powers-of-tau file
+        from: PathBuf,
+        /// File to write
+        out: PathBuf,
+    },
+}
+
 /// The commands of phase 2: the key of one circuit.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Zkey {
-    /// Create the initial key of a circuit. It is not secure until several people have contributed
-    New {
-        /// Constraints of the circuit, a .r1cs file
-        r1cs: PathBuf,
-        /// Prepared powers of tau
-        ptau: PathBuf,
-        /// Key file to write
-        out: PathBuf,
-    },
     /// Add your random contribution. The random value is wiped from memory
     Contribute {
         /// Current key
         from: PathBuf,
         /// File to write, with your contribution
         out: PathBuf,
-        /// Name of the contribution, recorded in the file
-        #[arg(long)]
-        name: Option<String>,
+        #[command(flatten)]
+        contributor: ContributorArgs,
     },
     /// Add a public random value that was unpredictable before, as the last contribution
     Beacon {
@@ -90,13 +99,30 @@ pub(crate) enum Zkey {
     },
     /// Verify a key against its circuit and powers of tau; exit code 1 if it is invalid
     Verify {
-        /// Constraints of the circuit, a .r1cs file
+        /// Constraints of the circuit
+        #[arg(default_value = "circuit.r1cs")]
         r1cs: PathBuf,
         /// Prepared powers of tau
+        #[arg(default_value = "powersoftau.ptau")]
         ptau: PathBuf,
         /// Key to verify
+        #[arg(default_value = "circuit_final.zkey")]
         zkey: PathBuf,
     },
+    /// Export a verification key, a verifier contract, or the contract's arguments
+    #[command(subcommand, after_help = EXPORT_EXAMPLES)]
+    Export(ZkeyExport),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ContributorArgs {
+    /// Name of the contribution, recorded in the file
+    #[arg(long, short)]
+    pub(crate) name: Option<String>,
+    /// Ignored, because other users can see arguments. The operating system supplies the
+    /// randomness
+    #[arg(long, short, value_name = "TEXT")]
+    pub(crate) entropy: Option<OsString>,
 }
 
 /// A public random value, which is the last contribution of a ceremony.
@@ -105,12 +131,9 @@ pub(crate) struct BeaconValue {
     /// Value in hexadecimal, such as the hash of a block that was announced in advance
     pub(crate) value: String,
     /// log2 of the number of times that the value is hashed, 10 to 40
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(10..=40), default_value_t = 10)]
+    #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(10..=40), default_value_t = 10)]
     pub(crate) iterations_log2: u32,
-    /// The same number without the option's name, as snarkjs takes it
-    #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(10..=40), conflicts_with = "iterations_log2")]
-    pub(crate) positional_log2: Option<u32>,
     /// Name of the contribution, recorded in the file
-    #[arg(long)]
+    #[arg(long, short)]
     pub(crate) name: Option<String>,
 }

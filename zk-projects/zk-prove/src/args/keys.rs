@@ -26,12 +26,6 @@ pub(crate) const CONTRACT_EXAMPLES: &str = "Examples, after `setup` and `prove`:
 
 Without a node, `deploy` and `verify --contract` use the built-in chain.";
 
-pub(crate) const GROTH16_EXAMPLES: &str = "Examples:
-  zk-prove groth16 witness my_js/my.wasm input.json my.wtns
-  zk-prove groth16 prove my.zkey my.wtns
-  zk-prove groth16 prove my.zkey --wasm my_js/my.wasm --input input.json
-  zk-prove groth16 verify verification_key.json public.json proof.json";
-
 #[derive(Debug, Args)]
 pub(crate) struct Setup {
     #[arg(help = source::HELP)]
@@ -147,22 +141,4 @@ pub(crate) struct Solidity {
     /// Mark the key as insecure in the contract. Keys that `setup` created are always marked
     #[arg(long, alias = "demo")]
     pub(crate) insecure: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Groth16Prove {
-    /// Proving key, a .zkey file
-    pub(crate) zkey: PathBuf,
-    /// Witness, a .wtns file; or use --wasm and --input
-    #[arg(required_unless_present = "wasm", conflicts_with = "wasm")]
-    pub(crate) wtns: Option<PathBuf>,
-    /// Witness program of the circuit: the file that `circom --wasm` wrote
-    #[arg(long, value_name = "FILE", requires = "input")]
-    pub(crate) wasm: Option<PathBuf>,
-    /// Values of the input signals, in JSON; - for standard input
-    #[arg(long, value_name = "FILE", requires = "wasm")]
-    pub(crate) input: Option<PathBuf>,
-    /// Directory for proof.json and public.json
-    #[arg(long, value_name = "DIR", default_value = ".")]
-    pub(crate) out: PathBuf,
 }

@@ -1,4 +1,4 @@
-//! `ptau` and `zkey`: both phases of a ceremony.
+//! `powersoftau`, `groth16 setup` and `zkey`: both phases of a ceremony.
 
 use std::fmt;
 use std::io;
@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::CommandStatus;
 use super::inspect::Contributor;
-use crate::args::ceremony::{BeaconValue, Ptau, Zkey};
+use crate::args::ceremony::{BeaconValue, ContributorArgs, Curve, Prepare, Ptau, Zkey};
 use crate::error::CliError;
 use crate::formats::{parse_powers, read_key, read_r1cs};
 use crate::output::Output;
@@ -123,17 +123,34 @@ fn beacon_value(beacon: &BeaconValue) -> Result<Vec<u8>, CliError> {
     }
 }
 
+/// Returns the contributor's name, and warns if the contributor relies on `--entropy`.
+fn name_of(contributor: &ContributorArgs) -> Option<&str> {
+    if contributor.entropy.is_some() {
+        application::notice("--entropy is ignored: the operating system supplies the randomness");
+    }
+    contributor.name.as_deref()
+}
+
 pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliError> {
     let bar = Bar::new();
     let report = match command {
-        Ptau::New { power, out } => {
+        Ptau::New {
+            curve: Curve::Bn128,
+            power,
+            out,
+        } => {
+            let out = out.unwrap_or_else(|| format!("powersOfTau{power}_0000.ptau").into());
             write_powers(&out, &powers::new(power)?)?;
             Report::new(&out, "created; now let several people contribute", 0)
         }
-        Ptau::Contribute { from, out, name } => {
+        Ptau::Contribute {
+            from,
+            out,
+            contributor,
+        } => {
             paths::refuse_existing(&out)?;
             let mut powers = read_powers(&from)?;
-            let name = name.as_deref();
+            let name = name_of(&contributor);
             let hash = powers::contribute(&mut powers, name, &mut OsRng, &bar)?;
             write_powers(&out, &powers)?;
             Report::contributed(&out, powers.contributions.len(), &hash)
@@ -144,12 +161,11 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
             let mut powers = read_powers(&from)?;
 
             let name = beacon.name.as_deref();
-            let iterations_log2 = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
-            let hash = powers::beacon(&mut powers, name, &value, iterations_log2, &bar)?;
+            let hash = powers::beacon(&mut powers, name, &value, beacon.iterations_log2, &bar)?;
             write_powers(&out, &powers)?;
             Report::contributed(&out, powers.contributions.len(), &hash)
         }
-        Ptau::Prepare { from, out } => {
+        Ptau::Prepare(Prepare::Phase2 { from, out }) => {
             paths::refuse_existing(&out)?;
             let bytes = paths::map(&from)?;
             let file = parse_powers(&from, &bytes)?;
@@ -175,32 +191,48 @@ fn write_key(path: &Path, key: &ProvingKey) -> Result<(), CliError> {
     paths::write_new(path, |out| zkey::write(key, out))
 }
 
+/// Creates the key with which phase 2 begins.
+pub(super) fn initial_key(
+    r1cs: &Path,
+    ptau: &Path,
+    out: &Path,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
+    paths::refuse_existing(out)?;
+    let circuit = read_r1cs(r1cs)?;
+    let bytes = paths::map(ptau)?;
+    let powers = parse_powers(ptau, &bytes)?;
+    let needed = circuit::check_powers(&circuit, &powers).map_err(CliError::file(ptau))?;
+    powers::check_secrets(&powers, needed).map_err(CliError::file(ptau))?;
+
+    let spinner = Bar::spinner("computing the key");
+    let key = circuit::initial_zkey(&circuit, &powers)?;
+    write_key(out, &key)?;
+    drop(spinner);
+
+    let report = Report {
+        circuit_hash: Some(format_hash(&key.ceremony.circuit_hash)),
+        ..Report::new(
+            out,
+            "created; now let several people run `zkey contribute`",
+            0,
+        )
+    };
+    report.print(output)
+}
+
 pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliError> {
     let bar = Bar::new();
     let report = match command {
-        Zkey::New { r1cs, ptau, out } => {
-            paths::refuse_existing(&out)?;
-            let circuit = read_r1cs(&r1cs)?;
-            let bytes = paths::map(&ptau)?;
-            let powers = parse_powers(&ptau, &bytes)?;
-            let needed = circuit::check_powers(&circuit, &powers).map_err(CliError::file(&ptau))?;
-            powers::check_secrets(&powers, needed).map_err(CliError::file(&ptau))?;
-
-            let key = circuit::initial_zkey(&circuit, &powers)?;
-            write_key(&out, &key)?;
-            Report {
-                circuit_hash: Some(format_hash(&key.ceremony.circuit_hash)),
-                ..Report::new(
-                    &out,
-                    "created; insecure until several people have contributed",
-                    0,
-                )
-            }
-        }
-        Zkey::Contribute { from, out, name } => {
+        Zkey::Export(command) => return super::export::as_in_snarkjs(command, output),
+        Zkey::Contribute {
+            from,
+            out,
+            contributor,
+        } => {
             paths::refuse_existing(&out)?;
             let mut key = read_key(&from)?;
-            let hash = contribute::contribute(&mut key, name.as_deref(), &mut OsRng)?;
+            let hash = contribute::contribute(&mut key, name_of(&contributor), &mut OsRng)?;
             write_key(&out, &key)?;
             Report::contributed(&out, key.ceremony.contributions.len(), &hash)
         }
@@ -210,8 +242,7 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliEr
             let mut key = read_key(&from)?;
 
             let name = beacon.name.as_deref();
-            let iterations_log2 = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
-            let hash = contribute::beacon(&mut key, name, &value, iterations_log2, &bar)?;
+            let hash = contribute::beacon(&mut key, name, &value, beacon.iterations_log2, &bar)?;
             write_key(&out, &key)?;
             Report::contributed(&out, key.ceremony.contributions.len(), &hash)
         }

@@ -2,18 +2,23 @@
 
 use std::path::Path;
 
+use alloy_primitives::B256;
+use ark_bn254::Fr;
 use program::{KeyDirectory, ManifestInput};
 use proof::digest::Digest;
 use proof::files::{json, r1cs};
 use proof::key::Origin;
 use proof::r1cs::R1cs;
+use proof::verify::Proof;
 use proof::{setup, solidity};
+use smart_contracts::words::word;
 
 use super::CommandStatus;
 use crate::args::keys::Solidity;
+use crate::args::snarkjs::ZkeyExport;
 use crate::args::{Abi, Export};
 use crate::error::CliError;
-use crate::formats::{self, read_proof, read_public};
+use crate::formats::{self, Kind, Target, read_proof, read_public};
 use crate::output::{self, Output};
 use crate::paths;
 use crate::source::Source;
@@ -30,11 +35,52 @@ pub(super) fn run(command: Export, output: Output) -> Result<CommandStatus, CliE
         Export::R1cs { circuit, out } => {
             write_r1cs(&Source::open(&circuit)?.circuit()?.r1cs, &out, output)
         }
-        Export::VerificationKey { zkey } => {
-            let (key, _) = formats::read_verifying_key(&zkey)?;
-            output::text(&json::write_verifying_key(&key)?)
-        }
     }
+}
+
+/// Runs `zkey export`.
+pub(super) fn as_in_snarkjs(
+    command: ZkeyExport,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
+    let (out, kind, text) = match command {
+        ZkeyExport::VerificationKey { zkey, out } => {
+            let (key, _) = formats::read_verifying_key(&zkey)?;
+            (out, Kind::VerifyingKey, json::write_verifying_key(&key)?)
+        }
+        ZkeyExport::SolidityVerifier { zkey, out } => {
+            let arguments = Solidity {
+                circuit: zkey.clone(),
+                keys: zkey,
+                contract: None,
+                abi: Abi::Snarkjs,
+                insecure: false,
+            };
+            (out, Kind::Contract, verifier_source(&arguments)?)
+        }
+        ZkeyExport::SolidityCalldata { public, proof } => {
+            let arguments = call_arguments(&read_proof(&proof)?, &read_public(&public)?);
+            return output.either(&arguments, &format!("[{arguments}]"));
+        }
+    };
+
+    Target::new(&out, kind)?.write(text.as_bytes())?;
+    let file = out.to_string_lossy();
+    output.report(
+        &format!("{file}: written"),
+        &serde_json::json!({ "file": file }),
+    )
+}
+
+/// Returns the four arguments of `verifyProof`, with the punctuation of snarkjs.
+fn call_arguments(proof: &Proof, public: &[Fr]) -> String {
+    let quote = |word: B256| format!("\"{word}\"");
+    let words = solidity::proof_words(proof).map(B256::from).map(quote);
+    let [a, b_x, b_y, c] = std::array::from_fn(|pair| words[2 * pair..][..2].join(", "));
+
+    let public = public.iter().map(|input| quote(word(*input).into()));
+    let public = Vec::from_iter(public).join(",");
+    format!("[{a}],[[{b_x}],[{b_y}]],[{c}],[{public}]")
 }
 
 /// Returns the verifier contract for a key file or a key directory. The contract names a ceremony

@@ -1,4 +1,4 @@
-//! `groth16`: proves and verifies with the files of any circuit.
+//! `groth16` and `wtns`: prove and verify with the files of any circuit.
 
 use std::path::Path;
 use std::time::Instant;
@@ -6,7 +6,7 @@ use std::time::Instant;
 use application::{checked_keys, milliseconds};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use command_line::secrets;
+use proof::files::json::{write_proof, write_public};
 use proof::files::wtns;
 use proof::key::Origin;
 use proof::prove::{ProveError, prove_from_file};
@@ -15,19 +15,28 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::CommandStatus;
-use super::statement::{print_verdict, save_proof};
-use crate::args::Groth16;
-use crate::args::keys::{Groth16Prove, ProofFiles};
+use super::ceremony::initial_key;
+use super::statement::print_verdict;
+use crate::args::keys::ProofFiles;
+use crate::args::snarkjs::{Groth16, ProofTargets, Wtns};
 use crate::error::CliError;
-use crate::formats::{self, read_calculator};
+use crate::formats::{self, Kind, Target, read_calculator};
 use crate::output::Output;
 use crate::paths;
 use crate::progress::Bar;
 
 pub(super) fn run(command: Groth16, output: Output) -> Result<CommandStatus, CliError> {
     match command {
-        Groth16::Witness { wasm, input, wtns } => witness(&wasm, &input, &wtns, output),
-        Groth16::Prove(arguments) => prove(&arguments, output),
+        Groth16::Setup { r1cs, ptau, out } => initial_key(&r1cs, &ptau, &out, output),
+        Groth16::Prove { zkey, wtns, out } => {
+            prove(&zkey, &formats::read_witness(&wtns)?, &out, output)
+        }
+        Groth16::Fullprove {
+            input,
+            wasm,
+            zkey,
+            out,
+        } => prove(&zkey, &compute_witness(&wasm, &input)?, &out, output),
         Groth16::Verify {
             vkey,
             public,
@@ -41,6 +50,13 @@ pub(super) fn run(command: Groth16, output: Output) -> Result<CommandStatus, Cli
     }
 }
 
+pub(super) fn wtns(command: Wtns, output: Output) -> Result<CommandStatus, CliError> {
+    match command {
+        Wtns::Calculate { wasm, input, wtns } => write_witness(&wasm, &input, &wtns, output),
+        Wtns::Check { r1cs, wtns } => check_witness(&r1cs, &wtns, output),
+    }
+}
+
 fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
     let calculator = read_calculator(wasm)?;
     let inputs = formats::read_input_signals(input)?;
@@ -48,20 +64,20 @@ fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliE
     calculator.witness(&inputs).map_err(CliError::file(wasm))
 }
 
-fn witness(
+fn write_witness(
     wasm: &Path,
     input: &Path,
     wtns: &Path,
     output: Output,
 ) -> Result<CommandStatus, CliError> {
+    let target = Target::new(wtns, Kind::Witness)?;
     let began = Instant::now();
     let wires = compute_witness(wasm, input)?;
     let time = milliseconds(began.elapsed());
 
     let mut bytes = Zeroizing::new(Vec::new());
     wtns::write(&wires, &mut *bytes).map_err(CliError::io("write", wtns))?;
-    paths::refuse_existing(wtns)?;
-    secrets::write_new(wtns, &bytes)?;
+    target.write(&bytes)?;
 
     let file = wtns.to_string_lossy();
     let wires = wires.len();
@@ -69,16 +85,44 @@ fn witness(
     output.report(&format!("{file}: {wires} wires, {time} ms"), &json)
 }
 
-fn prove(arguments: &Groth16Prove, output: Output) -> Result<CommandStatus, CliError> {
-    let wires = &match (&arguments.wtns, &arguments.wasm, &arguments.input) {
-        (Some(wtns), ..) => formats::read_witness(wtns)?,
-        (_, Some(wasm), Some(input)) => compute_witness(wasm, input)?,
-        _ => unreachable!("the parser requires a witness or its program"),
+fn check_witness(r1cs: &Path, wtns: &Path, output: Output) -> Result<CommandStatus, CliError> {
+    let circuit = formats::read_r1cs(r1cs)?;
+    let wires = formats::read_witness(wtns)?;
+
+    let reason = if wires.len() == circuit.wires as usize {
+        let violated = circuit.first_unsatisfied(&wires);
+        violated.map(|index| format!("it violates constraint {index}"))
+    } else {
+        Some(format!(
+            "it has {} values, but the circuit has {} wires",
+            wires.len(),
+            circuit.wires
+        ))
     };
+
+    let text = match &reason {
+        None => format!("{}: satisfies all constraints", wtns.display()),
+        Some(reason) => format!("{}: REFUSED: {reason}", wtns.display()),
+    };
+    output.report(
+        &text,
+        &json!({ "accepted": reason.is_none(), "reason": reason }),
+    )?;
+    Ok(CommandStatus::from_accepted(reason.is_none()))
+}
+
+/// Creates a proof with the key at `path`.
+fn prove(
+    path: &Path,
+    wires: &[Fr],
+    out: &ProofTargets,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
+    let proof_file = Target::new(&out.proof, Kind::Proof)?;
+    let public_file = Target::new(&out.public, Kind::Public)?;
 
     let spinner = Bar::spinner("computing the proof");
     let began = Instant::now();
-    let path = &arguments.zkey;
     let bytes = paths::map(path)?;
     let release = |range| bytes.release(range);
     let key = formats::parse_key_file(path, &bytes)?.with_release(&release);
@@ -95,8 +139,11 @@ fn prove(arguments: &Groth16Prove, output: Output) -> Result<CommandStatus, CliE
 
     let count = key.public();
     // The public values follow wire 0, which is the constant 1.
-    let [proof, public] = save_proof(&arguments.out, &proof, &wires[1..=count])?;
+    public_file.write(write_public(&wires[1..=count]).as_bytes())?;
+    proof_file.write(write_proof(&proof).as_bytes())?;
 
+    let proof = out.proof.to_string_lossy();
+    let public = out.public.to_string_lossy();
     let loading = milliseconds(loaded - began);
     let proving = milliseconds(proved - loaded);
     let text = format!(

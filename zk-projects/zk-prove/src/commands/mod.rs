@@ -51,6 +51,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
         Command::Ptau(command) => ceremony::ptau(command, output),
         Command::Zkey(command) => ceremony::zkey(command, output),
         Command::Groth16(command) => groth16::run(command, output),
+        Command::Wtns(command) => groth16::wtns(command, output),
         Command::Halo2(rest) => Err(crate::external::run("halo2", &rest, json)),
         Command::Zkvm(rest) => Err(crate::external::run("zkvm", &rest, json)),
         Command::Compare(options) => crate::compare::run(&options, output),

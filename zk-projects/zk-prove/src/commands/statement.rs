@@ -52,11 +52,11 @@ pub(super) fn setup(arguments: &Setup, output: Output) -> Result<CommandStatus, 
     let began = Instant::now();
     let (manifest, advice) = if let (Some(zkey), Some(ptau)) = (&arguments.zkey, &arguments.ptau) {
         let key = read_ceremony_key(&circuit.r1cs, zkey, ptau)?;
-        let advice = "The key comes from a ceremony, and its phase 2 was verified. It is secure if `zk-prove ptau verify` accepts the powers of tau, and one contributor in each phase deleted their secret.";
+        let advice = "The key comes from a ceremony, and its phase 2 was verified. It is secure if `zk-prove powersoftau verify` accepts the powers of tau, and one contributor in each phase deleted their secret.";
         (keys.write(&circuit, &key, Origin::Ceremony)?, advice)
     } else {
         let _spinner = Bar::spinner("creating the key");
-        let advice = "For anything of value, hold a ceremony: see `zk-prove ptau --help`.";
+        let advice = "For anything of value, hold a ceremony: see `zk-prove powersoftau --help`.";
         (keys.create_insecure(&circuit)?, advice)
     };
 
@@ -124,11 +124,7 @@ pub(super) fn prove(arguments: &Prove, output: Output) -> Result<CommandStatus, 
 
 /// Writes `proof.json` and `public.json` into the directory `out`, and returns their paths.
 /// Replaces existing files, because a proof can be created again.
-pub(super) fn save_proof(
-    out: &Path,
-    proof: &Proof,
-    public: &[Fr],
-) -> Result<[String; 2], CliError> {
+fn save_proof(out: &Path, proof: &Proof, public: &[Fr]) -> Result<[String; 2], CliError> {
     paths::create_dir(out)?;
 
     let proof_path = out.join("proof.json");

@@ -89,17 +89,14 @@ fn replaced_key_in_a_key_directory_is_refused() {
 fn key_of_snarkjs_needs_a_contribution_and_its_own_powers() {
     let place = circuit_files();
     for (code, command) in [
-        (
-            0,
-            "groth16 prove final.zkey --wasm circuit.wasm --input input.json",
-        ),
+        (0, "groth16 fullprove input.json circuit.wasm final.zkey"),
         (0, "groth16 verify final.zkey public.json proof.json"),
-        (2, "groth16 prove final.zkey"),
+        (2, "powersoftau new bls12381 5 0.ptau"),
         (1, "groth16 prove fresh.zkey witness.wtns"),
-        (0, "ptau new 5 0.ptau"),
-        (1, "ptau new 5 0.ptau"),
-        (0, "ptau contribute 0.ptau 1.ptau"),
-        (0, "ptau prepare 1.ptau other.ptau"),
+        (0, "powersoftau new bn128 5 0.ptau"),
+        (1, "powersoftau new bn128 5 0.ptau"),
+        (0, "powersoftau contribute 0.ptau 1.ptau"),
+        (0, "powersoftau prepare phase2 1.ptau other.ptau"),
         (1, "zkey verify circuit.r1cs other.ptau final.zkey"),
     ] {
         ends_with(code, place.path(), command);
@@ -120,9 +117,9 @@ fn file_of_the_wrong_kind_is_named_with_a_remedy() {
             "groth16 prove circuit.r1cs witness.wtns",
             "setup circuit.r1cs",
         ),
-        ("groth16 prove final.zkey input.json", "--input input.json"),
+        ("groth16 prove final.zkey input.json", "fullprove"),
         ("verify --keys final.zkey", "pass the directory"),
-        ("ptau verify final.zkey", "contains a proving key"),
+        ("powersoftau verify final.zkey", "contains a proving key"),
     ] {
         let printed = ends_with(1, place.path(), command);
         assert!(printed.contains(remedy), "{command}: {printed}");
@@ -130,12 +127,47 @@ fn file_of_the_wrong_kind_is_named_with_a_remedy() {
 }
 
 #[test]
+fn results_replace_only_files_of_their_own_kind() {
+    let place = circuit_files();
+    let at = place.path();
+    done(at, "wc circuit.wasm input.json witness.wtns");
+    assert_eq!(crate::mode(&at.join("witness.wtns")), 0o600);
+
+    for command in [
+        "wtns calculate circuit.wasm input.json input.json",
+        "groth16 prove final.zkey witness.wtns public.json proof.json",
+        "zkey export solidityverifier final.zkey final.zkey",
+    ] {
+        assert!(ends_with(1, at, command).contains("not overwritten"));
+    }
+
+    let piped = done(
+        at,
+        "groth16 fullProve input.json circuit.wasm final.zkey /dev/fd/1 -v",
+    );
+    assert!(piped.contains("pi_a"), "{piped}");
+}
+
+#[test]
+fn changed_witness_fails_its_check() {
+    let place = circuit_files();
+    let at = place.path();
+    done(at, "wtns check");
+
+    let mut witness = fs::read(at.join("witness.wtns")).unwrap();
+    let last_value = witness.len() - 32;
+    witness[last_value] ^= 1;
+    fs::write(at.join("witness.wtns"), witness).unwrap();
+    assert!(ends_with(1, at, "wtns check").contains("violates constraint"));
+}
+
+#[test]
 fn small_powers_are_refused_before_they_are_prepared() {
     let place = circuit_files();
     let at = place.path();
-    done(at, "ptau new 2 small.ptau");
-    let printed = ends_with(1, at, "zkey new circuit.r1cs small.ptau 0.zkey");
-    assert!(printed.contains("ptau new 5"), "{printed}");
+    done(at, "powersoftau new bn128 2 small.ptau");
+    let printed = ends_with(1, at, "groth16 setup circuit.r1cs small.ptau 0.zkey");
+    assert!(printed.contains("powersoftau new bn128 5"), "{printed}");
     assert_eq!(
         json(&done(at, "inspect circuit.r1cs --json"))["needed_power_of_tau"],
         5
@@ -155,11 +187,8 @@ fn contract_claims_a_ceremony_only_if_the_key_shows_one() {
     let at = place.path();
     done(at, "setup circuit.r1cs");
     done(at, "zkey contribute keys/circuit.zkey more.zkey");
-    done(
-        at,
-        "zkey beacon fresh.zkey beacon.zkey 0102 --iterations-log2 11",
-    );
-    fs::write(at.join("vkey.json"), done(at, "export vkey more.zkey")).unwrap();
+    done(at, "zkey beacon fresh.zkey beacon.zkey 0102 11");
+    done(at, "zkey export verificationkey more.zkey vkey.json");
     fs::copy(at.join("verification_key.json"), at.join("keys/other.json")).unwrap();
     for (key, expected) in [
         ("keys", "local setup"),
@@ -191,10 +220,13 @@ fn key_is_not_exported_with_the_names_of_another_statement() {
 fn published_hashes_and_beacon_values_are_shown() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    done(at, "ptau new 2 0.ptau");
-    let published = json(&done(at, "ptau contribute 0.ptau 1.ptau --json"));
-    done(at, "ptau beacon 1.ptau 2.ptau c0ffee 11");
-    for (command, field) in [("inspect", "contributions"), ("ptau verify", "history")] {
+    done(at, "powersoftau new bn128 2 0.ptau");
+    let published = json(&done(at, "powersoftau contribute 0.ptau 1.ptau --json"));
+    done(at, "powersoftau beacon 1.ptau 2.ptau c0ffee 11");
+    for (command, field) in [
+        ("inspect", "contributions"),
+        ("powersoftau verify", "history"),
+    ] {
         let shown = &json(&done(at, &format!("{command} 2.ptau --json")))[field];
         assert_eq!(shown[0]["hash"], published["contribution_hash"]);
         assert_eq!(shown[1]["iterations_log2"], 11);

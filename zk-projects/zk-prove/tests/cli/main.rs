@@ -310,9 +310,9 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
     assert_eq!(mode(&at.join("second.wtns")), 0o600);
 
     done(at, "setup root.r1cs");
-    done(at, "groth16 prove keys/root.zkey second.wtns --out proof");
-    done(at, "verify root.r1cs");
-    let public = json(&fs::read_to_string(at.join("proof/public.json")).unwrap());
+    done(at, "groth16 prove keys/root.zkey second.wtns");
+    done(at, "groth16 verify keys");
+    let public = json(&fs::read_to_string(at.join("public.json")).unwrap());
     assert!(public[0] != "5" && public[1] == "25", "{public}");
 }
 

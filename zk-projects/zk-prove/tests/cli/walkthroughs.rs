@@ -36,6 +36,23 @@ fn walkthroughs_of_the_toolkit_work() {
 }
 
 #[test]
+fn snarkjs_agrees_with_each_step_of_its_replacement() {
+    if !root().join("zk-projects/node_modules/snarkjs").exists() {
+        test_support::skip("needs `npm ci` in zk-projects");
+    } else if crate::is_full_run() {
+        let more = r#"
+            PATH=$SOURCES/zk-projects/node_modules/.bin:$PATH
+            snarkjs zkey verify circuit.r1cs final.ptau 1.zkey | grep 'second'
+            snarkjs zkey export verificationkey 1.zkey expected.json
+            cmp expected.json verification_key.json
+            snarkjs groth16 verify verification_key.json public.json proof.json
+            [[ $(snarkjs generatecall) = "$(zk-prove generatecall)" ]]
+            grep 'contract Groth16Verifier' verifier.sol"#;
+        run_page("docs/snarkjs.md", more);
+    }
+}
+
+#[test]
 fn readmes_show_the_output_of_their_commands() {
     if !crate::is_full_run() {
         return;
