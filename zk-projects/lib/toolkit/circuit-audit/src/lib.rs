@@ -5,7 +5,8 @@
 //! that is assigned but not constrained, a division whose hint is not checked, a bit decomposition
 //! with two solutions (bug classes Z8 and Z9 in `docs/security.md`). In addition, `lints` search
 //! for faults that uniqueness cannot show: selectors that are not bits (Z7), public inputs that no
-//! constraint uses (Z11), ranges that are not enforced, comparisons that are misused.
+//! constraint uses (Z11), ranges that are not enforced, comparisons that are misused, amounts
+//! that wrap around, hashes that nothing checks, and two secrets for one key.
 //!
 //! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023,
 //! section 4) and [Ecne] (Wang, 2022), without an SMT solver: propagation by rules (`uniqueness`),
@@ -50,16 +51,19 @@ use std::time::Instant;
 use ark_bn254::Fr;
 use num_bigint::BigUint;
 
-pub use self::report::names::{NamesError, read_names, read_templates};
+pub use self::report::names::{NamesError, read_names, read_templates, without_indexes};
 pub use self::report::{
-    Certainty, Change, Finding, FindingKind, GapGroup, LocalSearch, MissingRule, Report, Verdict,
+    Certainty, Change, Finding, FindingKind, GapGroup, LocalSearch, Location, MissingRule, Report,
+    Review, Verdict,
 };
 pub use self::system::combination::LinearCombination;
 
 use self::clock::Clock;
+use self::lints::amounts::Amounts;
 use self::lints::comparisons::Comparisons;
-use self::lints::packing;
-use self::search::{Search, WitnessOrigin};
+use self::lints::flow::Flow;
+use self::lints::{hashes, keys, packing};
+use self::search::Search;
 use self::system::facts::Facts;
 use self::system::tables::Tables;
 use self::system::{Relation, System, simplify};
@@ -86,6 +90,9 @@ pub struct AuditOptions {
     /// them. A second witness may then belong to other values of these inputs, so it is at most
     /// a suspicion.
     pub removed_inputs: u32,
+    /// The identifiers of all signals that the source may assign without a constraint, if the
+    /// source is known. Another intermediate signal without constraints is only declared.
+    pub hints: Option<BTreeSet<String>>,
 }
 
 impl AuditOptions {
@@ -162,7 +169,7 @@ pub enum AuditError {
 
 /// Audits a constraint system, without a witness program or a time limit.
 ///
-/// The search for faults starts from `witness`, or else from inputs that the audit finds itself. A
+/// The search for faults starts from `witness`, and also from inputs that the audit finds itself. A
 /// witness contains the values of all wires. The first wire is the constant 1.
 ///
 /// # Errors
@@ -196,51 +203,49 @@ pub fn audit_in(
     let analysis = Analysis::new(&original, options, &clock);
     let system = &analysis.system;
     // With incomplete facts, correct circuits would get suspicions.
-    let has_all_facts = !clock.has_stopped_work();
+    let flow = (!clock.has_stopped_work()).then(|| Flow::new(&analysis));
+    let patterns = flow.as_ref().map(|flow| Patterns::new(&original, flow));
 
+    // The search from the audit's own inputs always runs, so that a witness can only add findings.
     let program = environment.program.filter(|_| options.removed_inputs == 0);
-    let mut search = Search::start(r1cs, &analysis, &clock, program, witness);
-    let (local_search, mut findings) = match &mut search {
-        None => (LocalSearch::NotTried, Vec::new()),
-        Some(search) => search.findings(&options.templates),
-    };
+    let mut local_search = LocalSearch::NotTried;
+    let mut compared_with_program = false;
+    let mut findings = lints::unsatisfiable(system);
+    for start in witness.map(Some).into_iter().chain([None]) {
+        let mut search = Search::start(r1cs, &analysis, &clock, program, start);
+        let mut unused = lints::unused(&original, system, options);
+        if let Some(search) = &mut search {
+            let (result, found) = search.findings(&options.templates);
+            if local_search == LocalSearch::NotTried || result == LocalSearch::Found {
+                local_search = result;
+            }
+            compared_with_program |= search.has_program_answered();
+            findings.extend(match options.removed_inputs {
+                0 => found,
+                _ => as_suspicions(&original, found),
+            });
+            unused = Vec::from_iter(unused.into_iter().map(|it| search.with_free_wires(it)));
+        }
 
-    let mut notes = Vec::from_iter(lints::idle(&original));
-    if options.removed_inputs > 0 {
-        notes.push(removed_inputs_note(
-            options.removed_inputs,
-            !findings.is_empty(),
-        ));
-        findings = as_suspicions(&original, findings);
+        findings.extend(unused);
+        if let Some(patterns) = &patterns {
+            clock.report("searching for suspicious patterns", 0, 1);
+            findings.extend(patterns.with_search(search.as_mut()));
+        }
+    }
+    if let Some(patterns) = &patterns {
+        findings.extend(patterns.in_constraints(options, &findings, &clock));
     }
 
-    let unused = lints::unused(&original, system, options.removed_inputs).into_iter();
-    findings.extend(unused.map(|finding| match &search {
-        Some(search) => search.with_free_wires(finding),
-        None => finding,
-    }));
-    findings.extend(lints::unsatisfiable(system));
-    if has_all_facts {
-        let origin = match witness {
-            Some(_) => WitnessOrigin::Given,
-            None => WitnessOrigin::Searched,
-        };
-        let search = search.as_mut();
-        let found = suspicions(
-            &original, &analysis, options, search, origin, &findings, &clock,
-        );
-        findings.extend(found);
-    }
-
+    let mut findings = distinct(findings);
     for finding in &mut findings {
         describe(finding, system, options, witness);
     }
-    findings.sort_by_key(|finding| finding.kind);
 
     let is_undecided = |wire: &u32| !analysis.unique.is_decided(*wire) && !system.is_fixed(*wire);
     let undecided: BTreeSet<u32> = (1..r1cs.wires).filter(is_undecided).collect();
     let inputs = r1cs.public_inputs + r1cs.private_inputs;
-    let gaps = analysis.gaps.groups(system, options);
+    let gaps = analysis.gaps.groups(system, options, &findings);
     Ok(Report {
         constraints: r1cs.constraints(),
         wires: r1cs.wires,
@@ -250,13 +255,13 @@ pub fn audit_in(
         decided: (r1cs.wires - 1 - inputs) as usize - undecided.len(),
         verdict: verdict(undecided, &findings),
         local_search,
-        compared_with_program: search.is_some_and(|search| search.has_program_answered()),
+        compared_with_program,
         computed: analysis.computed.clone(),
         ignored_hints: analysis.unique.harmless.clone(),
         names: mentioned_names(system, &options.names, &findings, &gaps),
         findings,
         gaps,
-        notes,
+        notes: notes(&original, options, patterns.as_ref(), local_search),
     })
 }
 
@@ -303,6 +308,8 @@ impl Analysis {
         };
         let vanished = (system.inputs.end..system.own_wires).filter(has_vanished);
         propagation.unique.harmless.extend(vanished);
+        let spare = lints::spare(original, options);
+        propagation.unique.harmless.extend(spare);
 
         let unique = propagation.unique.clone();
         let is_open = (1..system.wires).any(|wire| !unique.is_decided(wire));
@@ -319,45 +326,127 @@ impl Analysis {
     }
 }
 
-/// Searches for the patterns that are often faults.
-fn suspicions(
-    original: &System,
-    analysis: &Analysis,
-    options: &AuditOptions,
-    mut search: Option<&mut Search<'_>>,
-    origin: WitnessOrigin,
-    confirmed: &[Finding],
-    clock: &Clock<'_>,
-) -> Vec<Finding> {
-    clock.report("searching for suspicious patterns", 0, 1);
-    let Analysis { system, facts, .. } = analysis;
-    let mut findings = lints::selectors(system, facts, clock);
-    findings.extend(lints::not_computed(&options.computed, &analysis.computed));
-    if !options.ranges.is_empty() {
-        // `facts` may rely on the declared ranges, so it cannot show that they are enforced.
-        let own_facts = Facts::new(system, &[], clock);
-        if !clock.has_stopped_work() {
-            findings.extend(lints::ranges(options.ranges.iter(), &own_facts));
+/// The search for patterns that are often faults.
+struct Patterns<'a> {
+    flow: &'a Flow<'a>,
+    comparisons: Comparisons<'a>,
+    amounts: Amounts<'a>,
+}
+
+impl<'a> Patterns<'a> {
+    fn new(original: &'a System, flow: &'a Flow<'a>) -> Self {
+        let Analysis { system, facts, .. } = flow.analysis;
+        Self {
+            flow,
+            comparisons: Comparisons::new(original, system, facts),
+            amounts: Amounts::new(flow),
         }
     }
 
-    let comparisons = Comparisons::new(original, system, facts);
-    findings.extend(comparisons.ignored());
-    let reported: BTreeSet<u32> = confirmed
-        .iter()
-        .flat_map(|finding| finding.wires.clone())
-        .collect();
-    let is_open = |wire| !analysis.unique.is_known(wire) && !reported.contains(&wire);
-    findings.extend(comparisons.too_wide(is_open));
+    /// Returns the suspicions that need no witness. `found` are the other findings.
+    fn in_constraints(
+        &self,
+        options: &AuditOptions,
+        found: &[Finding],
+        clock: &Clock<'_>,
+    ) -> Vec<Finding> {
+        let analysis = self.flow.analysis;
+        let Analysis { system, facts, .. } = analysis;
+        let mut findings = lints::selectors(system, facts, clock);
+        findings.extend(lints::not_computed(&options.computed, &analysis.computed));
+        if !options.ranges.is_empty() {
+            // `facts` may rely on the declared ranges, so it cannot show that they are enforced.
+            let own_facts = Facts::new(system, &[], clock);
+            if !clock.has_stopped_work() {
+                findings.extend(lints::ranges(options.ranges.iter(), &own_facts));
+            }
+        }
 
-    if let Some(search) = &mut search {
-        findings.extend(search.second_secrets());
-        findings.extend(packing::unbounded(analysis, &comparisons, search));
-    } else {
-        findings.extend(packing::without_witness(analysis));
+        findings.extend(hashes::unchecked(self.flow));
+        findings.extend(self.comparisons.ignored());
+        let reported: BTreeSet<u32> = found
+            .iter()
+            .filter(|finding| {
+                finding.kind == FindingKind::RemovedInput
+                    || finding.certainty == Certainty::Confirmed
+            })
+            .flat_map(|finding| finding.wires.clone())
+            .collect();
+        let is_open = |wire| !analysis.unique.is_known(wire) && !reported.contains(&wire);
+        findings.extend(self.comparisons.too_wide(is_open));
+        findings
     }
-    findings.extend(comparisons.unbounded(search, origin));
+
+    /// Returns the suspicions that a second witness can show. Without a search, returns the clear
+    /// ones.
+    fn with_search(&self, mut search: Option<&mut Search<'_>>) -> Vec<Finding> {
+        let Self {
+            flow,
+            comparisons,
+            amounts,
+        } = self;
+        let mut findings = comparisons.unbounded(flow, search.as_deref_mut());
+        findings.extend(amounts.wrapping(comparisons, search.as_deref_mut()));
+
+        if let Some(search) = search {
+            findings.extend(search.second_secrets());
+            findings.extend(keys::second_secrets(flow, comparisons, search));
+            findings.extend(packing::unbounded(flow.analysis, comparisons, search));
+        } else {
+            findings.extend(packing::without_witness(flow.analysis));
+        }
+        findings
+    }
+}
+
+/// Sorts the findings by kind. Keeps one of each that was found twice, if possible with a witness.
+fn distinct(mut findings: Vec<Finding>) -> Vec<Finding> {
+    findings.sort_by_key(|finding| (finding.kind, finding.witness.is_none()));
+    let mut seen = BTreeSet::new();
+    findings.retain(|it| it.wires.is_empty() || seen.insert((it.wires[0], it.explanation.clone())));
     findings
+}
+
+/// Returns the remarks that are not faults of the circuit.
+fn notes(
+    original: &System,
+    options: &AuditOptions,
+    patterns: Option<&Patterns<'_>>,
+    search: LocalSearch,
+) -> Vec<String> {
+    let mut notes = Vec::from_iter(lints::idle(original));
+    if options.removed_inputs > 0 {
+        notes.push(removed_inputs_note(
+            options.removed_inputs,
+            search == LocalSearch::Found,
+        ));
+    }
+
+    let name = |wire: &u32| {
+        options
+            .names
+            .get(wire)
+            .cloned()
+            .unwrap_or_else(|| wire.to_string())
+    };
+    let mut add = |text: &str, wires: Vec<u32>| {
+        if !wires.is_empty() {
+            notes.push(format!("{text}: {}", report::list(&wires, name)));
+        }
+    };
+    add(
+        "these signals are declared, but not used",
+        Vec::from_iter(lints::spare(original, options)),
+    );
+    if let Some(patterns) = patterns {
+        let compared = patterns.comparisons.compared_without_range().into_keys();
+        let public = compared.filter(|wire| original.public_inputs.contains(wire));
+        add(
+            "the verifier must check the ranges of these compared inputs",
+            public.collect(),
+        );
+    }
+    notes
 }
 
 /// Returns the findings that remain of second witnesses if the compiler has removed inputs.
@@ -474,17 +563,9 @@ fn describe(finding: &mut Finding, system: &System, options: &AuditOptions, give
 }
 
 fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
-    let is_free = |finding: &&Finding| {
-        matches!(
-            finding.kind,
-            FindingKind::Underconstrained
-                | FindingKind::WideDecomposition
-                | FindingKind::UnusedWire
-        )
-    };
     let changes = findings
         .iter()
-        .filter(is_free)
+        .filter(|finding| finding.shows_free_wires())
         .flat_map(|finding| &finding.changes);
     let free: BTreeSet<u32> = changes
         .map(|change| change.wire)

@@ -3,16 +3,16 @@
 //!
 //! `LessThan(n)` splits `x + 2^n - y` into `n + 1` bits, and its result is 1 minus the highest bit.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use ark_bn254::Fr;
 use ark_ff::{Field, PrimeField, Zero};
 use num_bigint::BigInt;
 
+use super::flow::Flow;
 use crate::LinearCombination;
-use crate::report::{Certainty, Change, Finding, FindingKind};
-use crate::search::solver::Goal;
-use crate::search::{Search, WORK_FOR_INPUTS, WORK_NEAR, WitnessOrigin};
+use crate::report::{Certainty, Finding, FindingKind};
+use crate::search::{Search, WORK_NEAR};
 use crate::system::facts::Facts;
 use crate::system::ranges::{Range, signed};
 use crate::system::{Relation, RelationParts, System, inverse};
@@ -67,7 +67,7 @@ impl<'a> Comparisons<'a> {
                 .zip(&system.relations)
                 .filter_map(decomposition)
                 .collect(),
-            unused: unused_definitions(system, facts),
+            unused: unused_definitions(system, facts, system.inputs.end),
         }
     }
 
@@ -104,9 +104,9 @@ impl<'a> Comparisons<'a> {
             .collect();
         let mut unused: BTreeSet<u32> = self.unused.values().copied().collect();
         unused.extend(tests.iter().map(|test| test.result));
-        let tests = tests
-            .iter()
-            .filter(|test| !self.is_left_over(test.result, &unused));
+        let tests = tests.iter().filter(|test| {
+            !self.is_left_over(test.result, &unused) && !self.selects_zero(test.result)
+        });
 
         let finding = |(result, relation)| {
             let explanation = "no assertion and no output depends on the result of this comparison, so it may be false: assert it, for example with `=== 1`";
@@ -176,6 +176,16 @@ impl<'a> Comparisons<'a> {
         false
     }
 
+    /// Returns whether a result is unused because it selects a constant 0, such as the padding of
+    /// a table.
+    fn selects_zero(&self, result: u32) -> bool {
+        self.original.relations_of(result).any(|(index, original)| {
+            let simplified = &self.system.relations[index as usize];
+            matches!(original, Relation::Product { c, .. } if !c.is_empty())
+                && matches!(simplified, Relation::Linear(lc) if lc.coefficient(result).is_zero())
+        })
+    }
+
     /// Returns whether a decomposition only limits its number: nothing fixes or uses its highest
     /// bit, or the number is `x + 2^(n - 1)` in n bits, so that this bit is the sign of `x`.
     fn is_range_check(&self, found: &Decomposition) -> bool {
@@ -233,78 +243,69 @@ impl<'a> Comparisons<'a> {
         checks.filter_map(only_wire).collect()
     }
 
-    /// Finds private inputs, and products of them, that are compared although no constraint limits
-    /// their range. If the user has given a witness, reports only inputs that can be -1 while all
-    /// other inputs stay. A product needs a witness in which it is -1.
+    /// Returns the private numbers with at least so many bits that the prover chooses, either as
+    /// the number or as its bits. Each comes with the relation that splits it.
+    pub(crate) fn split_secrets(&self, bits: usize) -> BTreeMap<u32, u32> {
+        let private = self.system.private_inputs();
+        let secret = |found: &Decomposition| {
+            let [(wire, _)] = *found.number.as_slice() else {
+                return None;
+            };
+            let is_chosen = private.contains(&wire) || private.contains(&found.bits[0]);
+            (is_chosen && found.bits.len() >= bits).then_some((wire, found.relation))
+        };
+        self.decompositions.iter().filter_map(secret).collect()
+    }
+
+    /// Finds inputs, and products of them, that are compared although no constraint limits their
+    /// range. A product needs a witness in which it is -1.
+    ///
+    /// A public input counts only if a hash or an output is computed from it. Otherwise it is taken
+    /// for a limit that the verifier chooses, such as a minimum age.
     pub(crate) fn unbounded(
         &self,
+        flow: &Flow<'_>,
         mut search: Option<&mut Search<'_>>,
-        origin: WitnessOrigin,
     ) -> Vec<Finding> {
-        if !self
-            .system
-            .private_inputs()
-            .any(|wire| self.is_unbounded_input(wire))
-        {
-            return Vec::new();
-        }
-
-        let operands = self.compared();
-        let finding = |wire: u32, relation: u32| {
-            let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
-            Finding::new(
-                FindingKind::UnboundedComparison,
-                vec![wire],
-                vec![relation],
-                explanation,
-            )
-        };
+        let system = self.system;
+        let is_result = |wire: u32| wire < system.inputs.start || flow.is_hashed[wire as usize];
+        let is_amount = flow.upstream(is_result, |wire| !self.facts.is_bit(wire));
         if let Some(search) = &mut search {
             search.solver.allow_work(WORK_NEAR);
         }
 
-        let is_given = origin == WitnessOrigin::Given;
         let mut findings = Vec::new();
-        for &(input, relation) in &operands {
-            if !self.is_unbounded_input(input) {
+        for (wire, relations) in self.compared_without_range() {
+            let is_input = system.inputs.contains(&wire);
+            let explanation = if system.public_inputs.contains(&wire) && is_amount[wire as usize] {
+                "this public input is compared, but no constraint limits its range: a huge value such as r - 1 counts as less than 0. The verifier must check its range, or the circuit, for example with Num2Bits"
+            } else if self.is_unbounded_input(wire) || self.is_unbounded_product(wire) {
+                "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits"
+            } else {
                 continue;
-            }
-            let finding = finding(input, relation);
-            findings.extend(match &mut search {
-                Some(search) if signed(search.value(input)) >= BigInt::zero() => {
-                    let range = self.facts.ranges.get(input);
-                    let may_be_negative = range.is_none_or(|range| range.contains(-Fr::ONE));
-                    let changes = if is_given {
-                        search.with_inputs(&[(input, -Fr::ONE)])
-                    } else {
-                        with_negative(search, input)
-                    };
-                    match changes {
-                        Some(changes) => Some(search.with_witnesses(finding, changes)),
-                        None => (!is_given && may_be_negative).then_some(finding),
-                    }
-                }
-                _ => Some(finding),
-            });
-        }
+            };
 
-        if let Some(search) = search {
-            search.solver.allow_work(WORK_FOR_INPUTS);
-            for &(wire, relation) in &operands {
-                if self.is_unbounded_product(wire)
-                    && let Some(changes) = with_negative(search, wire)
-                {
-                    findings.push(search.with_witnesses(finding(wire, relation), changes));
-                }
+            let kind = FindingKind::UnboundedComparison;
+            let finding = Finding::new(kind, vec![wire], relations, explanation);
+            let range = self.facts.ranges.get(wire);
+            let is_negative =
+                |search: &&mut Search<'_>| signed(search.value(wire)) < BigInt::zero();
+            let may_be_negative = range.is_none_or(|range| range.contains(-Fr::ONE))
+                || search.as_ref().is_none_or(is_negative);
+            if let Some(search) = &mut search
+                && let Some(changes) = search.with_value(wire, -Fr::ONE)
+            {
+                findings.push(search.with_witnesses(finding, changes));
+            } else if is_input && may_be_negative {
+                findings.push(finding);
             }
         }
         findings
     }
 
-    /// Returns each wire that is compared and has no range check of its own, with the relation.
-    fn compared(&self) -> Vec<(u32, u32)> {
-        let mut seen = self.checked_inputs();
-        let mut compared = Vec::new();
+    /// Returns each wire that is compared, with the relations that compare it.
+    pub(crate) fn compared(&self) -> BTreeMap<u32, Vec<u32>> {
+        let mut compared: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
         for found in self
             .decompositions
             .iter()
@@ -313,10 +314,19 @@ impl<'a> Comparisons<'a> {
             let number = self.operands(found);
             // A positive constant is taken for the offset `2^n` of a comparison.
             if signed(number.coefficient(0)) > BigInt::zero() {
-                let wires = number.into_iter().filter(|(wire, _)| seen.insert(*wire));
-                compared.extend(wires.map(|(wire, _)| (wire, found.relation)));
+                for wire in number.wires() {
+                    compared.entry(wire).or_default().push(found.relation);
+                }
             }
         }
+        compared
+    }
+
+    /// Like [`Self::compared`], without the wires that have a bound or a range check of their own.
+    pub(crate) fn compared_without_range(&self) -> BTreeMap<u32, Vec<u32>> {
+        let checked = self.checked_inputs();
+        let mut compared = self.compared();
+        compared.retain(|wire, _| !checked.contains(wire) && self.facts.bound(*wire).is_none());
         compared
     }
 
@@ -368,23 +378,14 @@ impl<'a> Comparisons<'a> {
     }
 }
 
-/// Searches for a witness in which the wire is -1. All inputs may change.
-fn with_negative(search: &mut Search<'_>, wire: u32) -> Option<Vec<Change>> {
-    let other = search.reach(&Goal {
-        values: vec![(wire, -Fr::ONE)],
-        ..Goal::default()
-    })?;
-    Some(search.changes(&other))
-}
-
 /// Returns whether a relation is a product with only one wire, such as `x (x - 1) = 0`.
-fn is_range(relation: &Relation) -> bool {
+pub(crate) fn is_range(relation: &Relation) -> bool {
     !relation.parts().a.is_empty() && relation.wires().len() == 1
 }
 
-/// Repeatedly removes a relation that is the only one of a private wire, and has a solution for it.
-/// A check that the wire is a bit does not count if the relation computes a bit from bits.
-fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
+/// Repeatedly removes a relation that is the only one of a wire from `first` on, and has a solution
+/// for it. A check that the wire is a bit does not count if the relation computes a bit from bits.
+pub(crate) fn unused_definitions(system: &System, facts: &Facts, first: u32) -> HashMap<u32, u32> {
     // For each wire, the number of relations that only say that it is a bit.
     let mut bit_checks = vec![0; system.wires as usize];
     for relation in system
@@ -409,11 +410,9 @@ fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
 
     let mut unused = HashMap::new();
     let mut remaining_uses: Vec<usize> = system.uses.iter().map(Vec::len).collect();
-    let mut queue: Vec<u32> = (system.inputs.end..system.wires).collect();
+    let mut queue: Vec<u32> = (first..system.wires).collect();
     while let Some(wire) = queue.pop() {
-        if wire < system.inputs.end
-            || remaining_uses[wire as usize] != 1 + bit_checks[wire as usize]
-        {
+        if wire < first || remaining_uses[wire as usize] != 1 + bit_checks[wire as usize] {
             continue;
         }
         let mut uses = system.uses[wire as usize].iter();

@@ -3,7 +3,11 @@
 //! Uniqueness does not restrict the inputs themselves: a selector that is an input is unique, even
 //! if it is neither 0 nor 1. These rules check how a wire is used.
 
+pub(crate) mod amounts;
 pub(crate) mod comparisons;
+pub(crate) mod flow;
+pub(crate) mod hashes;
+pub(crate) mod keys;
 pub(crate) mod packing;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -12,12 +16,12 @@ use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 use num_bigint::BigUint;
 
-use crate::LinearCombination;
 use crate::clock::Clock;
-use crate::report::{Finding, FindingKind, list};
+use crate::report::{Finding, FindingKind, list, names};
 use crate::system::facts::Facts;
 use crate::system::{Relation, RelationParts, System};
 use crate::uniqueness::digits::sum_to_one;
+use crate::{AuditOptions, LinearCombination};
 
 /// Maximum number of wires that are examined in the search for a polynomial of a selector.
 const MAX_POLYNOMIAL_WIRES: usize = 32;
@@ -28,9 +32,10 @@ pub(crate) const FREE_OR_REMOVED: &str = "the remaining inputs do not determine 
 /// Finds public inputs and other wires that no constraint depends on. A public input also counts if
 /// it is only copied or multiplied by a constant zero, which `simplified` shows.
 ///
-/// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs
+/// The compiler may have replaced each removed input by one other wire, which then needs
 /// no constraint.
-pub(crate) fn unused(system: &System, simplified: &System, removed_inputs: u32) -> Vec<Finding> {
+pub(crate) fn unused(system: &System, simplified: &System, options: &AuditOptions) -> Vec<Finding> {
+    let spare = spare(system, options);
     let public = system
         .public_inputs
         .clone()
@@ -38,12 +43,12 @@ pub(crate) fn unused(system: &System, simplified: &System, removed_inputs: u32) 
         .collect();
     let other = (1..system.own_wires).filter(|wire| !system.public_inputs.contains(wire));
     let mut other: Vec<u32> = other
-        .filter(|wire| system.uses[*wire as usize].is_empty())
+        .filter(|wire| system.uses[*wire as usize].is_empty() && !spare.contains(wire))
         .collect();
 
     let computed = other.iter().filter(|wire| !system.is_fixed(**wire));
     let mut outputs = Vec::new();
-    if computed.count() <= removed_inputs as usize {
+    if computed.count() <= options.removed_inputs as usize {
         outputs.extend(other.iter().filter(|wire| system.is_public(**wire)));
         other.retain(|wire| system.is_fixed(*wire));
     }
@@ -51,25 +56,47 @@ pub(crate) fn unused(system: &System, simplified: &System, removed_inputs: u32) 
     let if_public = "no constraint depends on it: a prover who can prove one value can also prove every other value";
     let if_other =
         "no constraint depends on it: it was assigned but not constrained, or is not needed";
-    let findings = [
-        Finding::new(
-            FindingKind::UnusedPublicInput,
-            public,
-            Vec::new(),
-            if_public,
-        ),
-        Finding::new(FindingKind::UnusedWire, other, Vec::new(), if_other),
-        Finding::new(
-            FindingKind::RemovedInput,
-            outputs,
-            Vec::new(),
-            FREE_OR_REMOVED,
-        ),
-    ];
+
+    // Each signal or array gets its own finding, so that it can be accepted alone.
+    let array = |wire: &u32| {
+        options
+            .names
+            .get(wire)
+            .map(|name| names::without_indexes(name))
+    };
+    let mut findings = Vec::new();
+    for (kind, wires, explanation) in [
+        (FindingKind::UnusedPublicInput, public, if_public),
+        (FindingKind::UnusedWire, other, if_other),
+        (FindingKind::RemovedInput, outputs, FREE_OR_REMOVED),
+    ] {
+        for wires in wires.chunk_by(|x, y| array(x) == array(y)) {
+            findings.push(Finding::new(kind, wires.to_vec(), Vec::new(), explanation));
+        }
+    }
     findings
-        .into_iter()
-        .filter(|f| !f.wires.is_empty())
-        .collect()
+}
+
+/// Returns the intermediate signals without constraints that are merely left over: the source never
+/// assigns them, or the circuit uses other elements of their array.
+pub(crate) fn spare(system: &System, options: &AuditOptions) -> BTreeSet<u32> {
+    let signals = Vec::from_iter(options.names.range(system.inputs.end..system.own_wires));
+    let is_unused = |wire: &u32| system.uses[*wire as usize].is_empty();
+
+    let mut spare = BTreeSet::new();
+    for array in signals.chunk_by(|(_, x), (_, y)| names::array(x) == names::array(y)) {
+        let wires = || array.iter().map(|(wire, _)| **wire);
+        let (_, name) = array[0];
+        let (_, identifier) = names::array(name);
+        let is_unassigned = options
+            .hints
+            .as_ref()
+            .is_some_and(|hints| !hints.contains(identifier));
+        if is_unassigned || !wires().all(|wire| is_unused(&wire)) {
+            spare.extend(wires().filter(is_unused));
+        }
+    }
+    spare
 }
 
 /// Returns whether all relations of the input only copy it to private wires, and so on for these.

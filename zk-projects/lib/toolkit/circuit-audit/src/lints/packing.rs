@@ -26,8 +26,6 @@ const MAX_DIGITS: usize = 256;
 const MAX_UNORDERED: usize = 8;
 /// Largest number of sums, and of pairs of inputs, whose weights are compared.
 const MAX_PAIRS: usize = 20_000;
-/// Largest number of findings.
-const MAX_FOUND: usize = 8;
 /// The base of packed bytes.
 const BYTE: u16 = 256;
 
@@ -65,12 +63,7 @@ pub(crate) fn without_witness(analysis: &Analysis) -> Vec<Finding> {
     };
 
     let pairs = pairs(analysis, &sums);
-    pairs
-        .iter()
-        .filter(is_suspect)
-        .take(MAX_FOUND)
-        .map(Pair::finding)
-        .collect()
+    pairs.iter().filter(is_suspect).map(Pair::finding).collect()
 }
 
 /// Returns findings for packed inputs that can change while their packed number stays.
@@ -88,7 +81,7 @@ pub(crate) fn unbounded(
         .flat_map(|finding| finding.wires.clone())
         .collect();
     for sum in &sums {
-        if findings.len() >= MAX_FOUND || search.solver.is_exhausted() {
+        if search.solver.is_exhausted() {
             break;
         }
         let (first_wire, _) = sum[0];
@@ -128,9 +121,6 @@ fn overlapping(
         let low = pair.low;
         let high = pair.high;
         let base = element(&pair.base);
-        if findings.len() == MAX_FOUND || search.solver.is_exhausted() {
-            break;
-        }
         if reported.contains(&low) || reported.contains(&high) {
             continue;
         }
@@ -153,6 +143,9 @@ fn overlapping(
         if let Some(changes) = changes {
             reported.extend([low, high]);
             findings.push(search.with_witnesses(pair.finding(), changes));
+        } else if is_clear && search.solver.is_exhausted() {
+            reported.extend([low, high]);
+            findings.push(pair.finding());
         }
     }
     findings

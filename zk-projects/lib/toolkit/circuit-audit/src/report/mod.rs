@@ -47,12 +47,16 @@ pub enum FindingKind {
     /// A public input should be computed from the private inputs, but a step of the computation is
     /// not constrained (bug class Z8 in `docs/security.md`).
     NotComputed,
-    /// A private value that is compared although its range is not limited, so that a huge value
+    /// A value that is compared although its range is not limited, so that a huge value
     /// counts as small (bug class Z9 in `docs/security.md`).
     UnboundedComparison,
     /// A comparison whose result no constraint uses.
     IgnoredComparison,
-    /// A private input that can be negated without changing another input, but with other outputs.
+    /// An amount that can be negative, or a sum of amounts that can exceed the modulus.
+    WrappingAmount,
+    /// A hash on which no assertion and no public signal depends.
+    UncheckedHash,
+    /// A private input with two values that fit one key or commitment, but give different outputs.
     SecondSecret,
     /// A declared range that the constraints do not enforce.
     RangeNotEnforced,
@@ -121,6 +125,41 @@ pub struct Finding {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub changes: Vec<Change>,
+    /// The line in the source, and the reviewer's decision.
+    #[serde(flatten)]
+    pub review: Review,
+}
+
+/// The data that a caller with the circuit's source adds to a finding or an undecided place.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Review {
+    /// The line that assigns or uses the signal.
+    pub location: Option<Location>,
+    /// A name that stays the same after unrelated edits.
+    pub id: Option<String>,
+    /// The reason for which a reviewer has accepted it.
+    pub accepted: Option<String>,
+}
+
+/// A line of a source file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Location {
+    /// The path, relative to the working directory if the file is inside it.
+    pub file: String,
+    /// The number of the line, from 1.
+    pub line: usize,
+}
+
+impl fmt::Display for Review {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(Location { file, line }) = &self.location {
+            writeln!(out, "  --> {file}:{line}")?;
+        }
+        if let Some(id) = &self.id {
+            writeln!(out, "  id: {id}")?;
+        }
+        Ok(())
+    }
 }
 
 /// A wire that has another value in a second witness. In JSON the values are decimal strings.
@@ -170,12 +209,29 @@ impl Finding {
             witness: None,
             inputs: BTreeMap::new(),
             changes: Vec::new(),
+            review: Review::default(),
         }
     }
 
     pub(crate) fn at(self, witness: Arc<[Fr]>) -> Self {
         let witness = Some(witness);
         Self { witness, ..self }
+    }
+
+    /// Returns `wires` without those that only follow from the first.
+    #[must_use]
+    pub fn causes(&self) -> &[u32] {
+        match self.kind {
+            FindingKind::UnusedPublicInput
+            | FindingKind::UnusedWire
+            | FindingKind::UnboundedPacking => &self.wires,
+            _ => self.wires.get(..1).unwrap_or_default(),
+        }
+    }
+
+    /// Returns whether the finding has two witnesses with the same inputs.
+    pub(crate) fn shows_free_wires(&self) -> bool {
+        self.certainty == Certainty::Confirmed && !self.changes.is_empty()
     }
 
     /// Returns the second witness that shows the fault, if there is one.
@@ -247,6 +303,12 @@ pub struct GapGroup {
     pub wire: Option<u32>,
     /// The index of the constraint at the first place.
     pub constraint: Option<u32>,
+    /// An undecided wire at each place.
+    #[serde(skip)]
+    pub wires: Vec<u32>,
+    /// The line in the source, and the reviewer's decision.
+    #[serde(flatten)]
+    pub review: Review,
 }
 
 /// The audit's conclusion: whether the inputs determine all other wires.
@@ -324,8 +386,8 @@ pub struct Report {
     pub ignored_hints: BTreeSet<u32>,
     /// The findings, sorted by kind.
     pub findings: Vec<Finding>,
-    /// The places at which the proof of uniqueness stopped, those with the most undecided wires
-    /// first.
+    /// The places at which the proof of uniqueness stopped without a finding, those with the most
+    /// undecided wires first.
     pub gaps: Vec<GapGroup>,
     /// Remarks that are not faults of the circuit.
     pub notes: Vec<String>,
@@ -338,7 +400,13 @@ impl Report {
     /// finished its search without findings.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.verdict == Verdict::FullyConstrained && self.findings.is_empty() && !self.timed_out
+        self.verdict == Verdict::FullyConstrained && self.findings.is_empty() && self.is_complete()
+    }
+
+    /// Returns whether the audit had valid inputs to search from, and has finished in time.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.local_search != LocalSearch::NotTried && !self.timed_out
     }
 
     fn named(&self, wire: u32) -> String {
@@ -353,11 +421,16 @@ impl Report {
     }
 
     fn write_gap(&self, out: &mut fmt::Formatter<'_>, gap: &GapGroup) -> fmt::Result {
+        if let Some(reason) = &gap.review.accepted {
+            return write!(out, "\naccepted, not proved: {reason}\n{}", gap.review);
+        }
+
         let part = match &gap.template {
             Some(template) => &format!("template {template}"),
             None => gap.component.as_deref().unwrap_or("the circuit"),
         };
         writeln!(out, "\nnot proved in {part}: {}", gap.rule)?;
+        write!(out, "{}", gap.review)?;
         let places = gap.places;
         let signals = gap.signals;
         writeln!(out, "  places: {places}, undecided signals: {signals}")?;
@@ -404,6 +477,14 @@ impl Report {
     /// first.
     fn write_findings(&self, out: &mut fmt::Formatter<'_>, alike: &[Finding]) -> fmt::Result {
         let finding = &alike[0];
+        if let Some(reason) = &finding.review.accepted {
+            return write!(
+                out,
+                "\naccepted, {}: {reason}\n{}",
+                finding.kind, finding.review
+            );
+        }
+
         let all = |numbers: fn(&Finding) -> &Vec<u32>| {
             let mut seen = BTreeSet::new();
             let numbers = alike.iter().flat_map(numbers).copied();
@@ -417,6 +498,7 @@ impl Report {
             Certainty::Suspicion => "suspicion, ",
         };
         writeln!(out, "\n{label}{}: {}", finding.kind, finding.explanation)?;
+        write!(out, "{}", finding.review)?;
         match (&finding.signal, &finding.template) {
             (Some(signal), Some(template)) => {
                 writeln!(out, "  at {signal} in template {template}")?;
@@ -473,6 +555,8 @@ impl fmt::Display for Report {
         self.write_verdict(out)?;
         if self.timed_out {
             writeln!(out, "INCOMPLETE: the time limit stopped the audit")?;
+        } else if !self.is_complete() {
+            writeln!(out, "INCOMPLETE: the audit found no valid inputs")?;
         }
 
         let computed: Vec<u32> = self.computed.iter().copied().collect();
@@ -489,15 +573,16 @@ impl fmt::Display for Report {
                 LocalSearch::TooLarge => "none was found before the search reached its limit",
             };
             writeln!(out, "second witness with the same inputs: {search}")?;
-            for gap in &self.gaps {
-                self.write_gap(out, gap)?;
-            }
         }
 
-        let are_alike =
-            |a: &Finding, b: &Finding| a.explanation == b.explanation && a.template == b.template;
+        let are_alike = |a: &Finding, b: &Finding| {
+            a.explanation == b.explanation && a.template == b.template && a.review == b.review
+        };
         for alike in self.findings.chunk_by(are_alike) {
             self.write_findings(out, alike)?;
+        }
+        for gap in &self.gaps {
+            self.write_gap(out, gap)?;
         }
 
         for note in &self.notes {
@@ -528,6 +613,8 @@ impl fmt::Display for FindingKind {
             Self::ConstantConstraint => "constant constraint",
             Self::UnboundedComparison => "comparison without range check",
             Self::IgnoredComparison => "ignored comparison",
+            Self::WrappingAmount => "amount wraps around",
+            Self::UncheckedHash => "unchecked hash",
             Self::SecondSecret => "second secret",
             Self::RemovedInput => "free signal",
             Self::ProgramRefuses => "program refuses valid inputs",

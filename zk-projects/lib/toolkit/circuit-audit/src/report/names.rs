@@ -67,7 +67,20 @@ pub fn read_templates(sym: &str, templates: &BTreeMap<u32, String>) -> BTreeMap<
 /// `main.adders[3].sum.out[0]`.
 pub(crate) fn component(name: &str) -> String {
     let path = name.rsplit_once('.').map_or(name, |(path, _)| path);
-    let parts = path.split('[');
+    without_indexes(path)
+}
+
+/// Returns the component and the identifier of a signal: `main.adders[3]` and `out` for
+/// `main.adders[3].out[0]`.
+pub(crate) fn array(name: &str) -> (&str, &str) {
+    let (component, signal) = name.rsplit_once('.').unwrap_or(("", name));
+    (component, signal.split('[').next().unwrap_or(signal))
+}
+
+/// Returns a name with empty brackets: `main.adders[].out[]` for `main.adders[3].out[0]`.
+#[must_use]
+pub fn without_indexes(name: &str) -> String {
+    let parts = name.split('[');
     let parts = parts.map(|part| part.find(']').map_or(part, |end| &part[end..]));
     parts.collect::<Vec<_>>().join("[")
 }

@@ -50,13 +50,6 @@ const TRIED_WIRES: usize = 200_000;
 /// Number of the integers `x`, `x + r`, `x + 2 r`, ... whose digits are tried.
 const TRIED_ALIASES: u8 = 3;
 
-/// The source of the first witness.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WitnessOrigin {
-    Given,
-    Searched,
-}
-
 /// The wires that a second witness must change to be reported.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MustChange {
@@ -399,9 +392,11 @@ impl<'a> Search<'a> {
         wires: &[Fr],
         valid: Option<Arc<[Fr]>>,
     ) -> Option<Arc<[Fr]>> {
-        let is_new = |kind| self.found.findings.iter().all(|old| old.kind != kind);
+        let known = || self.found.findings.iter();
         let finding = match (self.run_program(wires), valid.clone()) {
-            (Answer::Refused(reason), Some(valid)) if is_new(FindingKind::ProgramRefuses) => {
+            (Answer::Refused(reason), Some(valid))
+                if !known().any(|old| old.explanation.ends_with(&reason)) =>
+            {
                 let explanation = format!(
                     "the constraints accept these inputs, but the witness program refuses them. Either a check is only an `assert`, or an honest prover cannot prove a true statement. The program says: {reason}"
                 );
@@ -414,7 +409,6 @@ impl<'a> Search<'a> {
                 .at(valid)
             }
             (Answer::Witness(computed), _) => match self.r1cs.first_unsatisfied(&computed) {
-                Some(_) if !is_new(FindingKind::Overconstrained) => return valid,
                 Some(constraint) => {
                     let explanation = "the witness program accepts these inputs, but its witness violates a constraint";
                     let relation = &self.analysis.system.relations[constraint];
@@ -651,6 +645,15 @@ impl<'a> Search<'a> {
         self.checked(&other)
     }
 
+    /// Searches for a witness in which a wire has this value. All inputs may change.
+    pub(crate) fn with_value(&mut self, wire: u32, value: Fr) -> Option<Vec<Change>> {
+        let other = self.reach(&Goal {
+            values: vec![(wire, value)],
+            ..Goal::default()
+        })?;
+        Some(self.changes(&other))
+    }
+
     /// Returns the value of a wire in the first witness.
     pub(crate) fn value(&self, wire: u32) -> Fr {
         self.solver.old[wire as usize]
@@ -671,7 +674,7 @@ impl<'a> Search<'a> {
         self.solver.allow_work(WORK_NEAR);
         let secrets: Vec<u32> = system.private_inputs().filter(is_squared).collect();
         let found = secrets.into_iter().filter_map(|s| self.second_secret(s));
-        found.take(MAX_FOUND).collect()
+        found.collect()
     }
 
     fn second_secret(&mut self, secret: u32) -> Option<Finding> {
@@ -713,6 +716,7 @@ impl SecondWitnesses {
     /// Returns whether the report has room for another second witness, and no earlier one changes
     /// these wires.
     fn wants(&self, wires: &[u32]) -> bool {
-        self.findings.len() < MAX_FOUND && !wires.iter().any(|wire| self.changed.contains(wire))
+        let pairs = self.findings.iter().filter(|it| !it.changes.is_empty());
+        pairs.count() < MAX_FOUND && !wires.iter().any(|wire| self.changed.contains(wire))
     }
 }

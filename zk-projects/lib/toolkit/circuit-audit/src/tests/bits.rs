@@ -34,7 +34,10 @@ fn comparison_that_needs_254_bits_is_not_proved_unique() {
     let power = Fr::from(2_u8).pow([253]);
     let difference = plus(&minus(&wire(1), &wire(2)), &vec![(0, power)]);
     circuit.bits(&difference, 254);
-    assert_eq!(circuit.audit().gaps[0].rule, MissingRule::WideBits);
+    assert_eq!(
+        finding_kinds(&circuit.audit()),
+        [FindingKind::WideDecomposition]
+    );
 }
 
 #[test]

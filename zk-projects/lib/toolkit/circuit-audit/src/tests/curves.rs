@@ -50,6 +50,19 @@ fn on_line(circuit: &mut Circuit, slope: Sum, [x1, y1]: [&Sum; 2], x2: &Sum) -> 
     [x3, y3]
 }
 
+/// Adds a coordinate of `(secret + offset) G`, with a fixed offset, for the bits of a secret.
+pub(super) fn public_key(circuit: &mut Circuit, bits: &[u32]) -> Sum {
+    let powers = std::iter::successors(Some(base()), |point| Some(multiple(2, *point)));
+    let powers = Vec::from_iter(powers.take(300));
+    let mut total = powers[299].map(|coordinate| vec![(0, coordinate)]);
+    for (index, bit) in bits.iter().enumerate() {
+        let point = select(circuit, *bit, [powers[index], powers[index + 1]]);
+        total = montgomery_add(circuit, &total, &point);
+    }
+    let [x, _] = total;
+    x
+}
+
 /// Returns a circuit that adds one of two points for each input bit, and divides the coordinates of
 /// the sum. All bits are 0.
 fn windows(choices: &[[Point; 2]]) -> Circuit {
@@ -105,7 +118,6 @@ fn sum_of_points_that_can_be_equal_is_underconstrained() {
     for multiples in [[[1, 2], [4, 2], [16, 32]], [[1, 2], [4, 8], [16, 10]]] {
         let report = of_base(&multiples, base()).audit();
         assert_eq!(finding_kinds(&report), [FindingKind::Underconstrained]);
-        assert_eq!(report.gaps[0].rule, MissingRule::CurveSlope);
     }
 }
 
@@ -191,7 +203,7 @@ fn ladder(exponents: &[usize]) -> Circuit {
 #[test]
 fn multiples_of_a_variable_point_need_the_curve_equation() {
     let circuit = ladder(&[0, 1, 3]);
-    assert!(circuit.audit().is_clean());
+    assert_eq!(circuit.audit().verdict, Verdict::FullyConstrained);
     for row in 0..circuit.rows.len() {
         let report = circuit.without(row).audit();
         assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");

@@ -4,14 +4,14 @@ use super::ProductForm::{Inline, OwnWire};
 use super::*;
 
 /// Adds circomlib's `LessThan(bits)`, and returns its result.
-fn less_than(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) -> u32 {
+pub(super) fn less_than(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) -> u32 {
     let offset = vec![(0, Fr::from(2_u8).pow([u64::from(bits)]))];
     let number = circuit.product(&minus(&plus(x, &offset), y), &one());
     let bits = circuit.bits(&wire(number), usize::from(bits) + 1);
     circuit.product(&minus(&one(), &wire(bits[bits.len() - 1])), &one())
 }
 
-fn assert_less(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) {
+pub(super) fn assert_less(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) {
     let is_less = less_than(circuit, x, y, bits);
     circuit.assert(wire(is_less), one(), one());
 }
@@ -179,6 +179,15 @@ fn comparison_whose_result_is_unused_is_reported() {
         [FindingKind::IgnoredComparison; 2]
     );
     circuit.consume(&wire(both));
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn zero_test_that_selects_padding_is_not_reported() {
+    let mut circuit = Circuit::new(&[], &[7]);
+    let (_, is_zero) = circuit.is_zero(&wire(1));
+    let padding = circuit.product(&number(0), &one());
+    circuit.product(&wire(is_zero), &wire(padding));
     assert!(circuit.audit().is_clean());
 }
 

@@ -5,6 +5,7 @@ mod bits;
 mod curves;
 mod integers;
 mod patterns;
+mod payments;
 mod random;
 mod reports;
 mod search;

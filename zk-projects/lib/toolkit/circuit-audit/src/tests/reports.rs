@@ -110,6 +110,7 @@ fn undecided_signals_are_listed_by_template_with_the_missing_rule() {
     let mut circuit = Circuit::new(&[12, 3], &[]);
     let first = hard_quotient(&mut circuit, 1, 2);
     let second = hard_quotient(&mut circuit, first, 1);
+    circuit.quotient(&one(), &wire(second));
     let sym = format!(
         "9,-1,1,main.gone\n{first},{first},0,main.div[0].q\n{second},{second},0,main.div[1].q\n"
     );
@@ -124,6 +125,20 @@ fn undecided_signals_are_listed_by_template_with_the_missing_rule() {
     assert_documented(&report(&["Divide", "Main"]));
     let of_another_circuit = report(&["Other"]).to_string();
     assert!(of_another_circuit.contains("not proved in main.div[]:"));
+}
+
+#[test]
+fn free_wire_does_not_hide_an_undecided_place() {
+    let mut circuit = Circuit::new(&[12, 3], &[]);
+    let quotient = hard_quotient(&mut circuit, 1, 2);
+    let free = circuit.hint(Fr::one());
+    let report = circuit.audit();
+    assert_eq!(free_wires(&report), [free]);
+    assert_eq!(
+        Vec::from_iter(report.gaps.iter().map(|gap| gap.wire)),
+        [Some(quotient)]
+    );
+    assert!(report.to_string().contains("not proved in the circuit"));
 }
 
 #[test]

@@ -21,8 +21,8 @@ const MAX_PRODUCTS: usize = 64;
 /// The result of the case analysis for one factor.
 #[derive(Debug, Default)]
 pub(crate) struct DecidedWires {
-    /// Wires that have only one possible value in both cases.
-    pub(crate) unique: BTreeSet<u32>,
+    /// Wires that have only one possible value in both cases, each after those that it needs.
+    pub(crate) unique: Vec<u32>,
     /// Wires that the prover can sometimes choose, but without any effect: in those cases, every
     /// constraint multiplies them by zero.
     pub(crate) harmless: BTreeSet<u32>,
@@ -72,18 +72,17 @@ pub(crate) fn examine(
                 .iter()
                 .all(|(index, places)| constraints.contains(index) && !places.c)
     };
+    let (unique, others): (Vec<u32>, Vec<u32>) =
+        if_nonzero.iter().partition(|wire| if_zero.contains(wire));
     DecidedWires {
-        unique: if_zero.intersection(&if_nonzero).copied().collect(),
-        harmless: if_nonzero
-            .difference(&if_zero)
-            .filter(is_harmless)
-            .copied()
-            .collect(),
+        unique,
+        harmless: others.iter().filter(is_harmless).copied().collect(),
     }
 }
 
-/// Repeats a step until it finds no new wires. Returns all wires that it found.
-fn fixed_point(unique: &Unique, step: impl Fn(&BTreeSet<u32>) -> Vec<u32>) -> BTreeSet<u32> {
+/// Repeats a step until it finds no new wires. Returns all wires that it found, in this order.
+fn fixed_point(unique: &Unique, step: impl Fn(&BTreeSet<u32>) -> Vec<u32>) -> Vec<u32> {
+    let mut order = Vec::new();
     let mut found = BTreeSet::new();
     loop {
         let new = step(&found);
@@ -92,9 +91,9 @@ fn fixed_point(unique: &Unique, step: impl Fn(&BTreeSet<u32>) -> Vec<u32>) -> BT
             "only open wires are found"
         );
         let before = found.len();
-        found.extend(new);
+        order.extend(new.into_iter().filter(|wire| found.insert(*wire)));
         if found.len() == before {
-            return found;
+            return order;
         }
     }
 }

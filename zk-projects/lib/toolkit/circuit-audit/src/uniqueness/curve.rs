@@ -46,7 +46,7 @@ const EDWARDS: [Fr; 2] = [MontFp!("168700"), MontFp!("168696")];
 /// Numbers of relations that are tried to prove that a point is on the curve.
 const PART_SIZES: [usize; 3] = [24, 64, 200];
 /// The order l of the curve's subgroup of prime order.
-const ORDER: Fr =
+pub(crate) const ORDER: Fr =
     MontFp!("2736030358979909402780800718157159386076813972158567259200215660948447373041");
 /// Largest `m` for which the points `m 2^j G` are recognised in a table. A window of four bits
 /// needs 16.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet};
 
 use super::digits::Digits;
 use super::{Propagation, curve};
-use crate::report::{GapGroup, MissingRule, names};
+use crate::report::{Finding, GapGroup, MissingRule, Review, names};
 use crate::system::{Relation, System};
 use crate::{AuditOptions, LinearCombination};
 
@@ -138,16 +138,39 @@ impl Gaps {
         }
     }
 
-    /// Returns the gaps by template, or else by component, and by missing rule. Those with the most
-    /// undecided wires come first.
-    pub(crate) fn groups(&self, system: &System, options: &AuditOptions) -> Vec<GapGroup> {
+    /// Returns the gaps that no finding explains, by component of `main`, template and missing
+    /// rule. Those with the most undecided wires come first.
+    pub(crate) fn groups(
+        &self,
+        system: &System,
+        options: &AuditOptions,
+        findings: &[Finding],
+    ) -> Vec<GapGroup> {
+        // A second witness explains the first gap that it changes. Later gaps may be other faults.
+        let mut explained: HashSet<u32> = HashSet::new();
+        for finding in findings.iter().filter(|finding| finding.shows_free_wires()) {
+            let changed: HashSet<&u32> = finding.wires.iter().collect();
+            let is_changed = |gap: &&Gap| gap.wires.iter().any(|wire| changed.contains(wire));
+            explained.extend(self.gaps.iter().find(is_changed).map(|gap| gap.wires[0]));
+            explained.extend(finding.causes());
+        }
+
         let mut groups = BTreeMap::new();
-        for gap in &self.gaps {
+        for gap in self
+            .gaps
+            .iter()
+            .filter(|gap| !explained.contains(&gap.wires[0]))
+        {
             let wire = gap.wires.iter().find(|wire| **wire < system.own_wires);
             let name = wire.and_then(|wire| options.names.get(wire));
             let template = wire.and_then(|wire| options.templates.get(wire)).cloned();
             let component = name.map(|name| names::component(name));
-            let key = (template.clone().or_else(|| component.clone()), gap.rule);
+            let in_main = name.and_then(|name| name.split(['.', '[']).nth(1));
+            let key = (
+                in_main,
+                template.clone().or_else(|| component.clone()),
+                gap.rule,
+            );
             let group = groups.entry(key).or_insert_with(|| GapGroup {
                 template,
                 component,
@@ -155,9 +178,12 @@ impl Gaps {
                 places: 0,
                 signals: 0,
                 wire: wire.copied(),
+                wires: Vec::new(),
+                review: Review::default(),
                 constraint: gap.relation.map(|relation| system.constraint(relation)),
             });
             group.places += 1;
+            group.wires.extend(wire);
             group.signals += gap.signals;
         }
 

@@ -1,0 +1,88 @@
+//! Finds two secrets for one public key on the curve Baby Jubjub.
+//!
+//! The generator has the order l, a number of 251 bits. So the secrets `s` and `s + l` have the
+//! same key, and the keys of `s` and `l - s` have the same coordinate y. That is a fault if another
+//! public signal, such as a nullifier, tells the two secrets apart.
+
+use ark_bn254::Fr;
+use ark_ff::Field;
+
+use super::comparisons::Comparisons;
+use super::flow::Flow;
+use crate::report::{Change, Finding, FindingKind};
+use crate::search::{Search, WORK_NEAR};
+use crate::system::ranges::signed;
+use crate::uniqueness::curve::ORDER;
+
+/// Number of bits of l.
+const ORDER_BITS: usize = 251;
+/// Number of bits from which a value is taken for a key or a hash.
+const RANDOM_BITS: u64 = 200;
+
+const PLUS_ORDER: &str = "the secrets s and s + l, where l is the order of Baby Jubjub's subgroup, have the same key but give different public signals, such as two nullifiers: check that the secret is less than l";
+const NEGATED: &str = "the secrets s and l - s, where l is the order of Baby Jubjub's subgroup, have keys with the same y but give different public signals, such as two nullifiers: use both coordinates of the key";
+
+/// Tries the second secrets for each private number that is split into enough bits.
+pub(crate) fn second_secrets(
+    flow: &Flow<'_>,
+    comparisons: &Comparisons<'_>,
+    search: &mut Search<'_>,
+) -> Vec<Finding> {
+    let secrets = comparisons.split_secrets(ORDER_BITS).into_iter();
+    secrets
+        .filter_map(|(secret, relation)| second_secret(flow, search, secret, relation))
+        .collect()
+}
+
+fn second_secret(
+    flow: &Flow<'_>,
+    search: &mut Search<'_>,
+    secret: u32,
+    relation: u32,
+) -> Option<Finding> {
+    let system = &flow.analysis.system;
+    search.solver.allow_work(WORK_NEAR);
+    let old = search.value(secret);
+
+    // The key is among the wires that an unrelated secret changes. If the circuit refuses that
+    // secret, for example because the key is signed, then every accepted secret has the same key.
+    let unrelated = search.with_value(secret, old + Fr::ONE);
+    let keeps_key = |changes: &[Change], may_be_key: &dyn Fn(u32) -> bool| {
+        let is_kept = |wire| changes.binary_search_by_key(&wire, |it| it.wire).is_err();
+        let is_kept_key = |it: &Change| may_be_key(it.wire) && is_kept(it.wire) && is_random(it);
+        unrelated
+            .as_ref()
+            .is_none_or(|all| all.iter().any(is_kept_key))
+    };
+    let is_visible = |change: &Change| system.is_public(change.wire) && is_random(change);
+    let finding = |text| {
+        Finding::new(
+            FindingKind::SecondSecret,
+            vec![secret],
+            vec![relation],
+            text,
+        )
+    };
+
+    let is_key = |wire: u32| wire < system.inputs.end || flow.is_hash[wire as usize];
+    for second in [old + ORDER, old - ORDER] {
+        if let Some(changes) = search.with_value(secret, second)
+            && keeps_key(&changes, &is_key)
+            && changes.iter().any(is_visible)
+        {
+            return Some(search.with_witnesses(finding(PLUS_ORDER), changes));
+        }
+    }
+
+    // `l - s` always keeps y. That matters only if the verifier sees y or its hash, but not x.
+    let changes = search.with_value(secret, ORDER - old)?;
+    let shows_x = changes.iter().any(|it| is_visible(it) && it.to == -it.from);
+    let is_fault = !shows_x
+        && keeps_key(&changes, &|wire| system.is_public(wire))
+        && changes.iter().any(is_visible);
+    is_fault.then(|| search.with_witnesses(finding(NEGATED), changes))
+}
+
+fn is_random(change: &Change) -> bool {
+    signed(change.to - change.from).bits() >= RANDOM_BITS
+}
