@@ -17,7 +17,7 @@ const EXAMPLES: &str = "Examples:
   zk-prove mixer --help
   zk-prove prove --help
 
-Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown.
+Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown. `audit` has its own.
 Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, for a witness, or by the commands `groth16` and `wtns`.";
 
 /// Zero-knowledge proofs, from a circuit to a contract (Groth16 over BN254)

@@ -43,10 +43,12 @@ use std::process::ExitCode;
 
 use commands::CommandStatus;
 
-/// Exit code for an invalid command line.
+/// Exit code for an invalid command line, and for every error of an audit.
 const MISUSE: u8 = 2;
 /// Exit code for a command that failed although its transaction took effect, or may do so.
 const TOOK_EFFECT: u8 = 3;
+/// Exit code for an audit that is undecided or incomplete.
+const UNDECIDED: u8 = 4;
 
 /// Length of a secret of 32 bytes in hexadecimal.
 const SECRET_HEX_DIGITS: usize = 64;
@@ -65,6 +67,8 @@ fn main() -> ExitCode {
     match commands::run(args::parse()) {
         Ok(CommandStatus::Done) => ExitCode::SUCCESS,
         Ok(CommandStatus::Rejected) => ExitCode::FAILURE,
+        Ok(CommandStatus::Undecided) => ExitCode::from(UNDECIDED),
+        Ok(CommandStatus::Failed) => ExitCode::from(MISUSE),
         Err(error) => {
             command_line::print_to_stderr(format_args!("zk-prove: {error}"));
             let code = if error.is_misuse() {

@@ -186,7 +186,8 @@ fn hint(trial: &Trial) -> StageResult {
     // Only a sum without a remainder shows that the remainder 4 is allowed.
     prover.write_input(&PAYROLLS[0], 0)?;
     let output = prover.run(&["audit", &prover.file.clone(), "--input", "input.json"])?;
-    if output.status != Status::Code(0) {
+    // The exit code 4 means undecided, which a correct solution may be.
+    if !matches!(output.status, Status::Code(0 | 4)) {
         let got = output.stdout + &output.stderr;
         return Err(prover.fail("an audit that finds no forged proof", got.trim(), &HINT));
     }

@@ -18,13 +18,17 @@ use crate::error::CliError;
 use crate::output::{self, Output};
 use crate::statements;
 
-/// The outcome of a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The outcome of a command, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CommandStatus {
     /// The command succeeded. A command that checks a file or a proof found it valid.
     Done,
+    /// The audit found no fault, but has not proved or searched everything.
+    Undecided,
     /// The command found that the checked file or proof is invalid.
     Rejected,
+    /// The audit could not examine a circuit, and has printed the error.
+    Failed,
 }
 
 impl CommandStatus {
@@ -46,7 +50,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
         Command::Verify(arguments) => statement::verify(&arguments, output),
         Command::Deploy(arguments) => output.finish(contract::deploy(&arguments)?),
         Command::Export(command) => export::run(command, output),
-        Command::Audit(arguments) => audit::run(&arguments, output),
+        Command::Audit(arguments) => Ok(audit::run(&arguments, output)),
         Command::Inspect { circuit } => inspect::run(circuit.as_deref(), output),
         Command::Ptau(command) => ceremony::ptau(command, output),
         Command::Zkey(command) => ceremony::zkey(command, output),

@@ -17,6 +17,21 @@ template Slope() {
     signal output slope;
     slope <-- rise / run;
     slope * run === rise;
+}
+template IsZero() {
+    signal input x;
+    signal inverse <-- x == 0 ? 0 : 1 / x;
+    signal output yes <== 1 - inverse * x;
+    yes * x === 0;
+}
+template Hash(rounds) {
+    signal input x;
+    signal state[rounds], spare;
+    for (var i = 1; i < rounds; i++) {
+        var last = i == 1 ? x : state[i - 1];
+        state[i] <== last * last + 7 ** (90 + i);
+    }
+    signal output digest <== state[rounds - 1];
 }";
 
 /// Returns a project with a library, and a circuit whose main template has this body.
@@ -26,12 +41,17 @@ fn project(body: &str) -> Option<TempDir> {
     let at = place.path();
     fs::create_dir(at.join("my library")).unwrap();
     fs::write(at.join("my library/slope.circom"), SLOPE).unwrap();
+    write_main(at, body);
+    Some(place)
+}
+
+/// Writes `my.circom`. The body begins in line 2.
+fn write_main(at: &Path, body: &str) {
     let source = format!(
         "pragma circom 2.1.0; include \"my library/slope.circom\";
         template Main() {{ signal input x[2]; signal output y; {body} }} component main = Main();"
     );
     fs::write(at.join("my.circom"), source).unwrap();
-    Some(place)
 }
 
 /// Runs a command with the compiler in the PATH. Checks its exit code, and returns all its output.
@@ -65,7 +85,7 @@ fn source_file_gets_two_witnesses_and_a_sarif_report() {
         location["artifactLocation"]["uri"],
         "my%20library/slope.circom"
     );
-    assert_eq!(location["region"]["startLine"], 5);
+    assert_eq!(location["region"]["startLine"], 6);
 
     done(at, "setup build/my.r1cs");
     let [first, second] = [1, 2].map(|number| -> Value {
@@ -96,7 +116,7 @@ fn check_that_only_the_witness_program_makes_is_found() {
     ends_with(1, at, "audit my.circom --out .");
     let program = at.join("my_js/my.wasm");
     fs::write(&program, &fs::read(&program).unwrap()[..999]).unwrap();
-    assert!(ends_with(1, at, "audit my.r1cs").contains("damaged"));
+    assert!(ends_with(2, at, "audit my.r1cs").contains("damaged"));
     fs::remove_file(program).unwrap();
     assert!(ends_with(0, at, "audit my.r1cs").contains("was not compared"));
 }
@@ -114,10 +134,10 @@ fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
     fs::write(at.join("deep.json"), r#"{"a": 3000, "b": 0}"#).unwrap();
     fs::write(at.join("endless.json"), r#"{"a": 0, "b": -1}"#).unwrap();
     // This command compiles the circuit, and stops before the search.
-    let error = ends_with(1, at, "audit my.circom --out . --input none.json");
+    let error = ends_with(2, at, "audit my.circom --out . --input none.json");
     assert!(error.contains("none.json"), "{error}");
     done(at, "groth16 witness my_js/my.wasm deep.json deep.wtns");
-    let error = ends_with(1, at, "audit my.r1cs --input endless.json --time-limit 1");
+    let error = ends_with(2, at, "audit my.r1cs --input endless.json --time-limit 1");
     assert!(error.contains("stopped the witness program"), "{error}");
 }
 
@@ -139,7 +159,7 @@ fn audit_runs_no_program_of_the_project_and_replaces_only_its_own_report() {
             "audit link.circom -l node_modules --sarif new/my.sarif",
         );
     }
-    assert!(ends_with(1, at, "audit link.circom --sarif my.circom").contains("exists"));
+    assert!(ends_with(2, at, "audit link.circom --sarif my.circom").contains("exists"));
 }
 
 #[test]
@@ -148,10 +168,101 @@ fn compiler_errors_and_the_time_limit_are_reported() {
         return;
     };
     let at = place.path();
-    let error = ends_with(1, at, "audit my.circom");
+    let error = ends_with(2, at, "audit my.circom");
     assert!(error.contains("Non quadratic"), "{error}");
     assert!(!error.contains("[0m"), "codes for colours in {error}");
-    assert!(ends_with(1, at, "audit my.circom --time-limit 0").contains("raise --time-limit"));
-    let report = json(&ends_with(1, at, "audit password --time-limit 0 --json"));
+    assert!(ends_with(2, at, "audit my.circom --time-limit 0").contains("raise --time-limit"));
+    let report = json(&ends_with(4, at, "audit password --time-limit 0 --json"));
     assert_eq!(report["timed_out"], true);
+}
+
+/// Writes `accepted.txt` with all ids of a report in text form.
+fn accept_all(at: &Path, report: &str) {
+    let ids = report
+        .lines()
+        .filter_map(|line| line.strip_prefix("  id: "));
+    let lines = Vec::from_iter(ids.map(|id| format!("{id}: reviewed")));
+    fs::write(at.join("accepted.txt"), lines.join("\n")).unwrap();
+}
+
+#[test]
+fn acceptance_survives_edits_and_hides_no_new_finding() {
+    let body = "y <== x[0] * x[1];\n_ <== IsZero()(x[0]);";
+    let Some(place) = project(body) else { return };
+    let at = place.path();
+    let report = ends_with(1, at, "audit my.circom");
+    assert!(report.contains("--> my.circom:3"), "{report}");
+    accept_all(at, &report);
+
+    let audit = "audit my.circom --accepted accepted.txt --sarif my.sarif";
+    write_main(
+        at,
+        &format!("signal z <== IsZero()(x[1]);\nz === 0;\n{body}"),
+    );
+    assert!(ends_with(0, at, audit).contains("accepted, ignored comparison: reviewed"));
+    let sarif = json(&fs::read_to_string(at.join("my.sarif")).unwrap());
+    assert_eq!(
+        sarif["runs"][0]["results"][0]["suppressions"][0]["justification"],
+        "reviewed"
+    );
+
+    write_main(at, &body.replace("(x[0])", "(x[1])"));
+    assert!(ends_with(1, at, audit).contains("remove its line"));
+
+    fs::write(at.join("accepted.txt"), "# comment\nan id: ").unwrap();
+    assert!(ends_with(2, at, audit).contains("line 2 has no reason"));
+}
+
+#[test]
+fn undecided_place_in_a_library_is_accepted_for_one_caller() {
+    let body = "signal a <== Hash(9)(x[0]), b <== Hash(9)(x[1]);\ny <== Slope()(a, b);";
+    let Some(place) = project(body) else { return };
+    let at = place.path();
+    symlink("my library", at.join("library")).unwrap();
+    let report = ends_with(4, at, "audit my.circom -l library");
+    assert!(report.contains("--> my.circom:3"), "{report}");
+    accept_all(at, &report);
+
+    let audit = "audit my.circom -l library --accepted accepted.txt";
+    ends_with(0, at, audit);
+    write_main(at, &format!("{body} signal output z <== Slope()(b, a);"));
+    ends_with(4, at, audit);
+}
+
+#[test]
+fn directory_is_audited_to_the_end_despite_an_error() {
+    let Some(place) = project("y <-- x[0] * x[1];") else {
+        return;
+    };
+    let at = place.path();
+    let reports = json(&ends_with(1, at, "audit . --json"));
+    assert_eq!(reports.as_array().unwrap().len(), 1);
+    assert_eq!(reports[0]["findings"][0]["location"]["line"], 2);
+
+    let report = ends_with(2, at, "audit missing.circom .");
+    assert!(report.contains("cannot read missing.circom") && report.contains("UNDERCONSTRAINED"));
+    fs::remove_file(at.join("my.circom")).unwrap();
+    assert!(ends_with(2, at, "audit .").contains("no .circom file with a main"));
+}
+
+#[test]
+fn template_with_parameters_may_have_spare_signals() {
+    let Some(place) = project("") else { return };
+    let at = &place.path().join("my library");
+    assert!(ends_with(2, at, "audit slope.circom").contains("pass --template"));
+    let report = ends_with(0, at, "audit slope.circom --template Hash(4) --public x");
+    assert!(
+        report.contains("not used: main.state[0], main.spare"),
+        "{report}"
+    );
+}
+
+#[test]
+fn audit_without_valid_inputs_is_not_a_success() {
+    let body = "signal h <== Hash(9)(12345); y <== Hash(9)(x[0] + x[1]); y === h;";
+    let Some(place) = project(body) else { return };
+    let at = place.path();
+    assert!(ends_with(4, at, "audit my.circom").contains("INCOMPLETE"));
+    fs::write(at.join("my.input.json"), r#"{"x": [12345, 0]}"#).unwrap();
+    ends_with(0, at, "audit my.circom");
 }

@@ -1,6 +1,5 @@
-//! Compiles a `.circom` file for the audit, and finds the lines of its signals.
+//! Compiles a `.circom` file for the audit.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -15,14 +14,14 @@ use crate::progress::Bar;
 const NOT_INSTALLED: &str = "neither circom nor circom2 is in the PATH: run `npm install -g circom2`, or see https://docs.circom.io/getting-started/installation/";
 
 /// A `.circom` file, and the directories in which the compiler searches for included files.
-pub(super) struct Sources {
+pub(super) struct Project {
     main: PathBuf,
-    libraries: Vec<PathBuf>,
+    pub(super) libraries: Vec<PathBuf>,
     /// Number of libraries that the user has named. They come first.
     named: usize,
 }
 
-impl Sources {
+impl Project {
     /// Adds each `node_modules` above the file to the libraries.
     pub(super) fn new(main: &Path, libraries: &[PathBuf]) -> Self {
         let absolute = fs::canonicalize(main).unwrap_or_default();
@@ -38,13 +37,28 @@ impl Sources {
     }
 
     /// Writes the constraints, the names and the witness program into `directory`. Returns the path
-    /// of the constraints.
-    pub(super) fn compile(&self, directory: &Path, deadline: Instant) -> Result<PathBuf, CliError> {
+    /// of the constraints. `component` declares the main component of a file that has none.
+    pub(super) fn compile(
+        &self,
+        component: Option<&str>,
+        directory: &Path,
+        deadline: Instant,
+    ) -> Result<PathBuf, CliError> {
         let absolute = |path: &Path| fs::canonicalize(path).map_err(CliError::io("read", path));
-        let main = absolute(&self.main)?;
+        let mut main = absolute(&self.main)?;
         let output = absolute(directory)?;
         let libraries = self.libraries.iter().map(|library| absolute(library));
         let libraries = libraries.collect::<Result<Vec<_>, _>>()?;
+
+        let temporary = paths::temporary_directory()?;
+        if let Some(component) = component {
+            let code = format!(
+                "pragma circom 2.0.0;\ninclude \"{}\";\n{component}\n",
+                main.display()
+            );
+            main = absolute(temporary.path())?.join(main.file_name().unwrap_or_default());
+            paths::write(&main, code.as_bytes())?;
+        }
 
         let mut errors = run_compiler(&main, &libraries, &output, deadline)?;
         // Before 2.0.8, circom does not know the option for libraries.
@@ -60,44 +74,6 @@ impl Sources {
 
         let name = main.file_name().unwrap_or_default();
         Ok(directory.join(name).with_extension("r1cs"))
-    }
-
-    /// Returns the file that contains a template, and the number of the template's first line that
-    /// mentions the signal. The search reads only the words of each line, so the result is a guess.
-    pub(super) fn locate(&self, template: &str, signal: &str) -> Option<(PathBuf, usize)> {
-        let signal = words(signal.rsplit('.').next()?).next()?;
-        let mut files = vec![self.main.clone()];
-        let mut seen = BTreeSet::new();
-
-        while let Some(file) = files.pop() {
-            let is_new = fs::canonicalize(&file).is_ok_and(|path| seen.insert(path));
-            let Some(text) = fs::read_to_string(&file).ok().filter(|_| is_new) else {
-                continue;
-            };
-
-            let code = without_comments(&text);
-            let mut lines = (1..).zip(code.lines());
-            if let Some((start, _)) = lines.find(|(_, line)| declares(line, template)) {
-                let mention = lines.find(|(_, line)| has_word(line, signal));
-                return Some((file, mention.map_or(start, |(number, _)| number)));
-            }
-
-            let includes = code.lines().filter(|line| has_word(line, "include"));
-            for name in includes.filter_map(|line| line.split('"').nth(1)) {
-                files.extend(self.find_included(name, &file));
-            }
-        }
-        None
-    }
-
-    /// Finds the file `name` beside the file that includes it, or else in a library.
-    fn find_included(&self, name: &str, includer: &Path) -> Option<PathBuf> {
-        let beside = includer.parent().map(|directory| directory.join(name));
-        let in_libraries = self.libraries.iter().map(|library| library.join(name));
-        beside
-            .into_iter()
-            .chain(in_libraries)
-            .find(|path| path.is_file())
     }
 }
 
@@ -146,45 +122,10 @@ fn run_compiler(
     Err(Error::new("the time limit stopped the compiler: raise --time-limit").into())
 }
 
-/// Removes the comments from Circom code, but keeps the number of each line.
-fn without_comments(mut text: &str) -> String {
-    let mut code = String::new();
-    while let Some((before, rest)) = text.split_once('/') {
-        code += before;
-        text = if let Some(rest) = rest.strip_prefix('*') {
-            let (comment, after) = rest.split_once("*/").unwrap_or((rest, ""));
-            code.extend(comment.matches('\n'));
-            after
-        } else if rest.starts_with('/') {
-            &rest[rest.find('\n').unwrap_or(rest.len())..]
-        } else {
-            code.push('/');
-            rest
-        };
-    }
-    code + text
-}
-
 /// Removes the sequences `ESC [ ... m`, which circom also writes to a file.
 fn without_colours(text: &str) -> String {
     let mut parts = text.split("\x1b[");
     let first = parts.next();
     let others = parts.map(|part| part.split_once('m').map_or(part, |(_, rest)| rest));
     first.into_iter().chain(others).collect()
-}
-
-/// Returns whether the line contains `template NAME`, possibly with a keyword between.
-fn declares(line: &str, template: &str) -> bool {
-    let words = words(line).filter(|word| !["", "custom", "parallel"].contains(word));
-    Vec::from_iter(words)
-        .windows(2)
-        .any(|pair| pair == ["template", template])
-}
-
-fn has_word(line: &str, word: &str) -> bool {
-    words(line).any(|other| other == word)
-}
-
-fn words(line: &str) -> impl Iterator<Item = &str> {
-    line.split(|letter: char| !letter.is_alphanumeric() && !"_$".contains(letter))
 }

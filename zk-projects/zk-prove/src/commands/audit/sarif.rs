@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use circuit_audit::{Certainty, Report};
+use circuit_audit::{Certainty, Location, Review};
 use serde_json::{Value, json};
 
-use super::compiler::Sources;
+use super::{Audited, Outcome};
 use crate::error::CliError;
 use crate::paths;
 
@@ -30,67 +30,25 @@ pub(super) fn refuse_other_file(path: &Path) -> Result<(), CliError> {
     paths::refuse_existing(path)
 }
 
-/// Returns each finding as an error or a warning, and each undecided place as a note. A result that
-/// is not found in the `sources` points to the first line of `circuit`.
-pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Value {
-    let location = |template, signal| location(template, signal, circuit, sources);
+/// Returns one document with the results of all circuits.
+pub(super) fn document(circuits: &[Audited]) -> Value {
     let mut rules = BTreeMap::new();
     let mut results = Vec::new();
-    let mut add = |item: SarifResult| {
-        results.push(json!({
-            "ruleId": item.rule, "level": item.level, "message": { "text": item.text },
-            "locations": item.locations, "properties": item.properties,
-        }));
+    for audited in circuits {
+        for item in results_of(&audited.outcome) {
+            results.push(item.to_json(&audited.file));
 
-        let title = json!({ "text": item.title });
-        let rule = json!({
-            "id": item.rule, "shortDescription": title, "fullDescription": title,
-            "help": { "text": HELP },
-        });
-        rules.insert(item.title, rule);
-    };
-
-    for finding in &report.findings {
-        let (level, label) = match finding.certainty {
-            Certainty::Confirmed => ("error", ""),
-            Certainty::Suspicion => ("warning", "suspicion: "),
-        };
-        let signal = finding.signal.as_ref();
-        let subject = signal.map_or_else(String::new, |name| format!("{name}: "));
-        add(SarifResult {
-            rule: json!(finding.kind),
-            title: finding.kind.to_string(),
-            level,
-            text: format!("{label}{subject}{}", finding.explanation),
-            locations: location(finding.template.as_ref(), signal),
-            properties: json!(finding),
-        });
+            let title = json!({ "text": item.title });
+            let rule = json!({
+                "id": item.rule, "shortDescription": title, "fullDescription": title,
+                "help": { "text": HELP },
+            });
+            rules.insert(item.title, rule);
+        }
     }
 
-    for gap in &report.gaps {
-        let signal = gap.wire.and_then(|wire| report.names.get(&wire));
-        add(SarifResult {
-            rule: json!("undecided"),
-            title: "not proved".to_owned(),
-            level: "note",
-            text: format!("not proved: {}", gap.rule),
-            locations: location(gap.template.as_ref(), signal),
-            properties: json!(gap),
-        });
-    }
-
-    // Without a result, a service would take the report as a success.
-    if report.timed_out {
-        add(SarifResult {
-            rule: json!("timed_out"),
-            title: "timed out".to_owned(),
-            level: "warning",
-            text: "the time limit has stopped the audit, so findings may be missing".to_owned(),
-            locations: location(None, None),
-            properties: json!({}),
-        });
-    }
-
+    let is_complete =
+        |it: &Audited| matches!(&it.outcome, Outcome::Report(report) if report.is_complete());
     json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
         "version": "2.1.0",
@@ -100,10 +58,62 @@ pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Va
                 "version": env!("CARGO_PKG_VERSION"),
                 "rules": Vec::from_iter(rules.into_values()),
             } },
-            "invocations": [{ "executionSuccessful": !report.timed_out }],
+            "invocations": [{ "executionSuccessful": circuits.iter().all(is_complete) }],
             "results": results,
         }],
     })
+}
+
+/// Returns each finding as an error or a warning, and each undecided place as a note.
+fn results_of(outcome: &Outcome) -> Vec<SarifResult> {
+    // Without a result, a service would take an incomplete audit as a success.
+    let incomplete = |level, text: &str| SarifResult {
+        rule: json!("incomplete"),
+        title: "incomplete audit".to_owned(),
+        level,
+        text: text.to_owned(),
+        signal: None,
+        review: Review::default(),
+        properties: json!({}),
+    };
+    let report = match outcome {
+        Outcome::Report(report) => report,
+        Outcome::Failed { error } => return vec![incomplete("error", error)],
+    };
+
+    let mut results = Vec::new();
+    for finding in &report.findings {
+        let (level, label) = match finding.certainty {
+            Certainty::Confirmed => ("error", ""),
+            Certainty::Suspicion => ("warning", "suspicion: "),
+        };
+        let signal = finding.signal.as_ref();
+        let subject = signal.map_or_else(String::new, |name| format!("{name}: "));
+        results.push(SarifResult {
+            rule: json!(finding.kind),
+            title: finding.kind.to_string(),
+            level,
+            text: format!("{label}{subject}{}", finding.explanation),
+            signal: signal.cloned(),
+            review: finding.review.clone(),
+            properties: json!(finding),
+        });
+    }
+
+    for gap in &report.gaps {
+        results.push(SarifResult {
+            rule: json!("undecided"),
+            title: "not proved".to_owned(),
+            level: "note",
+            text: format!("not proved: {}", gap.rule),
+            signal: gap.wire.and_then(|wire| report.names.get(&wire)).cloned(),
+            review: gap.review.clone(),
+            properties: json!(gap),
+        });
+    }
+
+    results.extend(super::why_incomplete(report).map(|text| incomplete("warning", text)));
+    results
 }
 
 /// One result of a report, with the id and the title of its rule.
@@ -112,46 +122,41 @@ struct SarifResult {
     title: String,
     level: &'static str,
     text: String,
-    locations: Value,
+    signal: Option<String>,
+    review: Review,
     properties: Value,
 }
 
-fn location(
-    template: Option<&String>,
-    signal: Option<&String>,
-    circuit: &Path,
-    sources: &Sources,
-) -> Value {
-    let found = template
-        .zip(signal)
-        .and_then(|(template, signal)| sources.locate(template, signal));
-    let (file, line) = found.unwrap_or_else(|| (circuit.to_owned(), 1));
+impl SarifResult {
+    /// Returns the result. Without a location, it points to the first line of `circuit`.
+    fn to_json(&self, circuit: &str) -> Value {
+        let (file, line) = match &self.review.location {
+            Some(Location { file, line }) => (file.as_str(), *line),
+            None => (circuit, 1),
+        };
+        let logical = |name| json!({ "fullyQualifiedName": name, "kind": "variable" });
+        let suppression = |reason| json!({ "kind": "external", "justification": reason });
 
-    let logical = signal.map(|name| json!({ "fullyQualifiedName": name, "kind": "variable" }));
-    json!([{
-        "physicalLocation": { "artifactLocation": { "uri": uri(&file) }, "region": { "startLine": line } },
-        "logicalLocations": Vec::from_iter(logical),
-    }])
+        json!({
+            "ruleId": self.rule, "level": self.level, "message": { "text": self.text },
+            "locations": [{
+                "physicalLocation": { "artifactLocation": { "uri": uri(file) }, "region": { "startLine": line } },
+                "logicalLocations": Vec::from_iter(self.signal.iter().map(logical)),
+            }],
+            "suppressions": Vec::from_iter(self.review.accepted.iter().map(suppression)),
+            "properties": self.properties,
+        })
+    }
 }
 
-/// Returns the path as a URI, relative to the working directory if the file is inside it.
-fn uri(file: &Path) -> String {
-    let absolute = file.canonicalize().unwrap_or_else(|_| file.to_owned());
-    let directory = std::env::current_dir().unwrap_or_default();
-    let path = absolute.strip_prefix(directory).unwrap_or(&absolute);
-
+fn uri(path: &str) -> String {
     let escaped = |byte: &u8| match *byte {
         byte if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) => char::from(byte).into(),
         byte => format!("%{byte:02X}"),
     };
-    let text: String = path
-        .as_os_str()
-        .as_encoded_bytes()
-        .iter()
-        .map(escaped)
-        .collect();
+    let text: String = path.as_bytes().iter().map(escaped).collect();
 
-    if path.is_absolute() {
+    if Path::new(path).is_absolute() {
         format!("file://{text}")
     } else {
         text

@@ -70,9 +70,11 @@ pub(crate) fn run(
         open_results: &audit.open_results,
         unused_inputs: &audit.unused_inputs,
     })?;
-    Ok(CommandStatus::from_accepted(
-        audit.verdict != Verdict::Underconstrained,
-    ))
+    Ok(match audit.verdict {
+        Verdict::Underconstrained => CommandStatus::Rejected,
+        Verdict::Determined if input.is_some() => CommandStatus::Done,
+        Verdict::Determined | Verdict::Undecided => CommandStatus::Undecided,
+    })
 }
 
 /// Audits a program without inputs, and prints a warning to standard error unless the inputs
