@@ -133,7 +133,10 @@ impl<'a> Amounts<'a> {
         }
 
         let itself = LinearCombination::wire(wire);
-        let is_factor = |lc: &LinearCombination| matches!(*lc.as_slice(), [(it, _)] if self.sums.contains_key(&it) || facts.is_bit(it));
+        let is_factor = |lc: &LinearCombination| match *lc.as_slice() {
+            [(factor, _)] => self.sums.contains_key(&factor) || facts.is_bit(factor),
+            _ => false,
+        };
         let is_product = match self.flow.definition(wire) {
             Some(Relation::Linear(lc)) => {
                 let has_amounts = self
@@ -177,7 +180,13 @@ impl<'a> Amounts<'a> {
             return None;
         }
 
-        let [added, subtracted] = sides(sum);
+        // `x - bit * x` is a selection, not a payment.
+        let [added, mut subtracted] = sides(sum);
+        let is_added = |source| !added.coefficient(source).is_zero();
+        subtracted.retain(|(it, _)| {
+            !self.flow.is_selection(*it) || !self.flow.sources(*it).any(is_added)
+        });
+
         let mut suspects = Vec::new();
         if added.as_constant().is_none() && !subtracted.is_empty() {
             suspects.push(wire);

@@ -94,7 +94,8 @@ impl<'a> Flow<'a> {
 
         // Ordinary logic on bits reaches high degrees too, but not those of SHA-256.
         let is_hash = |(wire, degree)| {
-            degree == u64::MAX || degree >= HASH_DEGREE && !self.analysis.facts.is_bit(wire)
+            let has_range = self.analysis.facts.ranges.get(wire).is_some();
+            degree >= if has_range { u64::MAX } else { HASH_DEGREE }
         };
         (0..).zip(degrees).map(is_hash).collect()
     }

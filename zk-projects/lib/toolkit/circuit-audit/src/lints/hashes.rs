@@ -9,6 +9,9 @@ use crate::Analysis;
 use crate::report::{Finding, FindingKind};
 use crate::system::Relation;
 
+/// Largest number of terms in a number whose bits are a range check. The sums in SHA-256 have more.
+const MAX_CHECKED_TERMS: usize = 8;
+
 const EXPLANATION: &str = "no assertion and no public signal depends on this hash or key, so the prover can compute it from any values: compare it with a public input, or make it an output";
 
 /// Returns a finding for the last hash of each unused part of the circuit.
@@ -24,7 +27,10 @@ pub(crate) fn unchecked(flow: &Flow<'_>) -> Vec<Finding> {
     let is_used = flow.upstream(is_checked, |_| true);
     let mut is_unreported = flow.hashes(|wire| !is_used[wire as usize]);
 
-    let is_copy = |wire| matches!(flow.definition(wire), Some(Relation::Linear(lc)) if lc.equal_wires().is_some());
+    let is_copy = |wire| match flow.definition(wire) {
+        Some(Relation::Linear(lc)) => lc.equal_wires().is_some(),
+        _ => false,
+    };
     let mut findings = Vec::new();
     for &hash in gaps.order.iter().rev() {
         if !is_unreported[hash as usize] || is_copy(hash) || unique.harmless.contains(&hash) {
@@ -51,7 +57,8 @@ fn asserted_wires(flow: &Flow<'_>) -> HashSet<u32> {
     // A definition only computes its wire, unless it splits a number into bits or inverts it.
     let mut computations = HashSet::new();
     for wire in 0..system.wires {
-        let is_split = facts.is_bit(wire) && !flow.sources(wire).all(|it| facts.is_bit(it));
+        let numbers = flow.sources(wire).filter(|it| !facts.is_bit(*it));
+        let is_split = facts.is_bit(wire) && (1..=MAX_CHECKED_TERMS).contains(&numbers.count());
         let is_inverse = |relation: &Relation| relation.parts().c.as_constant().is_some();
         if !is_split && !flow.definition(wire).is_some_and(is_inverse) {
             computations.extend(flow.definitions[wire as usize]);

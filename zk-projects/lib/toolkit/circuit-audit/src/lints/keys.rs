@@ -44,15 +44,18 @@ fn second_secret(
     search.solver.allow_work(WORK_NEAR);
     let old = search.value(secret);
 
-    // The key is among the wires that an unrelated secret changes. If the circuit refuses that
-    // secret, for example because the key is signed, then every accepted secret has the same key.
+    // A key stays although an unrelated secret changes it. If the circuit refuses that secret, for
+    // example because the key is signed, a key stays although a hash that it comes from changes.
     let unrelated = search.with_value(secret, old + Fr::ONE);
     let keeps_key = |changes: &[Change], may_be_key: &dyn Fn(u32) -> bool| {
         let is_kept = |wire| changes.binary_search_by_key(&wire, |it| it.wire).is_err();
-        let is_kept_key = |it: &Change| may_be_key(it.wire) && is_kept(it.wire) && is_random(it);
-        unrelated
-            .as_ref()
-            .is_none_or(|all| all.iter().any(is_kept_key))
+        let is_kept_key = |wire| may_be_key(wire) && is_kept(wire);
+        let is_changed_hash = |wire: u32| flow.is_hash[wire as usize] && !is_kept(wire);
+        match &unrelated {
+            Some(all) => all.iter().any(|it| is_kept_key(it.wire) && is_random(it)),
+            None => (0..system.own_wires)
+                .any(|it| is_kept_key(it) && flow.sources(it).any(is_changed_hash)),
+        }
     };
     let is_visible = |change: &Change| system.is_public(change.wire) && is_random(change);
     let finding = |text| {
