@@ -89,12 +89,9 @@ fn source_file_gets_two_witnesses_and_a_sarif_report() {
 
     done(at, "setup build/my.r1cs");
     let [first, second] = [1, 2].map(|number| -> Value {
-        done(
-            at,
-            &format!("groth16 prove keys/my.zkey {number}.wtns --out proof"),
-        );
-        done(at, "verify build/my.r1cs");
-        json(&fs::read_to_string(at.join("proof/public.json")).unwrap())
+        done(at, &format!("groth16 prove keys/my.zkey {number}.wtns"));
+        done(at, "groth16 verify keys");
+        json(&fs::read_to_string(at.join("public.json")).unwrap())
     });
     assert_ne!(first, second);
 }
@@ -136,7 +133,7 @@ fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
     // This command compiles the circuit, and stops before the search.
     let error = ends_with(2, at, "audit my.circom --out . --input none.json");
     assert!(error.contains("none.json"), "{error}");
-    done(at, "groth16 witness my_js/my.wasm deep.json deep.wtns");
+    done(at, "wtns calculate my_js/my.wasm deep.json deep.wtns");
     let error = ends_with(2, at, "audit my.r1cs --input endless.json --time-limit 1");
     assert!(error.contains("stopped the witness program"), "{error}");
 }

@@ -403,7 +403,15 @@ impl<'a> Patterns<'a> {
 fn distinct(mut findings: Vec<Finding>) -> Vec<Finding> {
     findings.sort_by_key(|finding| (finding.kind, finding.witness.is_none()));
     let mut seen = BTreeSet::new();
-    findings.retain(|it| it.wires.is_empty() || seen.insert((it.wires[0], it.explanation.clone())));
+    findings.retain(|finding| {
+        let Some(&wire) = finding.wires.first() else {
+            return true;
+        };
+        // Each sum in which an amount wraps around needs its own review.
+        let sum =
+            (finding.kind == FindingKind::WrappingAmount).then(|| finding.constraints.clone());
+        seen.insert((wire, finding.explanation.clone(), sum))
+    });
     findings
 }
 

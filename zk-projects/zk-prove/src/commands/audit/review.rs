@@ -143,15 +143,12 @@ impl<'a> SourceMap<'a> {
             );
         }
 
-        for (
-            Group {
+        for (group, (mut members, reviews)) in groups {
+            let Group {
                 class,
                 signal,
                 code,
-            },
-            (mut members, reviews),
-        ) in groups
-        {
+            } = group;
             members.sort();
             let digest = hex::encode(&keccak256(code + &members.join("\n"))[..DIGEST_BYTES]);
             for review in reviews {

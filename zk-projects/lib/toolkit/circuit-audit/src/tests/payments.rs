@@ -44,6 +44,18 @@ fn change_needs_a_check_that_covers_all_payments() {
 }
 
 #[test]
+fn each_subtraction_of_an_amount_is_a_finding() {
+    let mut circuit = Circuit::new(&[0, 0], &[10, 20, 3]);
+    let paid = 5;
+    commit(&mut circuit, &minus(&wire(3), &wire(paid)), 1);
+    commit(&mut circuit, &minus(&wire(4), &wire(paid)), 2);
+
+    let mut findings = found(&circuit);
+    findings.retain(|(_, wire)| *wire == paid);
+    assert_eq!(findings, [(WrappingAmount, paid); 2]);
+}
+
+#[test]
 fn each_part_of_a_note_needs_a_small_range() {
     for (bits, overflows) in [(16, false), (253, true)] {
         let mut circuit = Circuit::new(&[0, 0], &[10, 3, 7]);
