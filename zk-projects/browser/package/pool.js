@@ -7,7 +7,8 @@ import { runJob } from "./jobs.js";
 const MAX_WORKERS = 16;
 
 const WebWorker = globalThis.Worker;
-const NodeWorker = WebWorker ? undefined : builtin("worker_threads")?.Worker;
+// A page in Electron can have the modules of Node.js, but not its workers.
+const NodeWorker = globalThis.process?.type === "renderer" ? undefined : builtin("worker_threads")?.Worker;
 const cores = builtin("os")?.availableParallelism() ?? globalThis.navigator?.hardwareConcurrency ?? 2;
 
 /** Lends each of its items to one task at a time. Tasks wait in the order of their arrival. */

@@ -9,7 +9,7 @@
 //! ```
 
 use alloy_primitives::{Address, Bytes, U256};
-use alloy_sol_types::{SolCall, SolValue};
+use alloy_sol_types::SolCall;
 use rollup::operation::Operation;
 use rollup::settlement::{OPERATOR, Replay, Settlement};
 use smart_contracts::abi::Aggregator::{BatchNotProved, NotOperator, settleCall, verifyCall};

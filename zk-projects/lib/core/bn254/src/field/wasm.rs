@@ -88,9 +88,9 @@ fn sum_of_products<M: MontConfig<4>, const N: usize>(pairs: [(&Limbs, &Limbs); N
 /// Adds all products `a[i] * b[j]` with `i + j = column` to `sum`.
 #[inline(always)]
 fn add_column(mut sum: u64, a: &Limbs, b: &Limbs, column: usize) -> u64 {
-    for index in 0..LIMBS {
+    for (index, limb) in a.iter().enumerate() {
         if let Some(other) = b.get(column.wrapping_sub(index)) {
-            sum += a[index] * other;
+            sum += limb * other;
         }
     }
     sum
