@@ -32,7 +32,8 @@ pub(super) struct Deploy {
     /// N is 2 to 4. Needs the separate program zk-prove-halo2
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=4), conflicts_with_all = ["batch_size", "keys"])]
     aggregate: Option<u8>,
-    /// Powers of tau for --aggregate, of size 2^20 or more. Default: insecure ones
+    /// Prepared powers of tau for --aggregate, of size 2^19 for N = 2 and larger for more.
+    /// Default: insecure ones
     #[arg(long, value_name = "FILE", requires = "aggregate", conflicts_with_all = ["batch_size", "keys"])]
     ptau: Option<PathBuf>,
     /// Time that the operator has for a request, at most 30d. After it, users can freeze the

@@ -150,7 +150,7 @@ fn proof_is_refused_on_another_chain() {
 fn batch_needs_the_operator_and_the_aggregate() {
     let mut scene = Scene::new();
     let honest = scene.honest.clone();
-    assert_reverts(scene.send(Address::repeat_byte(8), &honest), &NotOperator);
+    assert_reverts(scene.send(Address::repeat_byte(9), &honest), &NotOperator);
 
     let direct = scene
         .chain

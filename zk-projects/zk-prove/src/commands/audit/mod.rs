@@ -45,7 +45,7 @@ Examples:
   zk-prove audit target/my.json --input Prover.toml
 
 Exit codes:
-  0  all signals are proved to be unique and nothing was found, apart from accepted results
+  0  no finding and no undecided place, apart from accepted ones
   1  a fault or a suspicion
   2  an error, such as a circuit that does not compile
   4  an undecided place, or a search that could not run or finish
