@@ -141,6 +141,8 @@ fn results_replace_only_files_of_their_own_kind() {
         assert!(ends_with(1, at, command).contains("not overwritten"));
     }
 
+    ends_with(2, at, "groth16 prove final.zkey witness.wtns same same");
+
     let piped = done(
         at,
         "groth16 fullProve input.json circuit.wasm final.zkey /dev/fd/1 -v",
