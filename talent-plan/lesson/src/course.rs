@@ -1,7 +1,8 @@
 //! The files of the course: pages, starters and solutions.
 
-use std::fs;
-use std::io;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -57,21 +58,19 @@ pub fn hours(page: &str) -> Option<u32> {
     }
 }
 
-/// Copies the starter of the series of `lesson` to `target`, and then the solutions of the lessons
-/// in `solved`.
+/// Text files by their relative paths.
+pub type Files = BTreeMap<PathBuf, String>;
+
+/// Returns the starter of the series of `lesson`, with the solutions of the lessons in `solved`.
 ///
 /// A file of a later solution replaces the file of the same name. `language` is the name of a
-/// directory, such as `python`.
+/// directory, such as `python`. Several series can share a starter, in which `{{series}}` stands
+/// for their names.
 ///
 /// # Errors
 ///
-/// Fails before it copies anything if the course does not have these files in this language.
-pub fn copy(
-    lesson: &Lesson,
-    solved: &[&Lesson],
-    language: &str,
-    target: &Path,
-) -> Result<(), Error> {
+/// Fails if the course does not have these files in this language.
+pub fn files(lesson: &Lesson, solved: &[&Lesson], language: &str) -> Result<Files, Error> {
     let mut parts = vec![(
         format!("starters/{}", lesson.series),
         format!("lesson {} has no starter", lesson.name),
@@ -91,10 +90,15 @@ pub fn copy(
         sources.push(part.join(language));
     }
 
-    for source in sources {
-        copy_directory(&source, target)?;
+    let mut files = read_files(sources)?;
+    for text in files.values_mut() {
+        *text = text.replace("{{series}}", lesson.series);
     }
-    Ok(())
+    if files.contains_key(Path::new("Cargo.toml")) {
+        let test = fs::read_to_string(path("starters/stages.rs")?)?;
+        files.insert("tests/stages.rs".into(), test);
+    }
+    Ok(files)
 }
 
 /// Returns the languages of a starter or a solution, sorted.
@@ -102,7 +106,7 @@ pub fn languages(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.file_type()?.is_dir() {
+        if entry.path().is_dir() {
             names.push(entry.file_name().to_string_lossy().into_owned());
         }
     }
@@ -110,16 +114,34 @@ pub fn languages(directory: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-fn copy_directory(source: &Path, target: &Path) -> io::Result<()> {
-    fs::create_dir_all(target)?;
-    for entry in fs::read_dir(source)? {
-        let entry = entry?;
-        let target = target.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_directory(&entry.path(), &target)?;
-        } else {
-            fs::copy(entry.path(), target)?;
+/// Reads all files below `directories`. Of two files with the same relative path, the later one
+/// counts.
+pub(crate) fn read_files(directories: impl IntoIterator<Item = PathBuf>) -> Result<Files, Error> {
+    let mut files = Files::new();
+    for top in directories {
+        let mut unread = vec![top.clone()];
+        while let Some(directory) = unread.pop() {
+            for entry in fs::read_dir(directory)? {
+                let path = entry?.path();
+                if path.is_dir() {
+                    unread.push(path);
+                } else if let Ok(text) = String::from_utf8(fs::read(&path)?) {
+                    // Other files are outputs, which a build in the clone has left.
+                    files.insert(path.strip_prefix(&top)?.to_owned(), text);
+                }
+            }
         }
+    }
+    Ok(files)
+}
+
+/// Creates `files` below `target`. Fails if one of them exists.
+pub(crate) fn write_files(files: &Files, target: &Path) -> Result<(), Error> {
+    for (name, text) in files {
+        let path = target.join(name);
+        fs::create_dir_all(path.with_file_name(""))
+            .and_then(|()| File::create_new(&path)?.write_all(text.as_bytes()))
+            .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
     }
     Ok(())
 }

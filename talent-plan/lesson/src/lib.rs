@@ -4,15 +4,17 @@
 //! what it can see from outside. If the program is wrong, the stage returns a [`Failure`] with
 //! commands that show the mistake without this tool.
 //!
-//! The files for learners are in the directories `starters` and `solutions` of the course.
+//! The files for learners are in the directories `starters`, `solutions` and `portfolios` of the
+//! course.
 
 pub mod course;
 mod diagram;
 mod hint;
 mod json_lines;
 pub mod lessons;
+pub mod portfolio;
 mod process;
-pub mod repository;
+pub mod project;
 pub mod run;
 mod stage;
 mod strace;

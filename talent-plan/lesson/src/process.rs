@@ -41,7 +41,7 @@ impl Program {
     /// A word that names a file or a directory in `base` becomes an absolute path. As in a shell,
     /// this holds for the first word only if it contains a slash.
     pub fn new(words: &[impl AsRef<str>], base: &Path) -> Option<Self> {
-        let absolute = |(index, word): (usize, &str)| match std::path::absolute(base.join(word)) {
+        let absolute = |(index, word): (usize, &str)| match resolve(base, word) {
             Ok(path) if path.exists() && !word.is_empty() && (index > 0 || word.contains('/')) => {
                 path.to_string_lossy().into_owned()
             }
@@ -115,6 +115,14 @@ impl fmt::Display for Program {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words: Vec<_> = self.words.iter().map(|word| quote(word)).collect();
         formatter.write_str(&words.join(" "))
+    }
+}
+
+/// Returns the absolute path that `word` has in the directory `base`, without a leading `..`.
+fn resolve(base: &Path, word: &str) -> io::Result<PathBuf> {
+    match word.strip_prefix("../") {
+        Some(rest) => resolve(&base.join("..").canonicalize()?, rest),
+        None => std::path::absolute(base.join(word)),
     }
 }
 

@@ -26,8 +26,8 @@ pub struct Lesson {
     pub title: &'static str,
     /// The file name of the page.
     pub page: &'static str,
-    /// The name of its directory in `starters`. In the lessons of one series, the learner extends
-    /// the same program.
+    /// The name of its directory in `starters` and in a portfolio. In the lessons of one series,
+    /// the learner extends the same program.
     pub series: &'static str,
     /// The stages, in the order in which a learner passes them.
     pub stages: &'static [Stage],
@@ -95,6 +95,11 @@ impl Lesson {
         self.of_series()
             .take_while(|other| other.name != self.name)
             .collect()
+    }
+
+    /// Returns the lessons of the same series, up to and including this one.
+    pub fn with_earlier(&'static self) -> Vec<&'static Lesson> {
+        [self.earlier(), vec![self]].concat()
     }
 
     /// Returns the next lesson of the same series.

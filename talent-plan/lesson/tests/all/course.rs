@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use lesson::repository::{DONE, Repository};
+use lesson::project::{DONE, Project};
 use lesson::{course, lessons};
 use serde_json::{Value, json};
 
@@ -110,15 +110,13 @@ fn pace_and_tracks_change_the_calendar() {
 }
 
 #[test]
-fn progress_comes_from_the_repositories() {
+fn progress_comes_from_the_projects() {
     let home = tempfile::tempdir().unwrap();
     let [first, second] = ["1", "2"].map(|name| lessons::find(name).unwrap());
     let store = home.path().join("course/store");
-    let mut repository = Repository::create(&store, second, &[], "empty").unwrap();
-    repository
-        .save_progress("2", second.stages[2].name)
-        .unwrap();
-    Repository::create(&home.path().join("again"), first, &[], "empty").unwrap();
+    let mut project = Project::create(&store, second, &[], "empty").unwrap();
+    project.save_progress("2", second.stages[2].name).unwrap();
+    Project::create(&home.path().join("again"), first, &[], "empty").unwrap();
 
     // `counts` holds the passed stages of lessons 1 and 2.
     let assert_passed = |directory: &Path, arguments: &[&str], counts: [usize; 2]| {
@@ -137,7 +135,7 @@ fn progress_comes_from_the_repositories() {
     assert_passed(home.path(), &["course", "again"], [all, 2]);
 
     // A subdirectory belongs to the repository around it.
-    repository.save_progress("2", DONE).unwrap();
+    project.save_progress("2", DONE).unwrap();
     fs::create_dir(store.join("src")).unwrap();
     assert_passed(&store.join("src"), &[], [all, second.stages.len()]);
 
@@ -151,7 +149,7 @@ fn list_shows_ticks_and_the_current_lesson() {
     let home = tempfile::tempdir().unwrap();
     let lesson = |line: &str| run(&root, home.path(), &Vec::from_iter(line.split(' ')));
     let third = lessons::find("3").unwrap();
-    Repository::create(&home.path().join("store"), third, &[], "empty").unwrap();
+    Project::create(&home.path().join("store"), third, &[], "empty").unwrap();
 
     for line in ["done raft-paper", "done txn-paper", "done txn-paper --undo"] {
         assert_eq!(lesson(line).0, 0, "{line}");

@@ -3,5 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod course;
-mod repository;
+mod demos;
+mod project;
 mod solutions;

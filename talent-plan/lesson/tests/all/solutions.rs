@@ -8,14 +8,14 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
 
-use lesson::repository::Repository;
+use lesson::project::Project;
 use lesson::{Hint, Lesson, Process, Program, Stop, course, lessons, run};
 use serde::Deserialize;
 use tempfile::TempDir;
 
 /// If this variable is set, the tests run the part of each lesson that CI has time for. Otherwise
 /// they run only the first lesson.
-const FULL: &str = "KEYPROOF_FULL_TESTS";
+pub(crate) const FULL: &str = "KEYPROOF_FULL_TESTS";
 
 /// If this variable is set, the tests check everything: the starters and solutions in all
 /// languages, all bugs, and that each bug passes the stages before its own.
@@ -80,8 +80,8 @@ fn bugs(lesson: &Lesson) -> Bugs {
 
 /// Puts circom where `npm install` would put it. Node.js does not optimise the compiler, which
 /// halves the time for a small circuit.
-fn install_circom(repository: &Path) {
-    let directory = repository.join("node_modules/.bin");
+fn install_circom(project: &Path) {
+    let directory = project.join("node_modules/.bin");
     fs::create_dir_all(&directory).expect("a writable directory");
     let script = format!(
         "#!/bin/sh\nexec node --liftoff-only {} \"$@\"",
@@ -101,11 +101,21 @@ enum Version<'a> {
     WithBug(&'a Bug),
 }
 
-/// Creates a repository with this version of the program.
-fn create(directory: &Path, lesson: &'static Lesson, language: &str, version: Version<'_>) {
-    let mut solved = lesson.earlier();
-    solved.extend((!matches!(version, Version::Starter)).then_some(lesson));
-    Repository::create(directory, lesson, &solved, language).expect("a repository");
+/// Creates a repository with this version of the program. Returns the directory of the project.
+fn create(
+    repository: &Path,
+    lesson: &'static Lesson,
+    language: &str,
+    version: Version<'_>,
+) -> PathBuf {
+    let solved = match version {
+        Version::Starter => lesson.earlier(),
+        _ => lesson.with_earlier(),
+    };
+    let directory = Project::create(repository, lesson, &solved, language)
+        .unwrap()
+        .directory;
+
     if let Version::WithBug(Bug { file, old, new, .. }) = version {
         let path = directory.join(file);
         let source = fs::read_to_string(&path).expect("the file of the bug");
@@ -113,6 +123,7 @@ fn create(directory: &Path, lesson: &'static Lesson, language: &str, version: Ve
         assert_eq!(source.matches(old).count(), 1, "{name}, {file}: {old}");
         fs::write(path, source.replace(old, new)).expect("a writable file");
     }
+    directory
 }
 
 /// Builds a version of the program of `lesson`. Returns `None` if the compiler or interpreter is
@@ -139,55 +150,84 @@ fn build(
         return None;
     }
     let directory = tempfile::tempdir().expect("a temporary directory");
-    create(directory.path(), lesson, language, version);
+    let project = create(directory.path(), lesson, language, version);
     if language == "circom" {
-        install_circom(directory.path());
+        install_circom(&project);
     } else if language == "noir" {
         let modules = directory.path().join("node_modules");
         fs::create_dir(&modules).expect("a new directory");
         std::os::unix::fs::symlink(NOIR, modules.join("@noir-lang")).expect("a new link");
     }
     // With -S, Python starts faster, and finds only its standard library.
-    let settings = directory.path().join("lesson.toml");
+    let settings = project.join("lesson.toml");
     let text = fs::read_to_string(&settings).expect("the settings");
     fs::write(
         settings,
         text.replace(r#"["python3","#, r#"["python3", "-S","#),
     )
     .expect("a writable file");
-    let repository = Repository::open(directory.path()).expect("a repository");
-    let program = repository.build().expect("the program builds");
+    let project = Project::open(&project).expect("a project");
+    let program = project.build().expect("the program builds");
     Some((directory, program))
 }
 
-/// Builds a Rust program. All such programs share a build directory, so each dependency is compiled
-/// only once.
+/// Builds a Rust program.
 fn build_rust(lesson: &'static Lesson, version: Version<'_>) -> (TempDir, Program) {
-    let default = || Path::new(env!("CARGO_TARGET_TMPDIR")).join("solutions");
-    let shared = std::env::var_os(BUILD_DIRECTORY).map_or_else(default, PathBuf::from);
-    fs::create_dir_all(&shared).unwrap();
-    // Cargo tells two versions of a program apart only by the times of their files. So no other
-    // build may run between the copying and the building.
-    let lock = fs::File::create(shared.join("lock")).unwrap();
-    lock.lock().unwrap();
-    // The compiler reuses its work on an earlier version only if the path is the same.
-    let place = shared.join("repository");
-    let _ = fs::remove_dir_all(&place);
-    create(&place, lesson, "rust", version);
-    if !place.join("Cargo.lock").exists() {
+    let place = BuildPlace::lock();
+    let project = create(&place.repository, lesson, "rust", version);
+    place.share_builds();
+    let built = Project::open(&project).unwrap().build();
+    built.expect("the program builds");
+
+    // Move the repository away, so that the next build can begin.
+    let directory = tempfile::tempdir_in(place.repository.parent().unwrap()).unwrap();
+    fs::rename(&place.repository, &directory).unwrap();
+    let project = directory
+        .path()
+        .join(project.strip_prefix(&place.repository).unwrap());
+    (
+        directory,
+        Project::open(&project).unwrap().program().unwrap(),
+    )
+}
+
+/// The place in which all Rust solutions are built, so that each dependency is compiled only once.
+pub(crate) struct BuildPlace {
+    /// The path for the repository. The compiler reuses its work on an earlier version only if the
+    /// path is the same.
+    pub repository: PathBuf,
+    /// Cargo tells two versions of a program apart only by the times of their files. So no other
+    /// build may run between the copying and the building.
+    _lock: fs::File,
+}
+
+impl BuildPlace {
+    /// Waits until the place is free, and removes the last repository.
+    pub(crate) fn lock() -> Self {
+        let default = || Path::new(env!("CARGO_TARGET_TMPDIR")).join("solutions");
+        let shared = std::env::var_os(BUILD_DIRECTORY).map_or_else(default, PathBuf::from);
+        fs::create_dir_all(&shared).unwrap();
+        let lock = fs::File::create(shared.join("lock")).unwrap();
+        lock.lock().unwrap();
+
+        let repository = shared.canonicalize().unwrap().join("repository");
+        let _ = fs::remove_dir_all(&repository);
+        Self {
+            repository,
+            _lock: lock,
+        }
+    }
+
+    /// Lets the new repository use the shared build directory, and our versions of dependencies.
+    pub(crate) fn share_builds(&self) {
         // A new release of a dependency must not change the result of the test.
         let versions = course::root().unwrap().join("Cargo.lock");
-        fs::copy(versions, place.join("Cargo.lock")).unwrap();
+        fs::copy(versions, self.repository.join("Cargo.lock")).unwrap();
+
+        let settings = self.repository.join(".cargo");
+        fs::create_dir(&settings).unwrap();
+        fs::write(settings.join("config.toml"), "build.build-dir = '../build'").unwrap();
     }
-    let config = place.join(".cargo/config.toml");
-    fs::create_dir(place.join(".cargo")).unwrap();
-    fs::write(config, "build.build-dir = '../build'").unwrap();
-    let built = Repository::open(&place).unwrap().build();
-    built.expect("the program builds");
-    let directory = tempfile::tempdir_in(shared).unwrap();
-    fs::rename(place, &directory).unwrap();
-    let repository = Repository::open(directory.path()).unwrap();
-    (directory, repository.program().unwrap())
 }
 
 /// Returns the languages in which the solution and the starter of `lesson` are tested.

@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use lesson::lessons::server::{Connection, Server, bulk, request};
-use lesson::repository::{DONE, Repository};
+use lesson::project::Project;
 use lesson::{Error, Lesson, Process, Program, Status, lessons};
 use serde_json::{Value, json};
 
@@ -68,19 +68,15 @@ const MEASURES: [(&str, &str); 5] = [
 const BAR_WIDTH: f64 = 40.0;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
-    let repository = Repository::current()?.lock()?;
-    let current = repository.current_lesson()?;
-    let mut finished = current.earlier();
-    if repository.stage == DONE {
-        finished.push(current);
-    }
+    let project = Project::of_lesson(lessons::find(LOADS[0].lesson)?)?.lock()?;
+    let finished = project.finished_lessons()?;
     let chosen = arguments.lesson.map_or(finished, |lesson| vec![lesson]);
     let is_chosen = |load: &&Load| chosen.iter().any(|lesson| lesson.name == load.lesson);
     let load = LOADS.iter().rfind(is_chosen).ok_or(
         "`lesson compare` works for milestones 2 to 5; finish milestone 2, or pass one of them with --lesson",
     )?;
 
-    let yours = repository.build()?;
+    let yours = project.build()?;
     let solution = tempfile::tempdir()?;
     let (name, other) = match &arguments.with {
         Some(path) if Path::new(path).is_file() => (
@@ -88,14 +84,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
             Program::new(&[path], Path::new(".")).ok_or("there is no program")?,
         ),
         Some(path) => return Err(format!("{path} is not a file; correct --with").into()),
-        None => ("ours", load.build_solution(&repository, solution.path())?),
+        None => ("ours", load.build_solution(&project, solution.path())?),
     };
 
     // The directory for temporary files may be in memory, where a sync takes no time.
-    fs::create_dir_all(repository.failures())?;
+    fs::create_dir_all(project.failures())?;
     let measure = |program: &Program| {
         eprintln!("Measuring {program} ...");
-        let directory = tempfile::tempdir_in(repository.failures())?;
+        let directory = tempfile::tempdir_in(project.failures())?;
         load.measure(program, directory.path()).map_err(|error| {
             let advice = format!("`lesson --lesson {}` tests your program", load.lesson);
             Error::from(format!("cannot measure {program}: {error}\n{advice}"))
@@ -143,7 +139,7 @@ impl Load {
     }
 
     /// Builds our solution in `directory`, in the language of `yours` if we have it.
-    fn build_solution(&self, yours: &Repository, directory: &Path) -> Result<Program, Error> {
+    fn build_solution(&self, yours: &Project, directory: &Path) -> Result<Program, Error> {
         let has = |file| yours.directory.join(file).exists();
         let language = match (has("Cargo.toml"), has("go.mod")) {
             (true, _) => "rust",
@@ -152,8 +148,7 @@ impl Load {
         };
 
         let lesson = lessons::find(self.lesson)?;
-        let solved = [lesson.earlier(), vec![lesson]].concat();
-        Repository::create(directory, lesson, &solved, language)?.build()
+        Project::create(directory, lesson, &lesson.with_earlier(), language)?.build()
     }
 
     fn describe(&self) -> String {

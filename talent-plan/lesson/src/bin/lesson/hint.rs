@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use lesson::repository::{Repository, replace_file};
+use lesson::project::{FAILURES, Project, replace_file};
 use lesson::{Error, Hint};
 use serde::{Deserialize, Serialize};
 
@@ -29,39 +29,41 @@ struct Saved<Text> {
     stage: String,
 }
 
-fn path(repository: &Repository) -> PathBuf {
-    repository.failures().join("hint.json")
+fn path(project: &Project) -> PathBuf {
+    // A portfolio has one hint, so `lesson hint` works in all its directories.
+    project.repository().join(FAILURES).join("hint.json")
 }
 
-fn load(repository: &Repository) -> Option<Saved<String>> {
-    serde_json::from_slice(&fs::read(path(repository)).ok()?).ok()
+fn load(project: &Project) -> Option<Saved<String>> {
+    serde_json::from_slice(&fs::read(path(project)).ok()?).ok()
 }
 
 /// Saves the hint for `lesson hint`, or removes it if nothing failed. If the hint is the same as
 /// before, the level stays.
-pub(crate) fn save(repository: &Repository, hint: Option<(Hint, String)>) -> Result<(), Error> {
-    match (hint, load(repository)) {
+pub(crate) fn save(project: &Project, hint: Option<(Hint, String)>) -> Result<(), Error> {
+    fs::create_dir_all(path(project).with_file_name(""))?;
+    match (hint, load(project)) {
         (Some((hint, stage)), Some(saved))
             if saved.hint.question == hint.question && saved.stage == stage => {}
         (Some((hint, stage)), _) => replace_file(
-            &path(repository),
+            &path(project),
             &serde_json::to_vec(&Saved {
                 hint,
                 level: 0,
                 stage,
             })?,
         )?,
-        (None, Some(_)) => fs::remove_file(path(repository))?,
+        (None, Some(_)) => fs::remove_file(path(project))?,
         (None, None) => {}
     }
     Ok(())
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
-    let repository = Repository::current()?;
-    let mut saved = load(&repository).ok_or("no stage has failed; run `lesson` first")?;
+    let project = Project::current()?;
+    let mut saved = load(&project).ok_or("no stage has failed; run `lesson` first")?;
     saved.level = arguments.level.unwrap_or(saved.level.min(2) + 1);
-    replace_file(&path(&repository), &serde_json::to_vec(&saved)?)?;
+    replace_file(&path(&project), &serde_json::to_vec(&saved)?)?;
 
     let mut stdout = command_line::stdout();
     writeln!(

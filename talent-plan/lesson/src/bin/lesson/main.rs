@@ -29,7 +29,7 @@ struct Arguments {
 
 const EXAMPLES: &str = "\
 Examples:
-  lesson new my-store              create a repository for the first lesson
+  lesson new my-database           create a repository for the first lesson
   lesson                           test the program in the current directory
   lesson --watch                   test it again after each change
   lesson --lesson 2 -- ./my-kvs    test a program without a repository
@@ -40,6 +40,8 @@ Exit codes: 0 all stages passed, 1 a stage failed, 2 a stage could not run or an
 enum Command {
     /// Create a repository with a program to start from
     New(new::Arguments),
+    /// Add the next program to your portfolio, or return to an earlier one
+    Start(new::StartArguments),
     /// Show a hint for the last failure: first a question, then the idea, then the solution
     Hint(hint::Arguments),
     /// Measure your store and the project's under the same load
@@ -63,11 +65,12 @@ fn main() -> ExitCode {
     lesson::course::set_fallback(embedded::unpack);
 
     let result =
-        lesson::repository::check_current_directory().and_then(|()| match arguments.command {
+        lesson::project::check_current_directory().and_then(|()| match arguments.command {
             None if arguments.test.program.is_empty() && repair::is_in_copy() => repair::check(),
             None => test::run(&arguments.test),
             Some(Command::Hint(_)) if repair::is_in_copy() => repair::hint(),
             Some(Command::New(arguments)) => new::run(&arguments),
+            Some(Command::Start(arguments)) => new::start(&arguments),
             Some(Command::Hint(arguments)) => hint::run(&arguments),
             Some(Command::Compare(arguments)) => compare::run(&arguments),
             Some(Command::Story(arguments)) => story::run(&arguments),

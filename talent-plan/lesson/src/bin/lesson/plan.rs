@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use lesson::repository::{DONE, Repository, replace_file};
+use lesson::project::{DONE, Project, replace_file};
 use lesson::{Error, course, lessons};
 use serde::{Deserialize, Serialize};
 
@@ -101,8 +101,8 @@ struct Progress {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
-    let repositories = repositories(&arguments.directories)?;
-    let mut items = load_with_progress(&repositories)?;
+    let projects = projects(&arguments.directories)?;
+    let mut items = load_with_progress(&projects)?;
     items.retain(|item| arguments.track.is_empty() || arguments.track.contains(&item.track));
 
     let mut hours_before = 0;
@@ -121,15 +121,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     } else {
         write_calendar(&mut stdout, &items, arguments.hours)?;
         write_summary(&mut stdout, &items, arguments.hours)?;
-        write_progress(&mut stdout, &items, &repositories)?;
+        write_progress(&mut stdout, &items, &projects)?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prints one line for each month.
 pub(crate) fn list(arguments: &ListArguments) -> Result<ExitCode, Error> {
-    let repositories = repositories(&arguments.directories)?;
-    let items = load_with_progress(&repositories)?;
+    let projects = projects(&arguments.directories)?;
+    let items = load_with_progress(&projects)?;
 
     let mut stdout = command_line::stdout();
     for month in items.chunk_by(|a, b| a.month == b.month) {
@@ -146,7 +146,7 @@ pub(crate) fn list(arguments: &ListArguments) -> Result<ExitCode, Error> {
         stdout,
         "\n`lesson plan` shows titles and pages. `lesson done NAME` ticks off an item with [ ]."
     )?;
-    write_progress(&mut stdout, &items, &repositories)?;
+    write_progress(&mut stdout, &items, &projects)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -188,9 +188,9 @@ fn ticked_items() -> Result<BTreeSet<String>, Error> {
     Ok(text.lines().map(str::to_owned).collect())
 }
 
-fn load_with_progress(repositories: &[Repository]) -> Result<Vec<Item>, Error> {
+fn load_with_progress(projects: &[Project]) -> Result<Vec<Item>, Error> {
     let mut items = load()?;
-    let passed = passed_stages(repositories)?;
+    let passed = passed_stages(projects)?;
     let ticks = ticked_items()?;
 
     for item in &mut items {
@@ -228,12 +228,12 @@ fn load() -> Result<Vec<Item>, Error> {
 
 /// Returns the repositories in and below `directories`. The default is the current repository, or
 /// else the current directory.
-fn repositories(directories: &[PathBuf]) -> Result<Vec<Repository>, Error> {
+fn projects(directories: &[PathBuf]) -> Result<Vec<Project>, Error> {
     let mut found = Vec::new();
     if directories.is_empty() {
         let current = std::env::current_dir()?;
-        let repository = current.ancestors().find(|path| is_repository(path));
-        search(repository.unwrap_or(&current), SEARCH_DEPTH, &mut found)?;
+        let project = current.ancestors().find(|path| is_project(path));
+        search(project.unwrap_or(&current), SEARCH_DEPTH, &mut found)?;
     }
 
     for directory in directories {
@@ -249,15 +249,15 @@ fn repositories(directories: &[PathBuf]) -> Result<Vec<Repository>, Error> {
     Ok(found)
 }
 
-fn is_repository(directory: &Path) -> bool {
+fn is_project(directory: &Path) -> bool {
     directory.join("lesson.toml").is_file()
 }
 
-fn search(directory: &Path, depth: u32, found: &mut Vec<Repository>) -> Result<(), Error> {
+fn search(directory: &Path, depth: u32, found: &mut Vec<Project>) -> Result<(), Error> {
     // A starter has a lesson.toml too, but without progress.
     const SKIPPED: &[&str] = &["starters", "solutions", "target", "node_modules"];
-    if is_repository(directory) {
-        found.push(Repository::open(directory)?);
+    if is_project(directory) {
+        found.push(Project::open(directory)?);
     } else if depth > 0 {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -271,13 +271,13 @@ fn search(directory: &Path, depth: u32, found: &mut Vec<Repository>) -> Result<(
 
 /// Returns the number of passed stages for each lesson. If several repositories have the same
 /// lesson, the highest number counts.
-fn passed_stages(repositories: &[Repository]) -> Result<BTreeMap<&'static str, usize>, Error> {
+fn passed_stages(projects: &[Project]) -> Result<BTreeMap<&'static str, usize>, Error> {
     let mut passed = BTreeMap::new();
-    for repository in repositories {
-        let failed = |error| format!("{}/lesson.toml: {error}", repository.directory.display());
-        let current = lessons::find(&repository.lesson).map_err(failed)?;
-        if repository.stage != DONE {
-            current.stage(&repository.stage).map_err(failed)?;
+    for project in projects {
+        let failed = |error| format!("{}/lesson.toml: {error}", project.directory.display());
+        let current = lessons::find(&project.lesson).map_err(failed)?;
+        if project.stage != DONE {
+            current.stage(&project.stage).map_err(failed)?;
         }
 
         for lesson in current.earlier() {
@@ -287,7 +287,7 @@ fn passed_stages(repositories: &[Repository]) -> Result<BTreeMap<&'static str, u
         let count = current
             .stages
             .iter()
-            .take_while(|stage| stage.name != repository.stage)
+            .take_while(|stage| stage.name != project.stage)
             .count();
         let highest = passed.entry(current.name).or_default();
         *highest = count.max(*highest);
@@ -343,18 +343,14 @@ fn write_summary(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Res
     Ok(())
 }
 
-fn write_progress(
-    out: &mut impl Write,
-    items: &[Item],
-    repositories: &[Repository],
-) -> Result<(), Error> {
+fn write_progress(out: &mut impl Write, items: &[Item], projects: &[Project]) -> Result<(), Error> {
     let lessons = || items.iter().filter_map(|item| Some((item, item.progress?)));
     let passed: usize = lessons().map(|(_, progress)| progress.passed).sum();
     let stages: usize = lessons().map(|(_, progress)| progress.stages).sum();
     writeln!(out, "You have passed {passed} of {stages} stages.")?;
 
     let open = || lessons().filter(|(_, progress)| progress.passed < progress.stages);
-    let is_current = |name: &str| repositories.iter().any(|repo| repo.lesson == name);
+    let is_current = |name: &str| projects.iter().any(|repo| repo.lesson == name);
     let begun = open().find(|(item, _)| is_current(&item.name));
     if let Some((item, _)) = begun.or_else(|| open().next()) {
         writeln!(out, "Your next lesson is {}: {}", item.name, item.page)?;

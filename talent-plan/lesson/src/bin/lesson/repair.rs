@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::SystemTime;
 
-use lesson::repository::{REPAIR_MARKER, fill_new_directory, nearest_file};
+use lesson::project::{REPAIR_MARKER, fill_new_directory, nearest_file};
 use lesson::{Error, course, quote};
 use planted_bugs::{Bug, FOLDER, SEEDS_VARIABLE, TestName, ran_nothing};
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use lesson::repository::Repository;
+use lesson::project::Project;
 use lesson::{Error, Lesson, Stop, Trial, lessons};
 
 #[derive(clap::Args)]
@@ -32,14 +32,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     }
 
     let directory = tempfile::tempdir()?;
-    let repository = if arguments.mine {
-        Repository::current()?.lock()?
+    let project = if arguments.mine {
+        Project::of_lesson(lesson)?.lock()?
     } else {
-        let solved = [lesson.earlier(), vec![lesson]].concat();
-        Repository::create(directory.path(), lesson, &solved, "python")?
+        Project::create(directory.path(), lesson, &lesson.with_earlier(), "python")?
     };
     let trial = Trial {
-        program: repository.build()?,
+        program: project.build()?,
         directory: directory.path().to_owned(),
     };
 

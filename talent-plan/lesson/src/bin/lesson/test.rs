@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use lesson::repository::{DONE, Repository};
+use lesson::portfolio::Outline;
+use lesson::project::{DONE, Project};
 use lesson::run::{self, Report};
 use lesson::{Error, Lesson, Program, Stage, course, lessons};
 
@@ -49,15 +50,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     }
 
     let build = || -> Result<_, Error> {
-        let repository = Repository::current()?.lock()?;
-        Ok((repository.build()?, repository))
+        let project = arguments
+            .lesson
+            .map_or_else(Project::current, Project::of_lesson)?
+            .lock()?;
+        Ok((project.build()?, project))
     };
-    let test = |(program, repository)| test_repository(arguments, repository, &program);
+    let test = |(program, project)| test_project(arguments, project, &program);
     if !arguments.watch {
         return test(build()?);
     }
 
-    let directory = Repository::current()?.directory;
+    let directory = Project::current()?.repository().to_owned();
     let mut changes = Changes::default();
     loop {
         let before = read_texts(&sources(&directory));
@@ -81,7 +85,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
 }
 
 /// Extensions of source code. JavaScript is missing, because compilers write it.
-const CODE_EXTENSIONS: &[&str] = &["c", "circom", "cpp", "go", "java", "nr", "py", "rs", "ts"];
+const CODE_EXTENSIONS: &[&str] = &[
+    "c", "circom", "cpp", "go", "java", "nr", "py", "rs", "sol", "ts",
+];
 
 /// Files with the times of their last changes.
 type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
@@ -120,18 +126,18 @@ impl Changes {
     }
 }
 
-/// Tests the program of a repository, and saves the progress.
-fn test_repository(
+/// Tests the program of a project, and saves the progress.
+fn test_project(
     arguments: &Arguments,
-    mut repository: Repository,
+    mut project: Project,
     program: &Program,
 ) -> Result<ExitCode, Error> {
-    let current = repository.current_lesson()?;
+    let current = project.current_lesson()?;
     let lesson = arguments.lesson.unwrap_or(current);
-    let is_current = |stage: &Stage| lesson.name == current.name && stage.name == repository.stage;
+    let is_current = |stage: &Stage| lesson.name == current.name && stage.name == project.stage;
     let start = lesson.stages.iter().position(is_current);
     let start = start.filter(|_| !arguments.all).unwrap_or(0);
-    let first = run_stages(arguments, lesson, start, program, &repository.failures())?;
+    let first = run_stages(arguments, lesson, start, program, &project.failures())?;
 
     let hint = first.as_ref().and_then(|(stage, report)| {
         Some((
@@ -142,23 +148,16 @@ fn test_repository(
     let mut advice = hint
         .as_ref()
         .map(|_| "Run `lesson hint` for a hint.".to_owned());
-    hint::save(&repository, hint)?;
+    hint::save(&project, hint)?;
 
     if lesson.name == current.name && arguments.stage.is_none() {
         match (&first, lesson.next()) {
-            (Some((stage, _)), _) => repository.save_progress(lesson.name, stage.name)?,
-            (None, Some(next)) => {
-                repository.save_progress(next.name, next.stages[0].name)?;
-                let page = course::path(next.page)?;
-                advice = Some(format!(
-                    "All stages passed. Next, read {}\nThen run `lesson` again.",
-                    page.display()
-                ));
-            }
-            (None, None) => {
-                repository.save_progress(lesson.name, DONE)?;
-                advice = Some("All stages passed, and this program is complete. `lesson plan` shows what comes next.".into());
-            }
+            (Some((stage, _)), _) => project.save_progress(lesson.name, stage.name)?,
+            (None, Some(next)) => project.save_progress(next.name, next.stages[0].name)?,
+            (None, None) => project.save_progress(lesson.name, DONE)?,
+        }
+        if first.is_none() {
+            advice = Some(what_comes_next(lesson, &project)?);
         }
     }
 
@@ -166,6 +165,28 @@ fn test_repository(
         writeln!(command_line::stdout(), "\n{advice}")?;
     }
     Ok(exit_code(first.as_ref()))
+}
+
+/// Returns the advice for a learner who has passed all stages of `lesson`.
+fn what_comes_next(lesson: &Lesson, project: &Project) -> Result<String, Error> {
+    let is_in_portfolio = project.repository() != project.directory;
+    let outline = Outline::of(lesson).filter(|_| is_in_portfolio);
+    let Some(next) = outline.map_or(lesson.next(), |outline| outline.next(lesson)) else {
+        return Ok("All stages passed, and this was the last lesson here.\n\
+            `lesson report` lists what your work has survived. `lesson plan` shows what comes next."
+            .into());
+    };
+
+    let command = if next.series == lesson.series {
+        "`lesson` again".to_owned()
+    } else {
+        format!("`lesson start {}`", next.name)
+    };
+    let page = course::path(next.page)?;
+    Ok(format!(
+        "All stages passed. Next, read {}\nThen run {command}.",
+        page.display()
+    ))
 }
 
 /// Runs the stages and prints their results. Returns the first stage that did not pass.

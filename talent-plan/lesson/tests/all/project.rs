@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use lesson::repository::Repository;
+use lesson::project::Project;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use tempfile::TempDir;
@@ -22,7 +22,7 @@ fn run_for_stderr(command: &mut Command) -> String {
 }
 
 /// Returns a repository at the first stage, whose program is a shell script.
-fn repository(build: &str, script: &str) -> TempDir {
+fn project(build: &str, script: &str) -> TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     let settings = format!(
         "build = '''{build}'''\nprogram = ['sh', 'script']\nlesson = '1'\nstage = 'version'\n"
@@ -34,14 +34,14 @@ fn repository(build: &str, script: &str) -> TempDir {
 
 #[test]
 fn new_refuses_a_used_directory_under_any_name() {
-    let used = repository("", "");
+    let used = project("", "");
     let error = run_for_stderr(lesson(used.path()).args(["new", "missing/..", "--python"]));
     assert!(error.contains("is not empty"), "{error}");
 }
 
 #[test]
 fn nothing_is_created_or_deleted_from_the_directory_of_a_failure() {
-    let directory = repository("", "");
+    let directory = project("", "");
     let failure = directory.path().join(".lesson/1-version");
     fs::create_dir_all(&failure).unwrap();
     fs::write(failure.join("store.py"), "text").unwrap();
@@ -56,7 +56,7 @@ fn nothing_is_created_or_deleted_from_the_directory_of_a_failure() {
 
 #[test]
 fn file_in_the_current_directory_does_not_replace_a_command() {
-    let directory = repository("", "");
+    let directory = project("", "");
     fs::write(directory.path().join("sh"), "").unwrap();
     let program = lesson::Program::new(&["sh", "script"], directory.path()).unwrap();
     assert!(program.to_string().starts_with("sh /"), "{program}");
@@ -64,7 +64,7 @@ fn file_in_the_current_directory_does_not_replace_a_command() {
 
 #[test]
 fn symbolic_links_among_the_files_of_failures_are_not_followed() {
-    let directory = repository("", "");
+    let directory = project("", "");
     let other = tempfile::tempdir().unwrap();
     let failures = directory.path().join(".lesson");
     let thesis = other.path().join("thesis");
@@ -79,21 +79,21 @@ fn symbolic_links_among_the_files_of_failures_are_not_followed() {
 
 #[test]
 fn progress_does_not_change_the_build_command() {
-    let directory = repository("\nstage=release\n", "");
-    let mut repository = Repository::open(directory.path()).unwrap();
-    repository.save_progress("2", "restart").unwrap();
+    let directory = project("\nstage=release\n", "");
+    let mut project = Project::open(directory.path()).unwrap();
+    project.save_progress("2", "restart").unwrap();
     let text = fs::read_to_string(directory.path().join("lesson.toml")).unwrap();
     assert!(text.contains("\nstage=release\n"), "{text}");
-    assert_eq!(Repository::open(directory.path()).unwrap().stage, "restart");
+    assert_eq!(Project::open(directory.path()).unwrap().stage, "restart");
 }
 
 #[test]
 fn second_run_waits_for_the_first_but_not_for_a_store() {
-    let directory = repository("", "");
+    let directory = project("", "");
     // A learner's store may lock the directory itself. That must not block `lesson`.
     let store = fs::File::open(directory.path()).unwrap();
     store.lock().unwrap();
-    let first = Repository::open(directory.path()).unwrap().lock().unwrap();
+    let first = Project::open(directory.path()).unwrap().lock().unwrap();
     let mut command = lesson(directory.path());
     let piped = command.stdout(Stdio::null()).stderr(Stdio::piped());
     let mut second = piped.spawn().unwrap();
@@ -108,7 +108,7 @@ fn second_run_waits_for_the_first_but_not_for_a_store() {
 fn program_ends_when_the_tool_is_killed() {
     // The program reports its process id through a named pipe, and then hangs.
     let script = "echo $$ > \"$(dirname \"$0\")/id\"; exec sleep 600";
-    let directory = repository("", script);
+    let directory = project("", script);
     let pipe = directory.path().join("id");
     assert!(
         Command::new("mkfifo")
@@ -145,7 +145,7 @@ fn missing_compiler_or_interpreter_names_its_package() {
     ] {
         let directory = tempfile::tempdir().unwrap();
         let first = lesson::lessons::find("1").unwrap();
-        Repository::create(directory.path(), first, &[], language).unwrap();
+        Project::create(directory.path(), first, &[], language).unwrap();
         let mut command = lesson(directory.path());
         let output = command.env("PATH", empty.path()).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{output:?}");
@@ -156,8 +156,8 @@ fn missing_compiler_or_interpreter_names_its_package() {
 #[test]
 fn current_stage_runs_first_and_earlier_ones_still_count() {
     // The program passes only the last stage.
-    let directory = repository("", "echo usage >&2; exit 2");
-    let open = || Repository::open(directory.path()).unwrap();
+    let directory = project("", "echo usage >&2; exit 2");
+    let open = || Project::open(directory.path()).unwrap();
     open().save_progress("1", "arguments").unwrap();
     let output = lesson(directory.path()).output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
@@ -172,7 +172,7 @@ fn crash_and_flood_get_a_short_message() {
         ("kill -SEGV $$", "crashed with a segmentation fault"),
         ("exec yes", "standard output is only for answers"),
     ] {
-        let directory = repository("", script);
+        let directory = project("", script);
         let output = lesson(directory.path()).args(["--lesson", "2a"]).output();
         let printed = String::from_utf8(output.unwrap().stdout).unwrap();
         assert!(printed.contains(message), "{printed}");

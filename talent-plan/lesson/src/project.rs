@@ -1,8 +1,8 @@
-//! The learner's repository, and its file `lesson.toml`.
+//! The directory of one of the learner's programs, and its file `lesson.toml`.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, IsTerminal, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -10,28 +10,34 @@ use std::thread;
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
+use crate::portfolio::{self, Outline, Portfolio};
 use crate::{Error, Lesson, Process, Program, course, lessons, quote, tools};
 
 /// The value of `stage` after the last lesson of a series.
 pub const DONE: &str = "done";
 
-const FILE: &str = "lesson.toml";
+/// The language of a project that begins without any code.
+pub const NO_LANGUAGE: &str = "empty";
+
+/// The file that marks a project.
+pub const FILE: &str = "lesson.toml";
 /// The directory for the files of failures.
-const FAILURES: &str = ".lesson";
+pub const FAILURES: &str = ".lesson";
 /// The file that marks a directory of `lesson repair`. It contains the name of the bug.
 pub const REPAIR_MARKER: &str = ".lesson-repair";
 /// After this time, a terminal shows that the build is still running.
 const SLOW_BUILD: Duration = Duration::from_secs(5);
 
-/// The end of `lesson.toml`, after the part that comes from the starter.
-const PROGRESS: &str =
-    "\n# Your progress. `lesson` updates these two lines.\nlesson = \"\"\nstage = \"\"\n";
+/// The content of `.gitignore` in a new repository.
+const IGNORED: &str = ".lesson\ntarget\n__pycache__\nnode_modules\n";
 
-/// A directory with a file `lesson.toml`.
+/// A directory with a file `lesson.toml`, and the program of one series of lessons. It is a
+/// repository of its own, or a part of a [`Portfolio`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Repository {
+pub struct Project {
     /// The absolute path of the directory.
     #[serde(skip)]
     pub directory: PathBuf,
@@ -40,6 +46,12 @@ pub struct Repository {
     build: String,
     /// The program and its first arguments.
     program: Vec<String>,
+    /// The language of the starter, such as `rust`. It is empty if the learner wrote the file.
+    #[serde(default)]
+    pub language: String,
+    /// The names of the lessons whose solutions came from the course.
+    #[serde(default)]
+    pub supplied: Vec<String>,
     /// The name of the current lesson.
     pub lesson: String,
     /// The name of the first stage that has not passed yet, or [`DONE`].
@@ -49,16 +61,23 @@ pub struct Repository {
     _lock: Option<File>,
 }
 
-/// Returns the nearest `lesson.toml` or [`REPAIR_MARKER`] in the current directory or above it.
+/// Returns the nearest file that marks a project, a portfolio or a repair, in the current directory
+/// or above it.
 ///
 /// # Errors
 ///
 /// Fails if another user may have put the file there, because it decides which commands this tool
 /// runs.
 pub fn nearest_file() -> Result<Option<PathBuf>, Error> {
+    nearest_of(&[REPAIR_MARKER, FILE, portfolio::FILE])
+}
+
+/// Like [`nearest_file`], for files with one of these `names`.
+pub(crate) fn nearest_of(names: &[&str]) -> Result<Option<PathBuf>, Error> {
     let current = std::env::current_dir()?;
-    let in_directory = |directory: &Path| [REPAIR_MARKER, FILE].map(|name| directory.join(name));
-    let mut paths = current.ancestors().flat_map(in_directory);
+    let mut paths = current
+        .ancestors()
+        .flat_map(|directory| names.iter().map(|name| directory.join(name)));
     let Some(path) = paths.find(|path| path.is_file()) else {
         return Ok(None);
     };
@@ -70,7 +89,11 @@ pub fn nearest_file() -> Result<Option<PathBuf>, Error> {
 fn check_owner(path: &Path, current: &Path, user: u32) -> Result<(), Error> {
     let owner = path.symlink_metadata()?.uid();
     // In a container, the learner's own repository often belongs to another user.
-    let is_chosen = path.parent() == Some(current) && owner == current.metadata()?.uid();
+    let is_around = path.ends_with(portfolio::FILE)
+        && path.parent() == current.parent()
+        && current.join(FILE).exists();
+    let is_near = path.parent() == Some(current) || is_around;
+    let is_chosen = is_near && owner == current.metadata()?.uid();
     if owner == user || is_chosen {
         return Ok(());
     }
@@ -88,12 +111,12 @@ pub fn check_current_directory() -> Result<(), Error> {
     let current = std::env::current_dir()
         .map_err(|_| "the current directory no longer exists; go back to your repository")?;
     let failures = current.ancestors().find(|path| path.ends_with(FAILURES));
-    let Some(repository) = failures.and_then(Path::parent) else {
+    let Some(project) = failures.and_then(Path::parent) else {
         return Ok(());
     };
     Err(format!(
         "the next run deletes the current directory; move your own files out of it, and go back with `cd {}`",
-        quote(&repository.to_string_lossy())
+        quote(&project.to_string_lossy())
     )
     .into())
 }
@@ -132,7 +155,9 @@ pub fn fill_new_directory<T>(
 /// content remains.
 pub fn replace_file(path: &Path, content: &[u8]) -> Result<(), Error> {
     let replace = || -> Result<(), Error> {
-        let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+        let mut file = tempfile::Builder::new()
+            .permissions(fs::Permissions::from_mode(0o644))
+            .tempfile_in(path.parent().unwrap_or(path))?;
         file.write_all(content)?;
         if let Ok(old) = path.metadata() {
             file.as_file().set_permissions(old.permissions())?;
@@ -143,9 +168,16 @@ pub fn replace_file(path: &Path, content: &[u8]) -> Result<(), Error> {
     replace().map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 
-impl Repository {
-    /// Creates a repository for `lesson` in `directory`, with the solutions of the lessons in
-    /// `solved`.
+/// Reads a file of settings. An error names the file.
+pub(crate) fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
+    let read = || -> Result<T, Error> { Ok(toml::from_str(&fs::read_to_string(path)?)?) };
+    read().map_err(|error| format!("cannot read {}: {error}", path.display()).into())
+}
+
+impl Project {
+    /// Creates a repository in `directory`, and returns the project of `lesson`. The project
+    /// contains the solutions of the lessons in `solved`. If the lesson belongs to a portfolio, the
+    /// project is a subdirectory.
     ///
     /// # Errors
     ///
@@ -153,59 +185,118 @@ impl Repository {
     /// language.
     pub fn create(
         directory: &Path,
+        lesson: &'static Lesson,
+        solved: &[&Lesson],
+        language: &str,
+    ) -> Result<Self, Error> {
+        let project = fill_new_directory(directory, || match Outline::of(lesson) {
+            Some(outline) => Portfolio::create(directory, outline, lesson, solved, language),
+            None => Self::fill(directory, lesson, solved, language),
+        })?;
+
+        fs::write(directory.join(".gitignore"), IGNORED)?;
+        Ok(project)
+    }
+
+    /// Writes the project of `lesson` into the empty `directory`.
+    pub(crate) fn fill(
+        directory: &Path,
         lesson: &Lesson,
         solved: &[&Lesson],
         language: &str,
     ) -> Result<Self, Error> {
-        let settings = fill_new_directory(directory, || {
-            if language == "empty" {
-                return Ok(fs::read_to_string(course::path("starters/empty.toml")?)?);
-            }
+        let mut files = if language == NO_LANGUAGE {
+            let settings = fs::read_to_string(course::path("starters/empty.toml")?)?;
+            course::Files::from([(FILE.into(), settings)])
+        } else {
+            course::files(lesson, solved, language)?
+        };
 
-            course::copy(lesson, solved, language, directory)?;
-            if directory.join("Cargo.toml").exists() {
-                fs::create_dir_all(directory.join("tests"))?;
-                let test = course::path("starters/stages.rs")?;
-                fs::copy(test, directory.join("tests/stages.rs"))?;
-            }
-            Ok(fs::read_to_string(directory.join(FILE))?)
-        })?;
+        let supplied = Vec::from_iter(solved.iter().map(|solved| solved.name));
+        let (current, stage) = match (supplied.contains(&lesson.name), lesson.next()) {
+            (false, _) => (lesson.name, lesson.stages[0].name),
+            (true, Some(next)) => (next.name, next.stages[0].name),
+            (true, None) => (lesson.name, DONE),
+        };
+        files.entry(FILE.into()).or_default().push_str(&format!(
+            "
+# The starter, and the lessons that you have skipped. These never count as passed.
+language = {language:?}
+supplied = {supplied:?}
 
-        fs::write(directory.join(FILE), settings + PROGRESS)?;
-        fs::write(
-            directory.join(".gitignore"),
-            "/.lesson\n/target\n__pycache__\nnode_modules\n",
-        )?;
+# Your progress. `lesson` updates these two lines.
+lesson = {current:?}
+stage = {stage:?}
+"
+        ));
 
-        let mut repository = Self::open(directory)?;
-        repository.save_progress(lesson.name, lesson.stages[0].name)?;
-        Ok(repository)
+        course::write_files(&files, directory)?;
+        Self::open(directory)
     }
 
-    /// Opens the repository that contains the current directory.
+    /// Opens the project that contains the current directory. At the top of a portfolio, it opens
+    /// the project that the learner has started last.
     pub fn current() -> Result<Self, Error> {
-        let file = nearest_file()?.filter(|file| file.ends_with(FILE));
-        Self::open(file.as_deref().and_then(Path::parent).ok_or(
-            "this directory has no lesson.toml; go to your repository, or create one with `lesson new my-store`",
-        )?)
-    }
-
-    /// Opens the repository in `directory`.
-    pub fn open(directory: &Path) -> Result<Self, Error> {
-        let path = directory.join(FILE);
-        let failed =
-            |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", path.display());
-        let text = fs::read_to_string(&path).map_err(|error| failed(&error))?;
-        let mut repository: Self = toml::from_str(&text).map_err(|error| failed(&error))?;
-
-        repository.directory = directory.canonicalize()?;
-        if repository.directory.to_str().is_none() {
-            return Err(failed(&"the path is not UTF-8; rename the directory").into());
+        let file = nearest_file()?.unwrap_or_default();
+        match file.parent() {
+            Some(directory) if file.ends_with(FILE) => Self::open(directory),
+            Some(top) if file.ends_with(portfolio::FILE) => Portfolio::open(top)?.current_project(),
+            _ => Err(
+                "this directory has no lesson.toml; go to your repository, or create one with `lesson new my-database`"
+                    .into(),
+            ),
         }
-        Ok(repository)
     }
 
-    /// Waits until no other `lesson` works in the repository, and keeps others out until the result
+    /// Opens the project of `lesson` in the current portfolio. Outside of the portfolio of that
+    /// lesson, it does the same as [`Self::current`].
+    pub fn of_lesson(lesson: &Lesson) -> Result<Self, Error> {
+        let wanted = Outline::of(lesson).map(|outline| outline.name);
+        match Portfolio::current()? {
+            Some(portfolio) if wanted == Some(portfolio.outline.name) => {
+                let name = lesson.name;
+                let missing =
+                    format!("you have not begun lesson {name}; run `lesson start {name}`");
+                Ok(portfolio.project(lesson)?.ok_or(missing)?)
+            }
+            _ => Self::current(),
+        }
+    }
+
+    /// Opens the project in `directory`.
+    pub fn open(directory: &Path) -> Result<Self, Error> {
+        let mut project: Self = read_toml(&directory.join(FILE))?;
+
+        project.directory = directory.canonicalize()?;
+        if project.directory.to_str().is_none() {
+            let path = project.directory.display();
+            return Err(format!("the path {path} is not UTF-8; rename the directory").into());
+        }
+        Ok(project)
+    }
+
+    /// Returns the top directory of the repository: that of the portfolio, or else the project's.
+    pub fn repository(&self) -> &Path {
+        let parent = self.directory.parent();
+        let portfolio = parent.filter(|parent| parent.join(portfolio::FILE).exists());
+        portfolio.unwrap_or(&self.directory)
+    }
+
+    /// Returns true if the solution of `lesson` came from the course.
+    pub fn is_supplied(&self, lesson: &Lesson) -> bool {
+        self.supplied.iter().any(|name| name == lesson.name)
+    }
+
+    /// Returns the lessons whose stages have all passed, and the supplied ones.
+    pub fn finished_lessons(&self) -> Result<Vec<&'static Lesson>, Error> {
+        let current = self.current_lesson()?;
+        Ok(match self.stage.as_str() {
+            DONE => current.with_earlier(),
+            _ => current.earlier(),
+        })
+    }
+
+    /// Waits until no other `lesson` works in the project, and keeps others out until the result
     /// is dropped.
     pub fn lock(self) -> Result<Self, Error> {
         // Do not lock the directory itself: the learner's store may do that.
@@ -213,7 +304,7 @@ impl Repository {
         let path = self.failures().join("lock");
         let lock = File::create_new(&path).or_else(|_| File::open(&path))?;
         if let Err(fs::TryLockError::WouldBlock) = lock.try_lock() {
-            eprintln!("Waiting for another `lesson` in this repository.");
+            eprintln!("Waiting for another `lesson` in this directory.");
             lock.lock()?;
         }
 

@@ -1,0 +1,341 @@
+//! The three repositories that a learner can show: a database, applications and a prover.
+//!
+//! A portfolio has one directory for each series of lessons, and each of these is a [`Project`].
+//! The files at its top, such as the README and the demo, come from the directory `portfolios` of
+//! the course. A portfolio grows only by new directories, so no file of the learner is replaced.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+
+use crate::project::{self, NO_LANGUAGE, Project, replace_file};
+use crate::{Error, Lesson, course, lessons};
+
+/// The file that marks the top directory of a portfolio.
+pub const FILE: &str = "portfolio.toml";
+
+/// The lessons that build one portfolio.
+pub struct Outline {
+    /// The name of its directory in `portfolios`.
+    pub name: &'static str,
+    /// The lessons, in the order of the calendar.
+    steps: &'static [Step],
+}
+
+/// A lesson in an [`Outline`].
+struct Step {
+    lesson: &'static str,
+    /// The lessons of other series whose programs this one uses. Of each series, only the last
+    /// one.
+    needs: &'static [&'static str],
+    /// The language of this lesson, if it is the same in each portfolio.
+    language: Option<&'static str>,
+}
+
+/// Returns a step that needs no other series.
+const fn step(lesson: &'static str) -> Step {
+    Step {
+        lesson,
+        needs: &[],
+        language: None,
+    }
+}
+
+/// The outlines of all portfolios.
+pub const OUTLINES: [&Outline; 3] = [&DATABASE, &APPLICATIONS, &PROVER];
+
+const DATABASE: Outline = Outline {
+    name: "database",
+    steps: &[
+        step("1"),
+        step("2"),
+        step("3"),
+        step("4"),
+        step("5"),
+        step("2a"),
+        step("2b"),
+        step("2c"),
+        step("2d"),
+        step("3a"),
+        step("3b"),
+        step("percolator"),
+        step("metrics"),
+    ],
+};
+
+const APPLICATIONS: Outline = Outline {
+    name: "applications",
+    steps: &[
+        step("password"),
+        step("membership"),
+        step("mixer"),
+        step("vote"),
+        step("budget"),
+        step("token"),
+        step("rollup"),
+        step("login"),
+    ],
+};
+
+const PROVER: Outline = Outline {
+    name: "prover",
+    steps: &[
+        step("proofs"),
+        step("kzg"),
+        step("halo2"),
+        step("accumulator"),
+        step("fiat-shamir"),
+        step("groth16"),
+        step("plonk"),
+        step("fri"),
+    ],
+};
+
+impl Outline {
+    /// Returns the outline that contains `lesson`, or `None` if the lesson stands alone.
+    pub fn of(lesson: &Lesson) -> Option<&'static Self> {
+        let mut outlines = OUTLINES.into_iter();
+        outlines.find(|outline| outline.step(lesson).is_some())
+    }
+
+    /// Returns the lessons, in the order of the calendar.
+    pub fn lessons(&self) -> impl DoubleEndedIterator<Item = &'static Lesson> {
+        self.steps.iter().map(|step| known(step.lesson))
+    }
+
+    /// Returns the lesson after `lesson`. It may belong to another series.
+    pub fn next(&self, lesson: &Lesson) -> Option<&'static Lesson> {
+        let mut rest = self.lessons().skip_while(|other| other.name != lesson.name);
+        rest.nth(1)
+    }
+
+    /// Returns the files for the top of a portfolio in `language`.
+    pub fn files(&self, language: &str) -> Result<course::Files, Error> {
+        let source = course::path("portfolios")?.join(self.name);
+        let parts = [source.join("any"), source.join(language)];
+        course::read_files(parts.into_iter().filter(|part| part.is_dir()))
+    }
+
+    fn step(&self, lesson: &Lesson) -> Option<&Step> {
+        self.steps.iter().find(|step| step.lesson == lesson.name)
+    }
+
+    /// Returns the lessons of other series that `lesson` or an earlier lesson of its series needs,
+    /// the last one first.
+    fn needs(&self, lesson: &'static Lesson) -> Vec<&'static Lesson> {
+        let series = lesson.with_earlier();
+        let steps = series.iter().rev().filter_map(|lesson| self.step(lesson));
+        let names = steps.flat_map(|step| step.needs);
+        names.map(|name| known(name)).collect()
+    }
+}
+
+fn known(name: &str) -> &'static Lesson {
+    lessons::find(name).expect("outlines name only lessons that exist")
+}
+
+/// A learner's repository with the file [`FILE`].
+pub struct Portfolio {
+    /// The absolute path of the top directory.
+    pub directory: PathBuf,
+    /// The lessons that belong here.
+    pub outline: &'static Outline,
+    settings: Settings,
+}
+
+/// The content of [`FILE`].
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Settings {
+    /// The name of the outline.
+    portfolio: String,
+    /// The default language of new projects.
+    language: String,
+    /// The directory of the project that `lesson` tests when it runs at the top.
+    current: String,
+}
+
+impl Settings {
+    fn to_toml(&self) -> String {
+        format!(
+            "# `lesson` writes this file.\nportfolio = {:?}\nlanguage = {:?}\ncurrent = {:?}\n",
+            self.portfolio, self.language, self.current
+        )
+    }
+}
+
+impl Portfolio {
+    /// Fills the empty `directory` with a portfolio that begins at `lesson`, and returns the
+    /// project of that lesson.
+    pub(crate) fn create(
+        directory: &Path,
+        outline: &'static Outline,
+        lesson: &'static Lesson,
+        solved: &[&Lesson],
+        language: &str,
+    ) -> Result<Project, Error> {
+        let mut portfolio = Self {
+            directory: directory.canonicalize()?,
+            outline,
+            settings: Settings {
+                portfolio: outline.name.into(),
+                language: language.into(),
+                current: String::new(),
+            },
+        };
+
+        // This comes first, because it fails if the lesson has no starter in this language.
+        portfolio.add(lesson, solved, None)?;
+        course::write_files(&outline.files(language)?, directory)?;
+        portfolio.start(lesson, None)
+    }
+
+    /// Opens the portfolio whose top is `directory`.
+    pub fn open(directory: &Path) -> Result<Self, Error> {
+        let path = directory.join(FILE);
+        let settings: Settings = project::read_toml(&path)?;
+
+        let mut outlines = OUTLINES.into_iter();
+        let Some(outline) = outlines.find(|outline| outline.name == settings.portfolio) else {
+            let names = OUTLINES.map(|outline| outline.name).join(", ");
+            return Err(format!("{}: set `portfolio` to one of {names}", path.display()).into());
+        };
+
+        Ok(Self {
+            directory: directory.canonicalize()?,
+            outline,
+            settings,
+        })
+    }
+
+    /// Opens the portfolio that contains the current directory, if there is one.
+    pub fn current() -> Result<Option<Self>, Error> {
+        let file = project::nearest_of(&[FILE])?;
+        let directory = file.as_deref().and_then(Path::parent);
+        directory.map(Self::open).transpose()
+    }
+
+    /// Returns the language that the learner chose for the portfolio.
+    pub fn language(&self) -> &str {
+        &self.settings.language
+    }
+
+    /// Opens the project that the learner has started last.
+    pub(crate) fn current_project(&self) -> Result<Project, Error> {
+        Project::open(&self.directory.join(&self.settings.current))
+    }
+
+    /// Opens the project of `lesson`. Returns `None` if the learner has not started it.
+    pub fn project(&self, lesson: &Lesson) -> Result<Option<Project>, Error> {
+        let directory = self.directory.join(lesson.series);
+        let exists = directory.join(project::FILE).exists();
+        exists.then(|| Project::open(&directory)).transpose()
+    }
+
+    /// Opens all projects that the learner has started, in the order of the calendar.
+    pub fn projects(&self) -> Result<Vec<Project>, Error> {
+        let lessons = self.outline.lessons();
+        let first_lessons = lessons.filter(|lesson| lesson.earlier().is_empty());
+        let projects = first_lessons.filter_map(|lesson| self.project(lesson).transpose());
+        projects.collect()
+    }
+
+    /// Makes the project of `lesson` the current one, and returns it.
+    ///
+    /// If that project is missing, it is created in `language`, or else in the portfolio's. Missing
+    /// projects that it needs are filled with our solutions. Existing projects stay as they are.
+    pub fn start(
+        &mut self,
+        lesson: &'static Lesson,
+        language: Option<&str>,
+    ) -> Result<Project, Error> {
+        let project = self.add(lesson, &lesson.earlier(), language)?;
+        self.join_workspace()?;
+
+        self.settings.current = lesson.series.into();
+        replace_file(
+            &self.directory.join(FILE),
+            self.settings.to_toml().as_bytes(),
+        )?;
+        Ok(project)
+    }
+
+    /// Fills all missing projects with our solutions.
+    pub fn supply_all(&self) -> Result<(), Error> {
+        for lesson in self.outline.lessons().rev() {
+            self.add_alone(lesson, &lesson.with_earlier(), None)?;
+        }
+        self.join_workspace()
+    }
+
+    /// Returns the project of `lesson`. Creates it, and the projects that it needs, if they are
+    /// missing.
+    fn add(
+        &self,
+        lesson: &'static Lesson,
+        solved: &[&Lesson],
+        language: Option<&str>,
+    ) -> Result<Project, Error> {
+        let project = self.add_alone(lesson, solved, language)?;
+        if project.language != NO_LANGUAGE {
+            for needed in self.outline.needs(lesson) {
+                self.add(needed, &needed.with_earlier(), None)?;
+            }
+        }
+        Ok(project)
+    }
+
+    /// Like [`Self::add`], but without the projects that `lesson` needs.
+    fn add_alone(
+        &self,
+        lesson: &Lesson,
+        solved: &[&Lesson],
+        language: Option<&str>,
+    ) -> Result<Project, Error> {
+        let step = self.outline.step(lesson).ok_or_else(|| {
+            let name = lesson.name;
+            format!(
+                "lesson {name} is no part of your {}; leave this repository, and run `lesson new DIR --from {name}`",
+                self.outline.name
+            )
+        })?;
+        if let Some(project) = self.project(lesson)? {
+            return Ok(project);
+        }
+
+        let language = language.or(step.language).unwrap_or(self.language());
+        let directory = self.directory.join(lesson.series);
+        project::fill_new_directory(&directory, || {
+            Project::fill(&directory, lesson, solved, language)
+        })
+    }
+
+    /// Adds each project in Rust to the members of the workspace, as `cargo new` does.
+    fn join_workspace(&self) -> Result<(), Error> {
+        const LIST: &str = "\nmembers = [";
+
+        let path = self.directory.join("Cargo.toml");
+        let Ok(old) = fs::read_to_string(&path) else {
+            return Ok(());
+        };
+        // If the learner has written the list in another way, Cargo explains what to add.
+        let Some((before, after)) = old.split_once(LIST) else {
+            return Ok(());
+        };
+        let (members, _) = after.split_once(']').unwrap_or_default();
+
+        let mut added = String::new();
+        for project in self.projects()? {
+            let member = format!("\"{}\"", project.current_lesson()?.series);
+            if project.directory.join("Cargo.toml").exists() && !members.contains(&member) {
+                added += &format!("\n    {member},");
+            }
+        }
+
+        if added.is_empty() {
+            return Ok(());
+        }
+        replace_file(&path, [before, LIST, &added, after].concat().as_bytes())
+    }
+}

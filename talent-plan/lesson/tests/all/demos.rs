@@ -1,0 +1,80 @@
+//! Builds the three portfolios from our solutions, and runs their demos.
+
+use std::env;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use lesson::portfolio::{Outline, Portfolio};
+use lesson::project::Project;
+use lesson::{Process, Status, course, lessons, run};
+
+use crate::solutions::{BuildPlace, FULL};
+
+/// The longest time for a demo, including its build.
+const TIME_LIMIT: Duration = Duration::from_secs(1800);
+
+/// Checks that the demo of the portfolio that begins with the lesson `first` succeeds, and prints
+/// the texts in `expected`. `tools` are the outside programs that it needs.
+fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
+    if env::var_os(FULL).is_none() {
+        return run::skip(&format!("the demo of a portfolio needs {FULL}=1"));
+    }
+
+    let root = course::root().unwrap();
+    let mut search_path = vec![
+        Path::new(env!("CARGO_BIN_EXE_lesson")).with_file_name(""),
+        root.join("zk-projects/node_modules/.bin"),
+        root.join("smart-contracts/node_modules/.bin"),
+    ];
+    search_path.extend(env::split_paths(&env::var_os("PATH").unwrap()));
+    for tool in tools {
+        if !search_path.iter().any(|path| path.join(tool).is_file()) {
+            return run::skip(&format!("the demo of a portfolio needs {tool}"));
+        }
+    }
+
+    let place = BuildPlace::lock();
+    let first = lessons::find(first).unwrap();
+    let mut lessons = Outline::of(first).unwrap().lessons();
+    let last = lessons.rfind(|other| other.series == first.series).unwrap();
+    Project::create(&place.repository, last, &last.with_earlier(), "rust").unwrap();
+    Portfolio::open(&place.repository)
+        .unwrap()
+        .supply_all()
+        .unwrap();
+    place.share_builds();
+
+    let mut demo = Command::new("bash");
+    demo.arg("demo.sh").current_dir(&place.repository);
+    demo.env("PATH", env::join_paths(search_path).unwrap());
+    let output = Process::run(&mut demo, TIME_LIMIT).unwrap();
+
+    println!("{}", output.stdout);
+    assert!(
+        matches!(output.status, Status::Code(0)),
+        "{}",
+        output.stderr
+    );
+    for text in expected {
+        assert!(
+            output.stdout.contains(text),
+            "the demo did not print `{text}`"
+        );
+    }
+}
+
+#[test]
+fn database_answers_after_the_death_of_its_leader() {
+    assert_demo_prints("1", &["redis-cli"], &[]);
+}
+
+#[test]
+fn mixer_pays_on_anvil() {
+    assert_demo_prints("password", &["anvil"], &[]);
+}
+
+#[test]
+fn snarkjs_accepts_the_proof_of_the_prover() {
+    assert_demo_prints("proofs", &["snarkjs"], &[]);
+}
