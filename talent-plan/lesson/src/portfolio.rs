@@ -222,7 +222,7 @@ impl Portfolio {
     }
 
     /// Opens the project that the learner has started last.
-    pub(crate) fn current_project(&self) -> Result<Project, Error> {
+    pub fn current_project(&self) -> Result<Project, Error> {
         Project::open(&self.directory.join(&self.settings.current))
     }
 

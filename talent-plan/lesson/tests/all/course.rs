@@ -113,8 +113,8 @@ fn pace_and_tracks_change_the_calendar() {
 fn progress_comes_from_the_projects() {
     let home = tempfile::tempdir().unwrap();
     let [first, second] = ["1", "2"].map(|name| lessons::find(name).unwrap());
-    let store = home.path().join("course/store");
-    let mut project = Project::create(&store, second, &[], "empty").unwrap();
+    let database = home.path().join("course/database");
+    let mut project = Project::create(&database, second, &[], "empty").unwrap();
     project.save_progress("2", second.stages[2].name).unwrap();
     Project::create(&home.path().join("again"), first, &[], "empty").unwrap();
 
@@ -136,8 +136,8 @@ fn progress_comes_from_the_projects() {
 
     // A subdirectory belongs to the repository around it.
     project.save_progress("2", DONE).unwrap();
-    fs::create_dir(store.join("src")).unwrap();
-    assert_passed(&store.join("src"), &[], [all, second.stages.len()]);
+    fs::create_dir(database.join("src")).unwrap();
+    assert_passed(&database.join("src"), &[], [all, second.stages.len()]);
 
     let (code, printed) = run(&course::root().unwrap(), home.path(), &["plan", "typo"]);
     assert!(code == 2 && printed.contains("typo is not a directory"));

@@ -4,5 +4,6 @@
 
 mod course;
 mod demos;
+mod portfolio;
 mod project;
 mod solutions;

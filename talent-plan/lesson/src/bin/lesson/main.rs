@@ -6,6 +6,7 @@ mod hint;
 mod new;
 mod plan;
 mod repair;
+mod report;
 mod story;
 mod test;
 
@@ -48,6 +49,9 @@ enum Command {
     Compare(compare::Arguments),
     /// Print what happens in one simulated run of Raft or Percolator
     Story(story::Arguments),
+    /// Run the stages of all finished lessons, and print a page about the results
+    #[command(after_help = "Example:\n  lesson report > REPORT.md")]
+    Report,
     /// Show your progress on one screen
     List(plan::ListArguments),
     /// Tick off a reading or a task that has no stages
@@ -74,6 +78,7 @@ fn main() -> ExitCode {
             Some(Command::Hint(arguments)) => hint::run(&arguments),
             Some(Command::Compare(arguments)) => compare::run(&arguments),
             Some(Command::Story(arguments)) => story::run(&arguments),
+            Some(Command::Report) => report::run(),
             Some(Command::List(arguments)) => plan::list(&arguments),
             Some(Command::Done(arguments)) => plan::done(&arguments),
             Some(Command::Plan(arguments)) => plan::run(&arguments),

@@ -6,11 +6,15 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use lesson::project::{DONE, Project, replace_file};
-use lesson::{Error, course, lessons};
+use lesson::portfolio::{self, Portfolio};
+use lesson::project::{self, DONE, Project, replace_file};
+use lesson::{Error, Stage, course, lessons};
 use serde::{Deserialize, Serialize};
 
 const WEEKS_PER_MONTH: f64 = 52.0 / 12.0;
+
+/// The hours per week of a learner who studies full time.
+const FULL_TIME: u32 = 30;
 
 /// The number of directory levels that are searched for repositories.
 const SEARCH_DEPTH: u32 = 3;
@@ -92,6 +96,9 @@ struct Item {
     /// True if all stages have passed, or if the learner has ticked the item off.
     #[serde(skip_deserializing)]
     done: bool,
+    /// True if the learner has our solution of the lesson, and has passed none of its stages.
+    #[serde(skip_deserializing)]
+    supplied: bool,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -135,6 +142,7 @@ pub(crate) fn list(arguments: &ListArguments) -> Result<ExitCode, Error> {
     for month in items.chunk_by(|a, b| a.month == b.month) {
         let entries = month.iter().map(|item| match item.progress {
             _ if item.done => format!("[x] {}", item.name),
+            _ if item.supplied => format!("[s] {}", item.name),
             Some(Progress { passed, stages }) => format!("[{passed}/{stages}] {}", item.name),
             None => format!("[ ] {}", item.name),
         });
@@ -202,6 +210,8 @@ fn load_with_progress(projects: &[Project]) -> Result<Vec<Item>, Error> {
             Some(Progress { passed, stages }) => passed == stages,
             None => ticks.contains(&item.name),
         };
+        item.supplied = item.progress.is_some_and(|progress| progress.passed == 0)
+            && projects.iter().any(|it| it.supplied.contains(&item.name));
     }
     Ok(items)
 }
@@ -226,14 +236,15 @@ fn load() -> Result<Vec<Item>, Error> {
     Ok(plan.item)
 }
 
-/// Returns the repositories in and below `directories`. The default is the current repository, or
+/// Returns the projects in and below `directories`. The default is the current repository, or
 /// else the current directory.
 fn projects(directories: &[PathBuf]) -> Result<Vec<Project>, Error> {
     let mut found = Vec::new();
     if directories.is_empty() {
         let current = std::env::current_dir()?;
-        let project = current.ancestors().find(|path| is_project(path));
-        search(project.unwrap_or(&current), SEARCH_DEPTH, &mut found)?;
+        let with = |file| current.ancestors().find(|path| path.join(file).is_file());
+        let repository = with(portfolio::FILE).or(with(project::FILE));
+        search(repository.unwrap_or(&current), SEARCH_DEPTH, &mut found)?;
     }
 
     for directory in directories {
@@ -249,14 +260,15 @@ fn projects(directories: &[PathBuf]) -> Result<Vec<Project>, Error> {
     Ok(found)
 }
 
-fn is_project(directory: &Path) -> bool {
-    directory.join("lesson.toml").is_file()
-}
-
 fn search(directory: &Path, depth: u32, found: &mut Vec<Project>) -> Result<(), Error> {
     // A starter has a lesson.toml too, but without progress.
     const SKIPPED: &[&str] = &["starters", "solutions", "target", "node_modules"];
-    if is_project(directory) {
+    if directory.join(portfolio::FILE).is_file() {
+        // The current project comes first, because it has the next lesson.
+        let portfolio = Portfolio::open(directory)?;
+        found.extend(portfolio.current_project());
+        found.extend(portfolio.projects()?);
+    } else if directory.join(project::FILE).is_file() {
         found.push(Project::open(directory)?);
     } else if depth > 0 {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
@@ -280,17 +292,17 @@ fn passed_stages(projects: &[Project]) -> Result<BTreeMap<&'static str, usize>, 
             current.stage(&project.stage).map_err(failed)?;
         }
 
-        for lesson in current.earlier() {
-            passed.insert(lesson.name, lesson.stages.len());
-        }
+        for lesson in current.with_earlier() {
+            if project.is_supplied(lesson) {
+                continue;
+            }
 
-        let count = current
-            .stages
-            .iter()
-            .take_while(|stage| stage.name != project.stage)
-            .count();
-        let highest = passed.entry(current.name).or_default();
-        *highest = count.max(*highest);
+            let is_next =
+                |stage: &Stage| lesson.name == current.name && stage.name == project.stage;
+            let count = lesson.stages.iter().take_while(|it| !is_next(it)).count();
+            let highest = passed.entry(lesson.name).or_default();
+            *highest = count.max(*highest);
+        }
     }
     Ok(passed)
 }
@@ -308,6 +320,7 @@ fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Re
         for item in month {
             let progress = match item.progress {
                 _ if item.done => "done".to_owned(),
+                _ if item.supplied => "[s]".to_owned(),
                 Some(Progress { passed, stages }) => format!("{passed}/{stages}"),
                 None => String::new(),
             };
@@ -334,12 +347,25 @@ fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Re
 
 fn write_summary(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Result<(), Error> {
     let hours: u32 = items.iter().map(|item| item.hours).sum();
-    write!(out, "{} items, {hours} hours", items.len())?;
-    if let Some(pace) = pace {
-        let weeks = hours.div_ceil(pace);
-        write!(out, ". With --hours {pace}, you finish in week {weeks}")?;
+    let lessons = items.iter().filter(|item| item.progress.is_some());
+    let tested: u32 = lessons.map(|item| item.hours).sum();
+    writeln!(
+        out,
+        "{} items, {hours} hours; {tested} of them have stages. The hours are our estimates.",
+        items.len()
+    )?;
+
+    let pace = pace.unwrap_or(FULL_TIME);
+    let weeks = hours.div_ceil(pace);
+    write!(out, "At {pace} hours per week, you finish in week {weeks}.")?;
+    if weeks < 52 {
+        let free = 52 * pace - hours;
+        write!(
+            out,
+            " The year then has {free} hours for projects of your own."
+        )?;
     }
-    writeln!(out, ". The pages are in {}", course::path("")?.display())?;
+    writeln!(out, "\nThe pages are in {}", course::path("")?.display())?;
     Ok(())
 }
 
@@ -348,11 +374,16 @@ fn write_progress(out: &mut impl Write, items: &[Item], projects: &[Project]) ->
     let passed: usize = lessons().map(|(_, progress)| progress.passed).sum();
     let stages: usize = lessons().map(|(_, progress)| progress.stages).sum();
     writeln!(out, "You have passed {passed} of {stages} stages.")?;
+    if items.iter().any(|item| item.supplied) {
+        writeln!(out, "Lessons with [s] are supplied, and do not count.")?;
+    }
 
-    let open = || lessons().filter(|(_, progress)| progress.passed < progress.stages);
-    let is_current = |name: &str| projects.iter().any(|repo| repo.lesson == name);
-    let begun = open().find(|(item, _)| is_current(&item.name));
-    if let Some((item, _)) = begun.or_else(|| open().next()) {
+    let open = || lessons().filter(|(item, _)| !item.done);
+    let begun = projects
+        .iter()
+        .filter(|project| project.stage != DONE)
+        .find_map(|project| open().find(|(item, _)| item.name == project.lesson));
+    if let Some((item, _)) = begun.or_else(|| open().find(|(item, _)| !item.supplied)) {
         writeln!(out, "Your next lesson is {}: {}", item.name, item.page)?;
     }
     Ok(())
