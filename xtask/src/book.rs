@@ -2,7 +2,7 @@
 //!
 //! The pages link to the documentation and to source files, but mdbook renders only the pages in
 //! `SUMMARY.md`. So this command adds each Markdown file that can be reached by links, and writes a
-//! plain HTML page for each other file and directory. All paths stay as in the repository.
+//! page for each other file and directory. All paths stay as in the repository.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,6 +13,7 @@ use crate::run::{Error, cannot, read, root, run};
 use crate::{formulas, tidy};
 
 const SUMMARY: &str = "talent-plan/SUMMARY.md";
+const SOLUTIONS: &str = "talent-plan/solutions";
 const BOOK: &str = "target/book";
 
 /// Builds the book, and checks the links in its HTML.
@@ -133,20 +134,19 @@ fn has_extension(path: &Path, extensions: &[&str]) -> bool {
 
 /// Writes a page for each text file and directory of the repository, and copies the images.
 fn write_sources(pages: &[PathBuf]) -> Result<(), Error> {
-    let mut directories: BTreeMap<&Path, BTreeSet<String>> = BTreeMap::new();
+    let mut texts = BTreeMap::new();
+    let mut listings: BTreeMap<&Path, BTreeSet<String>> = BTreeMap::new();
     let files = tidy::files()?;
-    for file in &files {
+    for file in files.iter().filter(|file| root().join(file).is_file()) {
         let bytes =
             fs::read(root().join(file)).map_err(cannot(format!("read {}", file.display())))?;
-        let target = format!("html/{}{}", file.display(), suffix(file));
-        match String::from_utf8(bytes.clone()) {
-            _ if pages.contains(file) => {}
-            _ if suffix(file).is_empty() => write(target, bytes)?,
-            Ok(text) => {
-                let escaped = text.replace('&', "&amp;").replace('<', "&lt;");
-                write(target, plain_page(file, &escaped))?;
-            }
-            Err(_) => continue,
+        if suffix(file).is_empty() {
+            write(Path::new("html").join(file), bytes)?;
+        } else if !pages.contains(file) {
+            let Ok(text) = String::from_utf8(bytes) else {
+                continue;
+            };
+            texts.insert(file, text);
         }
 
         // List the file in its directory, and each directory in its parent.
@@ -157,22 +157,83 @@ fn write_sources(pages: &[PathBuf]) -> Result<(), Error> {
                 _ => format!("{name}{}", suffix(entry)),
             };
             let line = format!("<a href=\"{link}\">{name}</a>\n");
-            directories.entry(directory).or_default().insert(line);
+            listings.entry(directory).or_default().insert(line);
         }
     }
 
-    for (directory, lines) in directories {
-        let page = plain_page(directory, &String::from_iter(lines));
-        write(Path::new("html").join(directory).join("index.html"), page)?;
+    let template = source_template()?;
+    for (directory, listing) in &listings {
+        let frame = source_frame(&template, directory, listing);
+        let write_page = |path: &Path, code: &str| {
+            let page = frame.replace("{{title}}", &path.to_string_lossy());
+            let target = format!("html/{}{}", path.display(), suffix(path));
+            write(target, page.replace("{{code}}", code))
+        };
+
+        // The page of a solution shows all its files, so that one can read it without clicking.
+        let is_solution = directory
+            .ancestors()
+            .skip(2)
+            .any(|it| it == Path::new(SOLUTIONS));
+        let mut solution = String::new();
+        for (file, text) in &texts {
+            let Ok(name) = file.strip_prefix(directory) else {
+                continue;
+            };
+            if is_solution {
+                solution += &code_block(name, text);
+            }
+            if file.parent() == Some(directory) {
+                write_page(file, &code_block(name, text))?;
+            }
+        }
+        write_page(directory, &solution)?;
     }
     Ok(())
 }
 
-fn plain_page(path: &Path, body: &str) -> String {
-    let path = path.display();
-    format!(
-        "<!DOCTYPE html><meta charset=\"utf-8\"><title>{path}</title><h3>{path}</h3><pre>\n{body}</pre>\n"
-    )
+/// Returns the template for source files, which uses mdbook's copy of highlight.js.
+fn source_template() -> Result<String, Error> {
+    let mut template = include_str!("source.html").to_owned();
+    let entries = fs::read_dir(root().join(BOOK).join("html")).map_err(cannot("read the book"))?;
+    for entry in entries.flatten() {
+        // mdbook adds a hash to these names.
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if let Some((stem, extension)) = name.split_once('.')
+            && stem.starts_with("highlight")
+        {
+            template = template.replace(&format!("highlight.{extension}"), &name);
+        }
+    }
+    Ok(template)
+}
+
+/// Fills in the navigation for the pages in `directory`: the way up, and the files beside them.
+fn source_frame(template: &str, directory: &Path, listing: &BTreeSet<String>) -> String {
+    let depth = directory.iter().count();
+    let parents = directory.iter().zip((0..depth).rev()).map(|(name, up)| {
+        let up = "../".repeat(up);
+        format!(" / <a href=\"{up}index.html\">{}</a>", name.display())
+    });
+
+    template
+        .replace("{{top}}", &"../".repeat(depth))
+        .replace("{{parents}}", &String::from_iter(parents))
+        .replace("{{listing}}", &String::from_iter(listing.iter().cloned()))
+}
+
+fn code_block(name: &Path, text: &str) -> String {
+    let extension = name.extension().unwrap_or_default().to_string_lossy();
+    // For languages that highlight.js lacks, a relative has the same comments and literals.
+    let language = match &*extension {
+        "circom" | "sol" => "js",
+        "nr" => "rs",
+        other => other,
+    };
+
+    let name = name.display();
+    let escaped = text.replace('&', "&amp;").replace('<', "&lt;");
+    format!("<h3>{name}</h3><pre><code class=\"language-{language}\">{escaped}</code></pre>\n")
 }
 
 /// Writes a file below [`BOOK`].
