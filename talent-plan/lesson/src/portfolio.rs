@@ -69,12 +69,30 @@ const APPLICATIONS: Outline = Outline {
     steps: &[
         step("password"),
         step("membership"),
-        step("mixer"),
-        step("vote"),
-        step("budget"),
-        step("token"),
-        step("rollup"),
-        step("login"),
+        Step {
+            needs: &["membership"],
+            ..step("mixer")
+        },
+        Step {
+            needs: &["membership"],
+            ..step("vote")
+        },
+        Step {
+            needs: &["vote"],
+            ..step("budget")
+        },
+        Step {
+            needs: &["membership", "vote"],
+            ..step("token")
+        },
+        Step {
+            needs: &["membership", "vote"],
+            ..step("rollup")
+        },
+        Step {
+            needs: &["membership", "vote"],
+            ..step("login")
+        },
     ],
 };
 

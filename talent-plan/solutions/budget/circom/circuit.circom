@@ -1,6 +1,6 @@
 pragma circom 2.1.0;
 
-include "bits.circom";
+include "../vote/bits.circom";
 
 template Xor() {
     signal input x[32];

@@ -1,8 +1,8 @@
 pragma circom 2.1.0;
 
-include "bits.circom";
-include "merkle.circom";
-include "poseidon.circom";
+include "../circuit/poseidon.circom";
+include "../membership/merkle.circom";
+include "../vote/bits.circom";
 
 // Requires that bit number `element` of the bits of `set` is 1.
 template InSet(count) {

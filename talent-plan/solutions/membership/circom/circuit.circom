@@ -1,7 +1,7 @@
 pragma circom 2.1.0;
 
+include "../circuit/poseidon.circom";
 include "merkle.circom";
-include "poseidon.circom";
 
 // Proves that a member of the tree sends a message, without showing which member.
 template Membership(depth) {

@@ -1,6 +1,6 @@
 pragma circom 2.1.0;
 
-include "poseidon.circom";
+include "../circuit/poseidon.circom";
 
 // Computes the parent of `node`. The node is the left child if `bit` is 0, and the right child if it is 1.
 template Parent() {

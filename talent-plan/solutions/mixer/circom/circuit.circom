@@ -1,7 +1,7 @@
 pragma circom 2.1.0;
 
-include "merkle.circom";
-include "poseidon.circom";
+include "../circuit/poseidon.circom";
+include "../membership/merkle.circom";
 
 // Proves that the user owns one of the deposits, without showing which one.
 template Withdraw(depth) {

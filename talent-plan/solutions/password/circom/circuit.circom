@@ -1,6 +1,6 @@
 pragma circom 2.1.0;
 
-include "poseidon.circom";
+include "../circuit/poseidon.circom";
 
 // Proves that the user knows the password and the key behind a commitment.
 template Login() {

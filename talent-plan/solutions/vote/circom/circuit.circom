@@ -1,8 +1,8 @@
 pragma circom 2.1.0;
 
+include "../circuit/poseidon.circom";
+include "../membership/merkle.circom";
 include "bits.circom";
-include "merkle.circom";
-include "poseidon.circom";
 
 // Computes a power from the bits of its exponent, by squaring and multiplying.
 template Power(count) {

@@ -1,1 +1,1 @@
-../../circuit/circom/compile.sh
+../../../portfolios/applications/circom/circuit/compile.sh

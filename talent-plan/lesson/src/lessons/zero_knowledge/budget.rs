@@ -11,7 +11,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "budget",
     title: "Zero knowledge: a budget of constraints",
     page: "zk-budget.md",
-    series: "circuit",
+    series: "budget",
     stages: &[
         Stage {
             name: "inputs",

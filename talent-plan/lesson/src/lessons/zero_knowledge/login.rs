@@ -12,7 +12,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "login",
     title: "Zero knowledge: login with a credential",
     page: "zk-login.md",
-    series: "circuit",
+    series: "login",
     stages: &[
         Stage {
             name: "inputs",

@@ -10,7 +10,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "membership",
     title: "Zero knowledge: anonymous membership",
     page: "zk-merkle.md",
-    series: "circuit",
+    series: "membership",
     stages: &[
         Stage {
             name: "inputs",

@@ -13,7 +13,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "mixer",
     title: "Zero knowledge: a mixer",
     page: "zk-mixer.md",
-    series: "circuit",
+    series: "mixer",
     stages: &[
         Stage {
             name: "inputs",

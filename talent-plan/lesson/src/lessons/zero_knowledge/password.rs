@@ -10,7 +10,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "password",
     title: "Zero knowledge: log in without sending the password",
     page: "zk-password.md",
-    series: "circuit",
+    series: "password",
     stages: &[
         Stage {
             name: "inputs",

@@ -11,7 +11,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "rollup",
     title: "Zero knowledge: a rollup",
     page: "zk-rollup.md",
-    series: "circuit",
+    series: "rollup",
     stages: &[
         Stage {
             name: "inputs",

@@ -12,7 +12,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "token",
     title: "Zero knowledge: a shielded token",
     page: "zk-token.md",
-    series: "circuit",
+    series: "token",
     stages: &[
         Stage {
             name: "inputs",

@@ -11,7 +11,7 @@ pub(super) const LESSON: Lesson = Lesson {
     name: "vote",
     title: "Zero knowledge: private voting",
     page: "zk-vote.md",
-    series: "circuit",
+    series: "vote",
     stages: &[
         Stage {
             name: "inputs",

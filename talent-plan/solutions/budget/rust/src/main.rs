@@ -1,8 +1,5 @@
-mod bits;
-
 use circuit::*;
-
-use bits::{from_bits, to_bits};
+use vote::bits::{from_bits, to_bits};
 
 /// Proves the two new words of one round of SHA-256, with 582 products.
 fn round(inputs: &mut Inputs) -> Result<()> {

@@ -1,9 +1,6 @@
-mod bits;
-mod merkle;
-
 use circuit::*;
-
-use bits::to_bits;
+use membership::merkle;
+use vote::bits::to_bits;
 
 /// Proves that a credential shows an early birth and an allowed region, without showing either.
 fn login(inputs: &mut Inputs) -> Result<()> {

@@ -1,6 +1,5 @@
-mod merkle;
-
 use circuit::*;
+use membership::merkle;
 
 /// Proves that a member of the tree sends a message, without showing which member.
 fn membership(inputs: &mut Inputs) -> Result<()> {

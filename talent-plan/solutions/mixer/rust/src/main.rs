@@ -1,6 +1,5 @@
-mod merkle;
-
 use circuit::*;
+use membership::merkle;
 
 /// Proves that the user owns one of the deposits, without showing which one.
 fn withdraw(inputs: &mut Inputs) -> Result<()> {

@@ -1,9 +1,6 @@
-mod bits;
-mod merkle;
-
 use circuit::*;
-
-use bits::to_bits;
+use membership::merkle;
+use vote::bits::to_bits;
 
 /// An account and its path.
 struct Account {

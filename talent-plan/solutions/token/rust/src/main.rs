@@ -1,7 +1,6 @@
-mod bits;
-mod merkle;
-
 use circuit::*;
+use membership::merkle;
+use vote::bits;
 
 /// Proves that one note becomes two with the same total, without showing amounts or owners.
 fn transfer(inputs: &mut Inputs) -> Result<()> {

@@ -1,7 +1,6 @@
-mod bits;
-mod merkle;
-
 use circuit::*;
+use membership::merkle;
+use vote::bits;
 
 /// Proves that a member has encrypted 0 or 1, without showing the member or the vote.
 ///

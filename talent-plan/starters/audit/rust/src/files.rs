@@ -1,1 +1,1 @@
-../../../circuit/rust/src/files.rs
+../../../../portfolios/applications/rust/circuit/src/files.rs

@@ -1,1 +1,1 @@
-../../../circuit/rust/src/lib.rs
+../../../../portfolios/applications/rust/circuit/src/lib.rs

@@ -1,1 +1,1 @@
-../../../circuit/rust/src/poseidon.rs
+../../../../portfolios/applications/rust/circuit/src/poseidon.rs

@@ -1,7 +1,7 @@
 pragma circom 2.1.0;
 
 // `Poseidon(1)([a])` is the hash of one number, and `Poseidon(2)([a, b])` is the hash of two numbers.
-include "poseidon.circom";
+include "../circuit/poseidon.circom";
 
 template Login() {
     signal input commitment;

@@ -1,12 +1,13 @@
-# Compiles circuit.circom into the directory `target`.
+# Compiles circuit.circom of the current directory into the directory `target`.
 set -e
+PATH="$PWD/node_modules/.bin:$PWD/../node_modules/.bin:$PATH"
 
-if [ -x node_modules/.bin/circom2 ]; then
-    circom=node_modules/.bin/circom2
+if command -v circom2 >/dev/null; then
+    circom=circom2
 elif command -v circom >/dev/null; then
     circom=circom
 else
-    echo "The compiler circom is not installed. Install Node.js, and run this command in $PWD:" >&2
+    echo "The compiler circom is not installed. Install Node.js, and run this command at the top of your repository:" >&2
     echo "    npm install --prefix . circom2" >&2
     echo "Or install circom itself: https://docs.circom.io/getting-started/installation/" >&2
     exit 1

@@ -1,0 +1,1 @@
+../../../../../zk-projects/mixer-circom/poseidon.circom

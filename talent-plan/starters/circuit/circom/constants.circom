@@ -1,1 +1,0 @@
-../../../../zk-projects/mixer-circom/constants.circom

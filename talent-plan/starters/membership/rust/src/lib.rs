@@ -1,0 +1,3 @@
+//! The part of this circuit that later circuits use too.
+
+pub mod merkle;

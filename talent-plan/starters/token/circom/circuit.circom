@@ -1,0 +1,11 @@
+pragma circom 2.1.0;
+
+include "../circuit/poseidon.circom";
+include "../membership/merkle.circom";
+include "../vote/bits.circom";
+
+template Transfer() {
+    signal input root;
+}
+
+component main {public [root]} = Transfer();
