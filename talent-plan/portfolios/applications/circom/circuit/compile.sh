@@ -13,6 +13,10 @@ else
     exit 1
 fi
 
+# circom2 can include only files below the directory in which it runs.
+project="./${PWD##*/}"
 mkdir -p target
+cd ..
+
 # With --O0, the compiler keeps all signals, so that the audit can examine them.
-$circom circuit.circom --r1cs --wasm --sym --O0 -o target >target/circom.log
+$circom "$project/circuit.circom" --r1cs --wasm --sym --O0 -o "$project/target" >"$project/target/circom.log"
