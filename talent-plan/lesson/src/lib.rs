@@ -7,6 +7,7 @@
 //! The files for learners are in the directories `starters`, `solutions` and `portfolios` of the
 //! course.
 
+mod anvil;
 pub mod course;
 mod diagram;
 mod hint;

@@ -74,6 +74,11 @@ const APPLICATIONS: Outline = Outline {
             ..step("mixer")
         },
         Step {
+            lesson: "mixer-contract",
+            needs: &["mixer"],
+            language: Some("solidity"),
+        },
+        Step {
             needs: &["membership"],
             ..step("vote")
         },

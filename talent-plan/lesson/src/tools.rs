@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 /// Programs, and the commands that install them on Debian and Ubuntu.
 const TOOLS: &[(&str, &str)] = &[
+    ("anvil", "`npm install` at the top of your repository"),
     (
         "cargo",
         "`curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh`",

@@ -4,6 +4,7 @@ mod command_line;
 mod go_track;
 mod halo2;
 mod light_client;
+mod mixer_contract;
 mod noir;
 mod ownership;
 mod pairing;
@@ -51,6 +52,7 @@ const GROUPS: &[&[Lesson]] = &[
     table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    mixer_contract::LESSONS,
     noir::LESSONS,
     halo2::LESSONS,
     // A light client

@@ -71,7 +71,15 @@ fn database_answers_after_the_death_of_its_leader() {
 
 #[test]
 fn mixer_pays_on_anvil() {
-    assert_demo_prints("password", &["anvil"], &[]);
+    assert_demo_prints(
+        "password",
+        &["node", "solcjs", "anvil", "cast", "zk-prove"],
+        &[
+            "accepts the proof of password",
+            "The recipient has 0.99 ether.",
+            "The mixer has paid exactly once.",
+        ],
+    );
 }
 
 #[test]

@@ -40,6 +40,12 @@ const NOIR: &str = concat!(
     "/../../zk-projects/node_modules/@noir-lang"
 );
 
+/// The Solidity compiler and Foundry, which `npm ci` installs in `smart-contracts`.
+const SOLIDITY: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../smart-contracts/node_modules"
+);
+
 /// The file `bugs/LESSON.toml`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -112,6 +118,12 @@ fn create(
         Version::Starter => lesson.earlier(),
         _ => lesson.with_earlier(),
     };
+    // A contract needs a circuit next to it. Circom compiles faster than Rust.
+    let language = if language == "solidity" {
+        "circom"
+    } else {
+        language
+    };
     let directory = Project::create(repository, lesson, &solved, language)
         .unwrap()
         .directory;
@@ -134,8 +146,9 @@ fn build(
     version: Version<'_>,
 ) -> Option<(TempDir, Program)> {
     let tool = match language {
-        "circom" if Path::new(CIRCOM).exists() => "node",
-        "circom" => CIRCOM,
+        "solidity" if !Path::new(SOLIDITY).exists() => SOLIDITY,
+        "circom" | "solidity" if Path::new(CIRCOM).exists() => "node",
+        "circom" | "solidity" => CIRCOM,
         "noir" if Path::new(NOIR).exists() => "node",
         "noir" => NOIR,
         "python" => "python3",
@@ -153,6 +166,10 @@ fn build(
     let project = create(directory.path(), lesson, language, version);
     if language == "circom" {
         install_circom(&project);
+    } else if language == "solidity" {
+        install_circom(&directory.path().join("mixer"));
+        let modules = directory.path().join("node_modules");
+        std::os::unix::fs::symlink(SOLIDITY, modules).expect("a new link");
     } else if language == "noir" {
         let modules = directory.path().join("node_modules");
         fs::create_dir(&modules).expect("a new directory");

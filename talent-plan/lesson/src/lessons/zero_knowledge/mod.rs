@@ -32,8 +32,12 @@ pub(super) const LESSONS: &[Lesson] = &[
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
+    use serde_json::Value;
+
     use super::*;
-    use crate::Hint;
+    use crate::{Hint, course};
 
     const STATEMENTS: [statement::Statement; 9] = [
         password::STATEMENT,
@@ -62,6 +66,18 @@ mod tests {
                 for (name, _) in rule.honest.iter().chain(rule.attacks).flat_map(|it| it.1) {
                     assert!(ordinary.values.iter().any(|it| it.name == *name), "{name}");
                 }
+            }
+        }
+    }
+
+    #[test]
+    fn example_inputs_of_the_starters_are_valid() {
+        // The last statement is that of `audit`, which has no example.
+        for (lesson, statement) in LESSONS.iter().zip(&STATEMENTS[..8]) {
+            for language in ["rust", "circom"] {
+                let files = course::files(lesson, &[], language).unwrap();
+                let input: Value = files[Path::new("input.json")].parse().unwrap();
+                assert_eq!(input, statement.ordinary().to_json(), "{}", lesson.name);
             }
         }
     }

@@ -1,0 +1,1 @@
+../../../../../smart-contracts/contracts/generated/Poseidon2.sol
