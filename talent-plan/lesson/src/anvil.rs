@@ -91,13 +91,17 @@ impl Chain {
         command.stdin(Stdio::null()).stdout(File::create(&log)?);
         let mut anvil = Process::start(&mut command)?;
 
-        Ok(Self {
+        let chain = Self {
             address: wait_for_address(&mut anvil, &log)?,
             _anvil: anvil,
             project: project.to_owned(),
             directory: trial.directory.clone(),
             steps: Vec::new(),
-        })
+        };
+
+        // By default, the address 0 earns the fees for gas. A stage may check its balance.
+        chain.ask("anvil_setCoinbase", &json!([ACCOUNTS[0]]))?;
+        Ok(chain)
     }
 
     /// Deploys `target/NAME.bin` of the project. Returns the address, or why it reverted.
@@ -144,7 +148,7 @@ impl Chain {
     /// Returns the balance of `address` in wei.
     pub(crate) fn balance(&mut self, address: &str) -> StageResult<Word> {
         self.steps.push(format!("cast balance {address}"));
-        let balance = self.ask("eth_getBalance", &json!([address]))?;
+        let balance = self.ask("eth_getBalance", &json!([address, "latest"]))?;
         Ok(word(text(&balance)).unwrap_or_default())
     }
 

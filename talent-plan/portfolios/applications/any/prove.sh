@@ -21,7 +21,7 @@ zk-prove prove circuit.r1cs --wtns witness.wtns
 echo "4. The verifier becomes a contract on anvil."
 start_anvil
 zk-prove deploy --unlocked --broadcast --json >deployment.json
-verifier=$(sed -n 's/.*"address": *"\([^"]*\)".*/\1/p' deployment.json)
+verifier=$(sed -n 's/.*"verifier": *"\([^"]*\)".*/\1/p' deployment.json)
 
 echo "5. The contract checks the proof."
 zk-prove verify --contract "$verifier"
