@@ -85,7 +85,9 @@ pub fn files(lesson: &Lesson, solved: &[&Lesson], language: &str) -> Result<File
         let part = path(&part)?;
         if !part.join(language).is_dir() {
             let others = languages(&part)?.join(" or --");
-            return Err(format!("{missing} for --{language}; use --{others}").into());
+            let name = lesson.name;
+            let advice = format!("create a repository with `lesson new DIR --from {name}`");
+            return Err(format!("{missing} for --{language}; {advice}, and use --{others}").into());
         }
         sources.push(part.join(language));
     }

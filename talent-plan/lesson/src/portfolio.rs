@@ -173,7 +173,7 @@ pub struct Portfolio {
 struct Settings {
     /// The name of the outline.
     portfolio: String,
-    /// The default language of new projects.
+    /// The language of new projects.
     language: String,
     /// The directory of the project that `lesson` tests when it runs at the top.
     current: String,
@@ -209,9 +209,9 @@ impl Portfolio {
         };
 
         // This comes first, because it fails if the lesson has no starter in this language.
-        portfolio.add(lesson, solved, None)?;
+        portfolio.add(lesson, solved)?;
         course::write_files(&outline.files(language)?, directory)?;
-        portfolio.start(lesson, None)
+        portfolio.start(lesson)
     }
 
     /// Opens the portfolio whose top is `directory`.
@@ -266,14 +266,10 @@ impl Portfolio {
 
     /// Makes the project of `lesson` the current one, and returns it.
     ///
-    /// If that project is missing, it is created in `language`, or else in the portfolio's. Missing
+    /// If that project is missing, it is created. Missing
     /// projects that it needs are filled with our solutions. Existing projects stay as they are.
-    pub fn start(
-        &mut self,
-        lesson: &'static Lesson,
-        language: Option<&str>,
-    ) -> Result<Project, Error> {
-        let project = self.add(lesson, &lesson.earlier(), language)?;
+    pub fn start(&mut self, lesson: &'static Lesson) -> Result<Project, Error> {
+        let project = self.add(lesson, &lesson.earlier())?;
         self.join_workspace()?;
 
         self.settings.current = lesson.series.into();
@@ -287,35 +283,25 @@ impl Portfolio {
     /// Fills all missing projects with our solutions.
     pub fn supply_all(&self) -> Result<(), Error> {
         for lesson in self.outline.lessons().rev() {
-            self.add_alone(lesson, &lesson.with_earlier(), None)?;
+            self.add_alone(lesson, &lesson.with_earlier())?;
         }
         self.join_workspace()
     }
 
     /// Returns the project of `lesson`. Creates it, and the projects that it needs, if they are
     /// missing.
-    fn add(
-        &self,
-        lesson: &'static Lesson,
-        solved: &[&Lesson],
-        language: Option<&str>,
-    ) -> Result<Project, Error> {
-        let project = self.add_alone(lesson, solved, language)?;
+    fn add(&self, lesson: &'static Lesson, solved: &[&Lesson]) -> Result<Project, Error> {
+        let project = self.add_alone(lesson, solved)?;
         if project.language != NO_LANGUAGE {
             for needed in self.outline.needs(lesson) {
-                self.add(needed, &needed.with_earlier(), None)?;
+                self.add(needed, &needed.with_earlier())?;
             }
         }
         Ok(project)
     }
 
     /// Like [`Self::add`], but without the projects that `lesson` needs.
-    fn add_alone(
-        &self,
-        lesson: &Lesson,
-        solved: &[&Lesson],
-        language: Option<&str>,
-    ) -> Result<Project, Error> {
+    fn add_alone(&self, lesson: &Lesson, solved: &[&Lesson]) -> Result<Project, Error> {
         let step = self.outline.step(lesson).ok_or_else(|| {
             let name = lesson.name;
             format!(
@@ -327,7 +313,7 @@ impl Portfolio {
             return Ok(project);
         }
 
-        let language = language.or(step.language).unwrap_or(self.language());
+        let language = step.language.unwrap_or(self.language());
         let directory = self.directory.join(lesson.series);
         project::fill_new_directory(&directory, || {
             Project::fill(&directory, lesson, solved, language)

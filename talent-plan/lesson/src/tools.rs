@@ -1,5 +1,7 @@
 //! The outside programs that lessons need, and how to install them.
 
+use std::env;
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// Programs, and the commands that install them on Debian and Ubuntu.
@@ -39,9 +41,22 @@ pub fn missing(program: &str) -> String {
     }
 }
 
-/// Returns the file that a shell would start for `program`.
+/// Returns the file of `program`, if it is in the [`search_path`].
 pub fn find(program: &str) -> Option<PathBuf> {
-    std::env::split_paths(&std::env::var_os("PATH")?)
+    env::split_paths(&search_path())
         .map(|directory| directory.join(program))
         .find(|path| path.is_absolute() && path.is_file())
+}
+
+/// Returns `PATH`, followed by the directory of this tool, where Cargo also puts `zk-prove`.
+pub fn search_path() -> OsString {
+    let mut directory = env::current_exe().unwrap_or_default().with_file_name("");
+    // Tests lie one level below the programs.
+    if directory.ends_with("deps") {
+        directory.pop();
+    }
+
+    let path = env::var_os("PATH").unwrap_or_default();
+    let directories = env::split_paths(&path).chain(directory.canonicalize());
+    env::join_paths(directories).unwrap_or_else(|_| path.clone())
 }

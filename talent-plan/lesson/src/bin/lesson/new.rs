@@ -34,14 +34,12 @@ pub(crate) struct StartArguments {
     /// The lesson. If it needs a program that you have not begun, you get our solution
     #[arg(value_parser = lessons::find)]
     lesson: &'static Lesson,
-    #[command(flatten)]
-    language: Language,
 }
 
 #[derive(clap::Args)]
 #[group(multiple = false)]
 struct Language {
-    /// Write in Rust (the default for a new repository)
+    /// Write in Rust (the default)
     #[arg(long)]
     rust: bool,
     /// Write in Python
@@ -112,7 +110,7 @@ pub(crate) fn start(arguments: &StartArguments) -> Result<ExitCode, Error> {
             "this directory is in no portfolio; go to yours, or run `lesson new DIR --from {name}`"
         )
     })?;
-    let project = portfolio.start(arguments.lesson, arguments.language.name())?;
+    let project = portfolio.start(arguments.lesson)?;
 
     let current = project.current_lesson()?;
     println!(

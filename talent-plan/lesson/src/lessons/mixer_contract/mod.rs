@@ -468,6 +468,7 @@ fn real_proof(trial: &Trial) -> StageResult {
 
     let demo = pool::project(trial).join("demo.sh");
     let mut shell = trial.program.with_environment(Command::new("bash"));
+    shell.env("PATH", tools::search_path());
     let output = Process::run(shell.arg(&demo), DEMO_TIME_LIMIT)?;
     if output.status == Status::Code(0) {
         return Ok(None);
