@@ -93,7 +93,7 @@ const CHAIN: Rule = Rule {
 
 /// An accumulator, with numbers in the place of points.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Accumulator {
+struct Accumulator {
     left: Fr,
     right: Fr,
 }
@@ -118,12 +118,12 @@ impl Accumulator {
         }
     }
 
-    pub(super) fn json(self) -> Value {
+    fn json(self) -> Value {
         json!({"left": g1(self.left), "right": g1(self.right)})
     }
 
     /// Folds the openings with the challenge of the learner's program.
-    pub(super) fn fold(self, learner: &mut Learner, openings: &[Opening]) -> StageResult<Self> {
+    fn fold(self, learner: &mut Learner, openings: &[Opening]) -> StageResult<Self> {
         let r = self.challenge(learner, "Compute the challenge.", openings)?;
         let weighted = openings
             .iter()

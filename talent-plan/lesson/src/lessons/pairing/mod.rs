@@ -1,4 +1,4 @@
-//! Five lessons in which the learner writes a proof system with pairings.
+//! Four lessons in which the learner writes a proof system with pairings.
 //!
 //! A request names a function of the learner's program and its arguments, and the answer contains
 //! the result. The file `json.rs` of the starter defines the JSON form.
@@ -7,7 +7,6 @@
 //! each expected point from an equation between numbers, and never need a pairing.
 
 mod accumulator;
-mod capstone;
 mod groth16;
 mod kzg;
 mod proofs;
@@ -26,7 +25,6 @@ pub(super) const LESSONS: &[Lesson] = &[
     kzg::LESSON,
     accumulator::LESSON,
     groth16::LESSON,
-    capstone::LESSON,
 ];
 
 /// The learner's program during one stage.

@@ -6,7 +6,6 @@
 //! | `kzg`         | kzg.rs             |
 //! | `accumulator` | accumulator.rs     |
 //! | `groth16`     | qap.rs, groth16.rs |
-//! | `capstone`    | rollup.rs          |
 
 #![allow(dead_code, reason = "the first lessons do not use all functions")]
 
@@ -17,7 +16,6 @@ mod json;
 mod kzg;
 mod qap;
 mod r1cs;
-mod rollup;
 mod types;
 
 use std::error::Error;
@@ -63,13 +61,6 @@ fn answer(r: &Request) -> Result<Value, String> {
         "quotient" => qap::quotient(&r.list("a")?, &r.list("b")?, &r.list("c")?, r.get("n")?).map(trim).encode(),
         "prove" => groth16::prove(&r.get("key")?, &r.list("witness")?, r.get("r")?, r.get("s")?).encode(),
         "verify_proof" => groth16::verify_proof(&r.get("key")?, &r.list("inputs")?, &r.get("proof")?).encode(),
-
-        "commit_accounts" => rollup::commit_accounts(&r.get("setup")?, &r.list("accounts")?).encode(),
-        "is_signed" => rollup::is_signed(&r.get("sender")?, &r.get("transfer")?).encode(),
-        "execute" => rollup::execute(&r.list("accounts")?, &r.list("transfers")?).encode(),
-        "propose" => rollup::propose(&r.get("setup")?, &r.list("accounts")?, &r.list("transfers")?).encode(),
-        "submit" => rollup::submit(&r.list("lagrange")?, &r.get("state")?, &r.get("batch")?).encode(),
-        "settle" => rollup::settle(&r.get("setup")?, &r.list("lagrange")?, r.get("commitment")?, &r.list("batches")?).encode(),
 
         other => return Err(format!("there is no call `{other}`; main.rs lists the calls")),
     })

@@ -1,4 +1,4 @@
-//! The types of all five lessons. You do not need to change this file.
+//! The types of all lessons. You do not need to change this file.
 
 #![allow(unused_imports, reason = "the first lessons do not use all traits")]
 
@@ -89,47 +89,5 @@ structs! {
         a: G1,
         b: G2,
         c: G1,
-    }
-}
-
-// The lesson `capstone`
-structs! {
-    #[derive(Copy)]
-    struct Account {
-        /// The position among all accounts, from 0.
-        number: usize,
-        /// The public key: the owner's secret times G.
-        owner: G1,
-        balance: u32,
-        /// The number of transfers that the account has sent.
-        nonce: u64,
-    }
-
-    #[derive(Copy)]
-    struct Transfer {
-        sender: usize,
-        receiver: usize,
-        amount: u32,
-        /// The first half of the Schnorr signature.
-        r: G1,
-        /// Its second half.
-        s: Fr,
-    }
-
-    /// The data that the operator publishes.
-    struct Batch {
-        /// The senders and receivers before the first transfer, each once, sorted by number.
-        accounts: Vec<Account>,
-        /// The KZG proof for each of these accounts.
-        proofs: Vec<G1>,
-        transfers: Vec<Transfer>,
-    }
-
-    /// The verifier's memory between two batches.
-    #[derive(Copy)]
-    struct State {
-        /// The commitment to all accounts. It is correct only if the accumulator is true.
-        commitment: G1,
-        accumulator: Accumulator,
     }
 }
