@@ -15,9 +15,10 @@ struct Account {
 fn transfer(inputs: &mut Inputs) -> Result<()> {
     let old_root = inputs.public("old_root")?;
     let new_root = inputs.public("new_root")?;
-    let amount = inputs.public("amount")?;
-    let receiver = account(inputs, "receiver", "receiver_owner")?;
     let mut sender = account(inputs, "sender", "secret")?;
+    let receiver = account(inputs, "receiver", "receiver_owner")?;
+    let amount = inputs.public("amount")?;
+
     // The sender's input is the secret. Its hash is the owner in the leaf.
     sender.owner = poseidon(&[&sender.owner])?;
 
