@@ -1,7 +1,7 @@
 //! A local chain for the lessons on contracts: Foundry's anvil, reached through JSON-RPC.
 //!
 //! Arguments are written as for `cast`, so that each step is also a line of a script that repeats
-//! it. Only types of a fixed size are supported.
+//! it. All types must have a fixed size, except for `bytes` as the last of several arguments.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -50,6 +50,19 @@ impl<'a> Call<'a> {
             function,
             arguments,
             value: 0,
+        }
+    }
+
+    /// Returns the arguments as hexadecimal digits. The length of `bytes` must be whole words.
+    fn encode_arguments(&self) -> String {
+        match self.arguments.rsplit_once(" 0x") {
+            Some((others, digits)) if self.function.ends_with(",bytes)") => {
+                // The position of the length takes the place of the bytes, which follow the length.
+                let position = encode(others).len() / 2 + 32;
+                let length = digits.len() / 2;
+                encode(&format!("{others} {position} {length}")) + digits
+            }
+            _ => encode(self.arguments),
         }
     }
 
@@ -180,7 +193,7 @@ impl Chain {
             "to": call.to,
             "gas": format!("{GAS_LIMIT:#x}"),
             "value": format!("{:#x}", call.value),
-            "data": format!("{hash:.10}{}", encode(call.arguments)),
+            "data": format!("{hash:.10}{}", call.encode_arguments()),
         }))
     }
 

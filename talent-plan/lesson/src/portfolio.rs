@@ -98,6 +98,11 @@ const APPLICATIONS: Outline = Outline {
             needs: &["membership", "vote"],
             ..step("login")
         },
+        Step {
+            lesson: "capstone",
+            needs: &["rollup"],
+            language: Some("rust"),
+        },
     ],
 };
 

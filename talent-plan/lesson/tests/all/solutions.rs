@@ -152,6 +152,7 @@ fn build(
         "noir" if Path::new(NOIR).exists() => "node",
         "noir" => NOIR,
         "python" => "python3",
+        "rust" if lesson.name == "capstone" && !Path::new(SOLIDITY).exists() => SOLIDITY,
         "rust" => return Some(build_rust(lesson, version)),
         other => other,
     };
@@ -193,6 +194,8 @@ fn build_rust(lesson: &'static Lesson, version: Version<'_>) -> (TempDir, Progra
     let place = BuildPlace::lock();
     let project = create(&place.repository, lesson, "rust", version);
     place.share_builds();
+    // The build of the capstone also compiles a contract.
+    std::os::unix::fs::symlink(SOLIDITY, place.repository.join("node_modules")).unwrap();
     let built = Project::open(&project).unwrap().build();
     built.expect("the program builds");
 

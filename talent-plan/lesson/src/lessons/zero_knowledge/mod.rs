@@ -3,6 +3,7 @@
 
 mod audit;
 mod budget;
+mod capstone;
 mod circuit;
 mod forge;
 mod login;
@@ -26,6 +27,7 @@ pub(super) const LESSONS: &[Lesson] = &[
     token::LESSON,
     rollup::LESSON,
     login::LESSON,
+    capstone::LESSON,
     forge::LESSON,
     audit::LESSON,
 ];

@@ -92,10 +92,10 @@ fn declare(example: &mut Example) {
 }
 
 #[derive(Clone, Copy)]
-struct Account {
-    owner: Element,
-    balance: Element,
-    nonce: Element,
+pub(super) struct Account {
+    pub(super) owner: Element,
+    pub(super) balance: Element,
+    pub(super) nonce: Element,
 }
 
 impl Account {
@@ -104,7 +104,7 @@ impl Account {
     }
 }
 
-fn root_of(accounts: &[Account; 4]) -> Element {
+pub(super) fn root_of(accounts: &[Account; 4]) -> Element {
     let leaves = accounts.map(Account::leaf);
     poseidon(&[poseidon(&leaves[..2]), poseidon(&leaves[2..])])
 }

@@ -56,17 +56,25 @@ deploy() {
     cast send --unlocked --create "0x$(cat "$1")${arguments#0x}" | awk '$1 == "contractAddress" { print $2 }'
 }
 
+# build_circuit NAME
+build_circuit() {
+    if [ -f "$top/$1/circuit.circom" ]; then
+        (cd "$top/$1" && sh ../circuit/compile.sh)
+    else
+        (cd "$top/$1" && cargo build --quiet --target-dir ../target)
+    fi
+}
+
 # run_circuit NAME INPUT.json
 # Builds a circuit, and writes circuit.r1cs, circuit.sym and witness.wtns to the current directory.
 run_circuit() {
     local project="$top/$1" answer
+    build_circuit "$1"
 
     if [ -f "$project/circuit.circom" ]; then
-        (cd "$project" && sh ../circuit/compile.sh)
         cp "$project"/target/circuit.{r1cs,sym} .
         zk-prove wtns calculate "$project/target/circuit_js/circuit.wasm" "$2" witness.wtns >/dev/null
     else
-        (cd "$project" && cargo build --quiet --target-dir ../target)
         # The program reads one input in each line.
         answer=$(tr -d '\n' <"$2" | "$top/target/debug/$1")
         [ "$answer" = '{"accepted":true}' ] || fail "the circuit $1 does not accept $2: $answer"
