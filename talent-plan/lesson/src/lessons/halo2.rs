@@ -1,8 +1,12 @@
-//! The lesson on Halo2. The stages fill the table of the learner's circuit, and the learner's
+//! The lesson on Halo2. The first stages fill the table of the learner's circuit, and the learner's
 //! program checks it with Halo2's `MockProver`. Each false table breaks only one rule.
+//!
+//! In the last two stages, the learner's prover fills the table. The starter's verifier checks its
+//! proofs in a second process.
 
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use simulation::Random;
 
 use crate::{Failure, Hint, JsonLines, Lesson, Rule, Stage, StageResult, Stop, Trial};
@@ -38,6 +42,20 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
             title: "quantities and the tip are from 1 to 100",
             run: |trial| check(trial, &LOOKUP, wrong_amounts),
         },
+        Stage {
+            name: "assign",
+            title: "your prover fills the cells from an order",
+            run: |trial| {
+                check_with(trial, &ASSIGN, wrong_orders, |bill| {
+                    bill.order_request("assign")
+                })
+            },
+        },
+        Stage {
+            name: "prove",
+            title: "a real proof, which fits no other payment",
+            run: prove,
+        },
     ],
 }];
 
@@ -59,7 +77,6 @@ struct Bill {
 }
 
 /// The rows of both regions, and the instance column.
-#[derive(Serialize)]
 struct Table {
     items: Vec<[i64; 3]>,
     payment: [[i64; 3]; 1],
@@ -67,6 +84,36 @@ struct Table {
 }
 
 impl Bill {
+    fn random(random: &mut Random) -> Self {
+        Self {
+            prices: std::array::from_fn(|_| random.between(2, 20) as i64),
+            amounts: std::array::from_fn(|_| random.between(2, 9) as i64),
+            ..Self::default()
+        }
+    }
+
+    /// Returns a bill with a free item, a huge price, and the smallest and largest amounts.
+    fn extreme() -> Self {
+        Self {
+            prices: [7, 0, 1 << 40, 7],
+            amounts: [1, 2, LARGEST, LARGEST, 1],
+            ..Self::default()
+        }
+    }
+
+    /// Returns a request that chooses each cell.
+    fn table_request(&self) -> Value {
+        let table = self.table();
+        json!({"call": "check", "items": table.items, "payment": table.payment, "instance": table.instance})
+    }
+
+    /// Returns a request for which the learner's prover computes the cells.
+    fn order_request(&self, call: &str) -> Value {
+        let [quantities @ .., tip] = self.amounts;
+        let order = json!({"prices": self.prices, "quantities": quantities, "tip": tip});
+        json!({"call": call, "order": order, "instance": self.table().instance})
+    }
+
     fn table(&self) -> Table {
         let mut items = Vec::new();
         let mut sum = self.sum_errors[0];
@@ -151,25 +198,34 @@ fn wrong_amounts(bill: Bill) -> Forgeries {
         .collect()
 }
 
-/// Checks that the circuit accepts honest bills, and refuses the forgeries of a random one.
+fn wrong_orders(bill: Bill) -> Forgeries {
+    [wrong_instances(bill), wrong_amounts(bill)].concat()
+}
+
+/// Checks that the circuit accepts honest tables, and refuses the forgeries of a random one.
 fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> StageResult {
+    check_with(trial, rule, forgeries, Bill::table_request)
+}
+
+/// Like [`check`], but sends each bill in the form that `request` returns.
+fn check_with(
+    trial: &Trial,
+    rule: &Rule,
+    forgeries: fn(Bill) -> Forgeries,
+    request: fn(&Bill) -> Value,
+) -> StageResult {
     #[derive(Deserialize)]
     struct Answer {
         broken: Vec<String>,
     }
 
-    let mut program = JsonLines::start(trial, "tables")?;
-    let mut random = Random::new(1);
-    let bill = Bill {
-        prices: std::array::from_fn(|_| random.between(2, 20) as i64),
-        amounts: std::array::from_fn(|_| random.between(2, 9) as i64),
-        ..Bill::default()
-    };
+    let mut learner = Learner::start(trial, "tables", rule)?;
+    let bill = Bill::random(&mut Random::new(1));
 
     // Together, these bills contain each allowed amount.
     let from =
         |first: i64| bill.with(|bill| bill.amounts = std::array::from_fn(|i| first + i as i64));
-    let honest = [bill]
+    let honest = [bill, Bill::extreme()]
         .into_iter()
         .chain((1..LARGEST).step_by(ITEMS + 1).map(from));
     let forged = forgeries(bill)
@@ -177,8 +233,7 @@ fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> StageR
         .map(|(bill, fault)| (bill, Some(fault)));
 
     for (bill, fault) in honest.map(|bill| (bill, None)).chain(forged) {
-        let table = bill.table();
-        let Answer { broken } = program.ask(&json!(table))?;
+        let Answer { broken } = learner.ask(&request(&bill))?;
         let (expected, got) = match (fault, broken.first()) {
             (None, Some(first)) => ("the circuit accepts this honest table".into(), first.trim()),
             (Some(fault), None) => (
@@ -187,23 +242,101 @@ fn check(trial: &Trial, rule: &Rule, forgeries: fn(Bill) -> Forgeries) -> StageR
             ),
             _ => continue,
         };
-        return Err(Stop::from(Failure {
-            timeline: draw(&table),
-            commands: vec![program.replay()],
-            expected,
-            got: got.to_owned(),
-            why: rule.why.to_owned(),
-            hint: rule.hint,
-        }));
+        return Err(learner.wrong(&bill, &expected, got));
     }
     Ok(None)
+}
+
+fn prove(trial: &Trial) -> StageResult {
+    let mut prover = Learner::start(trial, "prover", &PROVE)?;
+    let mut verifier = Learner::start(trial, "verifier", &PROVE)?;
+    let bill = Bill::random(&mut Random::new(2));
+
+    let proof = prover.prove(&bill)?;
+    verifier.expect_verdict(&bill, &proof, true)?;
+    for (changed, _) in wrong_instances(bill) {
+        verifier.expect_verdict(&changed, &proof, false)?;
+    }
+
+    let extreme = Bill::extreme();
+    verifier.expect_verdict(&extreme, &prover.prove(&extreme)?, true)?;
+
+    // With a fixed seed, the first proof of each process is the same.
+    if verifier.prove(&bill)? == proof {
+        let expected = "another proof in each run, so that a guessed order cannot be checked";
+        return Err(verifier.wrong(&bill, expected, "the same proof twice"));
+    }
+    Ok(Some(format!("{} bytes", proof.len())))
+}
+
+/// One process of the learner's program.
+struct Learner<'a> {
+    program: JsonLines,
+    /// The rule that the stage tests.
+    rule: &'a Rule,
+}
+
+impl<'a> Learner<'a> {
+    fn start(trial: &Trial, name: &str, rule: &'a Rule) -> StageResult<Self> {
+        let program = JsonLines::start(trial, name)?;
+        Ok(Self { program, rule })
+    }
+
+    /// Sends a request. If the program ends, as at a `todo!`, the failure explains the rule.
+    fn ask<Answer: DeserializeOwned>(&mut self, request: &Value) -> StageResult<Answer> {
+        let mut answer = self.program.ask(request);
+        if let Err(Stop::Failed(failure)) = &mut answer {
+            failure.why = format!("{}\nAlso, {}.", self.rule.why, failure.why);
+            failure.hint = self.rule.hint;
+        }
+        answer
+    }
+
+    fn prove(&mut self, bill: &Bill) -> StageResult<Vec<u8>> {
+        #[derive(Deserialize)]
+        struct Answer {
+            proof: Vec<u8>,
+        }
+
+        let Answer { proof } = self.ask(&bill.order_request("prove"))?;
+        Ok(proof)
+    }
+
+    /// Checks the verifier's answer for a proof and the instance column of `bill`.
+    fn expect_verdict(&mut self, bill: &Bill, proof: &[u8], is_valid: bool) -> StageResult<()> {
+        let request = json!({"call": "verify", "instance": bill.table().instance, "proof": proof});
+        let answer: Value = self.ask(&request)?;
+        if answer["valid"] == is_valid {
+            return Ok(());
+        }
+
+        let expected = if is_valid {
+            "the verifier accepts your proof of this table"
+        } else {
+            "the verifier refuses your proof for this changed instance column"
+        };
+        let got = format!("{answer} for a proof of {} bytes", proof.len());
+        Err(self.wrong(bill, expected, &got))
+    }
+
+    /// Returns the failure for a wrong answer to the last request.
+    fn wrong(&self, bill: &Bill, expected: &str, got: &str) -> Stop {
+        Stop::from(Failure {
+            timeline: draw(&bill.table()),
+            commands: vec![self.program.replay()],
+            expected: expected.into(),
+            got: got.into(),
+            why: self.rule.why.into(),
+            hint: self.rule.hint,
+        })
+    }
 }
 
 fn draw(table: &Table) -> Vec<String> {
     let mut lines = vec!["region  row      a      b      c".to_owned()];
     for (region, rows) in [("items", &table.items[..]), ("payment", &table.payment)] {
         let line =
-            |(row, [a, b, c]): (usize, &[i64; 3])| format!("{region:7}{row:4}{a:7}{b:7}{c:7}");
+            |(row, [a, b, c]): (usize, &[i64; 3])| format!("{region:7}{row:4} {a:6} {b:6} {c:6}");
         lines.extend(rows.iter().enumerate().map(line));
     }
     lines.push(format!("instance: {:?}", table.instance));
@@ -252,5 +385,23 @@ const LOOKUP: Rule = Rule {
         question: "Which value does your expression have in a row whose selector is 0? May the table contain this value?",
         idea: "Fill the table with 1 to 100. Look up on * b + (1 - on), where `on` is the selector `config.in_range`. Enable it in both regions.",
         solution: ("halo2/rust/src/rules.rs", "fn configure"),
+    },
+};
+
+const ASSIGN: Rule = Rule {
+    why: "`assign_items` and `assign_payment` must compute all cells from the order, and return them row by row.\nThey do not correct a false order: your rules must refuse it.",
+    hint: Hint {
+        question: "Does the sum in a row include the item of this row? Which number does the first row of the second region have?",
+        idea: "Begin with the sum `Value::known(Fp::zero())`. In each row, call `region.assign_advice` for a, b and c, and then add price * quantity to the sum. The payment is row 0 of its region, and its total is `items[ITEMS][2].value().copied()`.",
+        solution: ("halo2/rust/src/prover.rs", "fn assign_items"),
+    },
+};
+
+const PROVE: Rule = Rule {
+    why: "the proof is the transcript that `create_proof` writes for the order and the whole instance column, with new random numbers.\nThe verifier computes its key from rules.rs alone, so prover.rs must not add rules.",
+    hint: Hint {
+        question: "Which circuit has no values, and which has the order? Where does `create_proof` put the proof?",
+        idea: "Call `keygen_vk` and `keygen_pk` with `Bill::Honest(Order::default())`. Pass `Bill::Honest(order)`, the instance column, `OsRng` and an empty transcript to `create_proof`. Return `transcript.finalize()`.",
+        solution: ("halo2/rust/src/prover.rs", "fn prove"),
     },
 };

@@ -1,13 +1,13 @@
-//! The columns and regions of the circuit. Do not change this file: it writes any values into the
-//! advice cells, as a dishonest prover can. Only your rules can refuse them.
+//! The columns and regions of the circuit. Do not change this file: the stages use it to write any
+//! values into the advice cells, as a dishonest prover can. Only your rules can refuse them.
 
-use halo2_proofs::circuit::{Cell, Layouter, Region, SimpleFloorPlanner, Value};
+use halo2_proofs::circuit::{AssignedCell, Cell, Layouter, Region, SimpleFloorPlanner, Value};
 use halo2_proofs::pasta::Fp;
 use halo2_proofs::plonk::{
     Advice, Circuit, Column, ConstraintSystem, Error, Instance, Selector, TableColumn,
 };
 
-use crate::rules;
+use crate::{prover, rules};
 
 /// The number of items on a bill.
 pub const ITEMS: usize = 4;
@@ -33,10 +33,37 @@ pub struct Config {
 /// The cells of a region: `cells[row][column]`.
 pub type Cells = Vec<Vec<Cell>>;
 
-/// The advice values of both regions, row by row.
-pub struct Bill {
-    pub items: Vec<Vec<Value<Fp>>>,
-    pub payment: Vec<Vec<Value<Fp>>>,
+/// The cells a, b and c of one row, with their values.
+pub type Row = [AssignedCell<Fp, Fp>; 3];
+
+/// The input of an honest prover. In `Order::default()`, all values are unknown.
+#[derive(Clone, Copy, Default)]
+pub struct Order {
+    pub prices: [Value<Fp>; ITEMS],
+    pub quantities: [Value<Fp>; ITEMS],
+    pub tip: Value<Fp>,
+}
+
+/// The circuit. Its rules are the same for both ways to fill the advice cells.
+pub enum Bill {
+    /// Your code in prover.rs computes the cells.
+    Honest(Order),
+    /// The caller chooses each cell, row by row.
+    Chosen {
+        items: Vec<[Value<Fp>; 3]>,
+        payment: Vec<[Value<Fp>; 3]>,
+    },
+}
+
+impl Bill {
+    /// Returns the table as the verifier sees it: all advice values are unknown.
+    pub fn blank() -> Self {
+        let row = [Value::unknown(); 3];
+        Bill::Chosen {
+            items: vec![row; ITEMS + 1],
+            payment: vec![row],
+        }
+    }
 }
 
 impl Circuit<Fp> for Bill {
@@ -44,11 +71,7 @@ impl Circuit<Fp> for Bill {
     type FloorPlanner = SimpleFloorPlanner;
 
     fn without_witnesses(&self) -> Self {
-        let unknown = |rows| vec![vec![Value::unknown(); 3]; rows];
-        Bill {
-            items: unknown(ITEMS + 1),
-            payment: unknown(1),
-        }
+        Bill::blank()
     }
 
     fn configure(system: &mut ConstraintSystem<Fp>) -> Config {
@@ -78,8 +101,11 @@ impl Circuit<Fp> for Bill {
         let items = layouter.assign_region(
             || "items",
             |mut region| {
-                let items = assign(&mut region, &config, &self.items)?;
-                rules::items(&mut region, &config, &items)?;
+                let items = match self {
+                    Bill::Honest(order) => prover::assign_items(&mut region, &config, order)?,
+                    Bill::Chosen { items, .. } => assign(&mut region, &config, items)?,
+                };
+                rules::items(&mut region, &config, &cells(&items))?;
                 Ok(items)
             },
         )?;
@@ -87,28 +113,40 @@ impl Circuit<Fp> for Bill {
         let payment = layouter.assign_region(
             || "payment",
             |mut region| {
-                let payment = assign(&mut region, &config, &self.payment)?;
-                rules::payment(&mut region, &config, &items, &payment)?;
+                let payment = match self {
+                    Bill::Honest(order) => {
+                        vec![prover::assign_payment(&mut region, &config, order, &items)?]
+                    }
+                    Bill::Chosen { payment, .. } => assign(&mut region, &config, payment)?,
+                };
+                rules::payment(&mut region, &config, &cells(&items), &cells(&payment))?;
                 Ok(payment)
             },
         )?;
 
-        rules::public(&mut layouter, &config, &items, &payment)?;
+        rules::public(&mut layouter, &config, &cells(&items), &cells(&payment))?;
         rules::fill_table(&mut layouter, &config)
     }
 }
 
+/// Writes the chosen values into a region.
 fn assign(
     region: &mut Region<Fp>,
     config: &Config,
-    rows: &[Vec<Value<Fp>>],
-) -> Result<Cells, Error> {
-    let mut cells = vec![Vec::new(); rows.len()];
-    for (row, values) in rows.iter().enumerate() {
-        for (column, &value) in config.advice.into_iter().zip(values) {
-            let assigned = region.assign_advice(|| "advice", column, row, || value)?;
-            cells[row].push(assigned.cell());
-        }
+    values: &[[Value<Fp>; 3]],
+) -> Result<Vec<Row>, Error> {
+    let mut rows = Vec::new();
+    for (row, values) in values.iter().enumerate() {
+        let [a, b, c] = [0, 1, 2].map(|column| {
+            region.assign_advice(|| "advice", config.advice[column], row, || values[column])
+        });
+        rows.push([a?, b?, c?]);
     }
-    Ok(cells)
+    Ok(rows)
+}
+
+/// Returns only the positions of the cells, because a rule must not depend on their values.
+fn cells(rows: &[Row]) -> Cells {
+    let positions = |row: &Row| row.iter().map(AssignedCell::cell).collect();
+    rows.iter().map(positions).collect()
 }
