@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use simulation::Random;
 
 use super::kzg::{Opening, Setup};
-use super::{Learner, brief, g1, number, parse_number, powers, random_number, small};
+use super::{
+    Learner, Variant, brief, g1, number, parse_number, powers, random_number, small, variants,
+};
 use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
@@ -42,6 +44,11 @@ pub(super) const LESSON: Lesson = Lesson {
             name: "chain",
             title: "many steps, and errors that cancel out",
             run: chain,
+        },
+        Stage {
+            name: "edges",
+            title: "one forgery hidden in a generated chain",
+            run: edges,
         },
     ],
 };
@@ -86,7 +93,7 @@ const CHAIN: Rule = Rule {
     why: "the result is true only if the first accumulator and all openings of all steps are valid.",
     hint: Hint {
         question: "How does an error in the first step reach the last accumulator?",
-        idea: "Pass the result of each `fold` to the next one, and call `decide` on the last.",
+        idea: "Pass the result of each `fold` to the next one, and call `decide` on the last. Zeros, repeated commitments and empty steps need no special case.",
         solution: ("accumulator/rust/src/accumulator.rs", "fn verify_all("),
     },
 };
@@ -350,4 +357,66 @@ fn chain(trial: &Trial) -> StageResult {
         expect(story, start, steps, false)?;
     }
     Ok(None)
+}
+
+fn edges(trial: &Trial) -> StageResult {
+    let mut learner = Learner::start(trial, &CHAIN)?;
+    let mut random = Random::new(5);
+    let (setup, old, _) = honest(6);
+    let starts = [Accumulator::default(), old];
+    let mut expect = |story: &str, start: Accumulator, steps: &[Vec<Value>], is_valid: bool| {
+        let request = json!({"call": "verify_all", "setup": setup.json, "accumulator": start.json(), "steps": steps});
+        learner.expect(story, &request, is_valid)
+    };
+
+    // Each variant hides among copies of its valid original, which a verifier may have seen before.
+    for valid in setup.edge_openings(&mut random) {
+        let original = valid.input.json();
+        for Variant { story, input } in valid.input.variants(&valid.story) {
+            let start = starts[random.below(2) as usize];
+            let mut steps = random_steps(&mut random, &original);
+            let step = random.below(steps.len() as u64) as usize;
+            let index = random.between(0, steps[step].len() as u64) as usize;
+            steps[step].insert(index, input.json());
+
+            let story = format!("{story} It is `steps[{step}][{index}]`, and all else is valid.");
+            expect(&story, start, &steps, setup.accepts(&input))?;
+        }
+    }
+
+    let opening = setup.random_opening(&mut random);
+    for start in starts {
+        let story = "The accumulator and all openings are valid.";
+        for Variant { story, input } in
+            variants(story, ["left", "right"], [start.left, start.right])
+        {
+            let [left, right] = input;
+            let steps = random_steps(&mut random, &opening.json());
+            expect(
+                &story,
+                Accumulator { left, right },
+                &steps,
+                left == setup.tau * right,
+            )?;
+        }
+    }
+
+    let mut long = vec![opening.json(); 32];
+    long.push(
+        Opening {
+            value: Fr::ONE,
+            ..opening
+        }
+        .json(),
+    );
+    expect("The last of 33 openings is false.", old, &[long], false)?;
+    Ok(None)
+}
+
+/// Returns one to four steps, each with up to two copies of `opening`.
+fn random_steps(random: &mut Random, opening: &Value) -> Vec<Vec<Value>> {
+    let steps = 0..random.between(1, 4);
+    steps
+        .map(|_| vec![opening.clone(); random.below(3) as usize])
+        .collect()
 }

@@ -7,8 +7,8 @@ use simulation::Random;
 
 use super::proofs::System;
 use super::{
-    Learner, dot, evaluate, g1, g2, lagrange, number, numbers, powers, random_number,
-    random_numbers, small,
+    Learner, Variant, dot, evaluate, g1, g2, lagrange, number, numbers, powers, random_number,
+    random_numbers, small, variants,
 };
 use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
@@ -48,6 +48,26 @@ pub(super) const LESSON: Lesson = Lesson {
             title: "accept true proofs, and refuse false ones",
             run: verify,
         },
+        Stage {
+            name: "edges",
+            title: "forged proofs with zeros and missing inputs",
+            run: edges,
+        },
+        Stage {
+            name: "wires",
+            title: "one number ties the three roles of a wire",
+            run: wires,
+        },
+        Stage {
+            name: "setup",
+            title: "keys without a point that helps a forger",
+            run: setup,
+        },
+        Stage {
+            name: "large",
+            title: "your keys and your proof for 200 constraints",
+            run: large,
+        },
     ],
 };
 
@@ -79,7 +99,7 @@ const QUOTIENT: Rule = Rule {
 };
 
 const PROVE: Rule = Rule {
-    why: "a = (alpha + A(tau)) G, b = (beta + B(tau)) H, and c combines the private wires and the quotient with their points of the key. A wrong witness has no proof.",
+    why: "pi_a = (alpha + A(tau)) G, pi_b = (beta + B(tau)) H, and pi_c combines the private wires and the quotient with their points of the key. A wrong witness has no proof.",
     hint: Hint {
         question: "Which list of the key belongs to A, to B, to the quotient, and to the private wires? Where do these wires begin?",
         idea: "Each part is a sum of points times numbers, like a KZG commitment. The private wires are the last `key.private.len()` wires.",
@@ -88,20 +108,47 @@ const PROVE: Rule = Rule {
 };
 
 const BLIND: Rule = Rule {
-    why: "a grows by r delta G, b by s delta H, and c by s a + r b' - r s delta G. Here a is the blinded point, and b' is the blinded b in G1.",
+    why: "pi_a grows by r delta G, pi_b by s delta H, and pi_c by s pi_a + r pi_b - r s delta G. This sum uses the blinded points, with pi_b in G1.",
     hint: Hint {
-        question: "Multiply out (a + r delta)(b + s delta). Which terms are new, and how often does r s delta^2 occur?",
-        idea: "Compute b a second time, with `beta_g1`, `powers_g1` and `delta_g1`. Both s a and r b' contain r s delta, so subtract it once.",
+        question: "Multiply out (pi_a + r delta)(pi_b + s delta). Which terms are new, and how often does r s delta^2 occur?",
+        idea: "Compute pi_b a second time, with `beta_g1`, `powers_g1` and `delta_g1`. Both s pi_a and r pi_b contain r s delta, so subtract it once.",
         solution: ("groth16/rust/src/groth16.rs", "fn prove("),
     },
 };
 
 const VERIFY: Rule = Rule {
-    why: "a proof is valid exactly if the number of inputs fits the key, and e(a, b) = e(alpha G, beta H) + e(P G, gamma H) + e(c, delta H).",
+    why: "a proof is valid exactly if the number of inputs fits the key, and e(pi_a, pi_b) = e(alpha G, beta H) + e(P G, gamma H) + e(pi_c, delta H).",
     hint: Hint {
         question: "Which wire belongs to `key.public[0]`? What does `zip` do with a missing or an extra input?",
-        idea: "Check the number of inputs. P G is `key.public[0]` plus each further point times its input.",
+        idea: "Check the number of inputs. P G is `key.public[0]` plus each further point times its input. Zeros need no special case.",
         solution: ("groth16/rust/src/groth16.rs", "fn verify_proof("),
+    },
+};
+
+const WIRES: Rule = Rule {
+    why: "the term of a wire is K = beta u(tau) + alpha v(tau) + w(tau). At 1, 2, ..., n, the polynomials u, v and w have the wire's coefficients in a, b and c.",
+    hint: Hint {
+        question: "You know tau. How do you get u(tau) from the values of the Lagrange polynomials at tau?",
+        idea: "Compute L(tau) once for each constraint. For each wire, add up L(tau) * (beta * a[wire] + alpha * b[wire] + c[wire]) over the constraints.",
+        solution: ("groth16/rust/src/setup.rs", "fn wire_terms("),
+    },
+};
+
+const SETUP: Rule = Rule {
+    why: "the keys have exactly the points that types.rs describes. Wire 0 and the inputs are divided by gamma, and only the other wires by delta.",
+    hint: Hint {
+        question: "How many wires are public? How many coefficients can the quotient of n constraints have?",
+        idea: "Split the result of `wire_terms` after 1 + input_count wires. The lists of powers have n points, and `quotient` has n - 1. Compute each number in `Fr`, and multiply the generator by it.",
+        solution: ("groth16/rust/src/setup.rs", "fn setup("),
+    },
+};
+
+const LARGE: Rule = Rule {
+    why: "your setup, prover and verifier must work together on a large circuit, each in about n^2 steps.",
+    hint: Hint {
+        question: "Does an integer overflow? Do you interpolate once for each wire, or divide in an inner loop?",
+        idea: "Compute all products in `Fr`. The setup needs only the n values L(tau), with one division for each. In `interpolate`, multiply out Z once, and divide it by X - x for each point.",
+        solution: ("groth16/rust/src/setup.rs", "fn lagrange_values("),
     },
 };
 
@@ -230,34 +277,29 @@ fn verify(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial, &VERIFY)?;
     for ceremony in ceremonies() {
         let key = ceremony.verifying_key();
-        let mut expect = |case: &str, inputs: &[Fr], proof, is_valid: bool| {
+        let mut expect = |case: &str, inputs: &[Fr], proof| {
+            let is_valid = ceremony.accepts(inputs, proof);
             let request = json!({"call": "verify_proof", "key": key, "inputs": numbers(inputs), "proof": proof_json(proof)});
             learner.expect(&format!("{} {case}", ceremony.story), &request, is_valid)
         };
 
         let inputs = &ceremony.system.witness[1..ceremony.public];
         let proof @ [a, b, c] = ceremony.prove(Fr::ONE, Fr::from(2));
-        expect("The proof is honest.", inputs, proof, true)?;
-        expect("Eve changes a.", inputs, [a + Fr::ONE, b, c], false)?;
-        expect("Eve changes b.", inputs, [a, -b, c], false)?;
-        expect("Eve changes c.", inputs, [a, b, c + Fr::ONE], false)?;
-        expect("All points are zero.", inputs, [Fr::ZERO; 3], false)?;
+        expect("The proof is honest.", inputs, proof)?;
+        expect("Eve changes pi_a.", inputs, [a + Fr::ONE, b, c])?;
+        expect("Eve changes pi_b.", inputs, [a, -b, c])?;
+        expect("Eve changes pi_c.", inputs, [a, b, c + Fr::ONE])?;
+        expect("All points are zero.", inputs, [Fr::ZERO; 3])?;
         expect(
             "Eve appends an input.",
             &[inputs, &[Fr::ONE]].concat(),
             proof,
-            false,
         )?;
 
         for index in 0..inputs.len() {
             let mut changed = inputs.to_vec();
             changed[index] += Fr::ONE;
-            expect(
-                &format!("Eve changes input {index}."),
-                &changed,
-                proof,
-                false,
-            )?;
+            expect(&format!("Eve changes input {index}."), &changed, proof)?;
         }
 
         if let Some((last, others)) = inputs.split_last() {
@@ -268,11 +310,131 @@ fn verify(trial: &Trial) -> StageResult {
                 "The proof is for a last input of 0, and Eve leaves it out.",
                 others,
                 [a, b, c + share],
-                false,
             )?;
         }
     }
     Ok(None)
+}
+
+fn edges(trial: &Trial) -> StageResult {
+    let mut learner = Learner::start(trial, &VERIFY)?;
+    let mut random = Random::new(5);
+    let [x, y] = [(); 2].map(|()| random_number(&mut random));
+    let system = System::random(&mut random, 2);
+    let mut ceremony = Ceremony::random("The keys are random.", system, 1, &mut random);
+    let wires = ceremony.wires();
+
+    for (edge, inputs) in [
+        ("no input", vec![]),
+        ("the input 0", vec![Fr::ZERO]),
+        ("an input that makes P zero", vec![-wires[0] / wires[1]]),
+        ("inputs of 1 and 0", vec![Fr::ONE, Fr::ZERO, x, Fr::ZERO]),
+        ("large and equal inputs", vec![x, x, y, -Fr::ONE, y]),
+    ] {
+        ceremony.public = 1 + inputs.len();
+        let key = ceremony.verifying_key();
+        let mut expect = |story: &str, inputs: &[Fr], proof| {
+            let request = json!({"call": "verify_proof", "key": key, "inputs": numbers(inputs), "proof": proof_json(proof)});
+            learner.expect(story, &request, ceremony.accepts(inputs, proof))
+        };
+
+        let story = format!("A valid proof has {edge}.");
+        let proof = ceremony.simulate(&inputs, x, y);
+        for Variant { story, input } in variants(&story, ["pi_a", "pi_b", "pi_c"], proof) {
+            expect(&story, &inputs, input)?;
+        }
+        for (change, changed) in changed_inputs(&inputs) {
+            if changed != inputs {
+                expect(&format!("{story} Then Eve {change}."), &changed, proof)?;
+            }
+        }
+
+        for (name, proof) in [
+            ("pi_a", ceremony.simulate(&inputs, Fr::ZERO, y)),
+            ("pi_b", ceremony.simulate(&inputs, x, Fr::ZERO)),
+            ("pi_c", [ceremony.fixed_part(&inputs), Fr::ONE, Fr::ZERO]),
+        ] {
+            expect(&format!("{story} Its {name} is zero."), &inputs, proof)?;
+        }
+    }
+    Ok(None)
+}
+
+/// Returns lists that a careless verifier confuses with `inputs`, each after its description.
+fn changed_inputs(inputs: &[Fr]) -> [(&'static str, Vec<Fr>); 6] {
+    let others = &inputs[..inputs.len().saturating_sub(1)];
+    [
+        ("appends the input 0", [inputs, &[Fr::ZERO]].concat()),
+        ("puts 1 before the inputs", [&[Fr::ONE], inputs].concat()),
+        (
+            "sends 2 as the last input",
+            [others, &[Fr::from(2)]].concat(),
+        ),
+        ("omits the last input", others.to_vec()),
+        ("omits all inputs", Vec::new()),
+        (
+            "reverses the inputs",
+            inputs.iter().rev().copied().collect(),
+        ),
+    ]
+}
+
+fn wires(trial: &Trial) -> StageResult {
+    let mut learner = Learner::start(trial, &WIRES)?;
+    for ceremony in ceremonies() {
+        let request = ceremony.request("wire_terms");
+        learner.expect(ceremony.story, &request, numbers(&ceremony.wires()))?;
+    }
+    Ok(None)
+}
+
+fn setup(trial: &Trial) -> StageResult {
+    let mut learner = Learner::start(trial, &SETUP)?;
+    for ceremony in ceremonies() {
+        let keys =
+            json!({"proving": ceremony.proving_key(), "verifying": ceremony.verifying_key()});
+        learner.expect(ceremony.story, &ceremony.request("setup"), keys)?;
+    }
+    Ok(None)
+}
+
+fn large(trial: &Trial) -> StageResult {
+    let mut learner = Learner::start(trial, &LARGE)?;
+    let mut random = Random::new(6);
+    let story = "The circuit squares its input 200 times. The keys come from your setup.";
+    let system = squarings(random_number(&mut random), 200);
+    let ceremony = Ceremony::random(story, system, 2, &mut random);
+    let keys = learner.call(story, &ceremony.request("setup"))?;
+
+    let witness = &ceremony.system.witness;
+    let [r, s] = [(); 2].map(|()| random_number(&mut random));
+    let proof = proof_json(ceremony.prove(r, s));
+    let request = json!({"call": "prove", "key": keys["proving"], "witness": numbers(witness), "r": number(r), "s": number(s)});
+    learner.expect(story, &request, proof.clone())?;
+
+    let request = json!({"call": "verify_proof", "key": keys["verifying"], "inputs": [number(witness[1])], "proof": proof});
+    learner.expect(story, &request, true)?;
+    Ok(None)
+}
+
+/// Returns a circuit whose wire 1 is `input`. Each further wire is the square of the one before.
+fn squarings(input: Fr, count: usize) -> System {
+    let only = |wire: usize| {
+        let mut coefficients = vec![Fr::ZERO; count + 2];
+        coefficients[wire] = Fr::ONE;
+        coefficients
+    };
+
+    let mut constraints = Vec::new();
+    let mut witness = vec![Fr::ONE, input];
+    for wire in 1..=count {
+        constraints.push([only(wire), only(wire), only(wire + 1)]);
+        witness.push(witness[wire].square());
+    }
+    System {
+        constraints,
+        witness,
+    }
 }
 
 /// A circuit with a witness, and the secrets of its keys.
@@ -288,63 +450,97 @@ struct Ceremony {
     delta: Fr,
 }
 
-fn ceremonies() -> [Ceremony; 3] {
+fn ceremonies() -> [Ceremony; 5] {
     let mut random = Random::new(4);
-    let new = |story, system, public, [tau, alpha, beta, gamma, delta]: [Fr; 5]| Ceremony {
-        story,
-        system,
-        public,
-        tau,
-        alpha,
-        beta,
-        gamma,
-        delta,
-    };
     let mut with_size = |story, constraints, public| {
         let system = System::random(&mut random, constraints);
-        new(
-            story,
-            system,
-            public,
-            [(); 5].map(|()| random_number(&mut random)),
-        )
+        Ceremony::random(story, system, public, &mut random)
     };
 
+    let secrets = [5, 2, 3, 4, 6].map(Fr::from);
+    let example = Ceremony::new("This is the worked example.", System::example(), 2, secrets);
+
+    let mut sparse = with_size("No constraint uses wire 2 or the last wire.", 3, 3);
+    for index in [2, 7] {
+        sparse.system.witness.insert(index, Fr::from(index as u64));
+        for coefficients in sparse.system.constraints.as_flattened_mut() {
+            coefficients.insert(index, Fr::ZERO);
+        }
+    }
+
     [
-        new(
-            "This is the worked example.",
-            System::example(),
-            2,
-            [5, 2, 3, 4, 6].map(Fr::from),
-        ),
+        example,
         with_size("The circuit has five constraints and three inputs.", 5, 4),
         with_size("The circuit has one constraint and no input.", 1, 1),
+        with_size(
+            "The circuit has eight constraints and no private wire.",
+            8,
+            6,
+        ),
+        sparse,
     ]
 }
 
 impl Ceremony {
-    /// Returns A(tau), B(tau) and C(tau) for a witness.
-    fn at_tau(&self, witness: &[Fr]) -> [Fr; 3] {
-        let constraints = &self.system.constraints;
-        let basis = lagrange(constraints.len(), self.tau);
-        [0, 1, 2].map(|column| {
-            let terms = constraints.iter().zip(&basis);
-            terms
-                .map(|(rows, weight)| dot(&rows[column], witness) * weight)
-                .sum()
+    fn new(story: &'static str, system: System, public: usize, secrets: [Fr; 5]) -> Self {
+        let [tau, alpha, beta, gamma, delta] = secrets;
+        Self {
+            story,
+            system,
+            public,
+            tau,
+            alpha,
+            beta,
+            gamma,
+            delta,
+        }
+    }
+
+    fn random(story: &'static str, system: System, public: usize, random: &mut Random) -> Self {
+        Self::new(
+            story,
+            system,
+            public,
+            [(); 5].map(|()| random_number(random)),
+        )
+    }
+
+    /// Returns a request with the arguments of the setup.
+    fn request(&self, call: &str) -> Value {
+        json!({
+            "call": call,
+            "constraints": self.system.constraints_json(),
+            "input_count": self.public - 1,
+            "secrets": {
+                "tau": number(self.tau),
+                "alpha": number(self.alpha),
+                "beta": number(self.beta),
+                "gamma": number(self.gamma),
+                "delta": number(self.delta),
+            },
         })
     }
 
-    /// Returns K = beta A(tau) + alpha B(tau) + C(tau) for each wire. The polynomials of a wire are
-    /// those of a witness in which this wire is 1, and all others are 0.
+    /// Returns three lists with a number for each wire: u(tau), v(tau) and w(tau).
+    fn at_tau(&self) -> [Vec<Fr>; 3] {
+        let constraints = &self.system.constraints;
+        let basis = lagrange(constraints.len(), self.tau);
+        [0, 1, 2].map(|column| {
+            let value = |wire: usize| {
+                let terms = constraints.iter().zip(&basis);
+                terms
+                    .map(|(rows, weight)| rows[column][wire] * weight)
+                    .sum()
+            };
+            (0..self.system.witness.len()).map(value).collect()
+        })
+    }
+
+    /// Returns K for each wire.
     fn wires(&self) -> Vec<Fr> {
-        let count = self.system.witness.len();
-        let k = |wire| {
-            let unit = Vec::from_iter((0..count).map(|other| Fr::from(other == wire)));
-            let [a, b, c] = self.at_tau(&unit);
-            self.beta * a + self.alpha * b + c
-        };
-        (0..count).map(k).collect()
+        let [u, v, w] = self.at_tau();
+        let term = |wire: usize| self.beta * u[wire] + self.alpha * v[wire] + w[wire];
+        (0..u.len()).map(term).collect()
     }
 
     fn proving_key(&self) -> Value {
@@ -377,18 +573,35 @@ impl Ceremony {
         })
     }
 
-    /// Returns the numbers of a proof. It solves the verifier's equation for c.
+    /// Returns the numbers of the honest proof.
     fn prove(&self, r: Fr, s: Fr) -> [Fr; 3] {
-        let [a, b, _] = self.at_tau(&self.system.witness);
-        let a = self.alpha + a + r * self.delta;
-        let b = self.beta + b + s * self.delta;
-        let public = dot(&self.wires()[..self.public], &self.system.witness);
-        [a, b, (a * b - self.alpha * self.beta - public) / self.delta]
+        let witness = &self.system.witness;
+        let [u, v, _] = self.at_tau();
+        let a = self.alpha + dot(&u, witness) + r * self.delta;
+        let b = self.beta + dot(&v, witness) + s * self.delta;
+        self.simulate(&witness[1..self.public], a, b)
+    }
+
+    /// Returns a valid proof for any inputs. It solves the verifier's equation for the third
+    /// number.
+    fn simulate(&self, inputs: &[Fr], a: Fr, b: Fr) -> [Fr; 3] {
+        [a, b, (a * b - self.fixed_part(inputs)) / self.delta]
+    }
+
+    /// The model of the verifier.
+    fn accepts(&self, inputs: &[Fr], [a, b, c]: [Fr; 3]) -> bool {
+        1 + inputs.len() == self.public && a * b == self.fixed_part(inputs) + c * self.delta
+    }
+
+    /// Returns alpha beta + P gamma: the terms of the verifier's equation without the proof.
+    fn fixed_part(&self, inputs: &[Fr]) -> Fr {
+        let wires = self.wires();
+        self.alpha * self.beta + wires[0] + dot(&wires[1..], inputs)
     }
 }
 
 fn proof_json([a, b, c]: [Fr; 3]) -> Value {
-    json!({"a": g1(a), "b": g2(b), "c": g1(c)})
+    json!({"pi_a": g1(a), "pi_b": g2(b), "pi_c": g1(c)})
 }
 
 /// Returns f(1), ..., f(n).

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use simulation::Random;
 
 use super::{
-    Learner, evaluate, g1, g2, number, numbers, powers, random_number, random_numbers, small,
+    Learner, Variant, evaluate, g1, g2, number, numbers, powers, random_number, random_numbers,
+    small, variants,
 };
 use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
@@ -40,6 +41,11 @@ pub(super) const LESSON: Lesson = Lesson {
             name: "verify",
             title: "accept true openings, and refuse false ones",
             run: verify,
+        },
+        Stage {
+            name: "edges",
+            title: "forged openings with zeros and negated points",
+            run: edges,
         },
         Stage {
             name: "forge",
@@ -146,6 +152,41 @@ impl Setup {
     pub(super) fn random_opening(&self, random: &mut Random) -> Opening {
         self.open(&random_numbers(random, SIZE), random_number(random))
     }
+
+    /// The model of the verifier.
+    pub(super) fn accepts(&self, opening: &Opening) -> bool {
+        opening.commitment - opening.value == opening.proof * (self.tau - opening.point)
+    }
+
+    /// Returns valid openings, in which each term of the verifier's equation is zero once.
+    pub(super) fn edge_openings(&self, random: &mut Random) -> [Variant<Opening>; 8] {
+        let [commitment, point, value] = [(); 3].map(|()| random_number(random));
+        let zero = Fr::ZERO;
+        let at_tau = Opening {
+            commitment,
+            point: self.tau,
+            value: commitment,
+            proof: random_number(random),
+        };
+
+        [
+            ("random numbers", self.prove(commitment, point, value)),
+            ("the commitment zero", self.prove(zero, point, value)),
+            ("the point 0", self.prove(commitment, zero, value)),
+            ("the value 0", self.prove(commitment, point, zero)),
+            ("the proof zero", self.prove(value, point, value)),
+            ("only zeros", self.prove(zero, zero, zero)),
+            (
+                "the largest numbers",
+                self.prove(commitment, -Fr::ONE, -Fr::ONE),
+            ),
+            ("the point tau", at_tau),
+        ]
+        .map(|(edge, input)| Variant {
+            story: format!("A valid opening has {edge}."),
+            input,
+        })
+    }
 }
 
 impl Opening {
@@ -155,6 +196,24 @@ impl Opening {
             "point": number(self.point),
             "value": number(self.value),
             "proof": g1(self.proof),
+        })
+    }
+
+    /// Returns this opening, and copies with one changed field.
+    pub(super) fn variants(self, story: &str) -> impl Iterator<Item = Variant<Self>> {
+        let names = ["commitment", "point", "value", "proof"];
+        let fields = [self.commitment, self.point, self.value, self.proof];
+        variants(story, names, fields).into_iter().map(|variant| {
+            let [commitment, point, value, proof] = variant.input;
+            Variant {
+                story: variant.story,
+                input: Self {
+                    commitment,
+                    point,
+                    value,
+                    proof,
+                },
+            }
         })
     }
 
@@ -289,8 +348,7 @@ fn verify(trial: &Trial) -> StageResult {
     } in cases()
     {
         let mut expect = |lie: &str, opening: Opening| {
-            let is_valid =
-                opening.commitment - opening.value == opening.proof * (setup.tau - opening.point);
+            let is_valid = setup.accepts(&opening);
             let request = json!({"call": "verify", "setup": setup.json, "opening": opening.json()});
             learner.expect(&format!("{story} {lie}"), &request, is_valid)
         };
@@ -307,6 +365,20 @@ fn verify(trial: &Trial) -> StageResult {
             ..honest
         };
         expect("Eve sends another value, and zero as its proof.", forged)?;
+    }
+    Ok(None)
+}
+
+fn edges(trial: &Trial) -> StageResult {
+    let mut learner = Learner::start(trial, &VERIFY)?;
+    let mut random = Random::new(2);
+    let setup = Setup::new(random_number(&mut random));
+
+    for valid in setup.edge_openings(&mut random) {
+        for Variant { story, input } in valid.input.variants(&valid.story) {
+            let request = json!({"call": "verify", "setup": setup.json, "opening": input.json()});
+            learner.expect(&story, &request, setup.accepts(&input))?;
+        }
     }
     Ok(None)
 }

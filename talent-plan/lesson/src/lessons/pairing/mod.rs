@@ -13,7 +13,7 @@ mod proofs;
 
 use ark_bn254::{Fr, G1Projective, G2Projective};
 use ark_ec::{AffineRepr, CurveGroup, PrimeGroup};
-use ark_ff::PrimeField;
+use ark_ff::{AdditiveGroup, Field, PrimeField};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use simulation::Random;
@@ -124,7 +124,8 @@ fn brief(value: &Value) -> String {
         _ if part.parse::<Fr>().is_err() => part.to_owned(),
         _ => format!("{part:.6}…"),
     };
-    let text: String = value.to_string().split('"').map(shorten).collect();
+    let text = value.to_string();
+    let text: String = text.split('"').take(500).map(shorten).collect();
     match text.chars().count() {
         ..=240 => text,
         _ => format!("{text:.240} and more"),
@@ -173,6 +174,41 @@ fn random_number(random: &mut Random) -> Fr {
 
 fn random_numbers(random: &mut Random, count: usize) -> Vec<Fr> {
     (0..count).map(|_| random_number(random)).collect()
+}
+
+/// A verifier's input, with the description of its origin.
+struct Variant<T> {
+    story: String,
+    input: T,
+}
+
+/// Returns the `valid` numbers, and copies in which one number is changed: 0 becomes 1, and each
+/// other number becomes 0 and its negative. A model must decide which copies are still valid.
+fn variants<const N: usize>(
+    story: &str,
+    names: [&str; N],
+    valid: [Fr; N],
+) -> Vec<Variant<[Fr; N]>> {
+    let mut variants = vec![Variant {
+        story: story.into(),
+        input: valid,
+    }];
+    for (index, name) in names.into_iter().enumerate() {
+        let mut add = |verb: &str, number: Fr| {
+            let mut input = valid;
+            input[index] = number;
+            let story = format!("{story} Then Eve {verb} `{name}`.");
+            variants.push(Variant { story, input });
+        };
+
+        if valid[index] == Fr::ZERO {
+            add("changes", Fr::ONE);
+        } else {
+            add("writes zero into", Fr::ZERO);
+            add("negates", -valid[index]);
+        }
+    }
+    variants
 }
 
 /// Returns 1, x, x^2, and so on.

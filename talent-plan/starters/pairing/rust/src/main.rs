@@ -1,31 +1,62 @@
 //! Reads one request from each line, calls your function, and prints its result.
 //!
-//! | lesson        | your files         |
-//! |---------------|--------------------|
-//! | `proofs`      | field.rs, r1cs.rs  |
-//! | `kzg`         | kzg.rs             |
-//! | `accumulator` | accumulator.rs     |
-//! | `groth16`     | qap.rs, groth16.rs |
+//! | lesson        | your files                   |
+//! |---------------|------------------------------|
+//! | `proofs`      | field.rs, r1cs.rs            |
+//! | `kzg`         | kzg.rs                       |
+//! | `accumulator` | accumulator.rs               |
+//! | `groth16`     | qap.rs, groth16.rs, setup.rs |
+//!
+//! With arguments, it runs your Groth16 on the files of a real circuit: see commands.rs.
 
 #![allow(dead_code, reason = "the first lessons do not use all functions")]
 
 mod accumulator;
+mod commands;
 mod field;
 mod groth16;
 mod json;
 mod kzg;
 mod qap;
 mod r1cs;
+mod setup;
+mod snarkjs;
 mod types;
 
-use std::error::Error;
+use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
 use json::{Encode, Request};
 use types::*;
 
-fn main() -> Result<(), Box<dyn Error>> {
+type Error = Box<dyn std::error::Error>;
+
+const USAGE: &str = "\
+usage: prover setup CIRCUIT.r1cs
+       prover prove CIRCUIT.r1cs WITNESS.wtns
+       prover < REQUESTS.jsonl";
+
+fn main() -> ExitCode {
+    let arguments = Vec::from_iter(std::env::args().skip(1));
+    let result = match arguments.as_slice() {
+        [] => serve(),
+        [command, circuit] if command == "setup" => commands::setup(circuit),
+        [command, circuit, witness] if command == "prove" => commands::prove(circuit, witness),
+        _ => {
+            eprintln!("{USAGE}");
+            return ExitCode::from(2);
+        }
+    };
+
+    if let Err(error) = result {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+fn serve() -> Result<(), Error> {
     for line in std::io::stdin().lines() {
         let request = Request(serde_json::from_str(&line?)?);
         println!("{}", json!({"result": answer(&request)?}));
@@ -61,6 +92,8 @@ fn answer(r: &Request) -> Result<Value, String> {
         "quotient" => qap::quotient(&r.list("a")?, &r.list("b")?, &r.list("c")?, r.get("n")?).map(trim).encode(),
         "prove" => groth16::prove(&r.get("key")?, &r.list("witness")?, r.get("r")?, r.get("s")?).encode(),
         "verify_proof" => groth16::verify_proof(&r.get("key")?, &r.list("inputs")?, &r.get("proof")?).encode(),
+        "wire_terms" => setup::wire_terms(&r.list("constraints")?, &r.get("secrets")?).encode(),
+        "setup" => setup::setup(&r.list("constraints")?, r.get("input_count")?, &r.get("secrets")?).encode(),
 
         other => return Err(format!("there is no call `{other}`; main.rs lists the calls")),
     })

@@ -72,7 +72,7 @@ structs! {
         powers_g2: Vec<G2>,
         /// K / delta * G for each private wire. These wires are the last ones of the witness.
         private: Vec<G1>,
-        /// tau^i Z(tau) / delta * G for each coefficient that the quotient can have.
+        /// tau^i Z(tau) / delta * G for each i below the number of constraints minus 1.
         quotient: Vec<G1>,
     }
 
@@ -86,8 +86,22 @@ structs! {
     }
 
     struct Proof {
-        a: G1,
-        b: G2,
-        c: G1,
+        pi_a: G1,
+        pi_b: G2,
+        pi_c: G1,
+    }
+
+    /// The secrets of a setup. None is 0, and tau is not the point of a constraint.
+    struct Secrets {
+        tau: Fr,
+        alpha: Fr,
+        beta: Fr,
+        gamma: Fr,
+        delta: Fr,
+    }
+
+    struct Keys {
+        proving: ProvingKey,
+        verifying: VerifyingKey,
     }
 }
