@@ -1,6 +1,7 @@
 //! Builds the three portfolios from our solutions, and runs their demos.
 
 use std::env;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -44,6 +45,9 @@ fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
         .supply_all()
         .unwrap();
     place.share_builds();
+    if place.repository.join("import.sh").exists() {
+        import_password_circuit(&place.repository);
+    }
 
     let mut demo = Command::new("bash");
     demo.arg("demo.sh").current_dir(&place.repository);
@@ -76,5 +80,27 @@ fn mixer_pays_on_anvil() {
 
 #[test]
 fn snarkjs_accepts_the_proof_of_the_prover() {
-    assert_demo_prints("proofs", &["snarkjs"], &[]);
+    let verdicts = ["snarkjs: OK!", "snarkjs: Invalid proof"];
+    assert_demo_prints("proofs", &["snarkjs"], &verdicts);
+}
+
+/// Imports the circuit from a portfolio of applications. That portfolio is then deleted, because
+/// the prover's demo must run without it.
+fn import_password_circuit(prover: &Path) {
+    // In this place, it uses the same build directory as the prover.
+    let applications = prover.join("my-applications");
+    let password = lessons::find("password").unwrap();
+    Project::create(&applications, password, &[password], "rust").unwrap();
+    fs::copy(prover.join("Cargo.lock"), applications.join("Cargo.lock")).unwrap();
+
+    let mut import = Command::new("bash");
+    import.args(["import.sh", "my-applications"]);
+    let output = Process::run(import.current_dir(prover), TIME_LIMIT).unwrap();
+    assert!(
+        matches!(output.status, Status::Code(0)),
+        "{}",
+        output.stderr
+    );
+
+    fs::remove_dir_all(applications).unwrap();
 }
