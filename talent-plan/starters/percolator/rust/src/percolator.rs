@@ -1,45 +1,41 @@
 //! Your oracle, store and client. Run `lesson` to see what they do not do yet.
 //!
-//! `crate::number` and `crate::text` read a field of a message. `Node` has `request`, `wait` and
-//! `now`.
+//! Keep the signatures and the derived traits. Your cluster will save the oracle and the store as
+//! JSON, so use only strings and numbers as the keys of their maps.
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 
-use crate::Node;
+use crate::{Network, Outcome, Request, Response};
 
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Oracle {}
 
 impl Oracle {
-    /// Returns the reply to a request, without its `id`.
-    pub fn handle(&mut self, _request: &Value, _now: u64) -> Value {
-        json!({})
+    /// Returns a new timestamp.
+    pub fn timestamp(&mut self) -> u64 {
+        0
     }
 }
 
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Store {}
 
 impl Store {
-    /// Returns the reply to a request, without its `id`.
-    pub fn handle(&mut self, _request: &Value, _now: u64) -> Value {
-        json!({})
+    /// Executes a request. `now` is the time in milliseconds.
+    pub fn handle(&mut self, _request: Request, _now: u64) -> Response {
+        todo!("handle")
     }
-}
-
-fn store_of(key: &str) -> &'static str {
-    if key < "m" { "store-1" } else { "store-2" }
 }
 
 #[derive(Default)]
 pub struct Client {}
 
 impl Client {
-    pub fn begin(&mut self, _node: &mut Node) {
+    pub fn begin(&mut self, _network: &mut impl Network) {
         todo!("begin")
     }
 
-    pub fn get(&mut self, _node: &mut Node, _key: &str) -> Option<String> {
+    pub fn get(&mut self, _network: &mut impl Network, _key: &str) -> Option<String> {
         todo!("get")
     }
 
@@ -47,8 +43,7 @@ impl Client {
         todo!("set")
     }
 
-    /// Returns "committed", "aborted" or "unknown".
-    pub fn commit(&mut self, _node: &mut Node) -> &'static str {
+    pub fn commit(&mut self, _network: &mut impl Network) -> Outcome {
         todo!("commit")
     }
 }

@@ -1,24 +1,22 @@
-//! Reads one event in each line, and prints one answer for each.
+//! Connects the library to the simulator: reads one event in each line, and prints its answer.
 
-use serde_json::{Value, json};
+use my_raft::Service;
+use my_raft::protocol::Event;
+use serde::Deserialize;
 
-#[derive(Default)]
-struct Server {}
-
-impl Server {
-    /// Returns the answer to one event. raft-protocol.md of the course lists the fields of both.
-    ///
-    /// Read a field with `event["now"].as_u64()`. `fastrand::seed(seed)` and
-    /// `fastrand::u64(300..600)` give repeatable random numbers.
-    fn handle(&mut self, _event: &Value) -> Value {
-        json!({"role": "follower", "term": 0, "wake": 0, "send": []})
-    }
+#[derive(Deserialize)]
+struct Line {
+    now: u64,
+    #[serde(flatten)]
+    event: Event,
 }
 
 fn main() -> std::io::Result<()> {
-    let mut server = Server::default();
+    let mut service = Service::default();
     for line in std::io::stdin().lines() {
-        println!("{}", server.handle(&serde_json::from_str(&line?)?));
+        let Line { now, event } = serde_json::from_str(&line?)?;
+        let answer = service.handle(now, event);
+        println!("{}", serde_json::to_string(&answer)?);
     }
     Ok(())
 }

@@ -4,20 +4,10 @@ use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Range;
 
-use serde_json::{Value, json};
-
-use crate::fields::{list, number, push, text};
+use crate::protocol::{Answer, Body, Message, Outgoing, RequestVote, Role, Start};
 
 const HEARTBEAT_MS: u64 = 100;
 const ELECTION_TIMEOUT_MS: Range<u64> = 300..600;
-
-#[derive(Clone, Copy, Default, PartialEq)]
-pub enum Role {
-    #[default]
-    Follower,
-    Candidate,
-    Leader,
-}
 
 /// The role, the term, the vote and the timer of one server.
 #[derive(Default)]
@@ -32,16 +22,16 @@ pub struct Node {
     /// The time of the next `wake` event, in milliseconds.
     wake: u64,
     /// The fields of the answer to the current event.
-    pub answer: Value,
+    pub answer: Answer,
 }
 
 impl Node {
-    pub fn start(&mut self, event: &Value) {
-        self.id = number(&event["id"]);
-        self.peers = list(&event["servers"]).iter().map(number).collect();
+    pub fn start(&mut self, start: &Start) {
+        self.id = start.id;
+        self.peers = start.servers.clone();
         self.peers.retain(|server| *server != self.id);
 
-        fastrand::seed(number(&event["seed"]));
+        fastrand::seed(start.seed);
         self.reset_election_timer();
     }
 
@@ -59,7 +49,7 @@ impl Node {
     }
 
     /// Becomes a candidate in the next term, and sends `request` to all peers.
-    pub fn start_election(&mut self, request: &Value) {
+    pub fn start_election(&mut self, request: RequestVote) {
         self.role = Role::Candidate;
         self.term += 1;
         self.voted_for = Some(self.id);
@@ -67,14 +57,14 @@ impl Node {
         self.reset_election_timer();
 
         for peer in self.peers.clone() {
-            self.send(peer, "RequestVote", request.clone());
+            self.send(peer, Body::RequestVote(request));
         }
     }
 
     /// Adopts a higher term, and refuses a lower one (section 5.1). Returns whether to handle the
     /// message.
-    pub fn check_term(&mut self, from: u64, message: &Value) -> bool {
-        let term = number(&message["term"]);
+    pub fn check_term(&mut self, from: u64, message: &Message) -> bool {
+        let term = message.term;
         if term > self.term {
             if self.role == Role::Leader {
                 self.reset_election_timer();
@@ -83,20 +73,19 @@ impl Node {
             self.term = term;
             self.voted_for = None;
         } else if term < self.term {
-            self.refuse(from, message);
+            self.refuse(from, &message.body);
         }
         term == self.term
     }
 
     /// Refuses a request, which tells the sender the current term. Ignores a reply.
-    pub fn refuse(&mut self, from: u64, message: &Value) {
-        match text(&message["type"]) {
-            "RequestVoteReply" | "AppendEntriesReply" => {}
-            "RequestVote" => self.send(from, "RequestVoteReply", json!({"voteGranted": false})),
-            _ => {
-                let reply = json!({"success": false, "matchIndex": 0});
-                self.send(from, "AppendEntriesReply", reply);
+    fn refuse(&mut self, from: u64, body: &Body) {
+        match body {
+            Body::RequestVote(_) => self.send_vote_reply(from, false),
+            Body::AppendEntries(_) | Body::InstallSnapshot(_) => {
+                self.send_append_reply(from, false, 0);
             }
+            Body::RequestVoteReply { .. } | Body::AppendEntriesReply { .. } => {}
         }
     }
 
@@ -106,13 +95,12 @@ impl Node {
             self.voted_for = Some(candidate);
             self.reset_election_timer();
         }
-        let reply = json!({"voteGranted": granted});
-        self.send(candidate, "RequestVoteReply", reply);
+        self.send_vote_reply(candidate, granted);
     }
 
     /// Counts a vote. Returns whether this vote has made the server the leader.
-    pub fn count_vote(&mut self, voter: u64, reply: &Value) -> bool {
-        if self.role != Role::Candidate || reply["voteGranted"] != true {
+    pub fn count_vote(&mut self, voter: u64, granted: bool) -> bool {
+        if self.role != Role::Candidate || !granted {
             return false;
         }
 
@@ -129,24 +117,29 @@ impl Node {
         self.reset_election_timer();
     }
 
-    pub fn send(&mut self, to: u64, kind: &str, mut message: Value) {
-        message["type"] = json!(kind);
-        message["term"] = json!(self.term);
-        push(
-            &mut self.answer["send"],
-            json!({"to": to, "message": message}),
-        );
+    pub fn send_vote_reply(&mut self, candidate: u64, vote_granted: bool) {
+        self.send(candidate, Body::RequestVoteReply { vote_granted });
+    }
+
+    pub fn send_append_reply(&mut self, leader: u64, success: bool, match_index: u64) {
+        let reply = Body::AppendEntriesReply {
+            success,
+            match_index,
+        };
+        self.send(leader, reply);
+    }
+
+    pub fn send(&mut self, to: u64, body: Body) {
+        let term = self.term;
+        let message = Message { term, body };
+        self.answer.send.push(Outgoing { to, message });
     }
 
     /// Returns the answer to the current event, and begins an empty one.
-    pub fn take_answer(&mut self) -> Value {
-        self.answer["role"] = json!(match self.role {
-            Role::Follower => "follower",
-            Role::Candidate => "candidate",
-            Role::Leader => "leader",
-        });
-        self.answer["term"] = json!(self.term);
-        self.answer["wake"] = json!(self.wake);
+    pub fn take_answer(&mut self) -> Answer {
+        self.answer.role = self.role;
+        self.answer.term = self.term;
+        self.answer.wake = self.wake;
         mem::take(&mut self.answer)
     }
 }

@@ -2,10 +2,8 @@
 
 mod election;
 
-use serde_json::{Value, json};
-
-use crate::fields::{number, text};
-use election::{Node, Role};
+use crate::protocol::{Answer, AppendEntries, Body, Event, Message, RequestVote, Role};
+use election::Node;
 
 #[derive(Default)]
 pub struct Raft {
@@ -14,33 +12,33 @@ pub struct Raft {
 
 impl Raft {
     /// Returns the answer to one event.
-    pub fn handle(&mut self, event: &Value) -> Value {
-        self.node.now = number(&event["now"]);
-        match text(&event["event"]) {
-            "start" => self.node.start(event),
-            "wake" if self.node.role == Role::Leader => self.send_heartbeats(),
-            "wake" => self.node.start_election(&json!({})),
-            "message" => self.on_message(number(&event["from"]), &event["message"]),
+    pub fn handle(&mut self, now: u64, event: Event) -> Answer {
+        self.node.now = now;
+        match event {
+            Event::Start(start) => self.node.start(&start),
+            Event::Wake if self.node.role == Role::Leader => self.send_heartbeats(),
+            Event::Wake => self.node.start_election(RequestVote::default()),
+            Event::Message { from, message } => self.on_message(from, message),
             _ => {}
         }
         self.node.take_answer()
     }
 
-    fn on_message(&mut self, from: u64, message: &Value) {
-        if !self.node.check_term(from, message) {
+    fn on_message(&mut self, from: u64, message: Message) {
+        if !self.node.check_term(from, &message) {
             return;
         }
 
-        match text(&message["type"]) {
-            "RequestVote" => self.node.on_request_vote(from),
-            "RequestVoteReply" => self.on_vote_reply(from, message),
-            "AppendEntries" => self.on_append_entries(from),
+        match message.body {
+            Body::RequestVote(_) => self.node.on_request_vote(from),
+            Body::RequestVoteReply { vote_granted } => self.on_vote_reply(from, vote_granted),
+            Body::AppendEntries(_) => self.on_append_entries(from),
             _ => {}
         }
     }
 
-    fn on_vote_reply(&mut self, voter: u64, message: &Value) {
-        if self.node.count_vote(voter, message) {
+    fn on_vote_reply(&mut self, voter: u64, granted: bool) {
+        if self.node.count_vote(voter, granted) {
             self.send_heartbeats();
         }
     }
@@ -48,13 +46,13 @@ impl Raft {
     fn send_heartbeats(&mut self) {
         self.node.reset_heartbeat_timer();
         for peer in self.node.peers.clone() {
-            self.node.send(peer, "AppendEntries", json!({}));
+            let heartbeat = Body::AppendEntries(AppendEntries::default());
+            self.node.send(peer, heartbeat);
         }
     }
 
     fn on_append_entries(&mut self, leader: u64) {
         self.node.follow();
-        let reply = json!({"success": true});
-        self.node.send(leader, "AppendEntriesReply", reply);
+        self.node.send_append_reply(leader, true, 0);
     }
 }

@@ -2,18 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
-use crate::fields::number;
+use crate::protocol::Entry;
 
 pub struct Log {
     /// The entries by index. Entry 0 has no command: it only gives entry 1 a predecessor.
-    pub entries: BTreeMap<u64, Value>,
+    pub entries: BTreeMap<u64, Entry>,
 }
 
 impl Default for Log {
     fn default() -> Self {
-        let entries = BTreeMap::from([(0, json!({"term": 0}))]);
+        let entries = BTreeMap::from([(0, Entry::default())]);
         Self { entries }
     }
 }
@@ -25,7 +23,7 @@ impl Log {
     }
 
     pub fn term(&self, index: u64) -> u64 {
-        number(&self.entries[&index]["term"])
+        self.entries[&index].term
     }
 
     /// Returns whether the entry at `index` exists and has this term.
@@ -33,7 +31,7 @@ impl Log {
         self.entries.contains_key(&index) && self.term(index) == term
     }
 
-    pub fn append(&mut self, entry: Value) {
+    pub fn append(&mut self, entry: Entry) {
         self.entries.insert(self.last() + 1, entry);
     }
 

@@ -6,10 +6,8 @@ mod replication;
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
-use crate::fields::{number, text};
-use election::{Node, Role};
+use crate::protocol::{Answer, Body, Event, Message, Role};
+use election::Node;
 use log::Log;
 use replication::Progress;
 
@@ -23,30 +21,33 @@ pub struct Raft {
 
 impl Raft {
     /// Returns the answer to one event.
-    pub fn handle(&mut self, event: &Value) -> Value {
-        self.node.now = number(&event["now"]);
+    pub fn handle(&mut self, now: u64, event: Event) -> Answer {
+        self.node.now = now;
         let is_leader = self.node.role == Role::Leader;
-        match text(&event["event"]) {
-            "start" => self.node.start(event),
-            "wake" if is_leader => self.send_heartbeats(),
-            "wake" => self.start_election(),
-            "propose" if is_leader => self.propose(&event["command"]),
-            "message" => self.on_message(number(&event["from"]), &event["message"]),
+        match event {
+            Event::Start(start) => self.node.start(&start),
+            Event::Wake if is_leader => self.send_heartbeats(),
+            Event::Wake => self.start_election(),
+            Event::Propose { command } if is_leader => self.propose(Some(command)),
+            Event::Message { from, message } => self.on_message(from, message),
             _ => {}
         }
         self.node.take_answer()
     }
 
-    fn on_message(&mut self, from: u64, message: &Value) {
-        if !self.node.check_term(from, message) {
+    fn on_message(&mut self, from: u64, message: Message) {
+        if !self.node.check_term(from, &message) {
             return;
         }
 
-        match text(&message["type"]) {
-            "RequestVote" => self.on_request_vote(from, message),
-            "RequestVoteReply" => self.on_vote_reply(from, message),
-            "AppendEntries" => self.on_append_entries(from, message),
-            "AppendEntriesReply" => self.on_append_reply(from, message),
+        match message.body {
+            Body::RequestVote(request) => self.on_request_vote(from, request),
+            Body::RequestVoteReply { vote_granted } => self.on_vote_reply(from, vote_granted),
+            Body::AppendEntries(request) => self.on_append_entries(from, request),
+            Body::AppendEntriesReply {
+                success,
+                match_index,
+            } => self.on_append_reply(from, success, match_index),
             _ => {}
         }
     }

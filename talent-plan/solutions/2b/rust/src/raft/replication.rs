@@ -1,9 +1,7 @@
 //! Lab 2B: log replication (Raft paper, sections 5.3 and 5.4).
 
-use serde_json::{Value, json};
-
-use super::{Raft, Role};
-use crate::fields::{list, number, push};
+use super::Raft;
+use crate::protocol::{AppendEntries, Apply, Body, Data, Entry, RequestVote, Role};
 
 /// The leader's knowledge of the log of one follower (figure 2).
 pub struct Progress {
@@ -13,25 +11,25 @@ pub struct Progress {
 }
 
 impl Raft {
-    pub fn start_election(&mut self) {
-        let last = self.log.last();
-        let request = json!({"lastLogIndex": last, "lastLogTerm": self.log.term(last)});
-        self.node.start_election(&request);
+    pub(super) fn start_election(&mut self) {
+        self.node.start_election(RequestVote {
+            last_log_index: self.log.last(),
+            last_log_term: self.log.term(self.log.last()),
+        });
     }
 
     /// Refuses a candidate whose log is less up-to-date than this log (section 5.4.1).
-    pub fn on_request_vote(&mut self, candidate: u64, message: &Value) {
-        let term = number(&message["lastLogTerm"]);
-        let index = number(&message["lastLogIndex"]);
-        if (term, index) >= (self.log.term(self.log.last()), self.log.last()) {
+    pub(super) fn on_request_vote(&mut self, candidate: u64, request: RequestVote) {
+        let last = self.log.last();
+        if (request.last_log_term, request.last_log_index) >= (self.log.term(last), last) {
             self.node.on_request_vote(candidate);
         } else {
-            self.node.refuse(candidate, message);
+            self.node.send_vote_reply(candidate, false);
         }
     }
 
-    pub fn on_vote_reply(&mut self, voter: u64, message: &Value) {
-        if !self.node.count_vote(voter, message) {
+    pub(super) fn on_vote_reply(&mut self, voter: u64, granted: bool) {
+        if !self.node.count_vote(voter, granted) {
             return;
         }
 
@@ -44,72 +42,65 @@ impl Raft {
         }
 
         // An entry of the new term lets the leader commit the entries of earlier terms.
-        self.propose(&Value::Null);
+        self.propose(None);
     }
 
-    pub fn propose(&mut self, command: &Value) {
-        let entry = json!({"term": self.node.term, "command": command});
-        self.log.append(entry);
+    pub(super) fn propose(&mut self, command: Option<Data>) {
+        let term = self.node.term;
+        self.log.append(Entry { term, command });
         self.send_heartbeats();
     }
 
-    pub fn send_heartbeats(&mut self) {
+    pub(super) fn send_heartbeats(&mut self) {
         self.node.reset_heartbeat_timer();
         for peer in self.node.peers.clone() {
             self.replicate(peer);
         }
     }
 
-    pub fn send_entries(&mut self, peer: u64) {
+    pub(super) fn send_entries(&mut self, peer: u64) {
         let next = self.progress[&peer].next_index;
         let entries = self.log.entries.range(next..).map(|(_, entry)| entry);
-        let message = json!({
-            "prevLogIndex": next - 1,
-            "prevLogTerm": self.log.term(next - 1),
-            "entries": entries.collect::<Vec<_>>(),
-            "leaderCommit": self.commit_index,
-        });
-        self.node.send(peer, "AppendEntries", message);
+        let request = AppendEntries {
+            prev_log_index: next - 1,
+            prev_log_term: self.log.term(next - 1),
+            entries: entries.cloned().collect(),
+            leader_commit: self.commit_index,
+        };
+        self.node.send(peer, Body::AppendEntries(request));
     }
 
-    pub fn on_append_entries(&mut self, leader: u64, message: &Value) {
+    pub(super) fn on_append_entries(&mut self, leader: u64, request: AppendEntries) {
         self.node.follow();
 
-        let mut index = number(&message["prevLogIndex"]);
-        if !self.log.has(index, number(&message["prevLogTerm"])) {
+        let mut index = request.prev_log_index;
+        if !self.log.has(index, request.prev_log_term) {
             let retry_after = self.log.last().min(index - 1);
-            return self.send_append_reply(leader, false, retry_after);
+            return self.node.send_append_reply(leader, false, retry_after);
         }
 
-        for entry in list(&message["entries"]) {
+        for entry in request.entries {
             index += 1;
             // Only a conflict removes entries, because the message may be an old one.
-            if !self.log.has(index, number(&entry["term"])) {
+            if !self.log.has(index, entry.term) {
                 self.log.truncate(index - 1);
-                self.log.append(entry.clone());
+                self.log.append(entry);
             }
         }
 
         // Entries after `index` may still differ from those of the leader.
-        self.commit(number(&message["leaderCommit"]).min(index));
-        self.send_append_reply(leader, true, index);
+        self.commit(request.leader_commit.min(index));
+        self.node.send_append_reply(leader, true, index);
     }
 
-    /// Answers the leader. On success, the logs match up to `index`. On a refusal, `index` is the
-    /// `prevLogIndex` that the leader should try next.
-    pub fn send_append_reply(&mut self, leader: u64, success: bool, index: u64) {
-        let reply = json!({"success": success, "matchIndex": index});
-        self.node.send(leader, "AppendEntriesReply", reply);
-    }
-
-    pub fn on_append_reply(&mut self, peer: u64, message: &Value) {
+    /// After a success, the logs match up to `index`. After a refusal, `index` is the next guess.
+    pub(super) fn on_append_reply(&mut self, peer: u64, success: bool, index: u64) {
         if self.node.role != Role::Leader {
             return;
         }
 
-        let index = number(&message["matchIndex"]);
         let progress = self.progress.get_mut(&peer).expect("a known peer");
-        if message["success"] == true {
+        if success {
             progress.match_index = progress.match_index.max(index);
             progress.next_index = progress.match_index + 1;
             self.count_copies();
@@ -136,9 +127,10 @@ impl Raft {
     fn commit(&mut self, index: u64) {
         while self.commit_index < index {
             self.commit_index += 1;
-            let command = &self.log.entries[&self.commit_index]["command"];
-            let entry = json!({"index": self.commit_index, "command": command});
-            push(&mut self.node.answer["apply"], entry);
+            self.node.answer.apply.push(Apply {
+                index: self.commit_index,
+                command: self.log.entries[&self.commit_index].command.clone(),
+            });
         }
     }
 }

@@ -2,25 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
-use crate::fields::number;
+use crate::protocol::{Data, Entry, Writes};
 
 pub struct Log {
     /// The entries by index. Entry 0 has no command: it only gives entry 1 a predecessor.
-    pub entries: BTreeMap<u64, Value>,
+    pub entries: BTreeMap<u64, Entry>,
     /// The changes during the current event, for the field `write` of the answer.
-    ///
-    /// This is a JSON object from disk keys to new values, where the value `null` deletes its key.
-    /// Before the first change, the whole field is `null`, which means "write nothing". Assigning
-    /// to a key turns it into an object.
-    pub writes: Value,
+    pub writes: Writes,
 }
 
 impl Default for Log {
     fn default() -> Self {
-        let entries = BTreeMap::from([(0, json!({"term": 0}))]);
-        let writes = Value::Null;
+        let entries = BTreeMap::from([(0, Entry::default())]);
+        let writes = Writes::new();
         Self { entries, writes }
     }
 }
@@ -32,7 +26,7 @@ impl Log {
     }
 
     pub fn term(&self, index: u64) -> u64 {
-        number(&self.entries[&index]["term"])
+        self.entries[&index].term
     }
 
     /// Returns whether the entry at `index` exists and has this term.
@@ -40,15 +34,14 @@ impl Log {
         self.entries.contains_key(&index) && self.term(index) == term
     }
 
-    pub fn append(&mut self, entry: Value) {
+    pub fn append(&mut self, entry: Entry) {
         let index = self.last() + 1;
-        self.writes[key(index)] = entry.clone();
+        self.writes.insert(key(index), Some(Data::encode(&entry)));
         self.entries.insert(index, entry);
     }
 
     pub fn remove(&mut self, index: u64) {
-        // `null` as the value of a key deletes the key from the disk.
-        self.writes[key(index)] = Value::Null;
+        self.writes.insert(key(index), None);
         self.entries.remove(&index);
     }
 

@@ -1,36 +1,51 @@
 //! Lab 2C: term, vote and log survive a crash (Raft paper, figure 2, "persistent state").
 
-use serde_json::{Value, json};
+use std::mem;
+
+use serde::{Deserialize, Serialize};
 
 use super::Raft;
 use super::log::key;
-use crate::fields::number;
+use crate::protocol::{Data, Disk};
+
+const VOTE_KEY: &str = "vote";
+
+/// A term, and the vote of this server in it.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub struct Vote {
+    term: u64,
+    voted_for: Option<u64>,
+}
 
 impl Raft {
     /// Restores the term, the vote and the log after a restart.
-    pub fn load(&mut self, disk: &Value) {
-        if let Some(saved) = disk.get("term and vote") {
-            // `save` stores the list [term, voted_for].
-            self.saved_vote = (number(&saved[0]), saved[1].as_u64());
-            (self.node.term, self.node.voted_for) = self.saved_vote;
+    pub(super) fn load(&mut self, disk: &Disk) {
+        if let Some(saved) = disk.get(VOTE_KEY) {
+            self.saved_vote = saved.decode().expect("`save` wrote a vote");
+            self.node.term = self.saved_vote.term;
+            self.node.voted_for = self.saved_vote.voted_for;
         }
 
-        while let Some(entry) = disk.get(key(self.log.last() + 1)) {
-            self.log.append(entry.clone());
+        while let Some(saved) = disk.get(&key(self.log.last() + 1)) {
+            let entry = saved.decode().expect("the log wrote an entry");
+            self.log.append(entry);
         }
 
         // The disk already has all that was loaded.
-        self.log.writes = Value::Null;
+        self.log.writes.clear();
     }
 
     /// Puts all changes of the current event into its answer.
-    pub fn save(&mut self) {
-        let mut writes = self.log.writes.take();
-        let vote = (self.node.term, self.node.voted_for);
+    pub(super) fn save(&mut self) {
+        let mut writes = mem::take(&mut self.log.writes);
+        let vote = Vote {
+            term: self.node.term,
+            voted_for: self.node.voted_for,
+        };
         if vote != self.saved_vote {
+            writes.insert(VOTE_KEY.into(), Some(Data::encode(&vote)));
             self.saved_vote = vote;
-            writes["term and vote"] = json!(vote);
         }
-        self.node.answer["write"] = writes;
+        self.node.answer.write = writes;
     }
 }

@@ -8,13 +8,11 @@ mod snapshots;
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
-use crate::fields::{number, text};
-use election::{Node, Role};
+use crate::protocol::{Answer, Body, Event, Message, Role, Snapshot};
+use election::Node;
 use log::Log;
+use persistence::Vote;
 use replication::Progress;
-use snapshots::Snapshot;
 
 #[derive(Default)]
 pub struct Raft {
@@ -23,26 +21,26 @@ pub struct Raft {
     commit_index: u64,
     progress: BTreeMap<u64, Progress>,
     /// The term and the vote of the latest write.
-    saved_vote: (u64, Option<u64>),
+    saved_vote: Vote,
     snapshot: Snapshot,
 }
 
 impl Raft {
     /// Returns the answer to one event.
-    pub fn handle(&mut self, event: &Value) -> Value {
-        self.node.now = number(&event["now"]);
+    pub fn handle(&mut self, now: u64, event: Event) -> Answer {
+        self.node.now = now;
         let is_leader = self.node.role == Role::Leader;
-        match text(&event["event"]) {
-            "start" => {
-                self.node.start(event);
-                self.load_snapshot(&event["disk"]);
-                self.load(&event["disk"]);
+        match event {
+            Event::Start(start) => {
+                self.node.start(&start);
+                self.load_snapshot(&start.disk);
+                self.load(&start.disk);
             }
-            "wake" if is_leader => self.send_heartbeats(),
-            "wake" => self.start_election(),
-            "propose" if is_leader => self.propose(&event["command"]),
-            "snapshot" => self.on_snapshot(event),
-            "message" => self.on_message(number(&event["from"]), &event["message"]),
+            Event::Wake if is_leader => self.send_heartbeats(),
+            Event::Wake => self.start_election(),
+            Event::Propose { command } if is_leader => self.propose(Some(command)),
+            Event::Snapshot { index, state } => self.on_snapshot(index, state),
+            Event::Message { from, message } => self.on_message(from, message),
             _ => {}
         }
 
@@ -50,27 +48,29 @@ impl Raft {
         self.node.take_answer()
     }
 
-    fn on_message(&mut self, from: u64, message: &Value) {
-        if !self.node.check_term(from, message) {
+    fn on_message(&mut self, from: u64, message: Message) {
+        if !self.node.check_term(from, &message) {
             return;
         }
 
-        match text(&message["type"]) {
-            "RequestVote" => self.on_request_vote(from, message),
-            "RequestVoteReply" => self.on_vote_reply(from, message),
-            "AppendEntries" if number(&message["prevLogIndex"]) < self.snapshot.index => {
+        match message.body {
+            Body::RequestVote(request) => self.on_request_vote(from, request),
+            Body::RequestVoteReply { vote_granted } => self.on_vote_reply(from, vote_granted),
+            Body::AppendEntries(request) if request.prev_log_index < self.snapshot_index() => {
                 self.on_compacted_entries(from);
             }
-            "AppendEntries" => self.on_append_entries(from, message),
-            "AppendEntriesReply" => self.on_append_reply(from, message),
-            "InstallSnapshot" => self.on_install_snapshot(from, message),
-            _ => {}
+            Body::AppendEntries(request) => self.on_append_entries(from, request),
+            Body::AppendEntriesReply {
+                success,
+                match_index,
+            } => self.on_append_reply(from, success, match_index),
+            Body::InstallSnapshot(snapshot) => self.on_install_snapshot(from, snapshot),
         }
     }
 
     /// Sends a follower the data that it lacks.
     fn replicate(&mut self, peer: u64) {
-        if self.progress[&peer].next_index > self.snapshot.index {
+        if self.progress[&peer].next_index > self.snapshot_index() {
             self.send_entries(peer);
         } else {
             self.send_snapshot(peer);

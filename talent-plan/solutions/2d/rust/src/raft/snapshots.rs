@@ -1,84 +1,88 @@
 //! Lab 2D: snapshots replace the beginning of the log (Raft paper, section 7).
 
-use serde_json::{Value, json};
-
 use super::Raft;
-use crate::fields::number;
+use crate::protocol::{Body, Data, Disk, Entry, Install, Snapshot};
 
-/// The state of the state machine after the entry with this index and term.
-#[derive(Default)]
-pub struct Snapshot {
-    pub index: u64,
-    term: u64,
-    state: Value,
-}
+const SNAPSHOT_KEY: &str = "snapshot";
 
 impl Raft {
-    pub fn load_snapshot(&mut self, disk: &Value) {
-        if let Some(saved) = disk.get("snapshot") {
-            self.compact(
-                number(&saved["index"]),
-                number(&saved["term"]),
-                &saved["state"],
-            );
+    pub(super) fn load_snapshot(&mut self, disk: &Disk) {
+        if let Some(saved) = disk.get(SNAPSHOT_KEY) {
+            self.compact(saved.decode().expect("`compact` wrote a snapshot"));
             self.install();
         }
     }
 
-    pub fn on_snapshot(&mut self, event: &Value) {
-        let index = number(&event["index"]);
-        if index > self.snapshot.index {
-            self.compact(index, self.log.term(index), &event["state"]);
+    /// Returns the index of the last entry that the snapshot replaces.
+    pub(super) fn snapshot_index(&self) -> u64 {
+        self.snapshot.last_included_index
+    }
+
+    pub(super) fn on_snapshot(&mut self, index: u64, state: Data) {
+        if index > self.snapshot_index() {
+            self.compact(Snapshot {
+                last_included_index: index,
+                last_included_term: self.log.term(index),
+                data: state,
+            });
         }
     }
 
-    /// Stores a snapshot, and removes the entries up to `index`.
-    fn compact(&mut self, index: u64, term: u64, state: &Value) {
-        for old in self.snapshot.index..=index.min(self.log.last()) {
+    /// Stores a snapshot, and removes the entries that it replaces.
+    fn compact(&mut self, snapshot: Snapshot) {
+        let index = snapshot.last_included_index;
+        for old in self.snapshot_index()..=index.min(self.log.last()) {
             self.log.remove(old);
         }
 
         // The term of the last removed entry stays in the log, for prevLogTerm and lastLogTerm.
-        self.log.entries.insert(index, json!({"term": term}));
-        self.log.writes["snapshot"] = json!({"index": index, "term": term, "state": state});
-        let state = state.clone();
-        self.snapshot = Snapshot { index, term, state };
+        let last_removed = Entry {
+            term: snapshot.last_included_term,
+            command: None,
+        };
+        self.log.entries.insert(index, last_removed);
+
+        let saved = Data::encode(&snapshot);
+        self.log.writes.insert(SNAPSHOT_KEY.into(), Some(saved));
+        self.snapshot = snapshot;
     }
 
     /// Replaces the state machine by the snapshot.
     fn install(&mut self) {
-        let Snapshot { index, state, .. } = &self.snapshot;
-        self.commit_index = *index;
-        self.node.answer["install"] = json!({"index": index, "state": state});
+        self.commit_index = self.snapshot_index();
+        self.node.answer.install = Some(Install {
+            index: self.snapshot_index(),
+            state: self.snapshot.data.clone(),
+        });
     }
 
-    pub fn send_snapshot(&mut self, peer: u64) {
-        let Snapshot { index, term, state } = &self.snapshot;
-        let message = json!({"lastIncludedIndex": index, "lastIncludedTerm": term, "data": state});
-        self.node.send(peer, "InstallSnapshot", message);
+    pub(super) fn send_snapshot(&mut self, peer: u64) {
+        let request = Body::InstallSnapshot(self.snapshot.clone());
+        self.node.send(peer, request);
     }
 
-    pub fn on_install_snapshot(&mut self, leader: u64, message: &Value) {
+    pub(super) fn on_install_snapshot(&mut self, leader: u64, snapshot: Snapshot) {
         self.node.follow();
-        let index = number(&message["lastIncludedIndex"]);
-        let term = number(&message["lastIncludedTerm"]);
 
+        let index = snapshot.last_included_index;
         if index > self.commit_index {
             // Later entries may stay only if the log agrees with the end of the snapshot.
-            if !self.log.has(index, term) {
+            if !self.log.has(index, snapshot.last_included_term) {
                 self.log.truncate(self.commit_index);
             }
-            self.compact(index, term, &message["data"]);
+            self.compact(snapshot);
             self.install();
         }
 
-        self.send_append_reply(leader, true, index);
+        self.node.send_append_reply(leader, true, index);
     }
 
     /// Answers `AppendEntries` whose previous entry is no longer in the log.
-    pub fn on_compacted_entries(&mut self, leader: u64) {
+    pub(super) fn on_compacted_entries(&mut self, leader: u64) {
         self.node.follow();
+
         // The entries in the snapshot are committed, so the leader has the same ones.
-        self.send_append_reply(leader, true, self.snapshot.index);
+        let index = self.snapshot_index();
+        self.node.send_append_reply(leader, true, index);
     }
 }
