@@ -53,6 +53,7 @@ const DATABASE: Outline = Outline {
         step("3"),
         step("4"),
         step("5"),
+        step("library"),
         step("2a"),
         step("2b"),
         step("2c"),
@@ -60,6 +61,14 @@ const DATABASE: Outline = Outline {
         step("3a"),
         step("3b"),
         step("percolator"),
+        Step {
+            needs: &["library", "2d"],
+            ..step("cluster")
+        },
+        Step {
+            needs: &["cluster", "percolator"],
+            ..step("transactions")
+        },
         step("metrics"),
     ],
 };

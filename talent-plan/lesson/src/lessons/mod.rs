@@ -1,8 +1,10 @@
 //! All lessons, with their stages.
 
+mod cluster;
 mod command_line;
 mod go_track;
 mod halo2;
+mod library;
 mod light_client;
 mod noir;
 mod ownership;
@@ -39,12 +41,14 @@ const GROUPS: &[&[Lesson]] = &[
     ownership::LESSONS,
     // Milestones 1 and 2
     command_line::LESSONS,
-    // Milestones 3 to 5, and metrics
+    // Milestones 3 to 6, and metrics
     server::LESSONS,
     // Raft
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // The store, Raft and Percolator together
+    cluster::LESSONS,
     // Property tests
     properties::LESSONS,
     // A table with indexes

@@ -36,7 +36,9 @@ fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
 
     let place = BuildPlace::lock();
     let first = lessons::find(first).unwrap();
-    let mut lessons = Outline::of(first).unwrap().lessons();
+    // No demo shows the metrics, and their dependencies take long to compile.
+    let lessons = Outline::of(first).unwrap().lessons();
+    let mut lessons = lessons.filter(|lesson| lesson.name != "metrics");
     let last = lessons.rfind(|other| other.series == first.series).unwrap();
     Project::create(&place.repository, last, &last.with_earlier(), "rust").unwrap();
     Portfolio::open(&place.repository)
@@ -66,7 +68,8 @@ fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
 
 #[test]
 fn database_answers_after_the_death_of_its_leader() {
-    assert_demo_prints("1", &["redis-cli"], &[]);
+    let expected = ["survived the death of the leader", "still has 9 coins"];
+    assert_demo_prints("1", &["redis-cli"], &expected);
 }
 
 #[test]

@@ -56,6 +56,9 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
     ],
 }];
 
+/// The source of the functions `main` and `expect` of each check.
+pub(super) const CHECK_MAIN: &str = include_str!("checks/main.rs");
+
 const RUSTC_OPTIONS: &str = "--edition=2024 -Awarnings -Funsafe-code check.rs";
 const COMPILE_LIMIT: Duration = Duration::from_secs(300);
 const RUN_LIMIT: Duration = Duration::from_secs(30);
@@ -71,7 +74,8 @@ struct Exercise {
 fn check_all(trial: &Trial, exercises: &[Exercise]) -> StageResult {
     for exercise in exercises {
         exercise.compile(trial)?;
-        exercise.run(trial)?;
+        let failure = |expected: &str, got: &str| exercise.failure(expected, got);
+        run_check(trial, &trial.directory.join("check"), failure)?;
     }
     Ok(None)
 }
@@ -87,8 +91,7 @@ impl Exercise {
         }
 
         let check = self.check;
-        let main = include_str!("checks/main.rs");
-        let source = format!("{check}\n{main}\n#[path = {path:?}]\nmod exercise;\n");
+        let source = format!("{check}\n{CHECK_MAIN}\n#[path = {path:?}]\nmod exercise;\n");
         fs::write(trial.directory.join("check.rs"), source)?;
 
         let mut rustc = trial.program.with_environment(Command::new("rustc"));
@@ -102,27 +105,6 @@ impl Exercise {
         Err(self.failure("compiles with our check.rs, which calls it", first_error))
     }
 
-    fn run(&self, trial: &Trial) -> StageResult<()> {
-        let check = Command::new(trial.directory.join("check"));
-        let mut check = trial.program.with_environment(check);
-        let output = Process::run(check.current_dir(&trial.directory), RUN_LIMIT)?;
-        if output.status == Status::Code(0) && output.stdout.ends_with("\npassed\n") {
-            return Ok(());
-        }
-
-        let field = |name| {
-            output
-                .stdout
-                .lines()
-                .find_map(|line| line.strip_prefix(name))
-        };
-        if let (Some(expected), Some(got)) = (field("expected: "), field("got: ")) {
-            return Err(self.failure(expected, got));
-        }
-        let got = format!("{}{}", output.status, last_lines(&output.stderr, 4, ""));
-        Err(self.failure("each call returns", &got))
-    }
-
     fn failure(&self, expected: &str, got: &str) -> Stop {
         Stop::from(Failure {
             timeline: Vec::new(),
@@ -133,4 +115,29 @@ impl Exercise {
             hint: self.rule.hint,
         })
     }
+}
+
+/// Runs a compiled check. `failure` gets the expected and the actual behaviour.
+pub(super) fn run_check(
+    trial: &Trial,
+    program: &Path,
+    failure: impl Fn(&str, &str) -> Stop,
+) -> StageResult<()> {
+    let mut check = trial.program.with_environment(Command::new(program));
+    let output = Process::run(check.current_dir(&trial.directory), RUN_LIMIT)?;
+    if output.status == Status::Code(0) && output.stdout.ends_with("\npassed\n") {
+        return Ok(());
+    }
+
+    let field = |name| {
+        output
+            .stdout
+            .lines()
+            .find_map(|line| line.strip_prefix(name))
+    };
+    if let (Some(expected), Some(got)) = (field("expected: "), field("got: ")) {
+        return Err(failure(expected, got));
+    }
+    let got = format!("{}{}", output.status, last_lines(&output.stderr, 4, ""));
+    Err(failure("each call returns", &got))
 }

@@ -25,7 +25,7 @@ const INCR: Rule = Rule {
     hint: Hint {
         question: "What does your INCR do if the key is missing, and what if its value is not a number?",
         idea: "Get the value, or use 0. Parse it, and reply with an error if that fails. Add 1, set the key, and reply with a colon and the number.",
-        solution: ("5/python/commands.py", "def increment"),
+        solution: ("5/rust/src/commands.rs", "fn increment("),
     },
 };
 
@@ -49,7 +49,7 @@ const MANY_CONNECTIONS: Rule = Rule {
     hint: Hint {
         question: "What does an idle connection occupy in your server, and how many of these exist?",
         idea: "A pool with a fixed number of threads is full after as many connections. Give each connection its own task or thread. A task of an event loop needs much less memory.",
-        solution: ("5/python/server.py", "async def serve"),
+        solution: ("5/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -58,7 +58,7 @@ const EXACT: Rule = Rule {
     hint: Hint {
         question: "Two INCRs read the counter before one of them has stored its result. What do they reply?",
         idea: "Execute one command at a time, from its read to its write. If changes wait for the disk in a batch, a later command must read from this batch first.",
-        solution: ("5/python/server.py", "class Batch"),
+        solution: ("5/rust/src/commands.rs", "fn get"),
     },
 };
 
@@ -115,7 +115,7 @@ const ACKNOWLEDGED: Rule = Rule {
     hint: Hint {
         question: "Can your server reply to SET, DEL or INCR while the change is only in its own memory?",
         idea: "All three commands must write to the log. Send a reply only after this write has left the buffers of your process.",
-        solution: ("5/python/server.py", "async def commit"),
+        solution: ("5/rust/src/server.rs", "fn commit("),
     },
 };
 
@@ -233,7 +233,7 @@ const SYNC_FIRST: Rule = Rule {
     hint: Hint {
         question: "The power fails just after your server has sent the reply. Is the change on the disk?",
         idea: "The order is: write, flush your buffer, fsync, reply. A request that arrives during a sync must wait for the next sync.",
-        solution: ("5/python/server.py", "async def commit"),
+        solution: ("5/rust/src/server.rs", "fn commit("),
     },
 };
 
@@ -252,7 +252,7 @@ const SHARED: Rule = Rule {
     hint: Hint {
         question: "While one sync runs, 31 more writes arrive. How many syncs do they need?",
         idea: "One. Put all requests into a queue. One thread or task takes all waiting requests, executes them, writes their changes, syncs once, and then releases all replies. With an event loop, sync on another thread, so that the tasks can fill the queue.",
-        solution: ("5/python/server.py", "async def commit"),
+        solution: ("5/rust/src/server.rs", "fn commit("),
     },
 };
 
@@ -294,7 +294,7 @@ const DURABLE_READS: Rule = Rule {
     hint: Hint {
         question: "One client's SET waits for its sync. What does another client's GET of this key return, and when?",
         idea: "Treat the reply to GET like the reply to a write: release it after the sync. Or let GET read only changes that are on the disk.",
-        solution: ("5/python/server.py", "async def commit"),
+        solution: ("5/rust/src/server.rs", "fn commit("),
     },
 };
 

@@ -174,6 +174,7 @@ pub(super) const LESSONS: &[Lesson] = &[
             },
         ],
     },
+    super::library::LESSON,
     Lesson {
         name: "metrics",
         title: "Options, logs and metrics",

@@ -12,7 +12,7 @@ const PING: Rule = Rule {
     hint: Hint {
         question: "Which bytes does your server send, and when? The client keeps the connection open while it waits.",
         idea: "Each line of RESP ends with the two bytes \\r\\n. Do not read until the end of the connection. If you write to a buffer, flush it.",
-        solution: ("3/python/server.py", "def serve"),
+        solution: ("3/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -27,7 +27,7 @@ const STAYS_OPEN: Rule = Rule {
     hint: Hint {
         question: "What does your server do after it has sent a reply?",
         idea: "Use two loops. The outer loop accepts connections. The inner loop answers the requests of one connection.",
-        solution: ("3/python/server.py", "def serve"),
+        solution: ("3/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -36,7 +36,7 @@ const NEXT_CLIENT: Rule = Rule {
     hint: Hint {
         question: "What does a read from the socket return after the client has disconnected?",
         idea: "It returns zero bytes. Then leave the loop for this connection, close it, and accept the next one.",
-        solution: ("3/python/server.py", "def serve"),
+        solution: ("3/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -59,7 +59,7 @@ const COMMANDS: Rule = Rule {
     hint: Hint {
         question: "Which arguments does your server find in the last request, and which bytes does it reply?",
         idea: "Read the line *N. Then read N arguments: each is a line $LENGTH, then LENGTH bytes, then \\r\\n. Choose the command by the first argument, and call your store.",
-        solution: ("3/python/commands.py", "def execute"),
+        solution: ("3/rust/src/commands.rs", "fn execute("),
     },
 };
 
@@ -81,7 +81,7 @@ const ERRORS: Rule = Rule {
     hint: Hint {
         question: "What does your server do if no command matches, or if an argument is missing?",
         idea: "Check the name and the number of arguments before you use them. Reply with one line that begins with -ERR, and read the next request.",
-        solution: ("3/python/commands.py", "def execute"),
+        solution: ("3/rust/src/commands.rs", "fn execute("),
     },
 };
 
@@ -107,7 +107,7 @@ const ANY_CASE: Rule = Rule {
     hint: Hint {
         question: "Does your server know the command `set`, or only `SET`?",
         idea: "Convert the first argument to upper case before you compare it. Do not change the other arguments.",
-        solution: ("3/python/commands.py", "def execute"),
+        solution: ("3/rust/src/commands.rs", "fn execute("),
     },
 };
 
@@ -149,7 +149,7 @@ const SURVIVES: Rule = Rule {
     hint: Hint {
         question: "Where is the change at the moment when your server replies?",
         idea: "Open your store of milestone 2 once, in the current directory. Call it for each SET and DEL, and reply after it has returned.",
-        solution: ("3/python/commands.py", "def execute"),
+        solution: ("3/rust/src/commands.rs", "fn execute("),
     },
 };
 
@@ -173,7 +173,7 @@ const PIPELINING: Rule = Rule {
     hint: Hint {
         question: "One read from the socket returns three requests. What happens to the second and the third?",
         idea: "Keep one buffer for the whole connection. Take one request from it, and leave the rest for the next time. A buffered reader does this, if you create it only once.",
-        solution: ("3/python/server.py", "def serve"),
+        solution: ("3/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -197,7 +197,7 @@ const PIECES: Rule = Rule {
     hint: Hint {
         question: "You ask the socket for 7 bytes, and only 2 have arrived. What does the read return?",
         idea: "It returns these 2 bytes. Read again until the line or the argument is complete. Use a function that does this for you: `read` of `makefile(\"rb\")` in Python, `read_exact` in Rust, `io.ReadFull` in Go.",
-        solution: ("3/python/resp.py", "def read_request"),
+        solution: ("3/rust/src/resp.rs", "fn read_argument"),
     },
 };
 
@@ -234,7 +234,7 @@ const ANY_TEXT: Rule = Rule {
     hint: Hint {
         question: "How does your server find the end of an argument?",
         idea: "Do not search for \\r\\n, and do not strip spaces. Read exactly as many bytes as the line $LENGTH says, and then two more.",
-        solution: ("3/python/resp.py", "def read_request"),
+        solution: ("3/rust/src/resp.rs", "fn read_argument"),
     },
 };
 
@@ -243,7 +243,7 @@ const COUNTS_BYTES: Rule = Rule {
     hint: Hint {
         question: "Do you count the length before or after you convert between bytes and text?",
         idea: "Parse the request as bytes, and decode each argument afterwards. For a reply, encode the value first, and then take its length.",
-        solution: ("3/python/commands.py", "def bulk"),
+        solution: ("3/rust/src/resp.rs", "pub fn bulk"),
     },
 };
 
@@ -284,7 +284,7 @@ const STORED_TEXT: Rule = Rule {
     hint: Hint {
         question: "Which characters have a special meaning in your log file?",
         idea: "Escape these characters in keys and values, or store the length in front of each key and value.",
-        solution: ("2/python/store.py", "def encode"),
+        solution: ("2/rust/src/store.rs", "fn encode("),
     },
 };
 
@@ -293,7 +293,7 @@ const LENGTHS: Rule = Rule {
     hint: Hint {
         question: "What does your server do with a length before it knows that the length is reasonable?",
         idea: "Compare each length with a limit before you allocate memory or wait for the bytes. After an invalid length, you cannot find the start of the next request, so close the connection.",
-        solution: ("3/python/resp.py", "def parse_length"),
+        solution: ("3/rust/src/resp.rs", "fn read_length"),
     },
 };
 

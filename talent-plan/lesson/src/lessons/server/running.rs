@@ -278,6 +278,14 @@ impl Connection {
     /// Returns the bytes of the next reply.
     pub fn receive(&mut self) -> Result<Vec<u8>, Incomplete> {
         let mut wait = WaitLimit::new(self.server);
+        self.receive_until(|| wait.is_over())
+    }
+
+    /// Like [`Self::receive`], but waits until `is_over` returns true.
+    pub(crate) fn receive_until(
+        &mut self,
+        mut is_over: impl FnMut() -> bool,
+    ) -> Result<Vec<u8>, Incomplete> {
         let mut bytes = Vec::new();
         loop {
             let arrived = match self.stream.fill_buf() {
@@ -297,7 +305,7 @@ impl Connection {
                 return Ok(bytes);
             }
 
-            if wait.is_over() {
+            if is_over() {
                 let is_closed = false;
                 return Err(Incomplete { bytes, is_closed });
             }

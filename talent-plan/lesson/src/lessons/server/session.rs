@@ -26,7 +26,7 @@ const LISTENS: Rule = Rule {
     hint: Hint {
         question: "What does your program do with the arguments `--addr 127.0.0.1:4000`?",
         idea: "Create a socket that listens on this address, and accept connections in a loop. The port differs in each test. The section \"The first stage\" of project-3.md has the code.",
-        solution: ("3/python/server.py", "def run"),
+        solution: ("3/rust/src/server.rs", "fn run("),
     },
 };
 

@@ -13,7 +13,7 @@ const AT_THE_SAME_TIME: Rule = Rule {
     hint: Hint {
         question: "Where does your server wait while client 1 is connected and sends nothing?",
         idea: "It waits in a read, so it never accepts client 2. Start a thread for each connection. Open the store once, and give it to all threads.",
-        solution: ("4/python/server.py", "def run"),
+        solution: ("4/rust/src/server.rs", "fn run("),
     },
 };
 
@@ -32,7 +32,7 @@ const WRITERS: Rule = Rule {
     hint: Hint {
         question: "What happens if one thread appends to the log while another thread appends or compacts?",
         idea: "Create one lock for the store. A thread holds it while it executes a command.",
-        solution: ("4/python/server.py", "def serve"),
+        solution: ("4/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -71,7 +71,7 @@ const ONE_STEP: Rule = Rule {
     hint: Hint {
         question: "DEL checks whether the key exists, and then removes it. What can another thread do between these two steps?",
         idea: "It can find the key too. A lock for each step is not enough. Hold the lock from the check until the key is removed.",
-        solution: ("4/python/server.py", "def serve"),
+        solution: ("4/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -98,7 +98,7 @@ const SILENT: Rule = Rule {
     hint: Hint {
         question: "Does a thread hold the lock while it waits for bytes from its client?",
         idea: "Read the whole request first, into a buffer that belongs to this connection. Take the lock only afterwards.",
-        solution: ("4/python/server.py", "def serve"),
+        solution: ("4/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -129,7 +129,7 @@ const SLOW_READER: Rule = Rule {
     hint: Hint {
         question: "A write to a socket waits if the buffers of the connection are full. What does the thread hold at that time?",
         idea: "Compute the reply while you hold the lock. Release the lock, and then send the reply.",
-        solution: ("4/python/server.py", "def serve"),
+        solution: ("4/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -151,7 +151,7 @@ const INCOMPLETE: Rule = Rule {
     hint: Hint {
         question: "You ask for 12 bytes, and the client disconnects after 5. What does your server do with these 5 bytes?",
         idea: "At the end of a connection, a read returns fewer bytes than you asked for. Check the length of each argument, and drop an incomplete request.",
-        solution: ("3/python/resp.py", "def read_request"),
+        solution: ("3/rust/src/resp.rs", "fn read_argument"),
     },
 };
 
@@ -160,7 +160,7 @@ const VANISHING: Rule = Rule {
     hint: Hint {
         question: "What happens in your server if a read or a write fails with \"connection reset\" or \"broken pipe\"?",
         idea: "End only this connection, and release its thread and all locks. In C, also ignore the signal SIGPIPE.",
-        solution: ("4/python/server.py", "def serve"),
+        solution: ("4/rust/src/server.rs", "fn serve("),
     },
 };
 
@@ -193,7 +193,7 @@ const PANICS: Rule = Rule {
     hint: Hint {
         question: "The last strange request may have caused an exception or a panic. What happened to the lock and the thread?",
         idea: "Release the lock on every path: use `with` in Python and `defer` in Go. In Rust, a panic poisons the mutex, and in Go it ends the process. So check the request first. A thread of a pool must catch the panics of its jobs.",
-        solution: ("4/python/server.py", "def serve"),
+        solution: ("4/rust/src/server.rs", "fn serve("),
     },
 };
 

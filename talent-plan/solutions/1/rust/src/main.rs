@@ -1,11 +1,9 @@
 //! The command line of the store.
 
-mod store;
-
 use std::io;
 use std::process::ExitCode;
 
-use store::Store;
+use kvs::store::Store;
 
 const USAGE: &str = "usage: kvs set KEY VALUE | get KEY | rm KEY | -V";
 
@@ -15,10 +13,10 @@ fn main() -> io::Result<ExitCode> {
 
     match arguments[..] {
         ["-V"] => println!("kvs {}", env!("CARGO_PKG_VERSION")),
-        ["set", key, value] => Store::open()?.set(key, value)?,
-        ["get", key] => println!("{}", Store::open()?.get(key).unwrap_or("Key not found")),
+        ["set", key, value] => Store::open(".")?.set(key, value)?,
+        ["get", key] => println!("{}", Store::open(".")?.get(key).unwrap_or("Key not found")),
         ["rm", key] => {
-            if !Store::open()?.remove(key)? {
+            if !Store::open(".")?.remove(key)? {
                 println!("Key not found");
                 return Ok(ExitCode::FAILURE);
             }

@@ -1,15 +1,16 @@
-//! Milestone 1: a store in memory. The methods return `io::Result`, because they can fail from
-//! milestone 2 on.
+//! Milestone 1: a store in memory. The signatures are already those of milestone 2, where the store
+//! has a directory, and can fail.
 
 use std::collections::HashMap;
 use std::io;
+use std::path::Path;
 
 pub struct Store {
     values: HashMap<String, String>,
 }
 
 impl Store {
-    pub fn open() -> io::Result<Self> {
+    pub fn open(_directory: impl AsRef<Path>) -> io::Result<Self> {
         let values = HashMap::new();
         Ok(Self { values })
     }

@@ -1,14 +1,10 @@
 //! The command line of the store.
 
-mod commands;
-mod resp;
-mod server;
-mod store;
-
 use std::io;
 use std::process::ExitCode;
 
-use store::Store;
+use kvs::server;
+use kvs::store::Store;
 
 const USAGE: &str = "usage: kvs set KEY VALUE | get KEY | rm KEY | --addr IP:PORT | -V";
 
@@ -18,15 +14,15 @@ fn main() -> io::Result<ExitCode> {
 
     match arguments[..] {
         ["-V"] => println!("kvs {}", env!("CARGO_PKG_VERSION")),
-        ["set", key, value] => Store::open()?.set(key, value)?,
-        ["get", key] => println!("{}", Store::open()?.get(key).unwrap_or("Key not found")),
+        ["set", key, value] => Store::open(".")?.set(key, value)?,
+        ["get", key] => println!("{}", Store::open(".")?.get(key).unwrap_or("Key not found")),
         ["rm", key] => {
-            if !Store::open()?.remove(key)? {
+            if !Store::open(".")?.remove(key)? {
                 println!("Key not found");
                 return Ok(ExitCode::FAILURE);
             }
         }
-        ["--addr", address] => server::run(Store::open()?, address)?,
+        ["--addr", address] => server::run(Store::open(".")?, address)?,
         _ => {
             eprintln!("{USAGE}");
             return Ok(ExitCode::from(2));

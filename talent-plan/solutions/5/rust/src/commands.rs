@@ -1,20 +1,19 @@
 //! The commands of the server.
 
-use std::collections::HashMap;
 use std::io;
 
 use crate::resp::bulk;
-use crate::store::Store;
+use crate::store::{Changes, Store};
 
 /// Changes that are not on the disk yet. Each command sees the earlier changes.
 pub struct Batch<'a> {
     store: &'a mut Store,
-    changes: HashMap<String, Option<String>>,
+    changes: Changes,
 }
 
 impl<'a> Batch<'a> {
     pub fn new(store: &'a mut Store) -> Self {
-        let changes = HashMap::new();
+        let changes = Changes::new();
         Self { store, changes }
     }
 
@@ -47,7 +46,7 @@ impl<'a> Batch<'a> {
 
     /// Stores the changes. Returns when they are on the disk.
     pub fn write(self) -> io::Result<()> {
-        self.store.write(self.changes.into_iter().collect())
+        self.store.write(self.changes)
     }
 
     fn get(&self, key: &str) -> Option<&str> {

@@ -6,7 +6,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::TcpStream;
 
 const MAX_ARGUMENTS: usize = 1024;
-const MAX_BYTES: usize = 16_000_000;
+pub const MAX_BYTES: usize = 16_000_000;
 /// The longest line with a length, in bytes.
 const MAX_LINE: u64 = 32;
 

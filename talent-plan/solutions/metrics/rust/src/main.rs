@@ -1,17 +1,12 @@
 //! The command line of the store.
 
-mod commands;
-mod metrics;
-mod resp;
-mod server;
-mod store;
-
 use std::io;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use clap::Parser;
-use store::Store;
+use kvs::server;
+use kvs::store::Store;
 use tracing::{Level, error};
 
 /// A key-value store in the current directory.
@@ -64,7 +59,7 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: Arguments) -> io::Result<ExitCode> {
-    let mut store = Store::open()?;
+    let mut store = Store::open(".")?;
     match arguments.command {
         Some(Command::Set { key, value }) => store.set(&key, &value)?,
         Some(Command::Get { key }) => println!("{}", store.get(&key).unwrap_or("Key not found")),

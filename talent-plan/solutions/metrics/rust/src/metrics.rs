@@ -12,6 +12,8 @@ use prometheus_client::registry::Registry;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
+use crate::Reply;
+
 /// The longest HTTP request that the server reads, in bytes.
 const MAX_REQUEST: u64 = 8192;
 
@@ -21,14 +23,14 @@ pub static CONNECTIONS: LazyLock<Gauge> = LazyLock::new(Gauge::default);
 pub static COMMITS: LazyLock<Histogram> = LazyLock::new(|| Histogram::new([0.001, 0.01, 0.1, 1.0]));
 
 /// Counts a request and its reply.
-pub fn count(request: &[String], reply: &str) {
+pub fn count(request: &[String], reply: &Reply) {
     // A label takes memory for each of its values, so a client must not choose them.
     let name = match request.first().map(|name| name.to_lowercase()) {
         Some(name) if ["ping", "get", "set", "del", "incr"].contains(&&*name) => name,
         _ => "other".into(),
     };
     REQUESTS.get_or_create(&[("command", name)]).inc();
-    if reply.starts_with('-') {
+    if matches!(reply, Reply::Error(_)) {
         ERRORS.inc();
     }
 }

@@ -1,0 +1,212 @@
+//! Milestone 6: the learner's store as a Rust library.
+//!
+//! Each stage builds one file of `checks` as a package that depends on the learner's crate. So a
+//! stage needs only its own part of the interface.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use super::ownership::{CHECK_MAIN, run_check};
+use crate::{Failure, Hint, Lesson, Process, Rule, Stage, StageResult, Status, Stop, Trial, quote};
+
+pub(super) const LESSON: Lesson = Lesson {
+    name: "library",
+    title: "Milestone 6: a library with engines, a pool and a client",
+    page: "project-6.md",
+    series: "store",
+    stages: &[
+        Stage {
+            name: "engines",
+            title: "two engines behave like one model",
+            run: |trial| ENGINES.run(trial),
+        },
+        Stage {
+            name: "torn-batch",
+            title: "a batch is cut off at each byte",
+            run: |trial| TORN_BATCH.run(trial),
+        },
+        Stage {
+            name: "commands",
+            title: "commands run on any engine, even a failing one",
+            run: |trial| COMMANDS.run(trial),
+        },
+        Stage {
+            name: "listen",
+            title: "the server hands its requests to the caller",
+            run: |trial| LISTEN.run(trial),
+        },
+        Stage {
+            name: "client",
+            title: "a client gets split, broken and late replies",
+            run: |trial| CLIENT.run(trial),
+        },
+        Stage {
+            name: "pool",
+            title: "a thread pool survives panics",
+            run: |trial| POOL.run(trial),
+        },
+    ],
+};
+
+const ENGINES: Check = Check {
+    name: "engines",
+    source: include_str!("checks/engines.rs"),
+    rule: Rule {
+        why: "`Store` and `BTreeMap<String, String>` implement the trait `Engine`, and give the same results. A store keeps its files in its own directory.",
+        hint: Hint {
+            question: "Does lib.rs export the names of the page? What does `None` in a batch do to `get` and `keys`?",
+            idea: "Copy the trait from the page, implement it twice, and export it with `pub use`. `None` removes the key. Join each file name to the directory, also in the compaction.",
+            solution: ("library/rust/src/engine.rs", "impl Engine for BTreeMap"),
+        },
+    },
+};
+
+const TORN_BATCH: Check = Check {
+    name: "torn-batch",
+    source: include_str!("checks/torn_batch.rs"),
+    rule: Rule {
+        why: "if the power fails during `write`, the store has all changes of the batch or none.",
+        hint: Hint {
+            question: "Only the first change of a batch has reached the disk. How can the store see that more should follow?",
+            idea: "Write the whole batch as one record, with one checksum. Your recovery already removes an incomplete record.",
+            solution: ("2/rust/src/store.rs", "fn encode"),
+        },
+    },
+};
+
+const COMMANDS: Check = Check {
+    name: "commands",
+    source: include_str!("checks/commands.rs"),
+    rule: Rule {
+        why: "`execute` runs the commands of milestone 5 on any engine. A wrong request gives `Reply::Error`, and a failing engine gives `Err`.",
+        hint: Hint {
+            question: "Which errors are the client's mistakes, and which must stop the server?",
+            idea: "Use only the methods of the trait, and pass their errors on with `?`. No request may cause a panic: use `first` for the name, and `checked_add` for INCR.",
+            solution: ("library/rust/src/commands.rs", "pub fn execute"),
+        },
+    },
+};
+
+const LISTEN: Check = Check {
+    name: "listen",
+    source: include_str!("checks/listen.rs"),
+    rule: Rule {
+        why: "`listen` binds the address and returns. Each request becomes a job, which any thread can answer at any later time.",
+        hint: Hint {
+            question: "What happens to the tasks when `listen` returns, and drops its variables?",
+            idea: "Bind first, so that the caller gets the error. Then move the runtime into a new thread, which accepts connections. A job holds the request and the sender of a oneshot channel.",
+            solution: ("library/rust/src/server.rs", "pub fn listen"),
+        },
+    },
+};
+
+const CLIENT: Check = Check {
+    name: "client",
+    source: include_str!("checks/client.rs"),
+    rule: Rule {
+        why: "`call` returns the reply to its own request, or an error. After an error, all later calls fail.",
+        hint: Hint {
+            question: "A call has timed out, and then its reply arrives. What does the next call read?",
+            idea: "Set both timeouts of the socket. Keep the connection in an `Option`: take it out for a call, and put it back only after a whole reply. Read a value with `read_exact`.",
+            solution: ("library/rust/src/client.rs", "pub fn call"),
+        },
+    },
+};
+
+const POOL: Check = Check {
+    name: "pool",
+    source: include_str!("checks/pool.rs"),
+    rule: Rule {
+        why: "a pool of n threads runs n closures at the same time, also after panics. `spawn` never waits, and `drop` waits for all closures.",
+        hint: Hint {
+            question: "Does a worker hold the lock of the queue while it works? What ends its loop?",
+            idea: "Receive in a `let` statement of its own: `while let` keeps the guard. Call the closure inside `catch_unwind`. In `drop`, drop the sender first, and then join the threads.",
+            solution: ("library/rust/src/pool.rs", "fn run_worker"),
+        },
+    },
+};
+
+/// Cargo may have to wait for another build.
+const BUILD_LIMIT: Duration = Duration::from_secs(1800);
+
+struct Check {
+    name: &'static str,
+    /// The source of the function `check`, which calls the crate `kvs`.
+    source: &'static str,
+    rule: Rule,
+}
+
+impl Check {
+    fn run(&self, trial: &Trial) -> StageResult {
+        let repository = repository(trial)?;
+        let manifest = self.write_package(trial, &repository)?;
+        let program = repository.join(format!("target/debug/check-{}", self.name));
+
+        // In the repository, Cargo finds the learner's settings and the compiled dependencies.
+        let word = |path: &Path| quote(&path.to_string_lossy());
+        let build = format!(
+            "(cd {} && cargo build -q --target-dir target --manifest-path {})",
+            word(&repository),
+            word(&manifest)
+        );
+        let failure = |expected: &str, got: &str| {
+            Stop::from(Failure {
+                timeline: Vec::new(),
+                commands: vec![format!("{build} && {}", word(&program))],
+                expected: expected.into(),
+                got: got.into(),
+                why: self.rule.why.into(),
+                hint: self.rule.hint,
+            })
+        };
+
+        let mut shell = trial.program.with_environment(Command::new("sh"));
+        let output = Process::run(shell.args(["-c", &build]), BUILD_LIMIT)?;
+        if output.status != Status::Code(0) {
+            let mut messages = output.stderr.split("\n\n");
+            let error = messages.find(|message| message.starts_with("error"));
+            let expected = "a library that compiles with our check.rs, which calls it";
+            return Err(failure(expected, error.unwrap_or(&output.stderr)));
+        }
+
+        run_check(trial, &program, failure)?;
+        Ok(None)
+    }
+
+    /// Writes the package of this check, and returns the path of its manifest.
+    fn write_package(&self, trial: &Trial, repository: &Path) -> StageResult<PathBuf> {
+        let Self { name, source, .. } = self;
+        let source = format!("#![allow(warnings)]\n{source}\n{CHECK_MAIN}");
+        fs::write(trial.directory.join("check.rs"), source)?;
+        fs::copy(
+            repository.join("Cargo.lock"),
+            trial.directory.join("Cargo.lock"),
+        )?;
+
+        let store = serde_json::json!(repository.join("store"));
+        let manifest = format!(
+            "package = {{ name = 'check-{name}', edition = '2024' }}\n\
+             bin = [{{ name = 'check-{name}', path = 'check.rs' }}]\n\
+             dependencies.kvs.path = {store}\n\
+             profile.dev = {{ opt-level = 1, debug = false, package.check-{name}.opt-level = 0 }}\n\
+             [workspace]\n"
+        );
+        let path = trial.directory.join("Cargo.toml");
+        fs::write(&path, manifest)?;
+        Ok(path)
+    }
+}
+
+/// Returns the portfolio in which the learner's program was built.
+fn repository(trial: &Trial) -> StageResult<PathBuf> {
+    let command = trial.program.command();
+    let mut directories = Path::new(command.get_program()).ancestors();
+    let found = directories.find(|directory| directory.join("store/Cargo.toml").is_file());
+    found.map(Path::to_owned).ok_or_else(|| {
+        Stop::CannotTest(
+            "this lesson needs a Rust crate in the directory `store`; in another language, go on with `lesson start 2a` or `lesson --lesson metrics`".into(),
+        )
+    })
+}

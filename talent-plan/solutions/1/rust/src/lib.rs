@@ -1,0 +1,3 @@
+//! A key-value store.
+
+pub mod store;

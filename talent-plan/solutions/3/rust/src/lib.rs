@@ -1,0 +1,6 @@
+//! A key-value store, and a server for Redis clients.
+
+mod commands;
+mod resp;
+pub mod server;
+pub mod store;
