@@ -18,12 +18,24 @@ pub struct Report {
 
 /// Runs one stage. If it fails, its files stay in a subdirectory of `failures`.
 pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path) -> Report {
+    stage_with_seeds(lesson, stage, program, failures, None)
+}
+
+/// Like [`stage`], but a stage with random inputs tries at least this number of `seeds`.
+pub fn stage_with_seeds(
+    lesson: &Lesson,
+    stage: &Stage,
+    program: &Program,
+    failures: &Path,
+    seeds: Option<u64>,
+) -> Report {
     let directory = failures.join(format!("{}-{}", lesson.name, stage.name));
     // The directory may not exist. A symbolic link is removed, not followed.
     let _ = fs::remove_dir_all(&directory);
     let trial = Trial {
         program: program.marked(&directory),
         directory: directory.clone(),
+        seeds,
     };
 
     let created = fs::create_dir_all(&directory).map_err(Stop::from);

@@ -1,5 +1,6 @@
 //! The input and the result of a stage.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use serde::Serialize;
@@ -23,6 +24,16 @@ pub struct Trial {
     /// An empty directory with an absolute path. It is kept if the stage fails, so the commands of
     /// the failure can use its files.
     pub directory: PathBuf,
+    /// The number from `--seeds`.
+    pub seeds: Option<u64>,
+}
+
+impl Trial {
+    /// Returns the seeds of a stage with random inputs: the `usual` number, or more if the learner
+    /// asks for them.
+    pub(crate) fn seeds(&self, usual: u64) -> RangeInclusive<u64> {
+        1..=usual.max(self.seeds.unwrap_or(0))
+    }
 }
 
 /// The result of a stage. A stage that passes may return a remark, such as a measured time.

@@ -2,6 +2,8 @@
 
 package main
 
+import "encoding/json"
+
 // A Request is the command of a log entry.
 type Request struct {
 	Client  int
@@ -27,9 +29,8 @@ func (s *Store) Handle(event Event) Answer {
 	answer := s.raft.Handle(event)
 	for _, entry := range answer.Apply {
 		var request *Request
-		decode(entry.Command, &request)
-		if request == nil {
-			continue // The first entry of a leader has no request.
+		if err := json.Unmarshal(entry.Command, &request); err != nil || request == nil {
+			continue // The first entry of a leader and the commands of the earlier labs are not requests.
 		}
 		if request.Number > s.sessions[request.Client].Number {
 			s.sessions[request.Client] = Reply{request.Client, request.Number, s.execute(request.Command)}

@@ -15,7 +15,9 @@ class Store(Snapshots):
         self.on_propose({"command": [event["client"], event["number"], event["command"]]})
 
     def apply(self, index, request):
-        if request is None:
+        super().apply(index, request)
+        # The first entry of a leader and the commands of the earlier labs are not requests.
+        if not isinstance(request, list):
             return
         client, number, command = request
         latest, result = self.sessions.get(str(client), (0, None))

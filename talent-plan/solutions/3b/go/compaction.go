@@ -21,7 +21,8 @@ func (s *CompactingStore) Handle(event Event) Answer {
 	}
 	answer := s.Store.Handle(event)
 	// Our Raft never installs a snapshot and applies entries in the same answer.
-	if answer.Install != nil {
+	// Without a limit, the snapshot is one of lab 2D, and does not contain a store.
+	if s.limit > 0 && answer.Install != nil {
 		var state State
 		decode(answer.Install.State, &state)
 		s.values, s.sessions, s.appliedBytes = state.Values, state.Sessions, 0

@@ -18,6 +18,8 @@ class Compaction(Store):
             self.on_snapshot({"index": self.committed, "state": state})
 
     def install(self, index, state):
-        self.committed = index
+        super().install(index, state)
+        if not self.limit:  # The snapshots of lab 2D do not contain a store.
+            return
         self.values = dict(state["values"])
         self.sessions = dict(state["sessions"])

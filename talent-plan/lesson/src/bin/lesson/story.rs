@@ -40,6 +40,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let trial = Trial {
         program: project.build()?,
         directory: directory.path().to_owned(),
+        seeds: None,
     };
 
     let (lines, outcome) = lessons::story(lesson, &trial, arguments.seed).ok_or_else(no_story)?;

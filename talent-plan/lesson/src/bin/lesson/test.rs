@@ -24,6 +24,9 @@ pub(crate) struct Arguments {
     /// Run all stages from the first one, also after a failure
     #[arg(long)]
     all: bool,
+    /// Minimum number of runs of each stage with random inputs, for a longer search
+    #[arg(long, value_name = "N")]
+    seeds: Option<u64>,
     /// Run again whenever a file of the repository changes
     #[arg(long, conflicts_with = "program")]
     watch: bool,
@@ -226,7 +229,7 @@ fn run_stages(
             stdout.flush()?;
         }
 
-        let report = run::stage(lesson, stage, program, failures);
+        let report = run::stage_with_seeds(lesson, stage, program, failures, arguments.seeds);
         if arguments.json {
             writeln!(stdout, "{}", report.to_json(lesson, stage))?;
         } else {

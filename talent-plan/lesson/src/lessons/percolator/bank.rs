@@ -51,7 +51,7 @@ struct Bank<'a> {
 pub(super) fn run(trial: &Trial) -> StageResult {
     let mut transfers = 0;
     let mut killed = 0;
-    for seed in 1..=SEEDS {
+    for seed in trial.seeds(SEEDS) {
         let mut bank = Bank::open(trial, seed)?;
         bank.run_with_faults()?;
         let is_transfer =

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 /// The keys and values that survive a crash.
 pub(super) type Disk = Map<String, Value>;
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Role {
     #[default]

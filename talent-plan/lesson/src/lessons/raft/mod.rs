@@ -7,7 +7,10 @@
 mod answer;
 mod clients;
 mod cluster;
+mod model;
 mod one_server;
+mod random_events;
+mod random_requests;
 mod rules;
 mod scenarios;
 mod script;
@@ -108,6 +111,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 title: "Cluster: messages are lost and repeated",
                 run: |trial| scenarios::ELECTION_FAULTS.judge(trial),
             },
+            Stage {
+                name: "model",
+                title: "One server: random, late and repeated votes",
+                run: |trial| random_events::run(trial, Lab::Election),
+            },
         ],
     },
     Lesson {
@@ -151,6 +159,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 title: "Cluster: sends few messages when idle",
                 run: |trial| scenarios::FEW_MESSAGES.judge(trial),
             },
+            Stage {
+                name: "model",
+                title: "One server: random conflicts and late replies",
+                run: |trial| random_events::run(trial, Lab::Log),
+            },
         ],
     },
     Lesson {
@@ -179,6 +192,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 title: "Cluster: crashes on a bad network",
                 run: |trial| scenarios::DISK_FAULTS.judge(trial),
             },
+            Stage {
+                name: "model",
+                title: "One server: a crash after each kind of event",
+                run: |trial| random_events::run(trial, Lab::Disk),
+            },
         ],
     },
     Lesson {
@@ -206,6 +224,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 name: "bad-network",
                 title: "Cluster: snapshots, crashes and a bad network",
                 run: |trial| scenarios::SNAPSHOT_FAULTS.judge(trial),
+            },
+            Stage {
+                name: "model",
+                title: "One server: random snapshots and crashes",
+                run: |trial| random_events::run(trial, Lab::Snapshots),
             },
         ],
     },
@@ -240,6 +263,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 title: "Cluster: clients, crashes and a bad network",
                 run: |trial| scenarios::STORE_FAULTS.judge(trial),
             },
+            Stage {
+                name: "model",
+                title: "One server: random requests, copies and crashes",
+                run: |trial| random_requests::run(trial, Lab::Store),
+            },
         ],
     },
     Lesson {
@@ -267,6 +295,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 name: "bad-network",
                 title: "Cluster: all faults together",
                 run: |trial| scenarios::COMPACTION_FAULTS.judge(trial),
+            },
+            Stage {
+                name: "model",
+                title: "One server: crashes between its own snapshots",
+                run: |trial| random_requests::run(trial, Lab::StoreWithSnapshots),
             },
         ],
     },

@@ -404,10 +404,6 @@ pub(super) fn saved_log(trial: &Trial) -> StageResult {
     Ok(None)
 }
 
-fn expect_installed(server: &Script<'_>, wanted: &Value, rule: &Rule) -> StageResult<()> {
-    server.expect_field("install", wanted, &json!(server.answer.install), rule)
-}
-
 pub(super) fn compact(trial: &Trial) -> StageResult {
     let mut server = Script::start(trial, 3)?;
     let command = long_command("a");
@@ -437,11 +433,7 @@ pub(super) fn compact(trial: &Trial) -> StageResult {
     server.expect_applied(1, &[], &rules::APPLY)?;
 
     server.restart()?;
-    expect_installed(
-        &server,
-        &json!({"index": 10, "state": "ten"}),
-        &rules::RESTORE,
-    )?;
+    server.expect_installed(&json!({"index": 10, "state": "ten"}), &rules::RESTORE)?;
     server.expect_accepted(&append(1, (11, 1), &[], 11), 11, &rules::AFTER_SNAPSHOT)?;
     server.expect_applied(11, &["b"], &rules::RESTORE)?;
     Ok(None)
@@ -469,7 +461,7 @@ fn snapshot_inside_the_log(trial: &Trial) -> StageResult {
     server.expect_vote(3, 3, (3, 1), Refused, &rules::LATER_ENTRIES)?;
 
     server.receive(2, &snapshot(2, (9, 2), "nine"))?;
-    expect_installed(&server, &Value::Null, &rules::OLDER_TERM)?;
+    server.expect_installed(&Value::Null, &rules::OLDER_TERM)?;
 
     server.time_out()?;
     server.expect_accepted(&snapshot(4, (9, 2), "nine"), 9, &rules::INSTALL)?;
@@ -482,11 +474,7 @@ fn snapshot_beyond_the_log(trial: &Trial) -> StageResult {
     server.expect_accepted(&append(1, (3, 1), &[], 1), 3, &rules::APPEND)?;
     let snapshot = snapshot(2, (20, 2), "twenty");
     server.expect_accepted(&snapshot, 20, &rules::INSTALL)?;
-    expect_installed(
-        &server,
-        &json!({"index": 20, "state": "twenty"}),
-        &rules::INSTALL,
-    )?;
+    server.expect_installed(&json!({"index": 20, "state": "twenty"}), &rules::INSTALL)?;
 
     // The state machine has taken this snapshot before it got the leader's.
     server.event(json!({"event": "snapshot", "index": 1, "state": "one"}))?;
@@ -498,7 +486,7 @@ fn snapshot_beyond_the_log(trial: &Trial) -> StageResult {
     server.expect_applied(21, &["x"], &rules::APPLY)?;
 
     server.receive(2, &snapshot)?;
-    expect_installed(&server, &Value::Null, &rules::INSTALL)?;
+    server.expect_installed(&Value::Null, &rules::INSTALL)?;
     server.expect_accepted(&append(2, (21, 2), &[], 21), 21, &rules::INSTALL)?;
     Ok(None)
 }

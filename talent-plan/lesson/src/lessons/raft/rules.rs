@@ -30,7 +30,7 @@ pub(super) const ELECTION: Rule = Rule {
 };
 
 pub(super) const TIMER: Rule = Rule {
-    why: "a server chooses a new random timeout when it starts an election, grants a vote, hears from the current leader, or stops being the leader; not when it refuses a request",
+    why: "a server chooses a new random timeout when it starts an election, grants a vote, hears from the current leader, or stops being the leader; not when it refuses a vote or an outdated request",
     hint: Hint {
         question: "In which places does your server choose its election timeout, and is it a new random time in each place?",
         idea: "Write one function that sets `wake` to `now` plus a new random time. Call it in exactly the four cases of the rule. A former leader still has the short timer of its heartbeats.",
@@ -431,5 +431,46 @@ pub(super) const STORE_SNAPSHOT: Rule = Rule {
         question: "What does your store change when it applies an entry? Is all of it in the snapshot?",
         idea: "Put the values and the table of requests into the snapshot, and restore both. JSON turns the keys of a map into strings.",
         solution: ("3b/python/compaction.py", "def install("),
+    },
+};
+
+pub(super) const SAME_ROLE: Rule = Rule {
+    why: "only a timeout, a majority of votes, a message of the leader or a higher term changes the role or the term",
+    hint: OLDER_TERM.hint,
+};
+
+pub(super) const KEEP: Rule = Rule {
+    why: "a follower accepts entries that continue its log; this log has each entry that it has confirmed, until a leader replaces the entry",
+    hint: Hint {
+        question: "Does your log have the entry at prevLogIndex? If not, which earlier answer has confirmed it?",
+        idea: "Reply with a `matchIndex` only if you have stored all entries up to it. A late message, a restart or a snapshot must not lose an entry, or change its term.",
+        ..APPEND.hint
+    },
+};
+
+pub(super) const LAST_ENTRY: Rule = Rule {
+    why: "a candidate sends the index and the term of its last entry, also after a restart or a snapshot",
+    hint: Hint {
+        question: "Compare your log with the correct one in the report. At which event did they begin to differ?",
+        idea: "An entry keeps the term in which a leader created it. From lab 2C on, write each change of the log. From lab 2D on, a snapshot keeps the term of its last entry, not the current term.",
+        ..UP_TO_DATE.hint
+    },
+};
+
+pub(super) const OWN_LOG: Rule = Rule {
+    why: "only a leader sends entries and snapshots, and each message agrees with its log, its snapshot and its commit index",
+    hint: Hint {
+        question: "Where does your server take this field from? Is it still the leader?",
+        idea: "`prevLogTerm`, `lastIncludedTerm` and the terms of the entries come from the log. They can be lower than the current term. A leader appends at most one entry without a command, when it is elected.",
+        ..REPLICATE.hint
+    },
+};
+
+pub(super) const LIKE_A_MAP: Rule = Rule {
+    why: "the leader replies like one map that executes each request once, in the order of arrival, also after a restart",
+    hint: Hint {
+        question: "Search the files of the events for this key and this client. Was a request repeated, or did the server restart?",
+        idea: "Look for a repeated request when you apply it. Values and results can be 0, negative, or larger than 32 bits. A snapshot has all values and all clients, as they were at its index.",
+        ..ONCE.hint
     },
 };

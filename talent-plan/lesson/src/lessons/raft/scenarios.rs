@@ -7,28 +7,32 @@ use super::rules;
 use super::{LARGEST_LOG, Lab};
 use crate::{Rule, StageResult, Trial};
 
-/// The size of a cluster, and the events that happen to it in a run.
+/// The sizes of a cluster, and the events that happen to it in a run.
 pub(super) struct Scenario {
     lab: Lab,
-    servers: u64,
+    /// The number of servers for each seed from 1 on. Further seeds repeat the list.
+    sizes: &'static [u64],
     play: fn(&mut Cluster<'_>) -> StageResult<()>,
 }
 
-/// A stage runs its scenario with the seeds from 1 to this number.
-const SEEDS: u64 = 2;
 /// The time in which a connected majority must elect a leader.
 const ELECTION_LIMIT_MS: u64 = 5000;
 /// The time in which a connected majority must apply a command, unless the command is lost.
 const AGREEMENT_LIMIT_MS: u64 = 3000;
 
 impl Scenario {
-    const fn new(lab: Lab, servers: u64, play: fn(&mut Cluster<'_>) -> StageResult<()>) -> Self {
-        Self { lab, servers, play }
+    const fn new(
+        lab: Lab,
+        sizes: &'static [u64],
+        play: fn(&mut Cluster<'_>) -> StageResult<()>,
+    ) -> Self {
+        Self { lab, sizes, play }
     }
 
     /// Returns the cluster after one run, and the result of the run.
     pub(super) fn run<'a>(&self, trial: &'a Trial, seed: u64) -> (Cluster<'a>, StageResult<()>) {
-        let mut cluster = Cluster::new(trial, self.lab, self.servers, seed);
+        let servers = self.sizes[seed.saturating_sub(1) as usize % self.sizes.len()];
+        let mut cluster = Cluster::new(trial, self.lab, servers, seed);
         if self.lab >= Lab::Store {
             cluster.start_clients();
         }
@@ -37,7 +41,7 @@ impl Scenario {
     }
 
     pub(super) fn judge(&self, trial: &Trial) -> StageResult {
-        for seed in 1..=SEEDS {
+        for seed in trial.seeds(self.sizes.len() as u64) {
             let (_, result) = self.run(trial, seed);
             result?;
         }
@@ -188,7 +192,7 @@ fn restart_all(cluster: &mut Cluster<'_>) -> StageResult<()> {
     expect_recovery(cluster)
 }
 
-pub(super) const ONE_LEADER: Scenario = Scenario::new(Lab::Election, 3, |cluster| {
+pub(super) const ONE_LEADER: Scenario = Scenario::new(Lab::Election, &[3, 3, 4], |cluster| {
     let all = cluster.ids();
     expect_leader(cluster, &all)?;
 
@@ -242,7 +246,7 @@ pub(super) fn repeatable(trial: &Trial) -> StageResult {
     }))
 }
 
-pub(super) const NEW_LEADER: Scenario = Scenario::new(Lab::Election, 5, |cluster| {
+pub(super) const NEW_LEADER: Scenario = Scenario::new(Lab::Election, &[5, 5, 6], |cluster| {
     let all = cluster.ids();
     let first = expect_leader(cluster, &all)?;
     cluster.run(300)?;
@@ -261,9 +265,10 @@ pub(super) const NEW_LEADER: Scenario = Scenario::new(Lab::Election, 5, |cluster
     expect_recovery(cluster)
 });
 
-pub(super) const ELECTION_FAULTS: Scenario = Scenario::new(Lab::Election, 5, random_faults);
+pub(super) const ELECTION_FAULTS: Scenario =
+    Scenario::new(Lab::Election, &[5, 5, 4, 3, 4], random_faults);
 
-pub(super) const AGREEMENT: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
+pub(super) const AGREEMENT: Scenario = Scenario::new(Lab::Log, &[3, 3, 4], |cluster| {
     let all = cluster.ids();
     let leader = expect_leader(cluster, &all)?;
     // A follower must ignore a proposal.
@@ -271,7 +276,7 @@ pub(super) const AGREEMENT: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
     (0..3).try_for_each(|_| expect_agreement(cluster, &all))
 });
 
-pub(super) const LOST_LEADER: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
+pub(super) const LOST_LEADER: Scenario = Scenario::new(Lab::Log, &[3, 3, 4, 5], |cluster| {
     let all = cluster.ids();
     expect_agreement(cluster, &all)?;
 
@@ -289,7 +294,7 @@ pub(super) const LOST_LEADER: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
     expect_recovery(cluster)
 });
 
-pub(super) const FEW_MESSAGES: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
+pub(super) const FEW_MESSAGES: Scenario = Scenario::new(Lab::Log, &[3, 3], |cluster| {
     let all = cluster.ids();
     (0..5).try_for_each(|_| expect_agreement(cluster, &all))?;
 
@@ -310,7 +315,7 @@ pub(super) const FEW_MESSAGES: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
     }
 });
 
-pub(super) const POWER_CUTS: Scenario = Scenario::new(Lab::Disk, 3, |cluster| {
+pub(super) const POWER_CUTS: Scenario = Scenario::new(Lab::Disk, &[3, 3, 3], |cluster| {
     let all = cluster.ids();
     expect_agreement(cluster, &all)?;
 
@@ -328,9 +333,9 @@ pub(super) const POWER_CUTS: Scenario = Scenario::new(Lab::Disk, 3, |cluster| {
     restart_all(cluster)
 });
 
-pub(super) const DISK_FAULTS: Scenario = Scenario::new(Lab::Disk, 5, random_faults);
+pub(super) const DISK_FAULTS: Scenario = Scenario::new(Lab::Disk, &[5, 5, 4, 3, 4], random_faults);
 
-pub(super) const LONG_ABSENCE: Scenario = Scenario::new(Lab::Snapshots, 3, |cluster| {
+pub(super) const LONG_ABSENCE: Scenario = Scenario::new(Lab::Snapshots, &[3, 3, 4], |cluster| {
     let all = cluster.ids();
     let leader = expect_leader(cluster, &all)?;
     cluster.partition(&[&cluster.others(&[leader])[..1]]);
@@ -338,14 +343,15 @@ pub(super) const LONG_ABSENCE: Scenario = Scenario::new(Lab::Snapshots, 3, |clus
     expect_recovery(cluster)
 });
 
-pub(super) const SNAPSHOT_FAULTS: Scenario = Scenario::new(Lab::Snapshots, 3, |cluster| {
-    (LONG_ABSENCE.play)(cluster)?;
-    restart_all(cluster)?;
-    random_faults(cluster)
-});
+pub(super) const SNAPSHOT_FAULTS: Scenario =
+    Scenario::new(Lab::Snapshots, &[3, 3, 4, 5], |cluster| {
+        (LONG_ABSENCE.play)(cluster)?;
+        restart_all(cluster)?;
+        random_faults(cluster)
+    });
 
 pub(super) const CLIENTS: Scenario =
-    Scenario::new(Lab::Store, 3, |cluster| cluster.expect_replies(10));
+    Scenario::new(Lab::Store, &[3, 3, 4], |cluster| cluster.expect_replies(10));
 
 /// Cuts the leader off from the other servers. The clients still reach it.
 fn isolate_leader(cluster: &mut Cluster<'_>) -> StageResult<()> {
@@ -357,9 +363,9 @@ fn isolate_leader(cluster: &mut Cluster<'_>) -> StageResult<()> {
     expect_recovery(cluster)
 }
 
-pub(super) const OLD_LEADER: Scenario = Scenario::new(Lab::Store, 3, isolate_leader);
+pub(super) const OLD_LEADER: Scenario = Scenario::new(Lab::Store, &[3, 3, 4, 5], isolate_leader);
 
-pub(super) const STORE_FAULTS: Scenario = Scenario::new(Lab::Store, 3, |cluster| {
+pub(super) const STORE_FAULTS: Scenario = Scenario::new(Lab::Store, &[3, 3, 4, 5], |cluster| {
     random_faults(cluster)?;
     restart_all(cluster)
 });
@@ -382,13 +388,14 @@ fn lead_from_snapshot(cluster: &mut Cluster<'_>) -> StageResult<u64> {
     Ok(followers[0])
 }
 
-pub(super) const STORE_ABSENCE: Scenario = Scenario::new(Lab::StoreWithSnapshots, 3, |cluster| {
-    lead_from_snapshot(cluster)?;
-    expect_recovery(cluster)
-});
+pub(super) const STORE_ABSENCE: Scenario =
+    Scenario::new(Lab::StoreWithSnapshots, &[3, 3, 3], |cluster| {
+        lead_from_snapshot(cluster)?;
+        expect_recovery(cluster)
+    });
 
 pub(super) const COMPACTION_FAULTS: Scenario =
-    Scenario::new(Lab::StoreWithSnapshots, 3, |cluster| {
+    Scenario::new(Lab::StoreWithSnapshots, &[3, 3, 4, 3], |cluster| {
         // The new leader knows only from its snapshot that this request was executed.
         let leader = lead_from_snapshot(cluster)?;
         cluster.send_single_request(leader)?;

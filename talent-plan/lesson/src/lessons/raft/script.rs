@@ -11,7 +11,7 @@ const SHOWN_EVENTS: usize = 4;
 /// The longest time between two heartbeats in milliseconds.
 pub(super) const HEARTBEAT_MS: u64 = 150;
 /// The longest election timeout in milliseconds.
-const ELECTION_MS: u64 = 1000;
+pub(super) const ELECTION_MS: u64 = 1000;
 
 /// The decision in a reply to `RequestVote`.
 #[derive(Clone, Copy, PartialEq)]
@@ -231,6 +231,10 @@ impl<'a> Script<'a> {
         self.expect_field("apply", &wanted, &json!(self.answer.apply), rule)
     }
 
+    pub(super) fn expect_installed(&self, wanted: &Value, rule: &Rule) -> StageResult<()> {
+        self.expect_field("install", wanted, &json!(self.answer.install), rule)
+    }
+
     /// Checks a field of the latest answer.
     pub(super) fn expect_field(
         &self,
@@ -317,8 +321,9 @@ pub(super) fn acknowledgement(term: &Value, matched: u64) -> Value {
 
 /// Returns the index of the last entry in an `AppendEntries` or an `InstallSnapshot`.
 pub(super) fn last_index(message: &Value) -> u64 {
-    let before = message["prevLogIndex"]
-        .as_u64()
-        .or(message["lastIncludedIndex"].as_u64());
-    before.unwrap_or(0) + message["entries"].as_array().map_or(0, Vec::len) as u64
+    if message["type"] == "InstallSnapshot" {
+        return message["lastIncludedIndex"].as_u64().unwrap_or(0);
+    }
+    let previous = message["prevLogIndex"].as_u64().unwrap_or(0);
+    previous.saturating_add(message["entries"].as_array().map_or(0, Vec::len) as u64)
 }

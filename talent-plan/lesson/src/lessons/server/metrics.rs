@@ -230,6 +230,7 @@ fn with_options(trial: &Trial, options: &[&str]) -> Trial {
     Trial {
         program: trial.program.with_arguments(options),
         directory: trial.directory.clone(),
+        seeds: trial.seeds,
     }
 }
 

@@ -55,7 +55,11 @@ impl Circuit {
             trial.program.clone()
         };
 
-        let trial = Trial { program, directory };
+        let trial = Trial {
+            program,
+            directory,
+            seeds: None,
+        };
         let mut process = JsonLines::start(&trial, "inputs")?;
         // The files exist after the first answer.
         process.ask::<Answer>(&json!({}))?;

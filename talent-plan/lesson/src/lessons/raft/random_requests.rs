@@ -1,0 +1,185 @@
+//! The stage `model` of labs 3A and 3B. One leader gets random requests, and each reply is compared
+//! with that of a map.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde_json::{Value, json};
+use simulation::Random;
+
+use super::answer::Outgoing;
+use super::script::{HEARTBEAT_MS, Script, acknowledgement, last_index};
+use super::{Lab, SNAPSHOT_THRESHOLD, rules};
+use crate::{StageResult, Trial};
+
+const SEEDS: u64 = 2;
+const ROUNDS: usize = 100;
+const CLIENTS: u64 = 12;
+const KEYS: [&str; 4] = ["x", "X", "7", ""];
+const VALUES: [i64; 6] = [0, -1, -2, 7, i32::MAX as i64, u32::MAX as i64];
+/// The leader must reply before its followers have got this many more messages.
+const MOST_MESSAGES: usize = 1000;
+
+pub(super) fn run(trial: &Trial, lab: Lab) -> StageResult {
+    for seed in trial.seeds(SEEDS) {
+        let mut start = json!({"servers": [1, 2, 3]});
+        if lab == Lab::StoreWithSnapshots {
+            start["limit"] = SNAPSHOT_THRESHOLD.into();
+        }
+        let mut store = Store {
+            server: Script::start_with(trial, start)?,
+            random: Random::new(seed),
+            values: BTreeMap::new(),
+            requests: Vec::new(),
+            waiting: Vec::new(),
+            messages: VecDeque::new(),
+        };
+
+        store.server.elect()?;
+        (0..ROUNDS).try_for_each(|_| store.round())?;
+    }
+    Ok(None)
+}
+
+#[derive(Clone)]
+struct Request {
+    client: u64,
+    number: u64,
+    command: Value,
+    result: Value,
+}
+
+/// The learner's server, and the values that it must have.
+struct Store<'a> {
+    server: Script<'a>,
+    random: Random,
+    values: BTreeMap<&'static str, i64>,
+    requests: Vec<Request>,
+    /// The requests whose clients wait for a reply.
+    waiting: Vec<Request>,
+    /// The messages that the followers have not confirmed yet.
+    messages: VecDeque<Outgoing>,
+}
+
+impl Store<'_> {
+    /// Sends a read or several writes, and checks the replies. The server may crash in between.
+    fn round(&mut self) -> StageResult<()> {
+        let first = self.random.between(1, CLIENTS);
+        let is_read = self.random.chance(300);
+        let last = if is_read { first } else { first + 2 };
+        for client in first..=last {
+            let request = self.new_request(client, is_read);
+            self.send(&request)?;
+        }
+
+        // A copy of an earlier write arrives, perhaps before the original is committed.
+        let age = self.random.below(2 * CLIENTS) as usize;
+        let copy = self.requests.iter().nth_back(age).cloned();
+        if let Some(copy) = copy.filter(|copy| copy.command[0] != "get") {
+            self.send(&copy)?;
+        }
+
+        if self.random.chance(100) {
+            let confirmed = self.random.below(8) as usize;
+            self.confirm(confirmed)?;
+            self.restart()?;
+        }
+        self.confirm(MOST_MESSAGES)?;
+
+        // A server that reads without its log may wait for messages of its own design.
+        self.waiting.retain(|request| request.command[0] != "get");
+        let unanswered = self.waiting.first();
+        unanswered.map_or(Ok(()), |request| self.expect_result(request, None))
+    }
+
+    /// Chooses the next request of a client, and executes it on the map.
+    fn new_request(&mut self, client: u64, is_read: bool) -> Request {
+        let key = self.random.pick(&KEYS).unwrap_or_default();
+        let (command, result) = if is_read {
+            (json!(["get", key]), json!(self.values.get(key)))
+        } else if self.random.chance(400) {
+            let value = self.random.pick(&VALUES).unwrap_or_default();
+            self.values.insert(key, value);
+            (json!(["put", key, value]), json!("OK"))
+        } else {
+            let value = self.values.entry(key).or_default();
+            *value += 1;
+            (json!(["increment", key]), json!(value))
+        };
+
+        let request = Request {
+            client,
+            number: self.latest_number(client) + 1,
+            command,
+            result,
+        };
+        self.requests.push(request.clone());
+        request
+    }
+
+    fn latest_number(&self, client: u64) -> u64 {
+        let latest = self.requests.iter().rfind(|old| old.client == client);
+        latest.map_or(0, |request| request.number)
+    }
+
+    fn send(&mut self, request: &Request) -> StageResult<()> {
+        if request.number == self.latest_number(request.client) {
+            self.waiting.push(request.clone());
+        }
+        self.server.event(json!({
+            "event": "request", "client": request.client, "number": request.number,
+            "command": request.command,
+        }))?;
+        self.check_answer()
+    }
+
+    /// Lets the server crash and lead again. The waiting clients repeat their requests.
+    fn restart(&mut self) -> StageResult<()> {
+        self.messages.clear();
+        self.server.restart()?;
+        self.server.elect()?;
+        let waiting = std::mem::take(&mut self.waiting);
+        waiting.iter().try_for_each(|request| self.send(request))
+    }
+
+    /// Confirms up to `count` messages in their order, until no client waits.
+    fn confirm(&mut self, count: usize) -> StageResult<()> {
+        let end = self.server.now + 10 * HEARTBEAT_MS;
+        for _ in 0..count {
+            if let Some(Outgoing { to, message }) = self.messages.pop_front() {
+                let reply = acknowledgement(&message["term"], last_index(&message));
+                self.server.receive(to, &reply)?;
+            } else if self.waiting.is_empty() || self.server.now > end {
+                break;
+            } else {
+                self.server.wait(HEARTBEAT_MS, |_| true)?;
+            }
+            self.check_answer()?;
+        }
+        Ok(())
+    }
+
+    fn check_answer(&mut self) -> StageResult<()> {
+        self.messages.extend(self.server.sent.iter().cloned());
+        for reply in &self.server.answer.reply {
+            let is_answered = |request: &Request| {
+                request.client == reply.client && request.number == reply.number
+            };
+            if let Some(request) = self.waiting.iter().find(|request| is_answered(request)) {
+                self.expect_result(request, Some(&reply.result))?;
+            }
+            self.waiting.retain(|request| !is_answered(request));
+        }
+        Ok(())
+    }
+
+    fn expect_result(&self, request: &Request, result: Option<&Value>) -> StageResult<()> {
+        let expected = format!(
+            "the result {} for request {} of client {}: {}",
+            request.result, request.number, request.client, request.command
+        );
+        let got = result.map_or("no reply".to_owned(), Value::to_string);
+        let is_right = result == Some(&request.result);
+        self.server
+            .expect(is_right, &expected, &got, &rules::LIKE_A_MAP)
+    }
+}
