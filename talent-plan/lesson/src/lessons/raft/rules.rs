@@ -7,7 +7,7 @@ pub(super) const START: Rule = Rule {
     hint: Hint {
         question: "Which role and which term does a server have before its first election?",
         idea: "Set role, term and vote when the event `start` arrives, and report role and term in every answer.",
-        solution: ("2a/python/election.py", "def on_start("),
+        solution: ("2a/rust/src/raft/election.rs", "fn start("),
     },
 };
 
@@ -16,7 +16,7 @@ pub(super) const WAKE: Rule = Rule {
     hint: Hint {
         question: "When does your server need its next event, if no message arrives?",
         idea: "Keep one deadline, and return it as `wake` in every answer. A follower or candidate sets it to `now` plus a random time from 300 to 600 ms. A leader sets it to `now` plus 100 ms.",
-        solution: ("2a/python/election.py", "def reset_election_timer("),
+        solution: ("2a/rust/src/raft/election.rs", "fn reset_election_timer("),
     },
 };
 
@@ -25,7 +25,7 @@ pub(super) const ELECTION: Rule = Rule {
     hint: Hint {
         question: "What does figure 2 say under \"Candidates\"?",
         idea: "On `wake`, a server that is not the leader adds 1 to its term, votes for itself, chooses a new timeout, and sends RequestVote to each other server.",
-        solution: ("2a/python/election.py", "def start_election("),
+        solution: ("2a/rust/src/raft/election.rs", "fn start_election("),
     },
 };
 
@@ -34,7 +34,7 @@ pub(super) const TIMER: Rule = Rule {
     hint: Hint {
         question: "In which places does your server choose its election timeout, and is it a new random time in each place?",
         idea: "Write one function that sets `wake` to `now` plus a new random time. Call it in exactly the four cases of the rule. A former leader still has the short timer of its heartbeats.",
-        solution: ("2a/python/election.py", "def on_message("),
+        solution: ("2a/rust/src/raft/election.rs", "fn check_term("),
     },
 };
 
@@ -43,7 +43,7 @@ pub(super) const GRANT: Rule = Rule {
     hint: Hint {
         question: "For which candidate has your server voted in the term of the request?",
         idea: "Store the id of the candidate. Grant the vote if no id is stored, or the same id. Forget the id whenever the term rises.",
-        solution: ("2a/python/election.py", "def on_RequestVote("),
+        solution: ("2a/rust/src/raft/election.rs", "fn on_request_vote("),
     },
 };
 
@@ -52,7 +52,7 @@ pub(super) const ONE_VOTE: Rule = Rule {
     hint: Hint {
         question: "Where does your server remember that it has voted, and when does it forget it?",
         idea: "Store the id of the candidate when you vote, also your own id. Forget it only when the term rises.",
-        solution: ("2a/python/election.py", "def on_RequestVote("),
+        solution: ("2a/rust/src/raft/election.rs", "fn on_request_vote("),
     },
 };
 
@@ -61,7 +61,7 @@ pub(super) const NEWER_TERM: Rule = Rule {
     hint: Hint {
         question: "What does figure 2 say under \"All Servers\"?",
         idea: "Compare the terms before you look at the type of a message, also for replies. If the term of the message is higher, take it, forget your vote, and become a follower.",
-        solution: ("2a/python/election.py", "def on_message("),
+        solution: ("2a/rust/src/raft/election.rs", "fn check_term("),
     },
 };
 
@@ -70,7 +70,7 @@ pub(super) const OLDER_TERM: Rule = Rule {
     hint: Hint {
         question: "What should the sender of an outdated request learn from your reply?",
         idea: "If the term of a request is lower than yours, change nothing, and send a refusal with your own term.",
-        solution: ("2a/python/election.py", "def on_message("),
+        solution: ("2a/rust/src/raft/election.rs", "fn check_term("),
     },
 };
 
@@ -79,7 +79,7 @@ pub(super) const OLD_REPLY: Rule = Rule {
     hint: Hint {
         question: "The outdated message is itself a reply. Does its sender wait for anything?",
         idea: "Look at the type of an outdated message. Refuse a request, and drop a reply.",
-        solution: ("2a/python/election.py", "def on_message("),
+        solution: ("2a/rust/src/raft/election.rs", "fn check_term("),
     },
 };
 
@@ -88,7 +88,7 @@ pub(super) const MAJORITY: Rule = Rule {
     hint: Hint {
         question: "Which replies does your candidate count? Can a reply be a refusal, be from an earlier election, or arrive twice?",
         idea: "Keep a set of the voters. Start each election with a set that contains only your own id. Add the sender of a reply only if the reply grants the vote and has your current term.",
-        solution: ("2a/python/election.py", "def on_RequestVoteReply("),
+        solution: ("2a/rust/src/raft/election.rs", "fn count_vote("),
     },
 };
 
@@ -97,7 +97,7 @@ pub(super) const HEARTBEAT: Rule = Rule {
     hint: Hint {
         question: "How do the other servers learn that there is a leader, and that it still works?",
         idea: "When you become leader, and on each `wake` as leader, send AppendEntries to each other server, and set `wake` to `now` plus 100.",
-        solution: ("2a/python/election.py", "def send_heartbeats("),
+        solution: ("2a/rust/src/raft/mod.rs", "fn send_heartbeats("),
     },
 };
 
@@ -106,7 +106,7 @@ pub(super) const FOLLOW: Rule = Rule {
     hint: Hint {
         question: "What does AppendEntries with your own term tell you about the election?",
         idea: "Become a follower, set a new election timeout, and reply. Keep your vote, because the term is the same.",
-        solution: ("2a/python/election.py", "def on_AppendEntries("),
+        solution: ("2a/rust/src/raft/election.rs", "fn follow("),
     },
 };
 
@@ -115,7 +115,7 @@ pub(super) const ELECTS: Rule = Rule {
     hint: Hint {
         question: "Look at the times of the elections in the timeline. Do the servers start them at the same moment, or not at all?",
         idea: "Choose a new random timeout for each election, with a generator that starts from the `seed` of the event `start`. Restart the timeout only when you start an election, grant a vote, hear from the leader, or stop being the leader.",
-        solution: ("2a/python/election.py", "def reset_election_timer("),
+        solution: ("2a/rust/src/raft/election.rs", "fn reset_election_timer("),
     },
 };
 
@@ -124,7 +124,7 @@ pub(super) const STABLE: Rule = Rule {
     hint: Hint {
         question: "Why did a follower start an election, although the leader was working?",
         idea: "The shortest election timeout must be several times as long as the time between two heartbeats, and each heartbeat must restart it.",
-        solution: ("2a/python/election.py", "def send_heartbeats("),
+        solution: ("2a/rust/src/raft/mod.rs", "fn send_heartbeats("),
     },
 };
 
@@ -133,7 +133,7 @@ pub(super) const REPEATABLE: Rule = Rule {
     hint: Hint {
         question: "What does your program use besides its events?",
         idea: "Start your random number generator from `seed`. Use `now`, not the clock of the computer. Do not loop over a hash map in Rust or Go: its order changes with each run.",
-        solution: ("2a/python/election.py", "def on_start("),
+        solution: ("2a/rust/src/raft/election.rs", "fn start("),
     },
 };
 
@@ -142,7 +142,7 @@ pub(super) const ONE_LEADER: Rule = Rule {
     hint: Hint {
         question: "Which server has voted for both leaders?",
         idea: "A server has one vote in each term. It forgets the vote only when its term rises: not when it becomes a follower in the same term, and not in a crash.",
-        solution: ("2a/python/election.py", "def on_message("),
+        solution: ("2a/rust/src/raft/election.rs", "fn check_term("),
     },
 };
 
@@ -151,7 +151,7 @@ pub(super) const TERM_RISES: Rule = Rule {
     hint: Hint {
         question: "Where does your server copy the term of a message?",
         idea: "Take the term of a message only if it is higher than yours.",
-        solution: ("2a/python/election.py", "def on_message("),
+        solution: ("2a/rust/src/raft/election.rs", "fn check_term("),
     },
 };
 
@@ -160,7 +160,7 @@ pub(super) const RECEIVER: Rule = Rule {
     hint: Hint {
         question: "To which ids does your server send?",
         idea: "The list `servers` of the event `start` contains your own id too. Leave it out.",
-        solution: ("2a/python/election.py", "def on_start("),
+        solution: ("2a/rust/src/raft/election.rs", "fn start("),
     },
 };
 
@@ -169,7 +169,7 @@ pub(super) const FEW_MESSAGES: Rule = Rule {
     hint: Hint {
         question: "Which of your messages are sent because another message arrived? Does this chain end?",
         idea: "Send heartbeats every 100 ms. After a reply, send again only if this reply has changed nextIndex and the follower still lacks entries. Never reply to a reply from an earlier term.",
-        solution: ("2b/python/replication.py", "def on_AppendEntriesReply("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_reply("),
     },
 };
 
@@ -178,7 +178,7 @@ pub(super) const APPEND: Rule = Rule {
     hint: Hint {
         question: "At which index does the first entry of the message belong?",
         idea: "Indexes start at 1. The first entry of the message has the index prevLogIndex + 1. Reply with matchIndex = prevLogIndex + the number of entries.",
-        solution: ("2b/python/replication.py", "def on_AppendEntries("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_entries("),
     },
 };
 
@@ -187,7 +187,7 @@ pub(super) const APPLY: Rule = Rule {
     hint: Hint {
         question: "Up to which index has your server applied its log, and up to which index is the log committed?",
         idea: "Remember the index of the last applied entry. When the commit index rises, add each entry up to it to `apply`, also an entry whose command is null. Never lower either index.",
-        solution: ("2b/python/replication.py", "def commit("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn commit("),
     },
 };
 
@@ -196,7 +196,7 @@ pub(super) const PREVIOUS: Rule = Rule {
     hint: Hint {
         question: "What does your log contain at prevLogIndex?",
         idea: "Check that the entry exists, and that its term is prevLogTerm. Do this for messages without entries too. Index 0 with term 0 always matches.",
-        solution: ("2b/python/replication.py", "def on_AppendEntries("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_entries("),
     },
 };
 
@@ -205,7 +205,7 @@ pub(super) const CONFLICT: Rule = Rule {
     hint: Hint {
         question: "Which entries does your follower remove? What happens if an old, shorter message arrives late?",
         idea: "Compare each new entry with your entry at the same index. Skip it if the terms are equal. Otherwise remove your entry and all later ones, and append the new entry.",
-        solution: ("2b/python/replication.py", "def on_AppendEntries("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_entries("),
     },
 };
 
@@ -214,7 +214,7 @@ pub(super) const LEADER_COMMIT: Rule = Rule {
     hint: Hint {
         question: "Can your log have entries after the end of the message that the leader does not have?",
         idea: "Commit up to the minimum of leaderCommit and prevLogIndex + the number of entries. Do not use the length of your log.",
-        solution: ("2b/python/replication.py", "def on_AppendEntries("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_entries("),
     },
 };
 
@@ -223,7 +223,7 @@ pub(super) const UP_TO_DATE: Rule = Rule {
     hint: Hint {
         question: "Which log is more up-to-date: a longer one, or one whose last entry has a higher term?",
         idea: "Compare the terms of the last entries first. Compare the indexes only if these terms are equal. A candidate sends both numbers in RequestVote.",
-        solution: ("2b/python/replication.py", "def may_vote_for("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_request_vote("),
     },
 };
 
@@ -232,7 +232,7 @@ pub(super) const REPLICATE: Rule = Rule {
     hint: Hint {
         question: "Which entries does each follower still need?",
         idea: "Keep nextIndex for each follower; it starts after your last entry. Send all entries from nextIndex on, with the index and the term of the entry before them.",
-        solution: ("2b/python/replication.py", "def replicate("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn send_entries("),
     },
 };
 
@@ -241,7 +241,7 @@ pub(super) const CONFIRMED: Rule = Rule {
     hint: Hint {
         question: "What does a successful reply tell the leader about the next entry to send?",
         idea: "After a success, raise matchIndex to the index in the reply, and set nextIndex to the index after it.",
-        solution: ("2b/python/replication.py", "def on_AppendEntriesReply("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_reply("),
     },
 };
 
@@ -250,7 +250,7 @@ pub(super) const GO_BACK: Rule = Rule {
     hint: Hint {
         question: "Server 3 has an empty log. Which `prevLogIndex` can it accept?",
         idea: "Only 0. After a refusal, set nextIndex to the reply's `matchIndex` plus 1, and send the entries from there on.",
-        solution: ("2b/python/replication.py", "def on_AppendEntriesReply("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_reply("),
     },
 };
 
@@ -259,7 +259,7 @@ pub(super) const COMMIT: Rule = Rule {
     hint: Hint {
         question: "How many servers have this entry? Does your leader count itself, and does it count a follower twice?",
         idea: "Keep for each follower the highest matchIndex of its successful replies. Sort these numbers together with your own last index, and take the highest index that a majority has reached.",
-        solution: ("2b/python/replication.py", "def count_copies("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn count_copies("),
     },
 };
 
@@ -268,7 +268,7 @@ pub(super) const FIGURE_8: Rule = Rule {
     hint: Hint {
         question: "Could another server still be elected and replace this entry?",
         idea: "Count copies only for entries of your current term. When you commit such an entry, all earlier entries are committed too.",
-        solution: ("2b/python/replication.py", "def count_copies("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn count_copies("),
     },
 };
 
@@ -277,7 +277,7 @@ pub(super) const OLD_COPIES: Rule = Rule {
     hint: Hint {
         question: "A follower has confirmed entry 2 in term 1. Is this the same entry 2 that the leader has in term 3?",
         idea: "Set `matchIndex` of all followers to 0 after each election, and ignore each reply from an earlier term.",
-        solution: ("2b/python/replication.py", "def become_leader"),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_vote_reply("),
     },
 };
 
@@ -286,7 +286,7 @@ pub(super) const AGREES: Rule = Rule {
     hint: Hint {
         question: "Which server is behind, and what does the leader send to it after a refusal?",
         idea: "After a refusal, lower nextIndex of this follower and send again. Repeat with each heartbeat all that is not acknowledged, because messages can be lost. Send leaderCommit in every AppendEntries.",
-        solution: ("2b/python/replication.py", "def on_AppendEntriesReply("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_append_reply("),
     },
 };
 
@@ -295,7 +295,7 @@ pub(super) const SAME_COMMAND: Rule = Rule {
     hint: Hint {
         question: "Which leader committed this index first, and which servers really had the entry then?",
         idea: "Reset nextIndex and matchIndex each time you become leader. Ignore replies from earlier terms, and take matchIndex from the reply. From lab 2C on, write every change of the log, also on the leader.",
-        solution: ("2b/python/replication.py", "def become_leader("),
+        solution: ("2b/rust/src/raft/replication.rs", "fn on_vote_reply("),
     },
 };
 
@@ -304,7 +304,7 @@ pub(super) const SAVE_VOTE: Rule = Rule {
     hint: Hint {
         question: "In which places do term and vote change, and does each of these answers have a `write`?",
         idea: "At the end of each event, compare term and vote with what you wrote last, and write them if they differ. Read them from `disk` in the event `start`.",
-        solution: ("2c/python/persistence.py", "def handle("),
+        solution: ("2c/rust/src/raft/persistence.rs", "fn save("),
     },
 };
 
@@ -313,7 +313,7 @@ pub(super) const SAVE_LOG: Rule = Rule {
     hint: Hint {
         question: "Which keys does your server write when it appends an entry, and when it removes one?",
         idea: "Give each entry its own key. Write the entry when you append it, and write null when you remove it. Read all entries from `disk` in the event `start`.",
-        solution: ("2c/python/persistence.py", "def remove("),
+        solution: ("2c/rust/src/raft/log.rs", "fn remove("),
     },
 };
 
@@ -322,7 +322,7 @@ pub(super) const COMPACT: Rule = Rule {
     hint: Hint {
         question: "Which keys are still on the disk after a snapshot?",
         idea: "Write the snapshot to the key `snapshot`, and null to the keys of all entries up to its index, in the same answer.",
-        solution: ("2d/python/snapshots.py", "def compact("),
+        solution: ("2d/rust/src/raft/snapshots.rs", "fn compact("),
     },
 };
 
@@ -331,7 +331,7 @@ pub(super) const AFTER_SNAPSHOT: Rule = Rule {
     hint: Hint {
         question: "What does your server compare prevLogIndex and prevLogTerm with, if this entry is the last one of the snapshot?",
         idea: "Keep the index and the term of the last entry of the snapshot. Use them wherever the entry before your first entry is needed.",
-        solution: ("2d/python/snapshots.py", "def compact("),
+        solution: ("2d/rust/src/raft/snapshots.rs", "fn compact("),
     },
 };
 
@@ -340,7 +340,7 @@ pub(super) const RESTORE: Rule = Rule {
     hint: Hint {
         question: "What does the state machine contain after a restart? Is each snapshot on the disk, also one that came from the leader?",
         idea: "Write each snapshot with its index and term. In the event `start`, install it, and set the commit index and the last applied index to its index.",
-        solution: ("2d/python/snapshots.py", "def load("),
+        solution: ("2d/rust/src/raft/snapshots.rs", "fn load_snapshot("),
     },
 };
 
@@ -349,7 +349,7 @@ pub(super) const INSTALL: Rule = Rule {
     hint: Hint {
         question: "Is the snapshot newer than what your server has applied? Do its index and its state belong together?",
         idea: "Install a snapshot only if its index is higher than your commit index, and reply with success in both cases. Ignore an event `snapshot` that is older than your latest snapshot.",
-        solution: ("2d/python/snapshots.py", "def on_InstallSnapshot("),
+        solution: ("2d/rust/src/raft/snapshots.rs", "fn on_install_snapshot("),
     },
 };
 
@@ -358,7 +358,7 @@ pub(super) const LATER_ENTRIES: Rule = Rule {
     hint: Hint {
         question: "The snapshot ends in the middle of your log. Which later entries may the leader have counted, and which cannot be right?",
         idea: "Compare `lastIncludedTerm` with the term of your entry at `lastIncludedIndex`, as you do with `prevLogTerm`.",
-        solution: ("2d/python/snapshots.py", "def on_InstallSnapshot"),
+        solution: ("2d/rust/src/raft/snapshots.rs", "fn on_install_snapshot("),
     },
 };
 
@@ -367,7 +367,7 @@ pub(super) const SNAPSHOT_AS_HEARTBEAT: Rule = Rule {
     hint: Hint {
         question: "While the leader sends you snapshots, it sends no AppendEntries. How do you know that it is alive?",
         idea: "Begin the handling of InstallSnapshot with the same steps as that of AppendEntries.",
-        solution: ("2d/python/snapshots.py", "def on_InstallSnapshot"),
+        solution: ("2d/rust/src/raft/snapshots.rs", "fn on_install_snapshot("),
     },
 };
 
@@ -376,7 +376,7 @@ pub(super) const CATCH_UP: Rule = Rule {
     hint: Hint {
         question: "What does your leader send to a follower whose nextIndex is inside the snapshot?",
         idea: "Send InstallSnapshot instead of AppendEntries, again with each heartbeat. The reply is an AppendEntriesReply, which moves nextIndex to the entry after the snapshot.",
-        solution: ("2d/python/snapshots.py", "def replicate("),
+        solution: ("2d/rust/src/raft/mod.rs", "fn replicate("),
     },
 };
 
@@ -385,7 +385,7 @@ pub(super) const REPLY: Rule = Rule {
     hint: Hint {
         question: "When does the leader know the result, and how does it know which client waits for it?",
         idea: "Put client, number and command into the log entry. When you apply the entry, execute the command. If you are the leader, add the result to `reply`.",
-        solution: ("3a/python/store.py", "def apply("),
+        solution: ("3a/rust/src/service/store.rs", "fn apply("),
     },
 };
 
@@ -394,7 +394,7 @@ pub(super) const ONCE: Rule = Rule {
     hint: Hint {
         question: "The log can contain a request twice. How does each server notice this when it applies the second entry?",
         idea: "For each client, store the number and the result of its latest request when you apply it, on all servers. Execute a request only if its number is higher. From lab 3B on, this table is a part of the snapshot.",
-        solution: ("3a/python/store.py", "def apply("),
+        solution: ("3a/rust/src/service/store.rs", "fn apply("),
     },
 };
 
@@ -403,7 +403,7 @@ pub(super) const LINEARIZABLE: Rule = Rule {
     hint: Hint {
         question: "Is the result too old, or was a request executed twice? Did the server that replied still have a majority?",
         idea: "Send `get` through the log like the other commands. Let all servers detect repeated requests when they apply them, also those that arrive after a later request. After a restart or a snapshot, values and requests must belong to the same index.",
-        solution: ("3a/python/store.py", "def apply("),
+        solution: ("3a/rust/src/service/store.rs", "fn apply("),
     },
 };
 
@@ -412,7 +412,7 @@ pub(super) const SERVES: Rule = Rule {
     hint: Hint {
         question: "What does your leader do with a request that it has executed before, if the first reply was lost?",
         idea: "Reply to a repeated request with the stored result. Do not drop it.",
-        solution: ("3a/python/store.py", "def apply("),
+        solution: ("3a/rust/src/service/store.rs", "fn apply("),
     },
 };
 
@@ -421,7 +421,7 @@ pub(super) const LIMIT: Rule = Rule {
     hint: Hint {
         question: "No event `snapshot` arrives in this lab. When does your server compact its log?",
         idea: "After you have applied entries, compare the size of the log with `limit`. If it is too large, take a snapshot of the store at the last applied index.",
-        solution: ("3b/python/compaction.py", "def commit("),
+        solution: ("3b/rust/src/service/mod.rs", "fn take_snapshot("),
     },
 };
 
@@ -430,7 +430,7 @@ pub(super) const STORE_SNAPSHOT: Rule = Rule {
     hint: Hint {
         question: "What does your store change when it applies an entry? Is all of it in the snapshot?",
         idea: "Put the values and the table of requests into the snapshot, and restore both. JSON turns the keys of a map into strings.",
-        solution: ("3b/python/compaction.py", "def install("),
+        solution: ("3b/rust/src/service/mod.rs", "fn handle("),
     },
 };
 
