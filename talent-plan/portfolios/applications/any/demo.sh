@@ -1,10 +1,13 @@
 # Shows the applications on a local chain.
 source "$(dirname "$0")/scripts/common.sh"
 
-echo "== A contract checks a password that it never sees"
-bash "$top/prove.sh" password
+# A repository that began with a later lesson has no password circuit.
+if [ -d "$top/password" ]; then
+    echo "== A contract checks a password that it never sees"
+    bash "$top/prove.sh" password
+    echo
+fi
 
-echo
 echo "== The mixer pays a deposit, without learning which one"
 need_lesson mixer-contract
 bash "$top/mixer-contract/demo.sh"

@@ -63,6 +63,7 @@ pub(super) fn circuit(trial: &Trial) -> StageResult {
     let mut circuit = Circuit::open(&Trial {
         program: program.marked(&trial.directory),
         directory: trial.directory.clone(),
+        seeds: None,
     })?;
     check_order(&circuit)?;
 
@@ -107,7 +108,7 @@ fn for_each_seed(
     seeds: u64,
     mut scenario: impl FnMut(&mut Operator) -> StageResult<()>,
 ) -> StageResult {
-    for seed in 0..seeds {
+    for seed in trial.seeds(seeds) {
         scenario(&mut Operator::start(trial, seed)?)?;
     }
     Ok(None)
@@ -132,7 +133,7 @@ impl Operator {
     fn start(trial: &Trial, seed: u64) -> StageResult<Self> {
         let mut random = Random::new(seed);
         let ledger = match seed {
-            0 | 1 => Ledger::SMALL,
+            1 | 2 => Ledger::SMALL,
             _ => Ledger::generate(&mut random),
         };
         let mut operator = Self {
