@@ -75,10 +75,15 @@ pub fn files(lesson: &Lesson, solved: &[&Lesson], language: &str) -> Result<File
         format!("starters/{}", lesson.series),
         format!("lesson {} has no starter", lesson.name),
     )];
-    parts.extend(solved.iter().map(|solved| {
-        let missing = format!("lesson {} has no solution", solved.name);
-        (format!("solutions/{}", solved.name), missing)
-    }));
+    parts.extend(
+        solved
+            .iter()
+            .filter(|it| it.allows(language))
+            .map(|solved| {
+                let missing = format!("lesson {} has no solution", solved.name);
+                (format!("solutions/{}", solved.name), missing)
+            }),
+    );
 
     let mut sources = Vec::new();
     for (part, missing) in parts {
@@ -118,7 +123,7 @@ pub fn languages(directory: &Path) -> io::Result<Vec<String>> {
 
 /// Reads all files below `directories`. Of two files with the same relative path, the later one
 /// counts.
-pub(crate) fn read_files(directories: impl IntoIterator<Item = PathBuf>) -> Result<Files, Error> {
+pub fn read_files(directories: impl IntoIterator<Item = PathBuf>) -> Result<Files, Error> {
     let mut files = Files::new();
     for top in directories {
         let mut unread = vec![top.clone()];

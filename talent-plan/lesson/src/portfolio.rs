@@ -141,10 +141,11 @@ impl Outline {
         self.steps.iter().map(|step| known(step.lesson))
     }
 
-    /// Returns the lesson after `lesson`. It may belong to another series.
-    pub fn next(&self, lesson: &Lesson) -> Option<&'static Lesson> {
-        let mut rest = self.lessons().skip_while(|other| other.name != lesson.name);
-        rest.nth(1)
+    /// Returns the lesson after `lesson` for a learner who writes in `language`. It may belong to
+    /// another series.
+    pub fn next(&self, lesson: &Lesson, language: &str) -> Option<&'static Lesson> {
+        let rest = self.lessons().skip_while(|other| other.name != lesson.name);
+        rest.skip(1).find(|next| next.allows(language))
     }
 
     /// Returns the files for the top of a portfolio in `language`.
@@ -157,15 +158,11 @@ impl Outline {
     fn step(&self, lesson: &Lesson) -> Option<&Step> {
         self.steps.iter().find(|step| step.lesson == lesson.name)
     }
+}
 
-    /// Returns the lessons of other series that `lesson` or an earlier lesson of its series needs,
-    /// the last one first.
-    fn needs(&self, lesson: &'static Lesson) -> Vec<&'static Lesson> {
-        let series = lesson.with_earlier();
-        let steps = series.iter().rev().filter_map(|lesson| self.step(lesson));
-        let names = steps.flat_map(|step| step.needs);
-        names.map(|name| known(name)).collect()
-    }
+fn needs_other_repository(lesson: &Lesson, problem: &str) -> Error {
+    let name = lesson.name;
+    format!("lesson {name} {problem}; create one for it with `lesson new DIR --from {name}`").into()
 }
 
 fn known(name: &str) -> &'static Lesson {
@@ -222,7 +219,7 @@ impl Portfolio {
             },
         };
 
-        // This comes first, because it fails if the lesson has no starter in this language.
+        portfolio.check_addition(lesson, solved)?;
         portfolio.add(lesson, solved)?;
         course::write_files(&outline.files(language)?, directory)?;
         portfolio.start(lesson)
@@ -260,7 +257,13 @@ impl Portfolio {
 
     /// Opens the project that the learner has started last.
     pub fn current_project(&self) -> Result<Project, Error> {
-        Project::open(&self.directory.join(&self.settings.current))
+        let name = &self.settings.current;
+        let directory = self.directory.join(name);
+        if !directory.exists() {
+            let advice = "restore it, or choose a lesson with `lesson start NAME`";
+            return Err(format!("the directory {name} is missing; {advice}").into());
+        }
+        Project::open(&directory)
     }
 
     /// Opens the project of `lesson`. Returns `None` if the learner has not started it.
@@ -283,7 +286,13 @@ impl Portfolio {
     /// If that project is missing, it is created. Missing
     /// projects that it needs are filled with our solutions. Existing projects stay as they are.
     pub fn start(&mut self, lesson: &'static Lesson) -> Result<Project, Error> {
-        let project = self.add(lesson, &lesson.earlier())?;
+        let project = match self.project(lesson)? {
+            Some(project) => project,
+            None => {
+                self.check_addition(lesson, &lesson.earlier())?;
+                self.add(lesson, &lesson.earlier())?
+            }
+        };
         self.join_workspace()?;
 
         self.settings.current = lesson.series.into();
@@ -302,36 +311,84 @@ impl Portfolio {
         self.join_workspace()
     }
 
+    /// Checks that `lesson` belongs to this portfolio.
+    pub(crate) fn check_member(&self, lesson: &Lesson) -> Result<(), Error> {
+        if self.outline.step(lesson).is_some() {
+            return Ok(());
+        }
+        let problem = format!("needs another repository than your {}", self.outline.name);
+        Err(needs_other_repository(lesson, &problem))
+    }
+
+    /// Checks that [`Self::add`] can create the missing project of `lesson`, before it writes
+    /// anything.
+    fn check_addition(&self, lesson: &'static Lesson, solved: &[&Lesson]) -> Result<(), Error> {
+        self.check_member(lesson)?;
+        let language = self.language_of(lesson);
+        if !lesson.allows(language) {
+            return Err(needs_other_repository(lesson, "needs a repository in Rust"));
+        }
+        if language != NO_LANGUAGE {
+            course::files(lesson, solved, language)?;
+        }
+
+        let directory = self.directory.join(lesson.series);
+        if fs::read_dir(&directory).is_ok_and(|mut entries| entries.next().is_some()) {
+            return Err(format!("{} is not empty; move it away", directory.display()).into());
+        }
+
+        for needed in self.needs(lesson) {
+            let Some(project) = self.project(needed)? else {
+                self.check_addition(needed, &needed.with_earlier())?;
+                continue;
+            };
+            if !project
+                .finished_lessons()?
+                .iter()
+                .any(|it| it.name == needed.name)
+            {
+                return Err(format!(
+                    "this builds on your lesson {}; finish it first, or get our solution in another repository with `lesson new DIR --from NAME`",
+                    needed.name
+                )
+                .into());
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the project of `lesson`. Creates it, and the projects that it needs, if they are
     /// missing.
     fn add(&self, lesson: &'static Lesson, solved: &[&Lesson]) -> Result<Project, Error> {
-        let project = self.add_alone(lesson, solved)?;
-        if project.language != NO_LANGUAGE {
-            for needed in self.outline.needs(lesson) {
-                self.add(needed, &needed.with_earlier())?;
-            }
+        for needed in self.needs(lesson) {
+            self.add(needed, &needed.with_earlier())?;
         }
-        Ok(project)
+        self.add_alone(lesson, solved)
     }
 
     /// Like [`Self::add`], but without the projects that `lesson` needs.
     fn add_alone(&self, lesson: &Lesson, solved: &[&Lesson]) -> Result<Project, Error> {
-        let step = self.outline.step(lesson).ok_or_else(|| {
-            let name = lesson.name;
-            format!(
-                "lesson {name} is no part of your {}; leave this repository, and run `lesson new DIR --from {name}`",
-                self.outline.name
-            )
-        })?;
         if let Some(project) = self.project(lesson)? {
             return Ok(project);
         }
-
-        let language = step.language.unwrap_or(self.language());
         let directory = self.directory.join(lesson.series);
-        project::fill_new_directory(&directory, || {
-            Project::fill(&directory, lesson, solved, language)
-        })
+        Project::fill(&directory, lesson, solved, self.language_of(lesson))
+    }
+
+    /// Returns the lessons of other series that `lesson` needs. Without a language, the course has
+    /// nothing to supply.
+    fn needs(&self, lesson: &Lesson) -> Vec<&'static Lesson> {
+        match self.outline.step(lesson) {
+            Some(step) if self.language() != NO_LANGUAGE => {
+                step.needs.iter().map(|name| known(name)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn language_of(&self, lesson: &Lesson) -> &str {
+        let fixed = self.outline.step(lesson).and_then(|step| step.language);
+        fixed.unwrap_or(self.language())
     }
 
     /// Adds each project in Rust to the members of the workspace, as `cargo new` does.

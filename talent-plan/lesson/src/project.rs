@@ -212,8 +212,13 @@ impl Project {
             course::files(lesson, solved, language)?
         };
 
-        let supplied = Vec::from_iter(solved.iter().map(|solved| solved.name));
-        let (current, stage) = match (supplied.contains(&lesson.name), lesson.next()) {
+        let supplied = Vec::from_iter(
+            solved
+                .iter()
+                .filter(|it| it.allows(language))
+                .map(|it| it.name),
+        );
+        let (current, stage) = match (supplied.contains(&lesson.name), lesson.next(language)) {
             (false, _) => (lesson.name, lesson.stages[0].name),
             (true, Some(next)) => (next.name, next.stages[0].name),
             (true, None) => (lesson.name, DONE),
@@ -248,19 +253,23 @@ stage = {stage:?}
         }
     }
 
-    /// Opens the project of `lesson` in the current portfolio. Outside of the portfolio of that
-    /// lesson, it does the same as [`Self::current`].
+    /// Opens the project of `lesson` in the current portfolio. Outside of a portfolio, it does the
+    /// same as [`Self::current`].
     pub fn of_lesson(lesson: &Lesson) -> Result<Self, Error> {
-        let wanted = Outline::of(lesson).map(|outline| outline.name);
-        match Portfolio::current()? {
-            Some(portfolio) if wanted == Some(portfolio.outline.name) => {
-                let name = lesson.name;
-                let missing =
-                    format!("you have not begun lesson {name}; run `lesson start {name}`");
-                Ok(portfolio.project(lesson)?.ok_or(missing)?)
-            }
-            _ => Self::current(),
-        }
+        let current = Self::current()?;
+        let Some(portfolio) = current.portfolio()? else {
+            return Ok(current);
+        };
+
+        portfolio.check_member(lesson)?;
+        let name = lesson.name;
+        let missing = format!("you have not begun lesson {name}; run `lesson start {name}`");
+        Ok(portfolio.project(lesson)?.ok_or(missing)?)
+    }
+
+    /// Opens the portfolio to which the current project belongs.
+    pub fn portfolio(&self) -> Result<Option<Portfolio>, Error> {
+        Ok(Portfolio::current()?.filter(|portfolio| portfolio.directory == self.repository()))
     }
 
     /// Opens the project in `directory`.
@@ -290,10 +299,12 @@ stage = {stage:?}
     /// Returns the lessons whose stages have all passed, and the supplied ones.
     pub fn finished_lessons(&self) -> Result<Vec<&'static Lesson>, Error> {
         let current = self.current_lesson()?;
-        Ok(match self.stage.as_str() {
+        let mut finished = match self.stage.as_str() {
             DONE => current.with_earlier(),
             _ => current.earlier(),
-        })
+        };
+        finished.retain(|lesson| lesson.allows(&self.language));
+        Ok(finished)
     }
 
     /// Waits until no other `lesson` works in the project, and keeps others out until the result

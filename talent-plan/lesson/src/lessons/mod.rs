@@ -108,9 +108,16 @@ impl Lesson {
         [self.earlier(), vec![self]].concat()
     }
 
-    /// Returns the next lesson of the same series.
-    pub fn next(&self) -> Option<&'static Lesson> {
-        self.of_series().nth(self.earlier().len() + 1)
+    /// Returns the next lesson of the same series for a program in `language`.
+    pub fn next(&self, language: &str) -> Option<&'static Lesson> {
+        let mut later = self.of_series().skip(self.earlier().len() + 1);
+        later.find(|lesson| lesson.allows(language))
+    }
+
+    /// Returns false if a learner who writes in `language` skips this lesson, because it uses the
+    /// earlier programs as Rust crates.
+    pub fn allows(&self, language: &str) -> bool {
+        language == "rust" || !matches!(self.name, "library" | "cluster" | "transactions")
     }
 
     /// Returns the stage with this name. The error lists all names.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use lesson::portfolio::OUTLINES;
+use lesson::project::{DONE, Project};
 use lesson::{course, lessons};
 
 /// Runs `lesson` with the arguments in `line`, checks its exit code, and returns what it printed.
@@ -64,6 +65,9 @@ fn start_keeps_all_files_of_the_learner() {
             let is_crate = top.join(next.series).join("Cargo.toml").exists();
             let entries = members.matches(&format!("\"{}\",", next.series)).count();
             assert_eq!(entries, usize::from(is_crate), "{members}");
+
+            let mut project = Project::open(&top.join(next.series)).unwrap();
+            project.save_progress(next.name, DONE).unwrap();
         }
         for path in &own {
             assert_eq!(fs::read_to_string(path).unwrap(), "mine");
@@ -72,10 +76,14 @@ fn start_keeps_all_files_of_the_learner() {
 }
 
 #[test]
-fn start_refuses_a_used_directory_and_a_lesson_of_another_portfolio() {
+fn refused_command_says_why_and_creates_nothing() {
     let top = tempfile::tempdir().unwrap();
     let top = top.path();
+    lesson(top, "new . --python --from mixer-contract", 2);
     lesson(top, "new .", 0);
+    assert!(lesson(top, "start transactions", 2).contains("your lesson library"));
+    assert!(!top.join("cluster").exists());
+
     fs::create_dir(top.join("raft")).unwrap();
     fs::write(top.join("raft/Cargo.toml"), "mine").unwrap();
 
@@ -104,12 +112,33 @@ fn report_tests_the_current_code_and_names_copied_files() {
     for part in [
         "5 of 5 passed",
         "the course's solutions\n\n- `store/store.py`\n\n",
-        "were changed\n\n- `store/kvs.py`\n",
+        "or changed\n\n- `store/kvs.py`\n",
     ] {
         assert!(report.contains(part), "{part}: {report}");
     }
 
+    // A complete copy of our solution is supplied work.
+    fs::copy(solution.join("kvs.py"), top.join("store/kvs.py")).unwrap();
+    assert!(lesson(top, "report", 0).contains("0 of 0 passed"));
+
+    // A failure of the last finished lesson must not remove it from the report.
+    let mut project = Project::open(&top.join("store")).unwrap();
+    project.save_progress("1", DONE).unwrap();
     fs::write(top.join("store/kvs.py"), "").unwrap();
+    lesson(top, "", 1);
     let report = lesson(top, "report", 1);
     assert!(report.contains("the version: **failed**"), "{report}");
+}
+
+#[test]
+fn other_languages_skip_the_lessons_that_need_rust() {
+    let top = tempfile::tempdir().unwrap();
+    let top = top.path();
+    let last_milestone = lessons::find("5").unwrap();
+    let solved = last_milestone.with_earlier();
+    let store = Project::create(top, last_milestone, &solved, "python").unwrap();
+
+    assert_eq!(store.lesson, "metrics");
+    assert!(lesson(top, "list", 0).contains("You have passed 0 of"));
+    assert!(lesson(top, "start cluster", 2).contains("in Rust"));
 }

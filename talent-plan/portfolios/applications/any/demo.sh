@@ -2,7 +2,7 @@
 source "$(dirname "$0")/scripts/common.sh"
 
 # A repository that began with a later lesson has no password circuit.
-if [ -d "$top/password" ]; then
+if grep -qs '^stage = "done"' "$top/password/lesson.toml"; then
     echo "== A contract checks a password that it never sees"
     bash "$top/prove.sh" password
     echo

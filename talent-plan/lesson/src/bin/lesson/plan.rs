@@ -6,9 +6,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use lesson::portfolio::{self, Portfolio};
+use lesson::portfolio::{self, Outline, Portfolio};
 use lesson::project::{self, DONE, Project, replace_file};
-use lesson::{Error, Stage, course, lessons};
+use lesson::{Error, Lesson, Stage, course, lessons};
 use serde::{Deserialize, Serialize};
 
 const WEEKS_PER_MONTH: f64 = 52.0 / 12.0;
@@ -293,7 +293,7 @@ fn passed_stages(projects: &[Project]) -> Result<BTreeMap<&'static str, usize>, 
         }
 
         for lesson in current.with_earlier() {
-            if project.is_supplied(lesson) {
+            if project.is_supplied(lesson) || !lesson.allows(&project.language) {
                 continue;
             }
 
@@ -379,12 +379,30 @@ fn write_progress(out: &mut impl Write, items: &[Item], projects: &[Project]) ->
     }
 
     let open = || lessons().filter(|(item, _)| !item.done);
-    let begun = projects
-        .iter()
-        .filter(|project| project.stage != DONE)
-        .find_map(|project| open().find(|(item, _)| item.name == project.lesson));
+    let mut suggested = projects.iter().filter_map(next_lesson);
+    let begun = suggested.find_map(|next| open().find(|(item, _)| item.name == next.name));
     if let Some((item, _)) = begun.or_else(|| open().find(|(item, _)| !item.supplied)) {
         writeln!(out, "Your next lesson is {}: {}", item.name, item.page)?;
     }
     Ok(())
+}
+
+/// Returns the current lesson of `project`, or the lesson after it if that is finished.
+fn next_lesson(project: &Project) -> Option<&'static Lesson> {
+    let current = project.current_lesson().ok()?;
+    let Some(outline) = Outline::of(current) else {
+        return (project.stage != DONE).then_some(current);
+    };
+    if project.stage == DONE {
+        return outline.next(current, &project.language);
+    }
+
+    // After milestone 6, the store waits for its last lesson while Raft comes first.
+    let is_begun = project.stage != current.stages[0].name;
+    match project.finished_lessons().ok()?.pop() {
+        Some(last) if !is_begun && !project.is_supplied(last) => {
+            outline.next(last, &project.language)
+        }
+        _ => Some(current),
+    }
 }

@@ -6,8 +6,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use lesson::portfolio::Portfolio;
-use lesson::project::{self, NO_LANGUAGE, Project};
+use lesson::project::{self, DONE, NO_LANGUAGE, Project};
 use lesson::{Error, Lesson, Stage, Stop, course, run};
 
 /// The results of a lesson that the learner has solved.
@@ -21,6 +20,7 @@ struct Tested {
 struct Findings {
     tested: Vec<Tested>,
     supplied: Vec<&'static Lesson>,
+    unfinished: Vec<&'static Lesson>,
     /// The origin of each file that came from the course, by its absolute path.
     files: BTreeMap<PathBuf, Origin>,
 }
@@ -39,7 +39,7 @@ pub(crate) fn run() -> Result<ExitCode, Error> {
     let current = Project::current()?;
     let top = current.repository().to_owned();
 
-    let projects = match Portfolio::current()?.filter(|it| it.directory == top) {
+    let projects = match current.portfolio()? {
         Some(portfolio) => {
             findings.add_files(&top, &portfolio.outline.files(portfolio.language())?);
             portfolio.projects()?
@@ -61,8 +61,13 @@ pub(crate) fn run() -> Result<ExitCode, Error> {
 impl Findings {
     /// Runs the stages of each lesson that the learner has finished in `project`.
     fn test(&mut self, project: &Project) -> Result<(), Error> {
+        if project.stage != DONE {
+            self.unfinished.push(project.current_lesson()?);
+        }
+
         let finished = project.finished_lessons()?.into_iter();
-        let (supplied, own): (Vec<_>, Vec<_>) = finished.partition(|it| project.is_supplied(it));
+        let (supplied, own): (Vec<_>, Vec<_>) =
+            finished.partition(|it| project.is_supplied(it) || is_copied(project, it));
         self.supplied.extend(supplied);
         if own.is_empty() {
             return Ok(());
@@ -99,9 +104,7 @@ impl Findings {
         self.add_files(&project.directory, &given);
 
         for lesson in current.with_earlier() {
-            // Some languages have a starter, but no solution.
-            let solution = course::files(lesson, &[lesson], language).unwrap_or_default();
-            for (name, text) in solution {
+            for (name, text) in solution(project, lesson) {
                 let path = project.directory.join(&name);
                 if has_text(&path, &text) && given.get(&name) != Some(&text) {
                     self.files.insert(path, Origin::Copied);
@@ -154,18 +157,26 @@ impl Findings {
     }
 
     fn write_supplied(&self, out: &mut impl Write, top: &Path) -> Result<(), Error> {
-        let titles = self.supplied.iter().map(|lesson| lesson.title.to_owned());
-        write_list(out, "Supplied lessons, which do not count", titles)?;
+        for (lessons, heading) in [
+            (&self.unfinished, "Lessons in progress"),
+            (&self.supplied, "Supplied lessons, which do not count"),
+        ] {
+            write_list(out, heading, lessons.iter().map(|it| it.title.to_owned()))?;
+        }
 
         for (wanted, heading) in [
             (Origin::Copied, "Files that equal the course's solutions"),
-            (Origin::Changed, "Supplied files that were changed"),
+            (
+                Origin::Changed,
+                "Starter files that were completed or changed",
+            ),
             (Origin::Unchanged, "Supplied files that were not changed"),
         ] {
             let files = self.files.iter().filter(|(_, origin)| **origin == wanted);
             let paths = files.filter_map(|(path, _)| path.strip_prefix(top).ok());
             write_list(out, heading, paths.map(|it| format!("`{}`", it.display())))?;
         }
+        writeln!(out, "\nThe course has supplied no other code.")?;
         Ok(())
     }
 
@@ -180,8 +191,25 @@ impl Findings {
     }
 }
 
+/// Returns true if `project` has all files of our solution of `lesson`.
+fn is_copied(project: &Project, lesson: &Lesson) -> bool {
+    let solution = solution(project, lesson);
+    let is_there =
+        |(name, text): (&PathBuf, &String)| has_text(&project.directory.join(name), text);
+    !solution.is_empty() && solution.iter().all(is_there)
+}
+
+/// Returns the files of our solution, or none if we have no solution in the project's language.
+fn solution(project: &Project, lesson: &Lesson) -> course::Files {
+    let directory = course::path(&format!("solutions/{}/{}", lesson.name, project.language));
+    let files = directory.and_then(|directory| course::read_files([directory]));
+    files.unwrap_or_default()
+}
+
+/// Compares a file with `text`. Spaces and line breaks do not count.
 fn has_text(path: &Path, text: &str) -> bool {
-    fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes())
+    let own = fs::read_to_string(path);
+    own.is_ok_and(|own| own.split_whitespace().eq(text.split_whitespace()))
 }
 
 /// Writes a section with a list, unless the list is empty.

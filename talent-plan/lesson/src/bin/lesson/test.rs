@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use lesson::portfolio::Outline;
 use lesson::project::{DONE, Project};
 use lesson::run::{self, Report};
 use lesson::{Error, Lesson, Program, Stage, course, lessons};
@@ -154,7 +153,9 @@ fn test_project(
     hint::save(&project, hint)?;
 
     if lesson.name == current.name && arguments.stage.is_none() {
-        match (&first, lesson.next()) {
+        match (&first, lesson.next(&project.language)) {
+            // A finished lesson stays finished, so that `lesson report` shows the new failure.
+            (Some(_), _) if project.stage == DONE => {}
             (Some((stage, _)), _) => project.save_progress(lesson.name, stage.name)?,
             (None, Some(next)) => project.save_progress(next.name, next.stages[0].name)?,
             (None, None) => project.save_progress(lesson.name, DONE)?,
@@ -172,15 +173,17 @@ fn test_project(
 
 /// Returns the advice for a learner who has passed all stages of `lesson`.
 fn what_comes_next(lesson: &Lesson, project: &Project) -> Result<String, Error> {
-    let is_in_portfolio = project.repository() != project.directory;
-    let outline = Outline::of(lesson).filter(|_| is_in_portfolio);
-    let Some(next) = outline.map_or(lesson.next(), |outline| outline.next(lesson)) else {
+    let next = match project.portfolio()? {
+        Some(portfolio) => portfolio.outline.next(lesson, portfolio.language()),
+        None => lesson.next(&project.language),
+    };
+    let Some(next) = next else {
         return Ok("All stages passed, and this was the last lesson here.\n\
             `lesson report` lists what your work has survived. `lesson plan` shows what comes next."
             .into());
     };
 
-    let command = if next.series == lesson.series {
+    let command = if Project::current()?.lesson == next.name {
         "`lesson` again".to_owned()
     } else {
         format!("`lesson start {}`", next.name)

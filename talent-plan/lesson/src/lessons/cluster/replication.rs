@@ -58,6 +58,9 @@ pub(super) fn any_node(trial: &Trial) -> StageResult {
         ("a b", "null"),
     ];
     for (node, (key, value)) in NODES.into_iter().zip(values) {
+        // The reply is the learner's choice, but the node must survive.
+        let _damaged = cluster.send(node, &["RAFT", value])?;
+
         expect_result(cluster, node, &["set", key, value], &Reply::ok())?;
         for wrong in [&["INCR", key][..], &["SET", key], &["COMMAND", "DOCS"]] {
             expect_result(cluster, node, wrong, &Reply::Error("ERR".into()))?;

@@ -206,7 +206,7 @@ fn repository(trial: &Trial) -> StageResult<PathBuf> {
     let found = directories.find(|directory| directory.join("store/Cargo.toml").is_file());
     found.map(Path::to_owned).ok_or_else(|| {
         Stop::CannotTest(
-            "this lesson needs a Rust crate in the directory `store`; in another language, go on with `lesson start 2a` or `lesson --lesson metrics`".into(),
+            "this lesson needs a Rust crate in the directory `store`; create one with `lesson new DIR --from library`".into(),
         )
     })
 }

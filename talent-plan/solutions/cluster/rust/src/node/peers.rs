@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread;
+use std::time::Instant;
 
 use kvs::{Client, Job, Reply, ThreadPool};
 use my_raft::protocol::{Message, Outgoing};
@@ -72,7 +73,13 @@ impl Peers {
     /// Passes the request of a client to the leader, and the leader's reply to the client.
     pub fn forward(&self, leader: u64, job: Job) {
         let address = self.peers[&leader].address;
+        let arrived = Instant::now();
         self.pool.spawn(move || {
+            // A silent leader can occupy all threads. This request has not left the node yet.
+            if arrived.elapsed() > TIMEOUT {
+                return job.reply(Reply::Error("TRYAGAIN too many requests wait".into()));
+            }
+
             let reply = ask_leader(address, &job.request);
             job.reply(reply);
         });
