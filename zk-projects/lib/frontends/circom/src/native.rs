@@ -6,18 +6,28 @@
 //! with native functions. A new import would be simpler to call, but would change the index of
 //! every function.
 //!
+//! Each component also copies all its constants, one call for each: a Poseidon hash makes about
+//! 20,000 such calls. The patch replaces each of them with the instruction `memory.copy`.
+//!
 //! A program without names runs unchanged.
 
 use std::collections::BTreeMap;
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, BigInteger, Field, PrimeField};
-use wasm_encoder::{CodeSection, Encode, ExportKind, Function, RawSection};
+use wasm_encoder::{CodeSection, Encode, ExportKind, Function, InstructionSink, RawSection};
 use wasmi::{Caller, Func, Instance, Ref, Store, TrapCode};
-use wasmparser::{BinaryReader, CodeSectionReader, KnownCustom, Name, Parser, Payload};
+use wasmparser::{
+    BinaryReader, CodeSectionReader, FunctionBody, KnownCustom, Name, Operator, Parser, Payload,
+};
 
 /// The name under which a patched program exports the new table.
 const TABLE: &str = "native functions";
+
+/// The function that copies a field element. It takes the addresses of the target and the source.
+const COPY: &str = "Fr_copy";
+/// Size of a field element in a program's memory: a header of 8 bytes, and 256 bits.
+const ELEMENT_BYTES: i32 = 40;
 
 /// A function of circom's library, and its replacement.
 struct Native {
@@ -196,7 +206,10 @@ const NEW_TABLE: [u8; 3] = [0x70, 0, NATIVE.len() as u8];
 /// Returns a program that calls the native functions, or `None` if `wasm` is malformed or has no
 /// names. The result is not validated.
 pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
-    let slots = slots(wasm)?;
+    let names = function_names(wasm)?;
+    let slots = slots(&names);
+    let &(copy, _) = names.iter().find(|(_, name)| *name == COPY)?;
+
     let mut new_type = None;
     let mut new_table = None;
     let mut imported = 0;
@@ -224,7 +237,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
                     // Imported functions have the first indexes, and no bodies.
                     match slots.get(&code.len().checked_add(imported)?) {
                         Some(slot) => code.function(&native_call(*slot, new_type?, new_table?)),
-                        None => code.raw(body.ok()?.as_bytes()),
+                        None => code.raw(&inline_copies(&body.ok()?, copy)?),
                     };
                 }
                 module.section(&code);
@@ -238,14 +251,37 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns a map from the index of each replaced function to its position in [`NATIVE`].
-fn slots(wasm: &[u8]) -> Option<BTreeMap<u32, u8>> {
-    let names = function_names(wasm)?;
-    let slots = names.into_iter().filter_map(|(index, name)| {
+fn slots(names: &[(u32, &str)]) -> BTreeMap<u32, u8> {
+    let slots = names.iter().filter_map(|&(index, name)| {
         let mut natives = (0..).zip(&NATIVE);
         let (slot, _) = natives.find(|(_, native)| native.name == name)?;
         Some((index, slot))
     });
-    Some(slots.collect())
+    slots.collect()
+}
+
+/// Returns `body` with `memory.copy` in place of each call of the function with the index `copy`.
+fn inline_copies(body: &FunctionBody<'_>, copy: u32) -> Option<Vec<u8>> {
+    let old = body.as_bytes();
+    let base = body.range().start;
+    let mut new = Vec::new();
+    let mut done = 0;
+
+    let mut operators = body.get_operators_reader().ok()?;
+    while !operators.eof() {
+        let (operator, position) = operators.read_with_offset().ok()?;
+        if matches!(operator, Operator::Call { function_index } if function_index == copy) {
+            new.extend(&old[done..position - base]);
+            done = operators.original_position() - base;
+
+            // The two addresses are on the stack already.
+            let mut code = InstructionSink::new(&mut new);
+            code.i32_const(ELEMENT_BYTES).memory_copy(0, 0);
+        }
+    }
+
+    new.extend(&old[done..]);
+    Some(new)
 }
 
 /// Returns the index and the name of each function, from the custom section `name`. Returns `None`
@@ -315,7 +351,7 @@ mod tests {
 
     /// Returns a program that exports each function of [`NATIVE`] under its name.
     fn with_exports(wasm: &[u8]) -> Vec<u8> {
-        let slots = slots(wasm).unwrap();
+        let slots = slots(&function_names(wasm).unwrap());
         assert_eq!(slots.len(), NATIVE.len());
         let mut module = wasm_encoder::Module::new();
         let payloads = Parser::new(0).parse_all(wasm);
