@@ -211,6 +211,50 @@ fn acceptance_survives_edits_and_hides_no_new_finding() {
 }
 
 #[test]
+fn acceptance_ends_when_the_finding_reaches_further() {
+    let hashes = "signal root <== Hash(9)(x[0]); signal debug <== Hash(9)(root + x[1]);";
+    let Some(place) = project(&format!("{hashes} y <== root;")) else {
+        return;
+    };
+    let at = place.path();
+    let audit = "audit my.circom --accepted accepted.txt";
+    accept_all(at, &ends_with(1, at, "audit my.circom"));
+    write_main(
+        at,
+        &format!("signal output z <== x[1] * x[1];\n{hashes} y <== root;"),
+    );
+    ends_with(0, at, audit);
+
+    // Now nothing checks the root either.
+    write_main(at, &format!("{hashes} y <== x[0] * x[0];"));
+    assert!(ends_with(1, at, audit).contains("remove its line"));
+
+    // A contract can check the range of an input only while it is public.
+    write_main(at, "y <== x[1] + x[0] * (7 - x[1]);");
+    let private = fs::read_to_string(at.join("my.circom")).unwrap();
+    let public = private.replace("main =", "main {public [x]} =");
+    fs::write(at.join("my.circom"), public).unwrap();
+    accept_all(at, &ends_with(1, at, "audit my.circom"));
+    fs::write(at.join("my.circom"), private).unwrap();
+    assert!(ends_with(1, at, audit).contains("remove its line"));
+}
+
+#[test]
+fn hash_is_unchecked_if_it_is_discarded_or_its_root_is_private() {
+    for check in ["_ <== h.digest; x[1] === 1;", "h.digest === x[1];"] {
+        let body = format!("component h = Hash(9); h.x <== x[0]; y <== x[0] * x[0]; {check}");
+        let Some(place) = project(&body) else { return };
+
+        // The audit of a directory must also find a main component that a file only includes.
+        let at = place.path();
+        fs::create_dir(at.join("circuits")).unwrap();
+        let entry = "pragma circom 2.1.0; include \"../my.circom\";";
+        fs::write(at.join("circuits/entry.circom"), entry).unwrap();
+        assert!(ends_with(1, at, "audit circuits").contains("unchecked hash"));
+    }
+}
+
+#[test]
 fn undecided_place_in_a_library_is_accepted_for_one_caller() {
     let body = "signal a <== Hash(9)(x[0]), b <== Hash(9)(x[1]);\ny <== Slope()(a, b);";
     let Some(place) = project(body) else { return };

@@ -62,7 +62,7 @@ use self::clock::Clock;
 use self::lints::amounts::Amounts;
 use self::lints::comparisons::Comparisons;
 use self::lints::flow::Flow;
-use self::lints::{hashes, keys, packing};
+use self::lints::{challenges, hashes, keys, packing};
 use self::search::Search;
 use self::system::facts::Facts;
 use self::system::tables::Tables;
@@ -93,6 +93,9 @@ pub struct AuditOptions {
     /// The identifiers of all signals that the source may assign without a constraint, if the
     /// source is known. Another intermediate signal without constraints is only declared.
     pub hints: Option<BTreeSet<String>>,
+    /// True for a template that other circuits use. If it has no public inputs, the audit leaves
+    /// it to them to bind an expected hash or a challenge.
+    pub is_template: bool,
 }
 
 impl AuditOptions {
@@ -362,7 +365,15 @@ impl<'a> Patterns<'a> {
             }
         }
 
-        findings.extend(hashes::unchecked(self.flow));
+        // In a part of a circuit, the caller sets the inputs. A circuit without any public signal
+        // can only be such a part.
+        let is_part =
+            system.public_inputs.is_empty() && (options.is_template || !system.has_outputs());
+        findings.extend(hashes::unchecked(self.flow, is_part));
+        if !is_part {
+            findings.extend(challenges::chosen(self.flow, clock));
+        }
+
         findings.extend(self.comparisons.ignored());
         let reported: BTreeSet<u32> = found
             .iter()

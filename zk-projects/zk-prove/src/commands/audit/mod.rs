@@ -194,7 +194,7 @@ fn circuits(arguments: &Audit) -> Result<Vec<PathBuf>, CliError> {
     let mut circuits = Vec::new();
     for path in arguments.circuits.iter().chain(&arguments.r1cs) {
         let found = if is_directory(path) {
-            sources::circuits_in(path)?
+            sources::circuits_in(path, &arguments.library)?
         } else {
             vec![path.clone()]
         };
@@ -430,6 +430,7 @@ fn audit_r1cs(path: &Path, job: &Job<'_>) -> Result<Report, CliError> {
         templates: templates.unwrap_or_default(),
         removed_inputs: labels.private_inputs - circuit.private_inputs,
         hints: job.sources.hints().filter(|_| is_circom(job.path)),
+        is_template: arguments.template.is_some(),
         ..AuditOptions::default()
     };
 

@@ -2,9 +2,9 @@
 //! of accepted ids.
 //!
 //! An id is `CIRCUIT CLASS SIGNAL DIGEST`. The elements of an array share one id. The digest covers
-//! their exact names, their numbers of constraints, and the user's statements that lead to them,
-//! but no numbers of lines or wires. So the id survives other edits, but not a new finding in its
-//! group.
+//! their exact names, whether they are public, their uses, and the user's statements that lead to
+//! them, but no numbers of lines or wires. So the id survives other edits, but not a new finding in
+//! its group.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -119,14 +119,17 @@ impl<'a> SourceMap<'a> {
                 code: steps.iter().map(Step::code).collect(),
             };
             let (members, reviews) = groups.entry(group).or_default();
-            members.extend(names.iter().map(|name| format!("{name} {detail}")));
+            for (name, wire) in names.iter().zip(wires) {
+                let is_public = *wire <= self.r1cs.public();
+                members.push(format!("{name} {is_public} {detail}"));
+            }
             reviews.push(review);
         };
 
         for finding in &mut report.findings {
             let class = finding.kind.to_string().replace(' ', "-");
             let causes = finding.causes().to_vec();
-            let uses = finding.constraints.len().max(1).to_string();
+            let uses = self.uses(finding);
             let steps = self.steps_to_finding(finding);
             finding.review.location = self.location(&steps);
             add(&class, &causes, uses, &steps, &mut finding.review);
@@ -157,6 +160,36 @@ impl<'a> SourceMap<'a> {
         }
     }
 
+    /// Describes the constraints of a finding, without their numbers.
+    fn uses(&self, finding: &Finding) -> String {
+        // The constraints of a checked finding depend on the course of the search.
+        if finding.certainty == Certainty::Confirmed {
+            return finding.constraints.len().max(1).to_string();
+        }
+
+        let describe = |constraint: &u32| {
+            let named = self
+                .wires_of(*constraint)
+                .map(|wire| (self.stable_name(wire), wire));
+            let wires = BTreeMap::from_iter(named);
+
+            // The longest name leads to the statement that creates the innermost component.
+            let innermost = wires.iter().max_by_key(|(name, _)| name.len());
+            let steps = self.steps(innermost.map(|(_, wire)| *wire), None);
+            let code = steps.iter().map(Step::code);
+            String::from_iter(wires.into_keys().chain(code))
+        };
+        let mut uses = Vec::from_iter(finding.constraints.iter().map(describe));
+        uses.sort();
+        hex::encode(keccak256(uses.join("\n")))
+    }
+
+    fn wires_of(&self, constraint: u32) -> impl Iterator<Item = u32> {
+        let matrices = [&self.r1cs.a, &self.r1cs.b, &self.r1cs.c];
+        let rows = matrices.map(|matrix| matrix.row(constraint as usize));
+        rows.into_iter().flatten().map(|term| term.wire)
+    }
+
     /// Returns the line of the last step, or that of `component main` if a library has its
     /// template.
     fn location(&self, steps: &[Step<'_>]) -> Option<Location> {
@@ -168,7 +201,8 @@ impl<'a> SourceMap<'a> {
 
     /// Returns whether a hash is a by-product of a component, as in `_ <== note.nullifier`.
     fn is_discarded_hash(&self, finding: &Finding) -> bool {
-        let is_discarded = |step: &Step<'_>| step.statement.discards_one_output();
+        let is_discarded =
+            |step: &Step<'_>| step.template.discards_by_product(step.statement, step.name);
         finding.kind == FindingKind::UncheckedHash
             && self
                 .steps_to_finding(finding)
@@ -196,11 +230,8 @@ impl<'a> SourceMap<'a> {
     /// Follows the path of a wire from `main` until it enters a library. Of several uses of the
     /// wire, prefers the one that leads to `constraint`.
     fn steps(&self, wire: Option<u32>, constraint: Option<u32>) -> Vec<Step<'a>> {
-        let matrices = [&self.r1cs.a, &self.r1cs.b, &self.r1cs.c];
-        let rows = constraint
-            .iter()
-            .flat_map(|index| matrices.map(|it| it.row(*index as usize)));
-        let neighbours = Vec::from_iter(rows.flatten().filter_map(|it| self.names.get(&it.wire)));
+        let wires = constraint.into_iter().flat_map(|it| self.wires_of(it));
+        let neighbours = Vec::from_iter(wires.filter_map(|wire| self.names.get(&wire)));
         let path = wire.and_then(|wire| self.names.get(&wire));
         let Some(path) = path.or(neighbours.first().copied()) else {
             return Vec::new();

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use circuit_audit::Location;
 
+use super::compiler::Project;
 use crate::error::CliError;
 
 /// A `.circom` file and all files that it includes.
@@ -111,6 +112,14 @@ impl Template {
         })
     }
 
+    /// Returns whether `statement` assigns an output of `component` to `_`, while the template uses
+    /// another one.
+    pub(super) fn discards_by_product(&self, statement: &Statement, component: &str) -> bool {
+        let keeps_another = words(statement.target()).any(|word| word != "_");
+        let reads_another = self.statements.iter().any(|it| it.reads(component));
+        statement.mentions("_") && (keeps_another || reads_another)
+    }
+
     /// Returns whether the template declares a signal as `input` or `output`, as `keyword` says.
     pub(super) fn declares(&self, keyword: &str, name: &str) -> bool {
         self.statements.iter().any(|statement| {
@@ -141,10 +150,10 @@ impl Statement {
         self.code.contains("<--") || self.code.contains("-->")
     }
 
-    /// Returns whether the statement assigns a single output of a component to `_`.
-    pub(super) fn discards_one_output(&self) -> bool {
-        let discards_all = words(self.target()).all(|word| word == "_") && !self.code.contains('.');
-        self.mentions("_") && !discards_all
+    /// Returns whether the statement uses a signal of `component`, and does not discard it.
+    fn reads(&self, component: &str) -> bool {
+        let count = |code| words(code).filter(|word| *word == component).count();
+        self.code.contains('.') && !self.mentions("_") && count(&self.code) > count(self.target())
     }
 
     /// Returns the side of an assignment of signals that gets the value, or an empty text.
@@ -155,15 +164,14 @@ impl Statement {
             _ => "",
         }
     }
-
-    fn is_main(&self) -> bool {
-        words(&self.code).take(2).eq(["component", "main"])
-    }
 }
 
-/// Returns the `.circom` files with a main component in a directory and below it, sorted. Skips
-/// `node_modules`, hidden directories, and links to directories.
-pub(super) fn circuits_in(directory: &Path) -> Result<Vec<PathBuf>, CliError> {
+/// Returns the `.circom` files that have or include a main component, in a directory and below it,
+/// sorted. Skips `node_modules`, hidden directories, and links to directories.
+pub(super) fn circuits_in(
+    directory: &Path,
+    libraries: &[PathBuf],
+) -> Result<Vec<PathBuf>, CliError> {
     let mut circuits = Vec::new();
     for entry in fs::read_dir(directory).map_err(CliError::io("list", directory))? {
         let entry = entry.map_err(CliError::io("list", directory))?;
@@ -171,14 +179,15 @@ pub(super) fn circuits_in(directory: &Path) -> Result<Vec<PathBuf>, CliError> {
         let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
         if path.is_dir() {
             if !is_hidden && !path.is_symlink() && !path.ends_with("node_modules") {
-                circuits.extend(circuits_in(&path)?);
+                circuits.extend(circuits_in(&path, libraries)?);
             }
-        } else if is_circom(&path)
-            && statements(&crate::paths::read(&path)?)
-                .iter()
-                .any(Statement::is_main)
-        {
-            circuits.push(path);
+        } else if is_circom(&path) {
+            // `Sources` would skip an unreadable file without a word.
+            crate::paths::read(&path)?;
+            let libraries = Project::new(&path, libraries).libraries;
+            if Sources::read(&path, &libraries).main.is_some() {
+                circuits.push(path);
+            }
         }
     }
 

@@ -4,6 +4,7 @@
 //! if it is neither 0 nor 1. These rules check how a wire is used.
 
 pub(crate) mod amounts;
+pub(crate) mod challenges;
 pub(crate) mod comparisons;
 pub(crate) mod flow;
 pub(crate) mod hashes;

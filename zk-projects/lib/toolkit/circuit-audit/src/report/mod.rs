@@ -58,6 +58,8 @@ pub enum FindingKind {
     UncheckedHash,
     /// A private input with two values that fit one key or commitment, but give different outputs.
     SecondSecret,
+    /// A private input that serves as the point at which two polynomials are compared.
+    ChosenChallenge,
     /// A declared range that the constraints do not enforce.
     RangeNotEnforced,
     /// A constraint that never holds.
@@ -616,6 +618,7 @@ impl fmt::Display for FindingKind {
             Self::WrappingAmount => "amount wraps around",
             Self::UncheckedHash => "unchecked hash",
             Self::SecondSecret => "second secret",
+            Self::ChosenChallenge => "chosen challenge",
             Self::RemovedInput => "free signal",
             Self::ProgramRefuses => "program refuses valid inputs",
             Self::Overconstrained => "overconstrained",

@@ -1,8 +1,10 @@
-//! Amounts that wrap around, hashes that nothing checks, and two secrets for one key.
+//! Amounts that wrap around, hashes that nothing checks, two secrets for one key, and challenges.
 
 use super::integers::assert_less;
 use super::*;
-use crate::FindingKind::{SecondSecret, UnboundedComparison, UncheckedHash, WrappingAmount};
+use crate::FindingKind::{
+    ChosenChallenge, SecondSecret, UnboundedComparison, UncheckedHash, WrappingAmount,
+};
 use crate::uniqueness::curve::ORDER;
 
 /// Adds three rounds of `x^5`, which stand for a hash. As in circom, the input has its own wire.
@@ -131,4 +133,65 @@ fn range_of_a_product_does_not_limit_its_factors() {
     assert_eq!(found(&circuit), [(WrappingAmount, 2)]);
     circuit.bits(&wire(2), 32);
     assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn prover_must_not_be_able_to_disable_the_check_of_a_hash() {
+    let mut circuit = Circuit::new(&[0], &[5, 1]);
+    let [root, secret, enabled] = [1, 2, 3].map(wire);
+    let digest = hash(&mut circuit, &secret);
+    circuit.values[1] = circuit.value(&digest);
+    circuit.assert(enabled.clone(), minus(&enabled, &one()), Vec::new());
+    circuit.assert(enabled.clone(), minus(&digest, &root), Vec::new());
+    assert_eq!(finding_kinds(&circuit.audit()), [UncheckedHash]);
+
+    // With a second check for the other value, the prover must pass one of the two.
+    circuit.assert(minus(&enabled, &one()), root, Vec::new());
+    assert_eq!(found(&circuit), []);
+}
+
+#[test]
+fn key_and_nullifier_must_use_the_same_bits_of_a_secret() {
+    for (used, is_fault) in [(0..200, false), (0..192, true), (3..200, true)] {
+        let mut circuit = Circuit::new(&[0, 0], &[13]);
+        let bits = circuit.bits(&wire(3), 200);
+        let weighted = used.map(|index| (bits[index], Fr::from(2).pow([index as u64])));
+        commit(&mut circuit, &weighted.collect(), 1);
+        commit(&mut circuit, &plus(&wire(3), &one()), 2);
+
+        let expected = Vec::from_iter(is_fault.then_some((SecondSecret, 3)));
+        assert_eq!(found(&circuit), expected);
+    }
+}
+
+#[test]
+fn point_that_compares_two_lists_must_be_bound() {
+    type Step = fn(&mut Circuit, &Sum, &Sum, &Sum) -> Sum;
+    let with_roots: Step =
+        |circuit, total, point, x| wire(circuit.product(total, &minus(point, x)));
+    let with_coefficients: Step =
+        |circuit, total, point, x| plus(&wire(circuit.product(total, point)), x);
+
+    for step in [with_roots, with_coefficients] {
+        let mut circuit = Circuit::new(&[4, 5, 6, 4, 5, 6], &[9]);
+        let point = wire(7);
+        let [left, right] = [1..4, 4..7].map(|list| {
+            list.fold(one(), |total, x| {
+                step(&mut circuit, &total, &point, &wire(x))
+            })
+        });
+
+        // A single polynomial states a fact about the point, such as that it is in a list.
+        let mut single = circuit.clone();
+        single.consume(&right);
+        single.assert(left.clone(), one(), vec![(0, circuit.value(&left))]);
+        assert!(!finding_kinds(&single.audit()).contains(&ChosenChallenge));
+
+        circuit.assert(left, one(), right);
+        assert!(found(&circuit).contains(&(ChosenChallenge, 7)));
+
+        let digest = hash(&mut circuit, &point);
+        circuit.consume(&digest);
+        assert!(!finding_kinds(&circuit.audit()).contains(&ChosenChallenge));
+    }
 }
