@@ -47,6 +47,7 @@ async function readWires(source) {
 
 export async function calculateWitness(input, wasm, target) {
   const fs = builtin("fs/promises");
+  if (target?.type === "file") target = target.fileName;
   const isPath = fs && typeof target === "string";
   if (!isPath && target?.type !== "mem") throw new Error('the witness must go to { type: "mem" }, or to a path in Node.js');
 
@@ -83,6 +84,9 @@ export async function verify(verificationKey, publicSignals, proof) {
     IC: IC.map(pointOfG1),
   };
   const points = { pi_a: pointOfG1(proof.pi_a), pi_b: pointOfG2(proof.pi_b), pi_c: pointOfG1(proof.pi_c) };
+
+  // As in snarkjs, a text must be a plain number. A caller may compare nullifiers as texts.
+  if (publicSignals.some((signal) => typeof signal === "string" && !/^(\d+|0x[\da-fA-F]+)$/.test(signal))) return false;
 
   const documents = [key, decimals(publicSignals), points].map((document) => JSON.stringify(document));
   return workers.run("json", ["verify", ...documents]);

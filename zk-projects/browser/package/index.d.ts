@@ -82,7 +82,7 @@ export namespace groth16 {
 
 export namespace wtns {
   /** Computes a witness, and writes it to a path in Node.js, or to the `data` of `{ type: "mem" }`. */
-  function calculate(input: CircuitSignals, wasm: ZKArtifact, witness: string | MemoryFile): Promise<void>;
+  function calculate(input: CircuitSignals, wasm: ZKArtifact, witness: string | MemoryFile | { type: "file"; fileName: string }): Promise<void>;
 }
 
 export namespace zKey {

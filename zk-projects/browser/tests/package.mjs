@@ -122,7 +122,7 @@ test("verify accepts only the proved signals", async () => {
   const [total, tag] = publicSignals.map(BigInt);
   assert.equal(await groth16.verify(verificationKey, [total, `0x${tag}`], { ...proof, pi_a: proof.pi_a.slice(0, 2) }), true);
 
-  for (const signals of [[total, tag + 1n], [total, tag + PRIME], [total, tag - PRIME], [total], [total, tag, 0], [total, "x"]]) {
+  for (const signals of [[` ${total}`, `0x${tag}`], [total, tag + 1n], [total, tag + PRIME], [total, tag - PRIME], [total], [total, tag, 0], [total, "x"]]) {
     assert.equal(await groth16.verify(verificationKey, signals, proof), false);
   }
   for (const pi_a of [proof.pi_c, ["1", "1", "1"], ["0", "1", "0"], []]) {

@@ -13,6 +13,7 @@ use proof::files::zkey::KeyFile;
 use proof::files::{json, r1cs, wtns, zkey};
 use proof::key::{ProvingKey, VerifyingKey};
 use proof::r1cs::R1cs;
+use proof::setup::verify::InvalidKey;
 use proof::verify::Proof;
 use ptau::Ptau;
 use zeroize::Zeroizing;
@@ -124,8 +125,21 @@ impl Target {
         }
 
         // Replace the file behind a link, and not the link.
-        let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let path = path.canonicalize().or_else(|_| {
+            let directory = path.with_file_name(".").canonicalize();
+            let directory = directory.map_err(CliError::io("write", path));
+            directory.map(|directory| directory.join(path.file_name().unwrap_or_default()))
+        })?;
         Ok(Self { path, kind })
+    }
+
+    /// Returns whether writing this target would destroy what was written to `other`.
+    pub(crate) fn replaces(&self, other: &Self) -> bool {
+        self.path == other.path && !self.is_device_or_pipe()
+    }
+
+    fn is_device_or_pipe(&self) -> bool {
+        self.path.exists() && !self.path.is_file()
     }
 
     pub(crate) fn write(&self, bytes: &[u8]) -> Result<(), CliError> {
@@ -135,8 +149,7 @@ impl Target {
             _ => Access::Umask,
         };
 
-        let is_device_or_pipe = path.exists() && !path.is_file();
-        let written = if is_device_or_pipe {
+        let written = if self.is_device_or_pipe() {
             std::fs::write(path, bytes)
         } else {
             replace(path, access, |out| out.write_all(bytes))
@@ -257,6 +270,12 @@ pub(crate) fn read_verifying_key(
 
     let key = parse_key(path, &bytes)?;
     key.check()?;
+
+    // Such a key may still prove, because a proof puts nothing at risk.
+    let mut contributions = key.ceremony.contributions.iter();
+    if contributions.all(|record| record.source.is_beacon()) {
+        return Err(CliError::file(path)(InvalidKey::OnlyBeacons));
+    }
     Ok((key.verifying.clone(), Some(key)))
 }
 

@@ -43,14 +43,23 @@ const NAMES: &[(&str, &[&str])] = &[
 /// Rewrites the spellings of snarkjs that clap cannot express. `arguments` follow the program's
 /// name. Those of other commands are returned unchanged.
 pub(crate) fn normalize(arguments: Vec<OsString>) -> Vec<OsString> {
+    let is_option = |argument: &&OsString| argument.as_encoded_bytes().starts_with(b"-");
+    let (options, named) = arguments.split_at(arguments.iter().take_while(is_option).count());
+
     for (command, aliases) in NAMES {
         for name in aliases.iter().chain([command]) {
-            if let Some(rest) = strip_name(&arguments, name) {
-                let words = command.split(' ').map(OsString::from);
-                return words
-                    .chain(rest.iter().filter_map(normalize_option))
-                    .collect();
+            let Some(rest) = strip_name(named, name) else {
+                continue;
+            };
+
+            let mut words = Vec::from_iter(command.split(' ').map(OsString::from));
+            words.extend(options.iter().chain(rest).filter_map(normalize_option));
+
+            // Without a file, `inspect` lists the built-in statements, but `r1cs info` must not.
+            if *command == "inspect" && name != command && rest.iter().all(|it| is_option(&it)) {
+                words.push("circuit.r1cs".into());
             }
+            return words;
         }
     }
     arguments

@@ -120,9 +120,7 @@ fn prove(
 ) -> Result<CommandStatus, CliError> {
     let proof_file = Target::new(&out.proof, Kind::Proof)?;
     let public_file = Target::new(&out.public, Kind::Public)?;
-    // `Target` has refused an earlier result for one of them. A device, such as /dev/null, can take
-    // both.
-    if out.proof == out.public && !out.proof.exists() {
+    if proof_file.replaces(&public_file) {
         return Err(CliError::Misuse(
             "the proof would overwrite the public inputs: choose two different files",
         ));

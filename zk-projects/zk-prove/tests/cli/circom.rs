@@ -141,7 +141,13 @@ fn results_replace_only_files_of_their_own_kind() {
         assert!(ends_with(1, at, command).contains("not overwritten"));
     }
 
-    ends_with(2, at, "groth16 prove final.zkey witness.wtns same same");
+    fs::write(at.join("empty"), "").unwrap();
+    for files in ["same same", "same ./same", "empty empty"] {
+        ends_with(2, at, &format!("g16p final.zkey witness.wtns {files}"));
+    }
+    ends_with(1, at, "g16p final.zkey witness.wtns missing/proof new");
+    assert!(!at.join("new").exists());
+    assert_eq!(done(at, "-v r1cs info"), done(at, "inspect circuit.r1cs"));
 
     let piped = done(
         at,
@@ -190,12 +196,14 @@ fn contract_claims_a_ceremony_only_if_the_key_shows_one() {
     done(at, "setup circuit.r1cs");
     done(at, "zkey contribute keys/circuit.zkey more.zkey");
     done(at, "zkey beacon fresh.zkey beacon.zkey 0102 11");
+    for export in ["zkev beacon.zkey", "zkesv beacon.zkey"] {
+        assert!(ends_with(1, at, export).contains("only beacons"));
+    }
     done(at, "zkey export verificationkey more.zkey vkey.json");
     fs::copy(at.join("verification_key.json"), at.join("keys/other.json")).unwrap();
     for (key, expected) in [
         ("keys", "local setup"),
         ("more.zkey", "local setup"),
-        ("beacon.zkey", "local setup"),
         ("vkey.json", "unknown"),
         ("keys/other.json", "unknown"),
         ("final.zkey", "ceremony"),
