@@ -18,7 +18,7 @@ use storage::MemoryEngine;
 
 const NAME: &str = "passes_the_stages_of_the_lab";
 /// The stages that need the messages of the lab's page. This crate has TiKV's requests instead.
-const OTHER_MESSAGES: [&str; 2] = ["versions", "locks"];
+const OTHER_MESSAGES: [&str; 3] = ["versions", "locks", "model"];
 /// The time in milliseconds after which the client repeats a request.
 const TIMEOUT_MS: u64 = 100;
 

@@ -6,8 +6,8 @@ mod relayer;
 use serde_json::{Value, json};
 
 use self::chain::{Header, merkle, random_hash, validators_hash};
-use self::relayer::Relayer;
 use self::relayer::Verdict::{self, Accepted, Refused};
+use self::relayer::{Relayer, Update};
 use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
@@ -45,6 +45,11 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
             name: "state",
             title: "a Merkle proof of a value",
             run: state,
+        },
+        Stage {
+            name: "model",
+            title: "one forged part at each position and limit",
+            run: model,
         },
     ],
 }];
@@ -336,6 +341,120 @@ fn state(trial: &Trial) -> StageResult {
     Ok(None)
 }
 
+/// Generates true messages, and breaks one rule at a time.
+fn model(trial: &Trial) -> StageResult {
+    const HEIGHTS: [u64; 4] = [0, u32::MAX as u64, i64::MAX as u64, u64::MAX - 1];
+    let mut relayer = Relayer::start(trial)?;
+    for (_, height) in trial.seeds(4).zip(HEIGHTS.into_iter().cycle()) {
+        // The stakes are so close that a quorum needs three of the four validators.
+        let unit = relayer.random.between(100, u64::MAX - 10);
+        let stakes = [(); 4].map(|()| unit + relayer.random.below(10));
+        let validators = relayer.trust(&stakes)?;
+        relayer.trust_header(Header {
+            height,
+            ..relayer.trusted
+        })?;
+
+        let absent = relayer.random.below(4);
+        let signers = [1, 2, 3].map(|offset| (absent + offset) % 4);
+        let mut header = relayer.next_header();
+        header.height = height.saturating_add(relayer.random.between(1, 9));
+        let genuine = relayer.signed_by(header, &validators, &signers);
+        forged_updates(&mut relayer, &genuine, &signers)?;
+        relayer.accepts(&genuine, "3 of 4 have signed a newer header", &NEWER)?;
+
+        for height in [0, height, header.height] {
+            let update = relayer.signed(Header { height, ..header }, &validators);
+            relayer.refuses(&update, "the header is not newer", &NEWER)?;
+        }
+    }
+
+    for stakes in [&[][..], &[0]] {
+        let validators = relayer.trust(stakes)?;
+        let header = relayer.next_header();
+        let update = relayer.signed(header, &validators);
+        relayer.refuses(&update, "0 is not more than two thirds of 0", &QUORUM)?;
+    }
+    similar_hashes(&mut relayer)?;
+    Ok(None)
+}
+
+/// Sends forgeries of an update that needs the votes of all its `signers`.
+fn forged_updates(relayer: &mut Relayer, genuine: &Update, signers: &[u64]) -> StageResult<()> {
+    let Update {
+        header,
+        validators,
+        votes,
+    } = genuine;
+    for chain in [0, header.chain - 1, header.chain + (1 << 32)] {
+        let update = relayer.signed(Header { chain, ..*header }, validators);
+        relayer.refuses(&update, "the header is of another chain", &NEWER)?;
+    }
+
+    for position in 0..validators.len() {
+        let mut update = genuine.clone();
+        update.validators[position].stake += 1;
+        let reason = format!("the relayer changed the stake of validator {position}");
+        relayer.refuses(&update, &reason, &HANDOVER)?;
+    }
+
+    let count = validators.len() as u64;
+    let other_header = relayer.next_header();
+    let other = relayer.signed_by(other_header, validators, signers);
+    for (position, &signer) in signers.iter().enumerate() {
+        let mut update = genuine.clone();
+        update.votes[position] = other.votes[position].clone();
+        let reason = format!("validator {signer} has signed another header");
+        relayer.refuses(&update, &reason, &SIGNED)?;
+
+        for outside in [count, signer + (1 << 32)] {
+            update.votes[position] = votes[position].with_signer(outside);
+            let reason = format!("there is no validator {outside}");
+            relayer.refuses(&update, &reason, &QUORUM)?;
+        }
+    }
+    Ok(())
+}
+
+/// Changes each byte of the trusted hashes. The true claims have empty and long texts.
+fn similar_hashes(relayer: &mut Relayer) -> StageResult<()> {
+    let validators = relayer.trust(&[1])?;
+    let pairs = [
+        (String::new(), " V ".repeat(100)),
+        (" K ".repeat(100), String::new()),
+    ];
+    let (state, path) = merkle(&pairs, 0);
+    let trusted = Header {
+        state,
+        ..relayer.trusted
+    };
+    relayer.trust_header(trusted)?;
+    for (position, pair) in pairs.iter().enumerate() {
+        let (_, path) = merkle(&pairs, position);
+        claim(
+            relayer,
+            pair,
+            &path,
+            Accepted,
+            "the state contains this pair",
+        )?;
+    }
+
+    let header = relayer.next_header();
+    let update = relayer.signed(header, &validators);
+    for byte in 0..state.len() {
+        let mut similar = trusted;
+        similar.state[byte] ^= 1;
+        similar.next_validators[byte] ^= 1;
+        relayer.trust_header(similar)?;
+
+        let reason = format!("byte {byte} of the trusted hash is different");
+        claim(relayer, &pairs[0], &path, Refused, &reason)?;
+        relayer.refuses(&update, &reason, &HANDOVER)?;
+    }
+    Ok(())
+}
+
 /// Sends a true claim, and forgeries of it.
 fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> StageResult<()> {
     let (key, value) = pair;
@@ -370,13 +489,15 @@ fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> Sta
 
     if let Some((_, shorter)) = path.split_last() {
         claim(relayer, pair, shorter, Refused, "the last step is missing")?;
+    }
+    for (level, step) in path.iter().enumerate() {
         let mut mirrored = path.to_vec();
-        mirrored[0] = match path[0].get("left") {
+        mirrored[level] = match step.get("left") {
             Some(hash) => json!({"right": hash}),
-            None => json!({"left": path[0]["right"]}),
+            None => json!({"left": step["right"]}),
         };
-        let reason = "the first sibling is on the wrong side";
-        claim(relayer, pair, &mirrored, Refused, reason)?;
+        let reason = format!("sibling {level} is on the wrong side");
+        claim(relayer, pair, &mirrored, Refused, &reason)?;
     }
     Ok(())
 }

@@ -71,18 +71,23 @@ impl Relayer {
     /// Starts a new chain, and returns its validators.
     pub(super) fn trust(&mut self, stakes: &[u64]) -> StageResult<Vec<Validator>> {
         let validators = self.validators(stakes);
-        self.trusted = Header {
+        let header = Header {
             chain: self.random.between(1, 1000),
             height: self.random.between(10, 1000),
             state: random_hash(&mut self.random),
             next_validators: validators_hash(&validators),
         };
+        self.trust_header(header)?;
+        Ok(validators)
+    }
 
-        let Header { chain, height, .. } = self.trusted;
+    /// Lets the client start again with this header.
+    pub(super) fn trust_header(&mut self, header: Header) -> StageResult<()> {
+        self.trusted = header;
+        let Header { chain, height, .. } = header;
         self.timeline = vec![format!("trust chain {chain} at height {height}")];
         let message = json!({"message": "trust", "header": self.trusted.to_json()});
-        self.program.ask::<Value>(&message)?;
-        Ok(validators)
+        self.program.ask::<Value>(&message).map(drop)
     }
 
     /// Returns a header that follows the trusted one, and keeps its validators.

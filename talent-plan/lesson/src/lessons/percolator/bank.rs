@@ -16,7 +16,7 @@ use crate::{StageResult, Stop, Trial};
 const ACCOUNTS: [&str; 4] = ["bob-0", "sue-1", "joe-2", "tom-3"];
 const OPENING_BALANCE: i64 = 100;
 const CLIENTS: usize = 3;
-const SEEDS: u64 = 3;
+const SEEDS: u64 = 5;
 /// The time with faults, in milliseconds.
 const DURATION_MS: u64 = 15_000;
 /// The time between the deaths of two clients, in milliseconds.

@@ -78,5 +78,10 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
             title: "a bank, with all faults at once",
             run: bank::run,
         },
+        Stage {
+            name: "model",
+            title: "the store gets random and repeated requests",
+            run: servers::model,
+        },
     ],
 }];

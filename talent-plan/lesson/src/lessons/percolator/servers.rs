@@ -1,10 +1,14 @@
 //! The stages that send requests to one server. Only these stages look into messages.
 
 use serde_json::{Value, json};
+use simulation::Random;
 
 use super::cluster::{Answer, fields};
 use super::hints;
 use crate::{Failure, Hint, JsonLines, StageResult, Stop, Trial};
+
+/// The number of requests that a failure shows.
+const SHOWN_REQUESTS: usize = 12;
 
 /// The oracle or a store.
 struct Server {
@@ -79,7 +83,7 @@ impl Server {
 
     fn failure(&self, expected: String, got: String, why: &str) -> Stop {
         Stop::from(Failure {
-            timeline: self.timeline.clone(),
+            timeline: self.timeline[self.timeline.len().saturating_sub(SHOWN_REQUESTS)..].to_vec(),
             commands: vec![self.process.replay()],
             expected,
             got,
@@ -178,4 +182,134 @@ pub(super) fn locks(trial: &Trial) -> StageResult {
     )?;
     store.prewrite("bob", "e", 30)?;
     Ok(None)
+}
+
+/// Compares a store with a model. It tests one key after another, so that a failure is short.
+pub(super) fn model(trial: &Trial) -> StageResult {
+    for seed in trial.seeds(3) {
+        let mut store = Server::start(trial, "store-1", hints::LOCKS)?;
+        let mut random = Random::new(seed);
+        // The keys begin with each other. The timestamps gain a digit, or outgrow 32 bits.
+        for (key, clock) in [("a1", 1), ("a", 980), ("A", 9980), ("", (1 << 32) - 20)] {
+            let mut row = Row {
+                key,
+                clock,
+                ..Row::default()
+            };
+            for _ in 0..150 {
+                match random.below(5) {
+                    0 | 1 => row.prewrite(&mut store, &mut random)?,
+                    2 => row.commit(&mut store, &mut random)?,
+                    _ => row.get(&mut store, &mut random)?,
+                }
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// The model of one key. Start timestamps are even and commit timestamps odd, so they never meet.
+#[derive(Default)]
+struct Row {
+    key: &'static str,
+    /// The latest timestamp.
+    clock: u64,
+    /// The `start_ts` of the lock.
+    lock: Option<u64>,
+    /// The oldest commit comes first.
+    commits: Vec<Commit>,
+}
+
+#[derive(Clone, Copy)]
+struct Commit {
+    start_ts: u64,
+    commit_ts: u64,
+}
+
+impl Row {
+    fn get(&self, store: &mut Server, random: &mut Random) -> StageResult<()> {
+        let oldest = if random.chance(700) { 6 } else { 150 };
+        let ts = self.clock.saturating_sub(random.below(oldest)).max(1);
+        if let Some(lock) = self.lock.filter(|&lock| lock <= ts) {
+            let why = "a read reports a lock whose `start_ts` is at most `ts`. Only its own transaction's commit removes the lock.";
+            return store.expect(get(self.key, ts), &locked_by(lock), why);
+        }
+
+        let visible = self.commits.iter().rfind(|commit| commit.commit_ts <= ts);
+        let value = visible.map(|commit| value_of(commit.start_ts));
+        let why = "a read returns the value with the highest `commit_ts` up to `ts`. A refused or repeated request changes nothing.";
+        store.reads(self.key, ts, value.as_deref(), why)
+    }
+
+    fn prewrite(&mut self, store: &mut Server, random: &mut Random) -> StageResult<()> {
+        self.clock = (self.clock + 1).next_multiple_of(2);
+        let start_ts = self.clock.saturating_sub(2 * random.below(4)).max(2);
+        let mut request = prewrite(self.key, &value_of(start_ts), start_ts);
+        request["primary"] = primary_of(start_ts).into();
+
+        // The learner chooses the reply to a transaction that has already committed.
+        if self
+            .commits
+            .iter()
+            .any(|commit| commit.start_ts == start_ts)
+        {
+            return store.ask(0, "client-1", request).map(drop);
+        }
+
+        let why = "a prewrite is refused exactly if the key has a commit after `start_ts`, or a lock of another transaction.";
+        let has_conflict = self
+            .commits
+            .iter()
+            .any(|commit| commit.commit_ts > start_ts);
+        match self.lock.filter(|&lock| lock != start_ts) {
+            Some(_) if has_conflict => {
+                let reply = store.ask(0, "client-1", request)?;
+                if reply["status"] == "conflict" || reply["status"] == "locked" {
+                    return Ok(());
+                }
+                let expected = "the status `conflict` or `locked`".to_owned();
+                Err(store.failure(expected, reply.to_string(), why))
+            }
+            Some(lock) => store.expect(request, &locked_by(lock), why),
+            None if has_conflict => store.expect(request, &json!({"status": "conflict"}), why),
+            None => {
+                self.lock = Some(start_ts);
+                store.expect(request, &json!({"status": "ok"}), why)
+            }
+        }
+    }
+
+    /// Commits the transaction that has the lock, or repeats an earlier commit.
+    fn commit(&mut self, store: &mut Server, random: &mut Random) -> StageResult<()> {
+        if let Some(start_ts) = self.lock.take_if(|_| random.chance(700)) {
+            self.clock = self.clock.next_multiple_of(2) + 1;
+            let commit_ts = self.clock;
+            self.commits.push(Commit {
+                start_ts,
+                commit_ts,
+            });
+            store.commit(self.key, start_ts, commit_ts)?;
+        } else if let Some(old) = random.pick(&self.commits) {
+            store.commit(self.key, old.start_ts, old.commit_ts)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the value that a transaction writes. Some are empty.
+fn value_of(start_ts: u64) -> String {
+    if start_ts.is_multiple_of(5) {
+        String::new()
+    } else {
+        format!("v{start_ts}")
+    }
+}
+
+/// Returns the primary key of a transaction. It belongs to the other store.
+fn primary_of(start_ts: u64) -> String {
+    format!("p{start_ts}")
+}
+
+fn locked_by(start_ts: u64) -> Value {
+    json!({"status": "locked", "start_ts": start_ts, "primary": primary_of(start_ts)})
 }

@@ -141,12 +141,142 @@ fn transcript(trial: &Trial) -> StageResult {
             return Err(learner.fail(&expected, &format!("{last:?} for both"), &TRANSCRIPT));
         }
     }
+    check_size(&learner, &seen)?;
+
+    // These histories are so many that two challenges could be equal by chance. So each is compared
+    // only with its original.
+    long_histories(&mut learner)?;
+    imitations(&mut learner)?;
     Ok(None)
+}
+
+/// Changes each position of a long label, a long list and a long history, and each bit of a value.
+fn long_histories(learner: &mut Learner) -> StageResult<()> {
+    const LENGTH: usize = 300;
+    let label = "a".repeat(LENGTH);
+    let values = [0; LENGTH];
+    let mut changed = Vec::new();
+    for index in 0..LENGTH {
+        let other_label = format!("{}b{}", &label[..index], &label[index + 1..]);
+        let mut other_values = values;
+        other_values[index] = 1 << (index % 31);
+        changed.push(vec![append(&other_label, &values)]);
+        changed.push(vec![append(&label, &other_values)]);
+    }
+    let original = [append(&label, &values)];
+    check_differences(
+        learner,
+        &original,
+        changed,
+        "they differ in one letter or one bit",
+    )?;
+
+    let round = [append("round", &[0]), json!("challenge")];
+    let original = Vec::from_iter(round.into_iter().cycle().take(60));
+    let changed = (0..original.len()).map(|index| {
+        let mut steps = original.clone();
+        steps[index] = append("round", &[1]);
+        steps
+    });
+    check_differences(learner, &original, changed, "they differ in one call")
+}
+
+/// Hides later messages in one list or one label. This works if its length is missing, or is cut to
+/// one byte. The stage guesses the rest of the encoding: a tag, the label's length, the label, and
+/// the number of values.
+fn imitations(learner: &mut Learner) -> StageResult<()> {
+    // With records of this size, each imitation adds a multiple of 256 to a length.
+    const RECORD_BYTES: usize = 64;
+    const RECORDS: usize = 16;
+    let tags = (0..4).chain(b'A'..=b'Z').chain(b'a'..=b'w');
+
+    for (length_bytes, count_bytes) in [
+        (1, 0),
+        (4, 0),
+        (8, 0),
+        (1, 1),
+        (4, 1),
+        (8, 1),
+        (1, 4),
+        (1, 8),
+    ] {
+        let label = "b".repeat(RECORD_BYTES - 1 - length_bytes - count_bytes);
+        let mut original = vec![append("a", &[])];
+        original.resize(1 + RECORDS, append(&label, &[]));
+
+        let count = vec![0; count_bytes];
+        let big_endian = &(label.len() as u64).to_be_bytes()[8 - length_bytes..];
+        let little_endian = &(label.len() as u64).to_le_bytes()[..length_bytes];
+        let mut changed = Vec::new();
+        for tag in tags.clone() {
+            for length in [big_endian, little_endian] {
+                let head = [&[tag], length, label.as_bytes()].concat();
+                if count_bytes <= 1 {
+                    let bytes = [&head[..], &count].concat().repeat(RECORDS);
+                    let (values, _) = bytes.as_chunks::<4>();
+                    let values = Vec::from_iter(values.iter().copied().map(u32::from_be_bytes));
+                    changed.push(vec![append("a", &values)]);
+                } else {
+                    let bytes = [&count[..], &head].concat().repeat(RECORDS);
+                    let text = format!("a{}", String::from_utf8_lossy(&bytes));
+                    changed.push(vec![append(&text, &[])]);
+                }
+            }
+        }
+        changed.dedup();
+        let remark =
+            "one long message imitates several short ones. Is a length missing, or only one byte?";
+        check_differences(learner, &original, changed, remark)?;
+    }
+    Ok(())
+}
+
+/// Checks that none of the `changed` histories leads to the same challenge as `original`.
+fn check_differences(
+    learner: &mut Learner,
+    original: &[Value],
+    changed: impl IntoIterator<Item = Vec<Value>>,
+    remark: &str,
+) -> StageResult<()> {
+    let first = challenge_after(learner, original.to_vec())?;
+    let expected = format!(
+        "another last challenge than for {:.300} ...",
+        learner.request.to_string()
+    );
+    for steps in changed {
+        if challenge_after(learner, steps)? == first {
+            let got = format!("{first:?} for both; {remark}");
+            return Err(learner.fail(&expected, &got, &TRANSCRIPT));
+        }
+    }
+    Ok(())
+}
+
+fn challenge_after(learner: &mut Learner, mut steps: Vec<Value>) -> StageResult<F> {
+    steps.push(json!("challenge"));
+    let challenges: Vec<F> = learner.ask(json!({"transcript": steps}))?;
+    Ok(challenges.last().copied().unwrap_or(F::ZERO))
+}
+
+/// Checks that the challenges, which are more than 100, reach the upper half of the field.
+fn check_size(learner: &Learner, seen: &HashMap<F, Value>) -> StageResult<()> {
+    let largest = seen.keys().map(|x| x.number()).max().unwrap_or(0);
+    if u64::from(largest) > PRIME / 2 {
+        return Ok(());
+    }
+    let got = format!(
+        "{} challenges, of which the largest is {largest}",
+        seen.len()
+    );
+    Err(learner.fail("challenges from the whole field", &got, &ALL_BITS))
+}
+
+fn append(label: &str, values: &[u32]) -> Value {
+    json!({"append": [label, values]})
 }
 
 /// Returns different lists of steps that a careless encoding confuses.
 fn histories() -> Vec<Vec<Value>> {
-    let append = |label: &str, values: &[u32]| json!({"append": [label, values]});
     let one = append("a", &[1]);
     let two = append("a", &[2]);
     let challenge = json!("challenge");
@@ -190,6 +320,9 @@ fn histories() -> Vec<Vec<Value>> {
     histories.extend(labels.map(|label| vec![append(label, &[])]));
     histories.extend([vec![append("b", &[1])], vec![append("a1", &[2])]]);
 
+    // These labels become "a" if they are trimmed, padded, or cut to one byte for each character.
+    histories.extend(["a ", " a", "a\0", "š"].map(|label| vec![append(label, &[])]));
+
     // A label can imitate what lies between two labels: the length of an empty list, and a
     // separator or a tag.
     let mut separators = Vec::from(["[]", ":;", "=;"].map(String::from));
@@ -203,10 +336,31 @@ fn histories() -> Vec<Vec<Value>> {
     histories
 }
 
-/// Changes each number of a claim after the challenge is known, so that the equation holds.
 fn repair(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
+    // The prover chooses the length of the quotient, so it need not fit the polynomial.
+    for (length, quotient_length) in [(4, 3), (2, 9), (9, 1), (70, 69)] {
+        let mut claim = false_claim(&mut learner, length);
+        claim.quotient = Polynomial(learner.elements(quotient_length));
+        forge_each_number(&mut learner, &claim)?;
+    }
+
     let start = false_claim(&mut learner, 4);
+    let x = learner.ask(json!({"challenge": start}))?;
+    let mut seen = HashMap::from([(x, json!(start))]);
+    for claim in similar_claims(&start) {
+        let x: F = learner.ask(json!({"challenge": claim}))?;
+        if let Some(other) = seen.insert(x, json!(claim)) {
+            let expected = format!("another challenge than for {other}");
+            return Err(learner.fail(&expected, &format!("{x:?} for both"), &REPAIR));
+        }
+    }
+    check_size(&learner, &seen)?;
+    Ok(None)
+}
+
+/// Changes each number of a claim after the challenge is known, so that the equation holds.
+fn forge_each_number(learner: &mut Learner, start: &Evaluation) -> StageResult<()> {
     let x = learner.ask(json!({"challenge": start}))?;
     learner.expect(json!({"challenge": start}), x, &REPEATABLE)?;
 
@@ -236,16 +390,7 @@ fn repair(trial: &Trial) -> StageResult {
             return Err(learner.fail("a challenge that changes with each number", &got, &REPAIR));
         }
     }
-
-    let mut seen = HashMap::from([(x, json!(start))]);
-    for claim in similar_claims(&start) {
-        let x: F = learner.ask(json!({"challenge": claim}))?;
-        if let Some(other) = seen.insert(x, json!(claim)) {
-            let expected = format!("another challenge than for {other}");
-            return Err(learner.fail(&expected, &format!("{x:?} for both"), &REPAIR));
-        }
-    }
-    Ok(None)
+    Ok(())
 }
 
 /// Returns different claims that a careless challenge confuses with `start`. They are so many that
@@ -262,6 +407,12 @@ fn similar_claims(start: &Evaluation) -> Vec<Evaluation> {
     let mut claims = vec![moved, start.clone(), start.clone()];
     claims[1].polynomial = start.polynomial.clone() + divisor.clone();
     claims[2].quotient = start.quotient.clone() + divisor;
+
+    // The same coefficients, after one that is 0.
+    let mut shifted = [start.clone(), start.clone()];
+    shifted[0].polynomial.0.insert(0, F::ZERO);
+    shifted[1].quotient.0.insert(0, F::ZERO);
+    claims.extend(shifted);
 
     // Two numbers change, but keep their sum.
     for second in 0..numbers(&mut start.clone()).len() {
@@ -399,5 +550,14 @@ const REPAIR: Rule = Rule {
         question: "Which fields does `Evaluation::passes` read, and which of them does your transcript record?",
         idea: "Append the polynomial, the point, the value and the quotient as four messages. Then take the challenge, and keep all its bits.",
         solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "fn challenge(claim"),
+    },
+};
+
+const ALL_BITS: Rule = Rule {
+    why: "each bit that a challenge lacks halves the work of grinding.",
+    hint: Hint {
+        question: "What happens to the result of `hash` before you return it?",
+        idea: "Return the whole hash. Do not convert it to a smaller type, or take a remainder.",
+        ..TRANSCRIPT.hint
     },
 };

@@ -1,11 +1,11 @@
 //! The stages of FRI. Each forgery breaks only one check of the verifier.
 
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Learner;
 use super::given::field::F;
 use super::given::fri as ours;
-use super::given::hash::leaf;
 use super::given::messages::{Challenges, Proof};
 use super::given::polynomial::Polynomial;
 use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
@@ -49,7 +49,7 @@ pub(super) const LESSON: Lesson = Lesson {
     ],
 };
 
-/// The size of the first layer and the number of rounds, for each run.
+/// The size of the first layer and the number of rounds, for the runs before the random ones.
 const RUNS: [(usize, usize); 3] = [(8, 1), (16, 2), (64, 3)];
 
 fn fold(trial: &Trial) -> StageResult {
@@ -79,8 +79,7 @@ fn merkle(trial: &Trial) -> StageResult {
 
 fn prove(trial: &Trial) -> StageResult {
     let mut learner = Learner::start(trial)?;
-    for sizes in RUNS {
-        let run = Run::new(&mut learner, sizes);
+    for run in Run::all(trial, &mut learner) {
         let request = json!({"prove": [run.layers[0], run.challenges]});
         learner.expect(request, run.answer(&run.layers), &PROVE)?;
     }
@@ -106,6 +105,13 @@ fn paths(trial: &Trial) -> StageResult {
                 learner.refuses(run.request(&proof), &forgery, &PATHS)?;
             }
         }
+
+        let honest = json!(run.answer(&run.layers));
+        for (path, queries) in with_one_change("queries", &honest["queries"], change_number) {
+            let mut proof = honest.clone();
+            proof["queries"] = queries;
+            learner.refuses(run.request(&proof), &format!("{path} was changed"), &PATHS)?;
+        }
         Ok(())
     })
 }
@@ -119,17 +125,21 @@ fn degree(trial: &Trial) -> StageResult {
         } = &run.challenges;
 
         for (round, query) in run.checks() {
-            // The layers up to `round` come from changed values, and the later ones are honest. So
-            // only the fold between these two parts is wrong.
-            let mut values = run.layers[0].clone();
-            values[positions[query]] = learner.element();
-            let mut layers = ours::layers(&values, betas);
-            layers[round + 1..].clone_from_slice(&run.layers[round + 1..]);
+            let next = &run.layers[round + 1];
+            let index = positions[query] % next.len();
+            let partner = index ^ (next.len() / 2);
             let forgery = format!(
-                "in query {query}, the pair of layer {round} does not fold to the value in layer {}",
+                "in query {query}, the pair of layer {round} does not fold to value {index} of layer {}",
                 round + 1
             );
-            learner.refuses(run.request(&run.answer(&layers)), &forgery, &FOLDS)?;
+
+            // The fold gives a random value, the other value of the next pair, or the wrong sign.
+            for value in [learner.element(), next[partner], F::ZERO - next[index]] {
+                if value != next[index] {
+                    let proof = run.answer(&run.with_wrong_fold(round, index, value));
+                    learner.refuses(run.request(&proof), &forgery, &FOLDS)?;
+                }
+            }
         }
 
         let values = evaluate(learner.elements((1 << betas.len()) + 1), *size);
@@ -138,55 +148,91 @@ fn degree(trial: &Trial) -> StageResult {
         learner.refuses(run.request(&proof), forgery, &LAST)?;
 
         for index in 0..size >> betas.len() {
-            let mut proof = run.answer(&run.layers);
-            proof.last[index] = learner.element();
             let forgery = format!("last[{index}] differs from the other values");
-            learner.refuses(run.request(&proof), &forgery, &LAST)?;
+            // All folds are right, also those that lead to this value.
+            for value in [learner.element(), F::ZERO] {
+                let mut layers = run.with_wrong_fold(betas.len() - 1, index, value);
+                layers[betas.len()][index] = value;
+                learner.refuses(run.request(&run.answer(&layers)), &forgery, &LAST)?;
+            }
         }
         Ok(())
     })
 }
 
 fn shape(trial: &Trial) -> StageResult {
-    type Change = fn(&mut Proof);
-    let changes: [(&str, Change); 9] = [
-        ("the proof has no queries", |proof| proof.queries.clear()),
-        ("the last query is missing", |proof| {
-            drop(proof.queries.pop());
-        }),
-        ("a query has no rounds", |proof| proof.queries[1].clear()),
-        ("a query lacks its last round", |proof| {
-            drop(proof.queries[1].pop());
-        }),
-        ("the first root is missing", |proof| {
-            _ = proof.roots.remove(0);
-        }),
-        ("the proof has an extra root", |proof| {
-            proof.roots.push(F::ONE);
-        }),
-        ("`last` has only one value", |proof| proof.last.truncate(1)),
-        ("`last` is empty", |proof| proof.last.clear()),
-        (
-            "all paths are empty, so each tree has only one leaf",
-            |proof| {
-                let value = proof.last[0];
-                proof.roots.fill(leaf(value));
-                for opening in proof.queries.iter_mut().flatten().flatten() {
-                    opening.value = value;
-                    opening.path = Vec::new();
-                }
-            },
-        ),
-    ];
-
     for_each_run(trial, |learner, run| {
-        for (forgery, change) in changes {
-            let mut proof = run.answer(&run.layers);
-            change(&mut proof);
-            learner.refuses(run.request(&proof), forgery, &SHAPE)?;
+        let honest = json!(run.answer(&run.layers));
+        for (path, proof) in with_one_change("proof", &honest, change_length) {
+            learner.refuses(
+                run.request(&proof),
+                &format!("{path} has the wrong length"),
+                &SHAPE,
+            )?;
+        }
+
+        // If all values are equal, the paths of a tree of any size lead to its root.
+        let Challenges { size, betas, .. } = &run.challenges;
+        let value = learner.element();
+        let constant = ours::prove(&vec![value; *size], &run.challenges);
+        learner.accepts(run.request(&constant), &HONEST)?;
+        for round in 0..betas.len() {
+            let size = size >> round;
+            for leaves in [1, size / 2, size * 2] {
+                let layer = vec![value; leaves];
+                let opening = ours::open(&layer, 0);
+                let mut proof = constant.clone();
+                proof.roots[round] = ours::root(&layer);
+                for pairs in &mut proof.queries {
+                    pairs[round].fill(opening.clone());
+                }
+
+                let forgery =
+                    format!("the tree of round {round} has the size {leaves}, not {size}");
+                learner.refuses(run.request(&proof), &forgery, &SHAPE)?;
+            }
         }
         Ok(())
     })
+}
+
+/// Applies `change` to each part of `whole` in turn. Returns each result with the path of the part.
+fn with_one_change(
+    path: &str,
+    whole: &Value,
+    change: fn(&Value) -> Vec<Value>,
+) -> Vec<(String, Value)> {
+    let mut results = Vec::from_iter(change(whole).into_iter().map(|new| (path.to_owned(), new)));
+    for (name, field) in whole.as_object().into_iter().flatten() {
+        for (path, new) in with_one_change(&format!("{path}.{name}"), field, change) {
+            let mut copy = whole.clone();
+            copy[name] = new;
+            results.push((path, copy));
+        }
+    }
+    for (index, item) in whole.as_array().into_iter().flatten().enumerate() {
+        for (path, new) in with_one_change(&format!("{path}[{index}]"), item, change) {
+            let mut copy = whole.clone();
+            copy[index] = new;
+            results.push((path, copy));
+        }
+    }
+    results
+}
+
+fn change_number(part: &Value) -> Vec<Value> {
+    Vec::from_iter(part.as_u64().map(|number| json!(F::new(number + 1))))
+}
+
+/// Returns an empty, a shorter and a longer list. A pair of openings has a fixed length.
+fn change_length(part: &Value) -> Vec<Value> {
+    match part.as_array().map(Vec::as_slice) {
+        Some(items @ [shorter @ .., last]) if !last.is_object() => {
+            let longer = items.iter().chain([last]).cloned().collect();
+            vec![json!([]), json!(shorter), longer]
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// The challenges of a verifier, and the layers of an honest prover.
@@ -196,6 +242,12 @@ struct Run {
 }
 
 impl Run {
+    fn all(trial: &Trial, learner: &mut Learner) -> Vec<Self> {
+        let mut runs = Vec::from(RUNS.map(|sizes| Self::new(learner, sizes)));
+        runs.extend(trial.seeds(3).map(|_| Self::random(learner)));
+        runs
+    }
+
     fn new(learner: &mut Learner, (size, rounds): (usize, usize)) -> Self {
         // The three queries do not meet in any layer, and the second lies in the upper halves.
         let last = size >> rounds;
@@ -213,6 +265,31 @@ impl Run {
         }
     }
 
+    /// Returns a run with random sizes and positions. The last query repeats the first one.
+    fn random(learner: &mut Learner) -> Self {
+        let rounds = 1 + learner.index(4);
+        let size = 2 << (rounds + learner.index(2));
+        let mut positions = Vec::from_iter((0..4).map(|_| learner.index(size)));
+        positions.push(positions[0]);
+
+        let mut run = Self::new(learner, (size, rounds));
+        run.challenges.positions = positions;
+        run
+    }
+
+    /// Returns layers in which only one fold is wrong: that of `round` gives `value` at `index`.
+    fn with_wrong_fold(&self, round: usize, index: usize, value: F) -> Vec<Vec<F>> {
+        let next = &self.layers[round + 1];
+        let mut layers = self.layers.clone();
+        // A number that is added to both values of a pair is also added to their fold.
+        for layer in &mut layers[..=round] {
+            for source in layer[index..].iter_mut().step_by(next.len()) {
+                *source = *source + value - next[index];
+            }
+        }
+        layers
+    }
+
     /// Returns each combination of a round and a query.
     fn checks(&self) -> impl Iterator<Item = (usize, usize)> {
         let queries = self.challenges.positions.len();
@@ -223,7 +300,7 @@ impl Run {
         ours::answer(layers, &self.challenges.positions)
     }
 
-    fn request(&self, proof: &Proof) -> Value {
+    fn request(&self, proof: &impl Serialize) -> Value {
         json!({"verify_degree": [self.challenges, proof]})
     }
 }
@@ -234,8 +311,7 @@ fn for_each_run(
     attack: impl Fn(&mut Learner, &Run) -> StageResult<()>,
 ) -> StageResult {
     let mut learner = Learner::start(trial)?;
-    for sizes in RUNS {
-        let run = Run::new(&mut learner, sizes);
+    for run in Run::all(trial, &mut learner) {
         learner.accepts(run.request(&run.answer(&run.layers)), &HONEST)?;
         attack(&mut learner, &run)?;
     }

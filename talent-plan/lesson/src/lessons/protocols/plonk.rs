@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Learner;
 use super::given::field::F;
-use super::given::messages::{Openings, Quotients, Wiring};
+use super::given::messages::{Openings, Quotients, SHIFTS, Wiring};
 use super::given::plonk as ours;
 use super::given::polynomial::Polynomial;
 use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
@@ -44,6 +44,11 @@ pub(super) const LESSON: Lesson = Lesson {
             name: "zeros",
             title: "the verifier refuses a product of zeros",
             run: zeros,
+        },
+        Stage {
+            name: "model",
+            title: "the verifier refuses errors that cancel out",
+            run: model,
         },
     ],
 };
@@ -163,6 +168,56 @@ fn zeros(trial: &Trial) -> StageResult {
         learner.refuses(request, "Z begins with 2 instead of 1", &START)?;
     }
     Ok(None)
+}
+
+/// Sends random openings, in which each equation holds or is wrong by a chosen amount.
+fn model(trial: &Trial) -> StageResult {
+    let mut learner = Learner::start(trial)?;
+    for _ in trial.seeds(40) {
+        let error = learner.element();
+        let errors = [F::ZERO, error, F::ZERO - error];
+        for start_error in errors {
+            for step_error in errors {
+                let openings = openings(&mut learner, start_error, step_error);
+                let request = json!({"verify_wiring": openings});
+                if start_error != F::ZERO {
+                    learner.refuses(request, "the equation for `start` does not hold", &START)?;
+                } else if step_error != F::ZERO {
+                    learner.refuses(request, "the equation for `step` does not hold", &STEP)?;
+                } else {
+                    learner.expect(request, true, &STEP)?;
+                }
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Returns openings for which the two sides of each equation differ by its error.
+fn openings(learner: &mut Learner, start_error: F, step_error: F) -> Openings {
+    let rows = 2 << learner.index(10);
+    let [beta, gamma, x] = [(); 3].map(|()| learner.element());
+    let mut opening = |()| [F::ZERO, F::ONE, learner.element()][learner.index(3)];
+    let values = [(); 3].map(&mut opening);
+    let targets = [(); 3].map(&mut opening);
+    let [z, step] = [(); 2].map(&mut opening);
+
+    let factor = |column: usize, label| values[column] + beta * label + gamma;
+    let own: F = (0..3).map(|i| factor(i, SHIFTS[i] * x)).product();
+    let target: F = (0..3).map(|i| factor(i, targets[i])).product();
+    let vanishing = x.pow(rows as u64) - F::ONE;
+    Openings {
+        rows,
+        beta,
+        gamma,
+        x,
+        values,
+        targets,
+        z,
+        z_next: (z * own - step * vanishing - step_error) / target,
+        start: (z - F::ONE - start_error) / (x - F::ONE),
+        step,
+    }
 }
 
 /// Returns random copy constraints. The first cell of each column has a copy.

@@ -12,7 +12,7 @@ use simulation::Random;
 use super::Lab;
 use super::answer::Role;
 use super::model::{Entry, Log, Model, OWN_ID, number, state};
-use super::script::{ELECTION_MS, HEARTBEAT_MS, Vote, acknowledgement, last_index, vote};
+use super::script::{ELECTION_MS, HEARTBEAT_MS, Vote, acknowledgement, last_index, refusal, vote};
 use crate::{StageResult, Stop, Trial};
 
 /// The sizes of the cluster, one for each seed.
@@ -393,8 +393,4 @@ impl<'a> Peers<'a> {
 
 fn vote_request(term: u64, last: u64, last_term: u64) -> Value {
     json!({"type": "RequestVote", "term": term, "lastLogIndex": last, "lastLogTerm": last_term})
-}
-
-fn refusal(term: u64, hint: u64) -> Value {
-    json!({"type": "AppendEntriesReply", "term": term, "success": false, "matchIndex": hint})
 }

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use simulation::Random;
 
 use super::answer::Outgoing;
-use super::script::{HEARTBEAT_MS, Script, acknowledgement, last_index};
+use super::model::number;
+use super::script::{HEARTBEAT_MS, Script, acknowledgement, last_index, refusal};
 use super::{Lab, SNAPSHOT_THRESHOLD, rules};
 use crate::{StageResult, Trial};
 
@@ -27,11 +28,13 @@ pub(super) fn run(trial: &Trial, lab: Lab) -> StageResult {
         }
         let mut store = Store {
             server: Script::start_with(trial, start)?,
+            absent: (lab == Lab::StoreWithSnapshots).then_some(3),
             random: Random::new(seed),
             values: BTreeMap::new(),
             requests: Vec::new(),
             waiting: Vec::new(),
             messages: VecDeque::new(),
+            confirmed: 0,
         };
 
         store.server.elect()?;
@@ -51,6 +54,8 @@ struct Request {
 /// The learner's server, and the values that it must have.
 struct Store<'a> {
     server: Script<'a>,
+    /// In lab 3B, this follower misses all messages until it becomes the leader.
+    absent: Option<u64>,
     random: Random,
     values: BTreeMap<&'static str, i64>,
     requests: Vec<Request>,
@@ -58,6 +63,8 @@ struct Store<'a> {
     waiting: Vec<Request>,
     /// The messages that the followers have not confirmed yet.
     messages: VecDeque<Outgoing>,
+    /// The highest index that a follower has confirmed.
+    confirmed: u64,
 }
 
 impl Store<'_> {
@@ -78,7 +85,8 @@ impl Store<'_> {
             self.send(&copy)?;
         }
 
-        if self.random.chance(100) {
+        let crashes = self.random.chance(100);
+        if crashes {
             let confirmed = self.random.below(8) as usize;
             self.confirm(confirmed)?;
             self.restart()?;
@@ -87,8 +95,53 @@ impl Store<'_> {
 
         // A server that reads without its log may wait for messages of its own design.
         self.waiting.retain(|request| request.command[0] != "get");
-        let unanswered = self.waiting.first();
-        unanswered.map_or(Ok(()), |request| self.expect_result(request, None))
+        if let Some(request) = self.waiting.first() {
+            return self.expect_result(request, None);
+        }
+
+        match self.absent {
+            Some(follower) if crashes || self.random.chance(50) => self.hand_over(follower),
+            _ => Ok(()),
+        }
+    }
+
+    /// Collects what the leader sends to an empty follower. A new process with an empty disk gets
+    /// these messages, and becomes the leader.
+    fn hand_over(&mut self, follower: u64) -> StageResult<()> {
+        let mut accepted = Vec::new();
+        let mut matched = 0;
+        for _ in 0..MOST_MESSAGES {
+            if matched >= self.confirmed {
+                break;
+            }
+            let Some(message) = self.server.next_message(|sent| sent.to == follower)? else {
+                continue;
+            };
+
+            let mut reply = refusal(self.server.answer.term, matched);
+            if message["type"] == "InstallSnapshot" || number(&message["prevLogIndex"]) <= matched {
+                matched = last_index(&message);
+                reply = acknowledgement(&message["term"], matched);
+                accepted.push(message);
+            }
+            self.server.receive(follower, &reply)?;
+        }
+        self.server.expect(
+            matched >= self.confirmed,
+            &format!(
+                "a snapshot and entries up to {} for server {follower}",
+                self.confirmed
+            ),
+            &format!("only up to {matched}"),
+            &rules::CATCH_UP,
+        )?;
+
+        self.server.disk.clear();
+        self.server.restart()?;
+        for message in &accepted {
+            self.server.receive(2, message)?;
+        }
+        self.server.elect()
     }
 
     /// Chooses the next request of a client, and executes it on the map.
@@ -146,6 +199,7 @@ impl Store<'_> {
         let end = self.server.now + 10 * HEARTBEAT_MS;
         for _ in 0..count {
             if let Some(Outgoing { to, message }) = self.messages.pop_front() {
+                self.confirmed = self.confirmed.max(last_index(&message));
                 let reply = acknowledgement(&message["term"], last_index(&message));
                 self.server.receive(to, &reply)?;
             } else if self.waiting.is_empty() || self.server.now > end {
@@ -160,6 +214,7 @@ impl Store<'_> {
 
     fn check_answer(&mut self) -> StageResult<()> {
         self.messages.extend(self.server.sent.iter().cloned());
+        self.messages.retain(|sent| Some(sent.to) != self.absent);
         for reply in &self.server.answer.reply {
             let is_answered = |request: &Request| {
                 request.client == reply.client && request.number == reply.number

@@ -319,6 +319,10 @@ pub(super) fn acknowledgement(term: &Value, matched: u64) -> Value {
     json!({"type": "AppendEntriesReply", "term": term, "success": true, "matchIndex": matched})
 }
 
+pub(super) fn refusal(term: u64, hint: u64) -> Value {
+    json!({"type": "AppendEntriesReply", "term": term, "success": false, "matchIndex": hint})
+}
+
 /// Returns the index of the last entry in an `AppendEntries` or an `InstallSnapshot`.
 pub(super) fn last_index(message: &Value) -> u64 {
     if message["type"] == "InstallSnapshot" {

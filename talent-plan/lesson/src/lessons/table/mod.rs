@@ -24,7 +24,7 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
         Stage {
             name: "index",
             title: "an index on a number",
-            run: |trial| Session::run(trial, &INDEX),
+            run: |trial| Session::run(trial, &INDEX).and_then(|_| Session::run(trial, &MANY_ROWS)),
         },
         Stage {
             name: "unique",
@@ -78,8 +78,42 @@ const INDEX: Workload = Workload {
     ..ROWS
 };
 
+/// Fills one table with rows of few ages, and then selects all of them.
+const MANY_ROWS: Workload = Workload {
+    statement: |random, number| {
+        let table = TABLES[0];
+        let between = match number {
+            0..130 => {
+                let row = Row {
+                    id: random.number() as i64,
+                    email: Some(format!("user{number}")),
+                    age: pick(random, &NUMBERS[..6]),
+                };
+                return Statement::Insert { table, row };
+            }
+            130 => Between::Id(i64::MIN, i64::MAX),
+            _ => Between::Age(i64::MIN, i64::MAX),
+        };
+        Statement::Select { table, between }
+    },
+    length: 132,
+    ..INDEX
+};
+
 const UNIQUE: Workload = Workload {
-    statement: |random, _| {
+    statement: |random, number| {
+        // Each email is stored once, before random statements use up the ids.
+        if let Some(email) = EMAILS.get(number) {
+            let row = Row {
+                id: 1000 + number as i64,
+                email: Some((*email).into()),
+                age: 0,
+            };
+            return Statement::Insert {
+                table: TABLES[1],
+                row,
+            };
+        }
         let email = email(random, EMAILS);
         insert_or_select(random, 3, email)
     },
@@ -106,8 +140,8 @@ const CONFLICTS: Workload = Workload {
     ..UNIQUE
 };
 
-/// Two tables share the store.
-const TABLES: [i64; 2] = [7, 300];
+/// Two tables share the store. The lowest 32 bits of their ids are equal.
+const TABLES: [i64; 2] = [7, (1 << 32) + 7];
 
 /// Ids and ages. The encodings of 255, -1 and `i64::MAX` end with 0xff, which tests the end of a
 /// scan.
@@ -140,6 +174,8 @@ const EMAILS: &[&str] = &[
     "b",
     "bob@mail.example",
     "bob@mail.example.org",
+    " al ",
+    "a.name.that.is.longer.than.eight.groups.of.eight.bytes@mail.example.org",
 ];
 
 fn pick<T: Copy>(random: &mut Random, choices: &[T]) -> T {
@@ -182,14 +218,17 @@ fn any_statement(random: &mut Random, tables: [i64; 2], ids: &[i64], emails: &[&
 }
 
 fn between(random: &mut Random, columns: u64, numbers: &[i64], emails: &[&str]) -> Between {
-    let a = pick(random, numbers);
-    let b = pick(random, numbers);
-    let x = pick(random, emails);
-    let y = pick(random, emails);
+    let mut numbers = [pick(random, numbers), pick(random, numbers)];
+    let mut emails = [pick(random, emails), pick(random, emails)];
+    // A few ranges end before they begin.
+    if random.chance(800) {
+        numbers.sort_unstable();
+        emails.sort_unstable();
+    }
     match random.below(columns) {
-        0 => Between::Id(a.min(b), a.max(b)),
-        1 => Between::Age(a.min(b), a.max(b)),
-        _ => Between::Email(x.min(y).into(), x.max(y).into()),
+        0 => Between::Id(numbers[0], numbers[1]),
+        1 => Between::Age(numbers[0], numbers[1]),
+        _ => Between::Email(emails[0].into(), emails[1].into()),
     }
 }
 

@@ -1,21 +1,23 @@
 //! Gives statements to the learner's program, serves its calls, and compares with the model.
 
+use std::collections::HashSet;
+use std::mem::discriminant;
+
 use serde_json::{Value, json};
 use simulation::Random;
 
-use super::model::{Statement, Tables, index_prefix};
+use super::model::{Row, Statement, Tables, index_prefix};
 use super::store::{Call, Store, differences, show};
-use super::{NARROW_SCAN, NUMBERS, ONE_TRANSACTION, TABLES, Workload};
+use super::{NARROW_SCAN, NUMBERS, ONE_TRANSACTION, TABLES, Workload, pick};
 use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 
 /// The maximum number of calls for one statement.
-const MAX_CALLS: usize = 1000;
+const MAX_CALLS: usize = 5000;
 /// The maximum number of random statements that another client runs during one statement.
 const MAX_RIVALS: usize = 6;
-/// With another client, this many statements at the end of a stage meet a series of conflicts.
-const CONTENDED: usize = 15;
-/// The length of such a series. It exceeds the usual limits on attempts.
-const CONFLICTS_IN_SERIES: usize = 12;
+/// With another client, one statement of each kind meets this many conflicts in a row. The number
+/// exceeds the usual limits on attempts.
+const CONFLICTS_IN_SERIES: usize = 130;
 
 pub(super) struct Session<'a> {
     workload: &'a Workload,
@@ -31,23 +33,38 @@ pub(super) struct Session<'a> {
 impl<'a> Session<'a> {
     /// Runs all statements of the workload.
     pub(super) fn run(trial: &Trial, workload: &'a Workload) -> StageResult {
+        for seed in trial.seeds(if workload.has_rival { 2 } else { 1 }) {
+            Self::run_with_seed(trial, workload, seed)?;
+        }
+        Ok(None)
+    }
+
+    fn run_with_seed(trial: &Trial, workload: &'a Workload, seed: u64) -> StageResult<()> {
         let mut session = Self {
             workload,
             program: JsonLines::start(trial, "table")?,
             replay: format!("{} < table.jsonl | tail", trial.program),
-            random: Random::new(1),
+            random: Random::new(seed),
             tables: Tables::default(),
             store: Store::default(),
             timeline: Vec::new(),
         };
 
+        let mut contended = HashSet::new();
         for number in 0..workload.length {
             let statement = (workload.statement)(&mut session.random, number);
-            let is_contended = workload.has_rival && number + CONTENDED >= workload.length;
+            let mut after = session.tables.clone();
+            after.execute(&statement);
+
+            // A long series is hard to read, so it comes late.
+            let is_contended = workload.has_rival
+                && number > workload.length / 2
+                && after != session.tables
+                && contended.insert(discriminant(&statement));
             let conflicts = if is_contended { CONFLICTS_IN_SERIES } else { 0 };
             session.statement(&statement, conflicts)?;
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Checks that the statement takes effect at one moment: at its commit if it changes the store,
@@ -58,7 +75,8 @@ impl<'a> Session<'a> {
         self.timeline = vec![statement.to_line()];
         let mut allowed = Vec::new();
         let mut has_written = false;
-        let mut rivals = 0;
+        // A random statement could end a series of conflicts early.
+        let mut rivals = if conflicts > 0 { MAX_RIVALS } else { 0 };
         let mut scan_limit = 1;
 
         for _ in 0..MAX_CALLS {
@@ -90,8 +108,8 @@ impl<'a> Session<'a> {
                 conflicts -= 1;
                 let line = "ANOTHER CLIENT changes the same keys, and changes them back";
                 self.timeline.push(line.into());
-            } else if is_commit && self.workload.has_rival && self.random.chance(250) {
-                self.take_email(statement);
+            } else if is_commit && self.workload.has_rival && self.random.chance(400) {
+                self.interfere(statement);
             }
 
             let before = is_commit.then(|| self.store.committed.clone());
@@ -128,14 +146,30 @@ impl<'a> Session<'a> {
         Ok(reply)
     }
 
-    /// Lets another client give the email of `statement` to another row, if it is free.
-    fn take_email(&mut self, statement: &Statement) {
-        if let Statement::Insert { table, row } | Statement::Update { table, row } = statement {
-            let mut row = row.clone();
+    /// Lets another client change or delete the row of `statement`, or take its email.
+    fn interfere(&mut self, statement: &Statement) {
+        let (table, mut row) = match *statement {
+            Statement::Insert { table, ref row } | Statement::Update { table, ref row } => {
+                (table, row.clone())
+            }
+            Statement::Delete { table, id } => (
+                table,
+                Row {
+                    id,
+                    email: None,
+                    age: 0,
+                },
+            ),
+            Statement::Select { .. } => return,
+        };
+
+        match self.random.below(4) {
+            0 => return self.rival(&Statement::Delete { table, id: row.id }),
+            1 => row.age = pick(&mut self.random, NUMBERS),
             // Take the first id, or the second if the statement itself uses the first.
-            row.id = NUMBERS[usize::from(row.id == NUMBERS[0])];
-            self.rival(&Statement::Update { table: *table, row });
+            _ => row.id = NUMBERS[usize::from(row.id == NUMBERS[0])],
         }
+        self.rival(&Statement::Update { table, row });
     }
 
     /// Lets another client run a statement. The timeline shows it only if it changes a table.

@@ -52,8 +52,11 @@ pub(super) const STATEMENT: Statement = Statement {
 };
 
 fn declare(example: &mut Example) {
+    let secrets: [Element; 4] = std::array::from_fn(|index| {
+        example.value(Kind::Fact, &format!("secret {index}"), large(index))
+    });
     let mut accounts: [Account; 4] = std::array::from_fn(|index| Account {
-        owner: poseidon(&[large(index)]),
+        owner: poseidon(&[secrets[index]]),
         balance: example.value(
             Kind::Fact,
             &format!("balance {index}"),
@@ -67,7 +70,7 @@ fn declare(example: &mut Example) {
     let (index, root_with) = declare_path(example, "sender", 1, &accounts, &OWNER);
     let old_root = example.value(Kind::Result, "old_root", root_of(&accounts));
     let mut sender = Account {
-        owner: poseidon(&[example.private("secret", large(index))]),
+        owner: poseidon(&[example.private("secret", secrets[index])]),
         balance: example.private("sender_balance", accounts[index].balance),
         nonce: example.private("sender_nonce", accounts[index].nonce),
     };
@@ -77,6 +80,17 @@ fn declare(example: &mut Example) {
     example.require(&OVERDRAFT, sender.balance.fits(32));
     let middle_root = root_with(sender);
     accounts[index] = sender;
+
+    // An attacker may hash the new leaf with the same siblings, but with other bits.
+    let flipped = example
+        .value(Kind::Fact, "flipped bits of the debit", 0)
+        .low();
+    if flipped & 1 != 0 {
+        accounts.swap(index, index ^ 1);
+    }
+    if flipped & 2 != 0 {
+        accounts.rotate_left(2);
+    }
 
     // The receiver's path belongs to the tree after the debit, so an account can pay to itself.
     let (index, root_with) = declare_path(example, "receiver", 2, &accounts, &RECEIVER);
@@ -162,6 +176,18 @@ const OWNER: Rule = Rule {
             "Eve claims that the sender has 1000 coins.",
             &[("sender_balance", 1000)],
         ),
+        (
+            "Eve claims that the sender's account is empty, and pays nothing.",
+            &[("sender_balance", 0), ("amount", 0)],
+        ),
+        (
+            "Eve sends from account 0, with the data of account 1.",
+            &[("sender", 0), ("source of sender", 1)],
+        ),
+        (
+            "Eve sends from account 3, with the data of account 1.",
+            &[("sender", 3), ("source of sender", 1)],
+        ),
         ("Eve uses an earlier nonce.", &[("sender_nonce", 4)]),
         (
             "Eve sends from account 5, which does not exist.",
@@ -200,6 +226,26 @@ const RECEIVER: Rule = Rule {
             &[("receiver_owner", 666)],
         ),
         (
+            "Eve pays nothing, and takes over the receiver's account.",
+            &[("amount", 0), ("receiver_owner", 666)],
+        ),
+        (
+            "Eve claims that the receiver's account is unused.",
+            &[
+                ("receiver_owner", 0),
+                ("receiver_balance", 0),
+                ("receiver_nonce", 0),
+            ],
+        ),
+        (
+            "Eve's debit swaps the accounts 0 and 1.",
+            &[("sender", 0), ("flipped bits of the debit", 1)],
+        ),
+        (
+            "Eve's debit swaps the halves of the tree.",
+            &[("sender", 3), ("flipped bits of the debit", 2)],
+        ),
+        (
             "Eve pays to account 6, which does not exist.",
             &[("receiver", 6)],
         ),
@@ -220,7 +266,13 @@ const RECEIVER: Rule = Rule {
 const NEW_ROOT: Rule = Rule {
     formula: "`new_root` must be the root after the receiver's balance has grown by `amount`. Its nonce stays.",
     danger: "Otherwise the prover can choose all accounts.",
-    honest: &[("The amount is 0.", &[("amount", 0)])],
+    honest: &[
+        ("The amount is 0.", &[("amount", 0)]),
+        (
+            "Both accounts have made 2^32 payments.",
+            &[("nonce 1", MAX + 1), ("nonce 2", MAX + 1)],
+        ),
+    ],
     attacks: &[],
     question: "Which values do the receiver's old and new leaf share?",
     idea: "Follow the receiver's path again, with the same siblings and bits, but with the new balance.",
@@ -234,7 +286,14 @@ const AMOUNT: Rule = Rule {
         "The sender pays the largest amount.",
         &[("amount", MAX), ("balance 1", MAX), ("balance 2", 0)],
     )],
-    attacks: &[("Eve pays -2 coins.", &[("amount", -2)])],
+    attacks: &[
+        ("Eve pays -2 coins.", &[("amount", -2)]),
+        ("Eve pays -1 coin.", &[("amount", -1)]),
+        (
+            "Eve pays -1 coin to herself.",
+            &[("amount", -1), ("receiver", 1)],
+        ),
+    ],
     question: "What happens to both balances if the amount is the prime minus 2?",
     idea: "Split the amount into 32 bits.",
     code: MAIN,
@@ -250,7 +309,13 @@ const OVERDRAFT: Rule = Rule {
             &[("amount", 0), ("balance 1", MAX)],
         ),
     ],
-    attacks: &[("Eve has 9 coins, and pays 10.", &[("amount", 10)])],
+    attacks: &[
+        ("Eve has 9 coins, and pays 10.", &[("amount", 10)]),
+        (
+            "Eve has 9 coins, and pays 10 to herself.",
+            &[("amount", 10), ("receiver", 1)],
+        ),
+    ],
     question: "What is 9 - 10 in the field?",
     idea: "Split the sender's new balance into 32 bits. A negative number does not fit.",
     code: UPDATE,

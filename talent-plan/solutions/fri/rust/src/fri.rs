@@ -110,7 +110,7 @@ fn check_query(challenges: &Challenges, proof: &Proof, query: usize) -> bool {
             return false;
         }
 
-        // The result of the previous round must be one of the two opened values.
+        // The result of the previous round must be the opened value at `position % size`.
         if folded.is_some_and(|folded| folded != values[position % size / half]) {
             return false;
         }
