@@ -291,7 +291,7 @@ fn lessons_work_without_the_clone() {
     assert_eq!(page, read_page("project-1.md"));
 
     expect(&store, "--lesson 1", 1, "FAILED");
-    expect(&store, "hint 3", 0, "kvs 0.1.0");
+    expect(&store, "hint 3", 0, "CARGO_PKG_VERSION");
     expect(&store, "list", 0, "next lesson is 1:");
     expect(home.path(), "repair raft-1", 2, "needs a clone");
 }
