@@ -321,7 +321,8 @@ fn histories() -> Vec<Vec<Value>> {
     histories.extend([vec![append("b", &[1])], vec![append("a1", &[2])]]);
 
     // These labels become "a" if they are trimmed, padded, or cut to one byte for each character.
-    histories.extend(["a ", " a", "a\0", "š"].map(|label| vec![append(label, &[])]));
+    histories
+        .extend(["a ", " a", "a\0", "\u{161}", "\u{261}"].map(|label| vec![append(label, &[])]));
 
     // A label can imitate what lies between two labels: the length of an empty list, and a
     // separator or a tag.
