@@ -44,6 +44,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 run: replication::slow_disk,
             },
             Stage {
+                name: "full-disk",
+                title: "a node cannot save an entry",
+                run: replication::full_disk,
+            },
+            Stage {
                 name: "cut-off",
                 title: "the leader is cut off from the others",
                 run: replication::cut_off,

@@ -19,6 +19,8 @@ pub(super) enum Cut {
     Both(Id),
     /// The process can send, but receives only so many more pieces. A small reply is one piece.
     Incoming { id: Id, pieces: usize },
+    /// The process can send, but a connection is closed when it has bytes for the process.
+    Closing(Id),
 }
 
 #[derive(Default)]
@@ -123,6 +125,9 @@ impl Shared {
             thread::Builder::new().spawn(move || {
                 let mut piece = vec![0; 1 << 16];
                 while let Ok(length @ 1..) = source.read(&mut piece) {
+                    if shared.state().cut == Some(Cut::Closing(to)) {
+                        return sink.shutdown(Shutdown::Both);
+                    }
                     shared.wait_for_passage(from, to);
                     sink.write_all(&piece[..length])?;
                 }

@@ -96,6 +96,22 @@ impl<'a> Cluster<'a> {
         self.note(&format!("{} is killed with kill -9", name(id)));
     }
 
+    /// Restarts a node with a disk that refuses to make a file larger than `bytes`.
+    pub(super) fn limit_disk(&mut self, id: Id, bytes: u64) -> StageResult<()> {
+        // If the signal is ignored, the write fails instead of killing the process.
+        let program = &self.trial.program;
+        let mut shell = program.with_environment(Command::new("sh"));
+        shell.args(["-c", &format!("trap '' XFSZ; exec {program} \"$@\""), "sh"]);
+        self.kill(id);
+        self.start_with(id, shell)?;
+
+        self.note(&format!(
+            "the files of {} cannot exceed {bytes} bytes",
+            name(id)
+        ));
+        Ok(self.running[&id].limit_file_size(bytes)?)
+    }
+
     /// Kills all running processes, and then starts them again.
     pub(super) fn restart_all(&mut self) -> StageResult<()> {
         let ids = Vec::from_iter(self.running.keys().copied());
@@ -109,6 +125,7 @@ impl<'a> Cluster<'a> {
         self.network.set_cut(Some(cut));
         self.note(&match cut {
             Cut::Both(id) => format!("{} is cut off from the other processes", name(id)),
+            Cut::Closing(id) => format!("the connections of {} close before a reply", name(id)),
             Cut::Incoming { id, pieces } => {
                 format!(
                     "{} can send, but gets {pieces} more messages from the nodes",

@@ -158,6 +158,29 @@ pub(super) fn slow_disk(trial: &Trial) -> StageResult {
     Ok(None)
 }
 
+const FULL_DISK: Rule = Rule {
+    why: "a node must not confirm an entry that it could not save.",
+    hint: Hint {
+        question: "What does your node do with the messages of an answer whose write has failed?",
+        idea: "Return the error from `run`, which ends the node. Raft believes that the entry is on the disk, so it must not get another event.",
+        ..SLOW_DISK.hint
+    },
+};
+
+pub(super) fn full_disk(trial: &Trial) -> StageResult {
+    let cluster = &mut Cluster::new(trial, &FULL_DISK)?;
+    let leader = cluster.leader()?;
+    let [full, dead] = others(leader);
+    cluster.limit_disk(full, 100_000)?;
+    cluster.kill(dead);
+
+    let reply = cluster.call(leader, &["SET", "large", &"x".repeat(200_000)])?;
+    if reply.is_result() {
+        return Err(cluster.fail("-UNKNOWN or -TRYAGAIN", &reply));
+    }
+    Ok(None)
+}
+
 const CUT_OFF: Rule = Rule {
     why: "a node without a majority replies with an error: it acknowledges no write, and returns no old value. The other two go on.",
     hint: Hint {
@@ -252,6 +275,14 @@ pub(super) fn lost_reply(trial: &Trial) -> StageResult {
         cluster.heal();
         key.read_everywhere(cluster)?;
     }
+
+    // A closed connection says as little as a silent one.
+    let [follower, _] = others(cluster.leader()?);
+    key.execute(cluster, follower, Get)?;
+    cluster.cut(Cut::Closing(follower));
+    key.attempt(cluster, follower, Increment)?;
+    cluster.heal();
+    key.read_everywhere(cluster)?;
     Ok(None)
 }
 

@@ -170,9 +170,8 @@ fn payment(trial: &Trial) -> StageResult {
     };
     pool.pays("A user needs no relayer, and passes the address 0.", alone)?;
 
-    for event in ["A user withdraws.", "The last user withdraws."] {
-        let withdrawal = pool.withdrawal();
-        pool.pays(event, withdrawal)?;
+    for (role, withdrawal) in in_both_roles(&mut pool, NO_ADDRESS) {
+        pool.pays(&format!("The {role} has the address 0."), withdrawal)?;
     }
     pool.refuses_deposit(
         "A user deposits, but all leaves are used.",

@@ -90,6 +90,7 @@ impl Store<'_> {
             let confirmed = self.random.below(8) as usize;
             self.confirm(confirmed)?;
             self.restart()?;
+            self.repeat_last_writes()?;
         }
         self.confirm(MOST_MESSAGES)?;
 
@@ -103,6 +104,13 @@ impl Store<'_> {
             Some(follower) if crashes || self.random.chance(50) => self.hand_over(follower),
             _ => Ok(()),
         }
+    }
+
+    /// Sends a late copy of the last write of each client. The server must have forgotten none.
+    fn repeat_last_writes(&mut self) -> StageResult<()> {
+        let writes = self.requests.iter().filter(|it| it.command[0] != "get");
+        let last = BTreeMap::from_iter(writes.map(|write| (write.client, write.clone())));
+        last.values().try_for_each(|write| self.send(write))
     }
 
     /// Collects what the leader sends to an empty follower. A new process with an empty disk gets
@@ -147,7 +155,9 @@ impl Store<'_> {
     /// Chooses the next request of a client, and executes it on the map.
     fn new_request(&mut self, client: u64, is_read: bool) -> Request {
         let key = self.random.pick(&KEYS).unwrap_or_default();
-        let (command, result) = if is_read {
+        let (command, result) = if is_read && self.random.chance(300) {
+            (json!(["get", "missing"]), Value::Null)
+        } else if is_read {
             (json!(["get", key]), json!(self.values.get(key)))
         } else if self.random.chance(400) {
             let value = self.random.pick(&VALUES).unwrap_or_default();

@@ -119,7 +119,7 @@ impl Server {
     }
 
     /// Limits the size of each file that the server writes, in bytes.
-    pub(super) fn limit_file_size(&self, bytes: u64) -> io::Result<()> {
+    pub(crate) fn limit_file_size(&self, bytes: u64) -> io::Result<()> {
         let limit = Rlimit {
             current: Some(bytes),
             maximum: Some(bytes),

@@ -182,11 +182,19 @@ const OWNER: Rule = Rule {
         ),
         (
             "Eve sends from account 0, with the data of account 1.",
-            &[("sender", 0), ("source of sender", 1)],
+            &[
+                ("sender", 0),
+                ("source of sender", 1),
+                ("flipped bits of the debit", 1),
+            ],
         ),
         (
             "Eve sends from account 3, with the data of account 1.",
-            &[("sender", 3), ("source of sender", 1)],
+            &[
+                ("sender", 3),
+                ("source of sender", 1),
+                ("flipped bits of the debit", 2),
+            ],
         ),
         ("Eve uses an earlier nonce.", &[("sender_nonce", 4)]),
         (

@@ -53,7 +53,13 @@ pub(super) fn forgery(trial: &Trial) -> StageResult {
     let proof = rollup.prove(batch)?;
     for index in 0..2 {
         for name in PUBLIC_INPUTS {
-            for (label, change) in [("1", Word::one()), ("the prime r", PRIME)] {
+            // A cast to any smaller type loses the high bit.
+            let high_bit = Word::one() << 248;
+            for (label, change) in [
+                ("1", Word::one()),
+                ("2^248", high_bit),
+                ("the prime r", PRIME),
+            ] {
                 let mut value = field(batch[index], name);
                 value.add_with_carry(&change);
                 let mut changed = batch.map(Value::clone);

@@ -60,15 +60,12 @@ pub(super) const LESSON: Lesson = Lesson {
 /// The public inputs of one transfer, in the order of the contract.
 const PUBLIC_INPUTS: [&str; 5] = ["old_root", "new_root", "sender", "receiver", "amount"];
 
-const OPERATOR: &str = "capstone/rust/src/operator.rs";
-const CONTRACT: &str = "capstone/rust/Rollup.sol";
-
 const ROOT: Rule = Rule {
     why: "a leaf is hash(owner, hash(balance, nonce)), and the root is hash(hash(leaf 0, leaf 1), hash(leaf 2, leaf 3)).",
     hint: Hint {
         question: "In which order does your circuit hash the three values of an account?",
         idea: "Convert the balance and the nonce with `Fr::from`, and hash them. Then hash the owner with this result. The owner is already a hash.",
-        solution: (OPERATOR, "fn leaf("),
+        solution: ("capstone/rust/src/operator.rs", "fn leaf("),
     },
 };
 
@@ -77,7 +74,7 @@ const TRANSFER: Rule = Rule {
     hint: Hint {
         question: "What changes if the amount is 0? Which balance does the credit see if an account pays to itself?",
         idea: "Store the sender's new account and leaf before you read the receiver. Then neither case needs its own code.",
-        solution: (OPERATOR, "fn submit("),
+        solution: ("capstone/rust/src/operator.rs", "fn submit("),
     },
 };
 
@@ -86,7 +83,7 @@ const REFUSE: Rule = Rule {
     hint: Hint {
         question: "Which of the five checks applies here? What have you already changed when it fails?",
         idea: "Execute the transfer on a copy of the accounts. Keep the copy only after the last check.",
-        solution: (OPERATOR, "fn submit("),
+        solution: ("capstone/rust/src/operator.rs", "fn submit("),
     },
 };
 
@@ -95,7 +92,7 @@ const BATCH: Rule = Rule {
     hint: Hint {
         question: "What remains in your queue after a call with one waiting transfer, or with three?",
         idea: "Append only accepted transfers to a queue. Check its length before you remove anything from its front.",
-        solution: (OPERATOR, "fn next_batch("),
+        solution: ("capstone/rust/src/operator.rs", "fn next_batch("),
     },
 };
 
@@ -104,7 +101,7 @@ const INPUT: Rule = Rule {
     hint: Hint {
         question: "A transfer passes through three trees. From which of them did you take this value?",
         idea: "Build the input in `submit`. Open the sender, store the debit, open the receiver, and store the credit.",
-        solution: (OPERATOR, "fn submit("),
+        solution: ("capstone/rust/src/operator.rs", "fn submit("),
     },
 };
 
@@ -122,7 +119,7 @@ const SETTLE: Rule = Rule {
     hint: Hint {
         question: "Which root must the next batch begin with? Which ten numbers does the verifier get?",
         idea: "For each transfer, store its new root, and emit its event. The verifier gets the five fields of the first transfer, and then those of the second.",
-        solution: (CONTRACT, "function settle("),
+        solution: ("capstone/rust/Rollup.sol", "function settle("),
     },
 };
 
@@ -131,7 +128,7 @@ const FORGERY: Rule = Rule {
     hint: Hint {
         question: "Can a call reach the end of `settle` although the verifier has not accepted its numbers?",
         idea: "Copy the fields into a `new uint256[](10)`, and always call `verifier.verify`. If it reverts, your function reverts too.",
-        solution: (CONTRACT, "function settle("),
+        solution: ("capstone/rust/Rollup.sol", "function settle("),
     },
 };
 
@@ -140,7 +137,7 @@ const CHAIN: Rule = Rule {
     hint: Hint {
         question: "With what do you compare the old root of the first transfer, and that of the second?",
         idea: "In the loop, require that `oldRoot` equals `root`. Then set `root` to `newRoot`.",
-        solution: (CONTRACT, "function settle("),
+        solution: ("capstone/rust/Rollup.sol", "function settle("),
     },
 };
 

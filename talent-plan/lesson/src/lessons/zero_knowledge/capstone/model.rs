@@ -150,7 +150,7 @@ impl Ledger {
             4 => {
                 transfer.nonce = transfer
                     .nonce
-                    .wrapping_add_signed(pick(random, &[-1, 1, 1 << 32]))
+                    .wrapping_add_signed(pick(random, &[-1, 1, 1 << 32]));
             }
             5 => transfer.amount = pick(random, &[transfer.amount + (1 << 32), u64::MAX]),
             _ => transfer.amount = self.largest_amount(transfer.sender, transfer.receiver) + 1,
