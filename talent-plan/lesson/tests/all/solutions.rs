@@ -327,6 +327,7 @@ fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
             bug.new
         );
         let mut shell = Command::new("bash");
+        shell.env("PATH", lesson::tools::search_path());
         shell.args(["-c", &report.commands().join("\n")]);
         let output = Process::run(&mut shell, Duration::from_secs(600)).expect("bash");
         let printed = output.stdout + &output.stderr;

@@ -47,7 +47,11 @@ pub(super) fn any_node(trial: &Trial) -> StageResult {
     for node in [leader].into_iter().chain(others(leader)) {
         for operation in [Set(10), Increment, Delete] {
             key.execute(cluster, node, operation)?;
-            key.read_everywhere(cluster)?;
+
+            // The leader comes last: its read would tell the followers about the commit.
+            for reader in others(leader).into_iter().chain([leader]) {
+                key.execute(cluster, reader, Get)?;
+            }
         }
     }
 

@@ -12,7 +12,7 @@ use super::script::{HEARTBEAT_MS, Script, acknowledgement, last_index, refusal};
 use super::{Lab, SNAPSHOT_THRESHOLD, rules};
 use crate::{StageResult, Trial};
 
-const SEEDS: u64 = 2;
+const SEEDS: u64 = 4;
 const ROUNDS: usize = 100;
 const CLIENTS: u64 = 12;
 const KEYS: [&str; 4] = ["x", "X", "7", ""];
@@ -85,12 +85,15 @@ impl Store<'_> {
             self.send(&copy)?;
         }
 
+        if self.random.chance(150) {
+            self.repeat_last_writes()?;
+        }
+
         let crashes = self.random.chance(100);
         if crashes {
             let confirmed = self.random.below(8) as usize;
             self.confirm(confirmed)?;
             self.restart()?;
-            self.repeat_last_writes()?;
         }
         self.confirm(MOST_MESSAGES)?;
 
