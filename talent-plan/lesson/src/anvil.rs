@@ -109,7 +109,7 @@ impl Chain {
             _anvil: anvil,
             project: project.to_owned(),
             directory: trial.directory.clone(),
-            steps: Vec::new(),
+            steps: vec![format!("cast rpc anvil_setCoinbase {}", ACCOUNTS[0])],
         };
 
         // By default, the address 0 earns the fees for gas. A stage may check its balance.
