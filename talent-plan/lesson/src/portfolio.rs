@@ -283,8 +283,12 @@ impl Portfolio {
 
     /// Makes the project of `lesson` the current one, and returns it.
     ///
-    /// If that project is missing, it is created. Missing
-    /// projects that it needs are filled with our solutions. Existing projects stay as they are.
+    /// Creates that project if it is missing, and fills the missing projects that it needs with our
+    /// solutions. Existing projects stay as they are.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a new project needs a lesson that the learner has begun, but not finished.
     pub fn start(&mut self, lesson: &'static Lesson) -> Result<Project, Error> {
         let project = match self.project(lesson)? {
             Some(project) => project,

@@ -1,9 +1,13 @@
 //! A model of one Raft server, after figures 2 and 13 of the paper. It gets the same events as the
 //! learner's server, and checks each answer.
 //!
-//! Where a server has a choice, the model follows it: the empty entry of a new leader, the entries
-//! in each message, the hint in a refusal, a stored commit index, and the reply to entries that
-//! begin inside the snapshot.
+//! The model leaves these choices to the server:
+//!
+//! - whether a new leader appends an empty entry;
+//! - how many entries a message contains;
+//! - which index a refusal suggests;
+//! - whether the commit index survives a crash;
+//! - whether it accepts entries that begin inside its snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 

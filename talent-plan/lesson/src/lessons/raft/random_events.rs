@@ -163,20 +163,8 @@ impl<'a> Peers<'a> {
                 self.append_entries()
             }
             Step::AppendEntries => self.append_entries(),
-            Step::NewerTerm => {
-                let from = self.any_peer();
-                let term = self.model.term + 1;
-                if self.random.chance(500) {
-                    self.send(from, vote(term, Vote::Refused))
-                } else {
-                    self.send(from, refusal(term, 0))
-                }
-            }
-            Step::Repeat => {
-                let position = self.near_end(0, self.sent.len() as u64 - 1, 20);
-                let (from, message) = self.sent[position as usize].clone();
-                self.send(from, message)
-            }
+            Step::NewerTerm => self.reply_with_newer_term(),
+            Step::Repeat => self.repeat_message(),
             Step::Propose => {
                 let command = self.new_command();
                 self.model.propose(command)
@@ -188,6 +176,23 @@ impl<'a> Peers<'a> {
             },
             Step::InstallSnapshot => self.install_snapshot(),
         }
+    }
+
+    fn reply_with_newer_term(&mut self) -> StageResult<()> {
+        let from = self.any_peer();
+        let term = self.model.term + 1;
+
+        if self.random.chance(500) {
+            self.send(from, vote(term, Vote::Refused))
+        } else {
+            self.send(from, refusal(term, 0))
+        }
+    }
+
+    fn repeat_message(&mut self) -> StageResult<()> {
+        let position = self.near_end(0, self.sent.len() as u64 - 1, 20);
+        let (from, message) = self.sent[position as usize].clone();
+        self.send(from, message)
     }
 
     /// Restarts the server, and often lets it show its vote and its last entry at once.

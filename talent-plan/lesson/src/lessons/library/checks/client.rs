@@ -83,6 +83,7 @@ fn call(client: &mut Client, mut server: TcpStream, reply: &'static str) -> Resu
             .read_to_string(&mut request);
         expect("the request", request.as_str(), expected);
 
+        // Without the pauses, one read could return the whole reply.
         for byte in reply.bytes() {
             let _ = server.write_all(&[byte]);
             thread::sleep(Duration::from_millis(1));

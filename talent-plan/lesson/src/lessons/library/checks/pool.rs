@@ -46,10 +46,15 @@ fn check_pool(case: &str, pool: ThreadPool, threads: usize) {
     // Each closure waits until the gate opens.
     let closed = gate.write().unwrap();
     for _ in 0..CLOSURES {
-        let (start, finish, gate) = (start.clone(), finish.clone(), Arc::clone(&gate));
+        let start = start.clone();
+        let finish = finish.clone();
+        let gate = Arc::clone(&gate);
+
         pool.spawn(move || {
             start.send(()).unwrap();
             drop(gate.read());
+
+            // The work takes time, so that a `drop` that does not wait returns too early.
             thread::sleep(Duration::from_millis(1));
             finish.send(thread::current().id()).unwrap();
         });
