@@ -35,6 +35,8 @@ pub(crate) fn build() -> Result<(), Error> {
         )?;
     }
 
+    // mdbook-mermaid keeps this file. Its own one does not find the theme buttons of mdbook 0.5.
+    write("mermaid-init.js", read(Path::new("talent-plan/book.js"))?)?;
     if run("mdbook-mermaid", &["install", BOOK]).is_err() {
         eprintln!("diagrams stay text: `cargo install mdbook-mermaid --locked` draws them");
     }
