@@ -128,6 +128,17 @@ fn report_tests_the_current_code_and_names_copied_files() {
     lesson(top, "", 1);
     let report = lesson(top, "report", 1);
     assert!(report.contains("the version: **failed**"), "{report}");
+
+    // Nor must a failed build.
+    let settings = top.join("store/lesson.toml");
+    let text = fs::read_to_string(&settings).unwrap();
+    fs::write(settings, format!("build = 'false'\n{text}")).unwrap();
+    let report = lesson(top, "report", 2);
+    assert!(report.contains("0 of 5 passed"), "{report}");
+    assert!(
+        report.contains("does not build\n\n- Milestone 1"),
+        "{report}"
+    );
 }
 
 #[test]

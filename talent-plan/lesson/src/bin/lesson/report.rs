@@ -21,6 +21,8 @@ struct Findings {
     tested: Vec<Tested>,
     supplied: Vec<&'static Lesson>,
     unfinished: Vec<&'static Lesson>,
+    /// The finished lessons whose program does not build.
+    unbuilt: Vec<&'static Lesson>,
     /// The origin of each file that came from the course, by its absolute path.
     files: BTreeMap<PathBuf, Origin>,
 }
@@ -73,7 +75,16 @@ impl Findings {
             return Ok(());
         }
 
-        let program = project.build()?;
+        // The other projects of the repository may still build.
+        let program = match project.build() {
+            Ok(program) => program,
+            Err(error) => {
+                command_line::print_to_stderr(format_args!("error: {error}"));
+                self.unbuilt.extend(own);
+                return Ok(());
+            }
+        };
+
         for lesson in own {
             command_line::print_to_stderr(format_args!("Testing {}", lesson.title));
             let mut stages = Vec::new();
@@ -133,12 +144,13 @@ impl Findings {
 
     fn write_stages(&self, out: &mut impl Write) -> Result<(), Error> {
         let passed = self.reports().filter(|it| it.outcome.is_ok()).count();
+        let unbuilt: usize = self.unbuilt.iter().map(|lesson| lesson.stages.len()).sum();
         writeln!(
             out,
             "# The faults and attacks that this work survived\n\n\
              `lesson report` of the keyproof course wrote this page. It ran the stages of each lesson\n\
              that the author has finished: **{passed} of {} passed**.",
-            self.reports().count()
+            self.reports().count() + unbuilt
         )?;
 
         for Tested { lesson, stages } in &self.tested {
@@ -158,6 +170,7 @@ impl Findings {
 
     fn write_supplied(&self, out: &mut impl Write, top: &Path) -> Result<(), Error> {
         for (lessons, heading) in [
+            (&self.unbuilt, "Lessons whose program does not build"),
             (&self.unfinished, "Lessons in progress"),
             (&self.supplied, "Supplied lessons, which do not count"),
         ] {
@@ -183,7 +196,7 @@ impl Findings {
     fn exit_code(&self) -> ExitCode {
         if self.reports().any(|report| report.failure().is_some()) {
             ExitCode::from(1)
-        } else if self.reports().any(|report| report.outcome.is_err()) {
+        } else if !self.unbuilt.is_empty() || self.reports().any(|report| report.outcome.is_err()) {
             ExitCode::from(2)
         } else {
             ExitCode::SUCCESS
