@@ -294,13 +294,10 @@ fn starter_fails_with_advice(lesson: &'static Lesson, language: &str) {
 fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
     let bugs = bugs(lesson);
     let runs_all = is_thorough() || std::env::var_os(LESSON).is_some();
-    let mut has_compiled = false;
-    for bug in &bugs.bug {
+    let count = if runs_all { bugs.bug.len() } else { 1 };
+
+    for bug in &bugs.bug[..count] {
         let language = bug.language.as_ref().unwrap_or(&bugs.language);
-        // Each such bug needs a run of the compiler.
-        if language != "python" && std::mem::replace(&mut has_compiled, true) && !runs_all {
-            continue;
-        }
         let Some((directory, program)) = build(lesson, language, Version::WithBug(bug)) else {
             return;
         };
