@@ -69,6 +69,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 run: replication::catch_up,
             },
             Stage {
+                name: "torn-snapshot",
+                title: "a disk becomes full during a snapshot",
+                run: replication::torn_snapshot,
+            },
+            Stage {
                 name: "history",
                 title: "concurrent requests stay linearizable in faults",
                 run: replication::history,

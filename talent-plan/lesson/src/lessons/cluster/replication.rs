@@ -25,6 +25,11 @@ pub(super) fn election(trial: &Trial) -> StageResult {
     let mut cluster = Cluster::new(trial, &ELECTION)?;
     for node in NODES {
         cluster.expect(node, &["PING"], &Reply::Status("PONG".into()))?;
+
+        let role = cluster.call(node, &["role"])?;
+        if !matches!(role, Reply::Status(_)) {
+            return Err(cluster.fail("+leader, +follower or +candidate", &role));
+        }
     }
     cluster.leader()?;
     Ok(None)
@@ -340,6 +345,51 @@ pub(super) fn catch_up(trial: &Trial) -> StageResult {
 
     cluster.restart_all()?;
     counter.read_everywhere(cluster)?;
+    Ok(None)
+}
+
+const TORN_SNAPSHOT: Rule = Rule {
+    why: "a node that stops during a snapshot has either the snapshot or the entries that it replaces.",
+    hint: Hint {
+        question: "One answer removes 50 entries, and saves a snapshot. What is on the disk if the node stops between the two?",
+        idea: "Collect all changes of an answer, and pass them to one `Engine::write`. Your store then keeps all of them or none.",
+        ..RESTART.hint
+    },
+};
+
+pub(super) fn torn_snapshot(trial: &Trial) -> StageResult {
+    const FREE_BYTES: u64 = 100_000;
+    let cluster = &mut Cluster::new(trial, &TORN_SNAPSHOT)?;
+    let leader = cluster.leader()?;
+    let [_, lagging] = others(leader);
+    cluster.kill(lagging);
+
+    let mut key = Key::new("a");
+    key.execute(cluster, leader, Set(1))?;
+    let large = "x".repeat(2 * FREE_BYTES as usize);
+    expect_result(cluster, leader, &["SET", "large", &large], &Reply::ok())?;
+
+    // Small entries still fit on the disks, but a snapshot with the large value does not.
+    for node in others(lagging) {
+        let used = size(&cluster.directory(node).join("data"))?;
+        cluster.limit_disk(node, used + FREE_BYTES)?;
+    }
+
+    // The leader applies each entry first, so it is the first node that fails at a snapshot.
+    let leader = cluster.leader()?;
+    for _ in 0..60 {
+        if expect_result(cluster, leader, &["SET", "b", "1"], &Reply::ok()).is_err() {
+            break;
+        }
+    }
+
+    // In the next majority, only this node has ever seen the key.
+    for node in others(lagging) {
+        cluster.kill(node);
+    }
+    cluster.start(leader)?;
+    cluster.start(lagging)?;
+    key.read_everywhere(cluster)?;
     Ok(None)
 }
 

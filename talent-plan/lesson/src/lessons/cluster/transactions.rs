@@ -34,7 +34,7 @@ pub(super) fn timestamps(trial: &Trial) -> StageResult {
 }
 
 const ISOLATION: Rule = Rule {
-    why: "a transaction reads the data as it was at BEGIN, and its own writes. Of two concurrent writers of a key, the second gets ABORTED. COMMIT ends the transaction.",
+    why: "a transaction reads the data as it was at BEGIN, and its own writes. Of two concurrent writers of a key, the second gets ABORTED. COMMIT ends the transaction, and an unknown id or command gets ERR.",
     hint: Hint {
         question: "Two transactions are open at the same coordinator. Where are their writes and their start timestamps?",
         idea: "Keep a table with one Percolator client for each id. Call its `begin` during BEGIN. COMMIT removes it from the table, and turns each outcome into its own reply.",
@@ -61,6 +61,15 @@ pub(super) fn isolation(trial: &Trial) -> StageResult {
             .expect(FIRST, &["COMMIT", &loser.id], &error)?;
     }
 
+    let error = Reply::Error("ERR".into());
+    for unknown in [
+        &["GET", &loser.id, "ann"][..],
+        &["SET", "0", "ann", "1"],
+        &["FLY"],
+    ] {
+        database.cluster.expect(FIRST, unknown, &error)?;
+    }
+
     let reader = database.begin(SECOND)?;
     database.expect(&reader, &["bob", "sue"], Some(new))?;
     database.expect(&reader, &["ann"], None)?;
@@ -68,7 +77,7 @@ pub(super) fn isolation(trial: &Trial) -> StageResult {
 }
 
 const WAITING: Rule = Rule {
-    why: "while some requests wait for the cluster, the coordinator serves other transactions. SET needs no node.",
+    why: "while up to eight requests wait for the cluster, the coordinator serves other transactions. SET needs no node.",
     hint: Hint {
         question: "A Percolator client blocks until it has a response. Which thread and which lock does it hold in that time?",
         idea: "Run each job in your thread pool. Take the client out of the table, release the lock, and put the client back afterwards.",
@@ -77,6 +86,7 @@ const WAITING: Rule = Rule {
 };
 
 pub(super) fn waiting(trial: &Trial) -> StageResult {
+    const MOST_WAITING: usize = 8;
     let mut database = Database::start(trial, &WAITING)?;
     let reader = database.begin(FIRST)?;
     let writer = database.begin(FIRST)?;
@@ -84,11 +94,12 @@ pub(super) fn waiting(trial: &Trial) -> StageResult {
     database.set(&writer, &["bob"], "1")?;
 
     database.cluster.cut(Cut::Both(FIRST));
-    for words in [
-        &["GET", &reader.id, "ann"][..],
-        &["COMMIT", &writer.id],
-        &["BEGIN"],
-    ] {
+    let get = ["GET", &reader.id, "ann"];
+    let commit = ["COMMIT", &writer.id];
+    let mut requests = vec![&get[..], &commit];
+    requests.resize(MOST_WAITING, &["BEGIN"]);
+
+    for words in requests {
         let sent = database.cluster.send(FIRST, words)?;
         if let Some(reply) = database.cluster.receive_unless(sent, Network::is_holding)?
             && !matches!(reply, Reply::Error(_))

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ark_bn254::Fr;
 use ark_ff::{BigInteger, PrimeField};
-use constraints::Element;
+use constraints::{Element, poseidon};
 use simulation::Random;
 
 use self::pool::{Pool, RECIPIENT, RELAYER, WITHDRAW, Withdrawal, to_word};
@@ -217,9 +217,11 @@ fn proof(trial: &Trial) -> StageResult {
 
 fn root(trial: &Trial) -> StageResult {
     let mut pool = with_deposits(trial, &rules::ROOT)?;
+    let empty_root = (0..3).fold(Element::ZERO, |node, _| poseidon(&[node, node]));
     for (name, root) in [
         ("the root of her own tree", pool.new_number()),
         ("the root 0", Word::zero()),
+        ("the root of the empty tree", to_word(empty_root)),
         (
             "a root that she has deposited as a commitment",
             pool.leaves[4],

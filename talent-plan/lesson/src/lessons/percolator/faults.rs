@@ -288,6 +288,20 @@ pub(super) fn outage(trial: &Trial) -> StageResult {
     cluster.repair();
     cluster.finish_call(TWO)?;
     cluster.reads(TWO, &["bob"], Value::Null, "The key was never written.")?;
+
+    cluster.begin_scenario("A store is not reachable for 3 s.");
+    cluster.write(READER, &["bob"], "old")?;
+    cluster.begin(READER)?;
+    cluster.plan_fault("store-1", Action::LoseAll, 0);
+    cluster.begin_call(READER, json!({"event": "get", "key": "bob"}))?;
+    cluster.run_for(3000)?;
+    cluster.repair();
+
+    let value = cluster.finish_call(READER)?["value"].clone();
+    if value != "old" {
+        let why = "`get` cannot fail, so it must keep trying.";
+        return Err(cluster.failure(READER, "\"old\"", &value.to_string(), why));
+    }
     Ok(None)
 }
 

@@ -147,6 +147,7 @@ fn transcript(trial: &Trial) -> StageResult {
     // only with its original.
     long_histories(&mut learner)?;
     imitations(&mut learner)?;
+    decimal_lengths(&mut learner)?;
     Ok(None)
 }
 
@@ -188,7 +189,6 @@ fn imitations(learner: &mut Learner) -> StageResult<()> {
     // With records of this size, each imitation adds a multiple of 256 to a length.
     const RECORD_BYTES: usize = 64;
     const RECORDS: usize = 16;
-    let tags = (0..4).chain(b'A'..=b'Z').chain(b'a'..=b'w');
 
     for (length_bytes, count_bytes) in [
         (1, 0),
@@ -208,7 +208,7 @@ fn imitations(learner: &mut Learner) -> StageResult<()> {
         let big_endian = &(label.len() as u64).to_be_bytes()[8 - length_bytes..];
         let little_endian = &(label.len() as u64).to_le_bytes()[..length_bytes];
         let mut changed = Vec::new();
-        for tag in tags.clone() {
+        for tag in tags() {
             for length in [big_endian, little_endian] {
                 let head = [&[tag], length, label.as_bytes()].concat();
                 if count_bytes <= 1 {
@@ -229,6 +229,27 @@ fn imitations(learner: &mut Learner) -> StageResult<()> {
         check_differences(learner, &original, changed, remark)?;
     }
     Ok(())
+}
+
+/// Hides a second message in a label. This works if nothing ends a decimal length: the length 1 and
+/// the label "9" then look like the length 19.
+fn decimal_lengths(learner: &mut Learner) -> StageResult<()> {
+    // With its tag and its length, each label fills up the count of an empty list to 19 bytes.
+    for (count, length) in [("0", 15), ("\0\0\0\0", 12), ("\0\0\0\0\0\0\0\0", 9)] {
+        let label = "b".repeat(length);
+        let original = [append("9", &[]), append(&label, &[])];
+
+        let imitation = |tag| vec![append(&format!("{count}{tag}{length}{label}"), &[])];
+        let changed = tags().map(char::from).map(imitation);
+        let remark = "a label begins with a digit. Where does its length end?";
+        check_differences(learner, &original, changed, remark)?;
+    }
+    Ok(())
+}
+
+/// Returns the bytes with which the record of a message is likely to begin.
+fn tags() -> impl Iterator<Item = u8> {
+    (0..4).chain(b'A'..=b'Z').chain(b'a'..=b'w')
 }
 
 /// Checks that none of the `changed` histories leads to the same challenge as `original`.

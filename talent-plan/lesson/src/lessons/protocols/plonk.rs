@@ -196,15 +196,25 @@ fn model(trial: &Trial) -> StageResult {
 /// Returns openings for which the two sides of each equation differ by its error.
 fn openings(learner: &mut Learner, start_error: F, step_error: F) -> Openings {
     let rows = 2 << learner.index(10);
-    let [beta, gamma, x] = [(); 3].map(|()| learner.element());
+    let [beta, gamma] = [(); 2].map(|()| learner.element());
+
+    // At the point of a row, a divisor is 0. The equations must hold there too.
+    let row = F::root_of_unity(rows).pow(learner.index(rows) as u64);
+    let x = [F::ONE, row, learner.element()][learner.index(3)];
+
     let mut opening = |()| [F::ZERO, F::ONE, learner.element()][learner.index(3)];
     let values = [(); 3].map(&mut opening);
     let targets = [(); 3].map(&mut opening);
-    let [z, step] = [(); 2].map(&mut opening);
+    let [mut z, mut start, step] = [(); 3].map(&mut opening);
+    if x == F::ONE {
+        z = F::ONE + start_error;
+    } else {
+        start = (z - F::ONE - start_error) / (x - F::ONE);
+    }
 
     let factor = |column: usize, label| values[column] + beta * label + gamma;
-    let own: F = (0..3).map(|i| factor(i, SHIFTS[i] * x)).product();
-    let target: F = (0..3).map(|i| factor(i, targets[i])).product();
+    let numerator: F = (0..3).map(|i| factor(i, SHIFTS[i] * x)).product();
+    let denominator: F = (0..3).map(|i| factor(i, targets[i])).product();
     let vanishing = x.pow(rows as u64) - F::ONE;
     Openings {
         rows,
@@ -214,8 +224,8 @@ fn openings(learner: &mut Learner, start_error: F, step_error: F) -> Openings {
         values,
         targets,
         z,
-        z_next: (z * own - step * vanishing - step_error) / target,
-        start: (z - F::ONE - start_error) / (x - F::ONE),
+        z_next: (z * numerator - step * vanishing - step_error) / denominator,
+        start,
         step,
     }
 }
@@ -328,7 +338,7 @@ const PRODUCT: Rule = Rule {
 };
 
 const QUOTIENTS: Rule = Rule {
-    why: "start = (Z(X) - 1) / (X - 1), and step = (Z(X) * own(X) - Z(ωX) * target(X)) / (X^rows - 1).",
+    why: "start = (Z(X) - 1) / (X - 1), and step = (Z(X) * numerator(X) - Z(ωX) * denominator(X)) / (X^rows - 1).",
     hint: Hint {
         question: "Which polynomial has the label of each cell of a column as its value at ω^row? Which one has the next row's product?",
         idea: "The labels are SHIFTS[column] * X, and the next product is `z.scale_argument(ω)`. Interpolate the values and the targets, and multiply the same factors as in the grand product.",
@@ -337,7 +347,7 @@ const QUOTIENTS: Rule = Rule {
 };
 
 const STEP: Rule = Rule {
-    why: "the verifier must check Z(x) * own(x) - Z(ωx) * target(x) = step(x) * (x^rows - 1).",
+    why: "the verifier must check Z(x) * numerator(x) - Z(ωx) * denominator(x) = step(x) * (x^rows - 1).",
     hint: Hint {
         question: "Which equation between polynomials says that the division for `step` has no remainder?",
         idea: "Repeat the formula of `quotients` with numbers instead of polynomials. The label of a column at x is SHIFTS[column] * x.",

@@ -38,9 +38,11 @@ pub(super) fn incr(trial: &Trial) -> StageResult {
     session.call(client, &["SET", "a", "-10"], OK)?;
     session.call(client, &["INCR", "a"], ":-9\r\n")?;
 
-    session.call(client, &["SET", "a", "ten"], OK)?;
-    session.call(client, &["INCR", "a"], ERROR)?;
-    session.call(client, &["GET", "a"], &bulk("ten"))?;
+    for value in ["ten", ""] {
+        session.call(client, &["SET", "a", value], OK)?;
+        session.call(client, &["INCR", "a"], ERROR)?;
+        session.call(client, &["GET", "a"], &bulk(value))?;
+    }
     Ok(None)
 }
 

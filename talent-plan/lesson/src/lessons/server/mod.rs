@@ -1,6 +1,7 @@
 //! Milestones 3 to 5, and the lesson `metrics`: the program becomes a server when it is started
 //! with `--addr IP:PORT`.
 
+mod batch;
 mod commit;
 mod metrics;
 mod protocol;
@@ -151,6 +152,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 name: "shared-syncs",
                 title: "many writes share one sync",
                 run: commit::shared_syncs,
+            },
+            Stage {
+                name: "one-batch",
+                title: "two writes of one key share a sync",
+                run: batch::one_batch,
             },
             Stage {
                 name: "durable-reads",

@@ -301,6 +301,7 @@ pub(super) fn hostile_lengths(trial: &Trial) -> StageResult {
     let (mut session, mut client) = Session::start(trial, &LENGTHS)?;
     for bytes in [
         "*2\r\n$3\r\nGET\r\n$1000000000000000\r\n",
+        "*2\r\n$3\r\nGET\r\n$1000000001\r\n",
         "*1000000000000000\r\n",
         "*2\r\n$3\r\nGET\r\n$99999999999999999999\r\n",
         "*2\r\n$3\r\nGET\r\n$-5\r\n",

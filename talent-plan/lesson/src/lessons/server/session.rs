@@ -100,6 +100,12 @@ impl<'a> Session<'a> {
         match self.server.connect() {
             Ok(connection) => self.connections.insert(client, connection),
             Err(error) => {
+                // The script may connect just before the server ends. A request then fails.
+                let ping = python(request(&["PING"]).as_bytes());
+                let pong = python(PONG.as_bytes());
+                self.script.push(format!("send({client}, {ping})"));
+                self.script.push(format!("expect([{client}], [{pong}])"));
+
                 let got = error + &self.server.last_output();
                 return Err(self.fail("a connection", &got));
             }

@@ -165,6 +165,10 @@ const COMPARISON: Rule = Rule {
             "Eve pays 2^16 coins.",
             &[("balance", 65_540), ("amount", 65_536)],
         ),
+        (
+            "Eve keeps 2^16 coins.",
+            &[("balance", 65_536), ("amount", 0)],
+        ),
     ],
     question: "This circuit has two faults. Can you pay all that you have? Can you pay less than nothing?",
     idea: "Split exactly `remaining` into 16 bits, and the amount too.",
@@ -187,6 +191,10 @@ const REMAINDER: Rule = Rule {
         ("Eve claims that 1234 ends in 1.", &[("digit", 1)]),
         ("Eve claims that 1234 ends in 2.", &[("digit", 2)]),
         ("Eve claims that 1234 ends in 3.", &[("digit", 3)]),
+        (
+            "Eve claims that 1230 ends in 10.",
+            &[("number", 1230), ("digit", 10)],
+        ),
         ("Eve claims that 1234 ends in 14.", &[("digit", 14)]),
         ("Eve claims that 1234 ends in -6.", &[("digit", -6)]),
         ("Eve's number is 2^16.", &[("number", 65_536)]),

@@ -113,6 +113,10 @@ const AGE: Rule = Rule {
             "The birth and the limit are the largest day.",
             &[("birth", 65_535), ("limit", 65_535)],
         ),
+        (
+            "The birth and its distance from the limit are both 2^16 - 1.",
+            &[("birth", 65_535), ("limit", 2 * 65_535)],
+        ),
     ],
     attacks: &[
         ("Eve was born one day too late.", &[("birth", 40_001)]),
@@ -123,6 +127,14 @@ const AGE: Rule = Rule {
         (
             "Eve's credential has the largest number of the field as the birth.",
             &[("birth", -1)],
+        ),
+        (
+            "Eve's birth is 2^16.",
+            &[("birth", 65_536), ("limit", 65_536)],
+        ),
+        (
+            "Eve's birth is 2^16 days before the limit.",
+            &[("birth", 0), ("limit", 65_536)],
         ),
     ],
     question: "What is `limit - birth` in the field if the user was born one day too late? And if `birth` is a huge number?",

@@ -133,6 +133,10 @@ const RANGE: Rule = Rule {
             "Dan keeps the largest amount.",
             &[("amount", (1 << 32) - 1), ("paid", 0)],
         ),
+        (
+            "Dan pays and keeps the largest amount.",
+            &[("amount", (1 << 33) - 2), ("paid", (1 << 32) - 1)],
+        ),
     ],
     attacks: &[
         ("Eve pays 15 of 9 tokens, and keeps -6.", &[("paid", 15)]),

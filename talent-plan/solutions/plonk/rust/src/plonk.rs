@@ -78,11 +78,11 @@ pub fn quotients(wiring: &Wiring, z: &Polynomial) -> Quotients {
 /// Returns whether the openings prove that all copies hold.
 pub fn verify(at: &Openings) -> bool {
     let factor = |column: usize, label| at.values[column] + at.beta * label + at.gamma;
-    let own: F = (0..3).map(|i| factor(i, SHIFTS[i] * at.x)).product();
-    let target: F = (0..3).map(|i| factor(i, at.targets[i])).product();
+    let numerator: F = (0..3).map(|i| factor(i, SHIFTS[i] * at.x)).product();
+    let denominator: F = (0..3).map(|i| factor(i, at.targets[i])).product();
     let vanishing = at.x.pow(at.rows as u64) - F::ONE;
 
     let starts_at_one = at.z - F::ONE == at.start * (at.x - F::ONE);
-    let steps_hold = at.z * own - at.z_next * target == at.step * vanishing;
+    let steps_hold = at.z * numerator - at.z_next * denominator == at.step * vanishing;
     starts_at_one && steps_hold
 }

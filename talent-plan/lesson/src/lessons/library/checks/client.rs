@@ -1,5 +1,6 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
@@ -53,12 +54,16 @@ fn check() {
     );
 
     // This request does not fit into the buffers of the connection.
-    let (mut client, _server) = connect(SHORT);
-    let result = client.call(&["SET", "a", &"x".repeat(15_000_000)]);
+    let value = "x".repeat(15_000_000);
+    let (sender, result) = mpsc::channel();
+    thread::spawn(move || {
+        let (mut client, _server) = connect(SHORT);
+        sender.send(client.call(&["SET", "a", &value]).map_err(drop))
+    });
     expect(
-        "the result for a server that does not read",
-        result.map_err(drop),
-        Err(()),
+        "within 10 s, the result for a server that does not read",
+        result.recv_timeout(LONG).ok(),
+        Some(Err(())),
     );
 }
 
