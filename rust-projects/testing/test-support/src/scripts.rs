@@ -91,8 +91,11 @@ pub fn check_limits(ports: [u16; 2]) {
         Reply::Integer(10_000)
     );
 
+    // Lua's `rep` copies byte by byte, so the script calls it only once.
     let mib = size(2, 70);
-    let writes = format!("for i = 1, {mib} do redis.call('set', i, ('x'):rep(2^20)) end return 1");
+    let writes = format!(
+        "local value = ('x'):rep(2^20) for i = 1, {mib} do redis.call('set', i, value) end return 1"
+    );
     assert_eq!(ask(ports[1], &["EVAL", &writes, "0"]), Reply::Integer(1));
 
     play(
