@@ -35,7 +35,7 @@ pub(crate) fn build() -> Result<(), Error> {
         )?;
     }
 
-    // mdbook-mermaid keeps this file. Its own one does not find the theme buttons of mdbook 0.5.
+    // Replaces mdbook-mermaid's script, which does not find the theme buttons of mdbook 0.5.
     write("mermaid-init.js", read(Path::new("talent-plan/book.js"))?)?;
     if run("mdbook-mermaid", &["install", BOOK]).is_err() {
         eprintln!("diagrams stay text: `cargo install mdbook-mermaid --locked` draws them");

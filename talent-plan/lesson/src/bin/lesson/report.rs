@@ -56,7 +56,7 @@ pub(crate) fn run() -> Result<ExitCode, Error> {
 
     let mut stdout = command_line::stdout();
     findings.write_stages(&mut stdout)?;
-    findings.write_supplied(&mut stdout, &top)?;
+    findings.write_lists(&mut stdout, &top)?;
     Ok(findings.exit_code())
 }
 
@@ -168,7 +168,7 @@ impl Findings {
         Ok(())
     }
 
-    fn write_supplied(&self, out: &mut impl Write, top: &Path) -> Result<(), Error> {
+    fn write_lists(&self, out: &mut impl Write, top: &Path) -> Result<(), Error> {
         for (lessons, heading) in [
             (&self.unbuilt, "Lessons whose program does not build"),
             (&self.unfinished, "Lessons in progress"),

@@ -13,7 +13,7 @@ use super::processes::{Cluster, NODES, Reply, others};
 use crate::{Hint, Rule, StageResult, Trial, strace};
 
 const ELECTION: Rule = Rule {
-    why: "each node listens on `--addr`, answers PING and ROLE itself, and exchanges Raft's messages with the addresses in `--nodes`.",
+    why: "each node listens on `--addr`, answers PING and ROLE itself, also in lower case, and exchanges Raft's messages with the addresses in `--nodes`.",
     hint: Hint {
         question: "In the Raft labs, the simulator woke your server and delivered its messages. Which code does that now?",
         idea: "Wait for a job until the time in `wake`. Then give Raft `Event::Wake` if this time has come, even if jobs are waiting. Send each message of an answer as a request to its node, on another thread.",
@@ -376,6 +376,7 @@ pub(super) fn torn_snapshot(trial: &Trial) -> StageResult {
     }
 
     // The leader applies each entry first, so it is the first node that fails at a snapshot.
+    // It then ends, so an error is expected here.
     let leader = cluster.leader()?;
     for _ in 0..60 {
         if expect_result(cluster, leader, &["SET", "b", "1"], &Reply::ok()).is_err() {

@@ -217,7 +217,7 @@ fn proof(trial: &Trial) -> StageResult {
 
 fn root(trial: &Trial) -> StageResult {
     let mut pool = with_deposits(trial, &rules::ROOT)?;
-    let empty_root = (0..3).fold(Element::ZERO, |node, _| poseidon(&[node, node]));
+    let empty_root = (0..SMALL_DEPTH).fold(Element::ZERO, |node, _| poseidon(&[node, node]));
     for (name, root) in [
         ("the root of her own tree", pool.new_number()),
         ("the root 0", Word::zero()),
@@ -485,9 +485,12 @@ fn real_proof(trial: &Trial) -> StageResult {
     }))
 }
 
+/// The depth of the tree in [`with_deposits`].
+const SMALL_DEPTH: u32 = 3;
+
 /// Returns a mixer with six deposits and two free leaves, for a test of `rule`.
 fn with_deposits(trial: &Trial, rule: &'static Rule) -> StageResult<Pool> {
-    let mut pool = Pool::start(trial, AMOUNT, 3)?;
+    let mut pool = Pool::start(trial, AMOUNT, SMALL_DEPTH)?;
     pool.fill(6)?;
     pool.rule = rule;
     Ok(pool)

@@ -234,7 +234,7 @@ fn imitations(learner: &mut Learner) -> StageResult<()> {
 /// Hides a second message in a label. This works if nothing ends a decimal length: the length 1 and
 /// the label "9" then look like the length 19.
 fn decimal_lengths(learner: &mut Learner) -> StageResult<()> {
-    // With its tag and its length, each label fills up the count of an empty list to 19 bytes.
+    // `count` guesses the encoding of an empty list. `length` makes the imitation 19 bytes long.
     for (count, length) in [("0", 15), ("\0\0\0\0", 12), ("\0\0\0\0\0\0\0\0", 9)] {
         let label = "b".repeat(length);
         let original = [append("9", &[]), append(&label, &[])];

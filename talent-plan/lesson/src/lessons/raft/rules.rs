@@ -390,7 +390,7 @@ pub(super) const REPLY: Rule = Rule {
 };
 
 pub(super) const ONCE: Rule = Rule {
-    why: "a request that arrives again is not executed again, and gets the same result",
+    why: "a write that arrives again is not executed again, and gets the same result",
     hint: Hint {
         question: "The log can contain a request twice. How does each server notice this when it applies the second entry?",
         idea: "For each client, store the number and the result of its latest request when you apply it, on all servers. Execute a request only if its number is higher. From lab 3B on, this table is a part of the snapshot.",

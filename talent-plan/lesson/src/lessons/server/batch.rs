@@ -35,6 +35,7 @@ pub(super) fn one_batch(trial: &Trial) -> StageResult {
             session.send(bob, second);
             session.expect(other, OK)?;
 
+            // Each order lists Ann's reply, Bob's reply, and the reply to GET.
             let mut reversed = replies(second, first);
             reversed.swap(0, 1);
             let mut orders = vec![replies(first, second), reversed];
