@@ -131,15 +131,17 @@ impl Chunks {
             return Ok(());
         }
 
+        // Decide this before the last page is padded. An append may rewrite earlier pages, which it
+        // gets from `reader`, and `reader` does not show the padding in `batch`.
+        let end = offset + patch.len();
+        let is_appending = end > self.len && self.stored == self.len && offset <= self.len;
+
         let last_page_end = self.len.next_multiple_of(PAGE_BYTES);
         if offset >= last_page_end {
             // Fill the last page. Limits count bytes, so tiny chunks would let a command such as
             // COPY write millions of records.
             self.write(reader, self.len, &vec![0; last_page_end - self.len], batch)?;
         }
-
-        let end = offset + patch.len();
-        let is_appending = end > self.len && self.stored == self.len && offset <= self.len;
         self.len = self.len.max(end);
 
         // Once appended pages fill a chunk, they are joined. Otherwise a long value would have so

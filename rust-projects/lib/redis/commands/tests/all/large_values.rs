@@ -1,5 +1,7 @@
 //! The cost of a command does not grow with the size of the value or the number of keys.
 
+use std::ops::Range;
+
 use commands::keyspace;
 use resp::Reply;
 use storage::{Batch, Engine};
@@ -136,6 +138,40 @@ fn value_that_grows_by_appending_has_few_records() {
         // The pages of the last chunk are not joined yet.
         assert!(stored(&store.data).len() < 50, "steps of {step} bytes");
         assert!(store.call("GET k") == Reply::bulk(expected));
+    }
+}
+
+#[test]
+fn setrange_at_page_and_chunk_boundaries_keeps_all_bytes() {
+    const PAGE: usize = 1 << 10;
+    const CHUNK: usize = 64 << 10;
+    let around = |boundary: usize| [boundary - 1, boundary, boundary + 1];
+
+    for len in [1000, 20_000, CHUNK - 1, CHUNK, CHUNK + 1] {
+        let page_end = len.next_multiple_of(PAGE);
+        for offset in [len, page_end, page_end + PAGE].into_iter().flat_map(around) {
+            for end in around((offset + 2).next_multiple_of(CHUNK)) {
+                // The last write exposes overlapping chunks, which a read alone can miss.
+                let middle = offset.midpoint(end);
+                check_writes(&[0..len, offset..end, middle..middle + 1]);
+            }
+        }
+    }
+}
+
+/// Fills each range with another letter, and checks the whole value after each write.
+fn check_writes(ranges: &[Range<usize>]) {
+    let mut store = Store::new();
+    let mut expected = Vec::new();
+
+    for (range, letter) in ranges.iter().zip('a'..) {
+        let patch = letter.to_string().repeat(range.len());
+        store.run(&["SETRANGE", "k", &range.start.to_string(), &patch]);
+
+        expected.resize(expected.len().max(range.end), 0);
+        expected[range.clone()].copy_from_slice(patch.as_bytes());
+        let is_intact = store.call("GET k") == Reply::bulk(expected.clone());
+        assert!(is_intact, "after {range:?} of {ranges:?}");
     }
 }
 
