@@ -23,7 +23,7 @@ const SPARE_BYTES: u64 = 256 << 20;
 
 /// Refuses a batch that stores values if the disk of `dir` is nearly full. The libraries cannot
 /// undo a write that they began, so a full disk would poison the engine.
-pub(crate) fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> Result<()> {
+pub fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> Result<()> {
     if Purpose::of(batch) != Purpose::Growth {
         return Ok(());
     }
@@ -42,7 +42,7 @@ pub(crate) fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> 
 }
 
 /// A storage library whose writes are flushed in groups.
-pub(crate) trait Backend: Send + Sync + 'static {
+pub trait Backend: Send + Sync + 'static {
     /// A snapshot of the applied batches. All readers except [`crate::Durability::latest`] use it
     /// once these batches are flushed.
     type View: Send + Sync;
@@ -56,10 +56,10 @@ pub(crate) trait Backend: Send + Sync + 'static {
 }
 
 /// The position of the last flushed batch, and a view of the engine's content up to this batch.
-pub(crate) struct Flushed<V> {
+pub struct Flushed<V> {
     seq: Seq,
-    #[cfg_attr(not(feature = "fjall"), allow(dead_code, reason = "sled has no views"))]
-    pub(crate) view: V,
+    /// The content as of the last flush.
+    pub view: V,
 }
 
 /// The condition under which a flush reaches the library.
@@ -147,7 +147,7 @@ impl<B: Backend> Shared<B> {
 }
 
 /// The batch positions, the group flush and the poisoned state of one engine.
-pub(crate) struct Flusher<B: Backend> {
+pub struct Flusher<B: Backend> {
     shared: Arc<Shared<B>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -155,7 +155,7 @@ pub(crate) struct Flusher<B: Backend> {
 impl<B: Backend> Flusher<B> {
     /// Creates the flusher of an engine. If `policy` has an interval, also starts a thread that
     /// flushes at this interval. The thread's name contains `kind`.
-    pub(crate) fn new(kind: EngineKind, policy: SyncPolicy, backend: B) -> Result<Self> {
+    pub fn new(kind: EngineKind, policy: SyncPolicy, backend: B) -> Result<Self> {
         let shared = Arc::new(Shared {
             policy,
             flushed: ArcSwap::from_pointee(Flushed {
@@ -189,40 +189,46 @@ impl<B: Backend> Flusher<B> {
         Ok(Self { shared, thread })
     }
 
-    pub(crate) fn backend(&self) -> &B {
+    /// Returns the wrapped library.
+    pub fn backend(&self) -> &B {
         &self.shared.backend
     }
 
-    pub(crate) fn flushed(&self) -> arc_swap::Guard<Arc<Flushed<B::View>>> {
+    /// Returns the state as of the last flush.
+    pub fn flushed(&self) -> arc_swap::Guard<Arc<Flushed<B::View>>> {
         self.shared.flushed.load()
     }
 
-    pub(crate) fn policy(&self) -> SyncPolicy {
+    /// Returns the sync policy of the engine.
+    pub fn policy(&self) -> SyncPolicy {
         self.shared.policy
     }
 
     /// Runs `apply`, which applies one batch, while no other batch is applied. Returns the position
     /// of the batch. A failure poisons the engine, because a part of the batch may have been
     /// written.
-    pub(crate) fn apply(&self, apply: impl FnOnce() -> Result<()>) -> Result<Seq> {
+    pub fn apply(&self, apply: impl FnOnce() -> Result<()>) -> Result<Seq> {
         let _writer = lock(&self.shared.writer);
         self.shared.check()?;
         apply().map_err(|failure| self.shared.poison(&failure))?;
         Ok(self.shared.applied.fetch_add(1, Ordering::AcqRel) + 1)
     }
 
-    pub(crate) fn applied(&self) -> Seq {
+    /// Returns the position of the last applied batch, which may not be durable yet.
+    pub fn applied(&self) -> Seq {
         self.shared.applied.load(Ordering::Acquire)
     }
 
-    pub(crate) fn acknowledged(&self) -> Seq {
+    /// Returns the last position that the sync policy allows to acknowledge.
+    pub fn acknowledged(&self) -> Seq {
         match self.shared.policy {
             SyncPolicy::Always => self.flushed().seq,
             SyncPolicy::Interval(_) | SyncPolicy::Never => self.applied(),
         }
     }
 
-    pub(crate) fn commit(&self) -> Result<Seq> {
+    /// Flushes if the sync policy demands it, and returns the acknowledged position.
+    pub fn commit(&self) -> Result<Seq> {
         match self.shared.policy {
             SyncPolicy::Always => self.shared.flush(FlushMode::IfUnflushed),
             SyncPolicy::Interval(_) | SyncPolicy::Never => {
@@ -232,13 +238,15 @@ impl<B: Backend> Flusher<B> {
         }
     }
 
-    pub(crate) fn sync(&self) -> Result<Seq> {
+    /// Flushes under any sync policy, and returns the durable position.
+    pub fn sync(&self) -> Result<Seq> {
         // Flush even if no batch was applied: the data of an earlier, killed process may be in the
         // page cache only.
         self.shared.flush(FlushMode::Always)
     }
 
-    pub(crate) fn poisoned(&self) -> Option<String> {
+    /// Returns the failure that has poisoned the engine, if any.
+    pub fn poisoned(&self) -> Option<String> {
         self.shared.poison.get().cloned()
     }
 }

@@ -1,12 +1,11 @@
-//! Ordered key-value storage of bytes: traits for engines, and four engines.
+//! Ordered key-value storage of bytes: traits for engines, and three engines.
 //!
 //! # What it is
 //!
 //! One trait per capability ([`Reader`], [`Engine`], [`Snapshots`], [`Durability`], [`Checkpoint`])
-//! and four engines: [`kvs`], keyproof's log-structured engine; [`MemoryEngine`]; and two
-//! established libraries behind the same traits, `SledEngine` and `FjallEngine`, which need the
-//! features `sled` and `fjall`. The crate `storage-tikv` adds a fifth, which stores its data in a
-//! cluster.
+//! and three engines: [`kvs`], keyproof's log-structured engine; [`MemoryEngine`]; and `SledEngine`,
+//! which needs the feature `sled`. The crates `storage-fjall` and `storage-tikv` add an LSM tree and
+//! a TiKV cluster behind the same traits.
 //!
 //! # What it guarantees
 //!
@@ -66,20 +65,13 @@ pub mod clock;
 mod engine;
 mod error;
 pub mod file;
-#[cfg(feature = "fjall")]
-pub mod fjall_engine;
 mod flatten;
-#[cfg(any(feature = "sled", feature = "fjall"))]
-mod flush;
-#[cfg(feature = "fjall")]
-mod flush_count;
+pub mod flush;
 mod identity;
 pub mod kvs;
 pub mod log;
 pub mod memory;
 mod mutex;
-#[cfg(feature = "fjall")]
-mod occupied;
 mod overlay;
 mod owner;
 mod range;
@@ -93,8 +85,6 @@ pub use engine::{
     Usage,
 };
 pub use error::{DamagedValue, Error, Result};
-#[cfg(feature = "fjall")]
-pub use fjall_engine::FjallEngine;
 pub use flatten::flatten;
 pub use identity::{Identity, belongs_to_node};
 pub use memory::MemoryEngine;

@@ -86,7 +86,7 @@ fn open_engine(
         EngineKind::Fjall => Err(ServerError::MissingFeature(engine)),
         #[cfg(feature = "fjall")]
         EngineKind::Fjall => {
-            let engine = Arc::new(storage::FjallEngine::open(dir, policy)?);
+            let engine = Arc::new(storage_fjall::FjallEngine::open(dir, policy)?);
             Ok(OpenEngine {
                 checkpoint: Some(engine.clone()),
                 engine,

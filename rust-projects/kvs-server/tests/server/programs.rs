@@ -92,5 +92,5 @@ fn redis_cli_shows_the_help_from_the_server() {
 #[test]
 fn passes_the_stages_of_lesson_5() {
     let command = ["env", "LESSON_READY=listening", "RUST_LOG=info", SERVER];
-    lesson::run::assert_passes("5", &command);
+    stages::run::assert_passes("5", &command);
 }

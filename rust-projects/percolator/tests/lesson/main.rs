@@ -10,7 +10,7 @@ mod messages;
 use std::cell::{Cell, RefCell};
 use std::path::Path;
 
-use lesson::{Program, lessons, run};
+use stages::{Program, lessons, run};
 use percolator::client::{AskError, CommitOutcome, Config, Store};
 use percolator::{Client, Clock, Local, Request, Timestamp};
 use serde_json::{Value, json};

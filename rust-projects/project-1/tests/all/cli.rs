@@ -57,5 +57,5 @@ fn no_data_is_kept_after_the_process_exits() {
 
 #[test]
 fn passes_the_stages_of_the_lesson() {
-    lesson::run::assert_passes("1", &[env!("CARGO_BIN_EXE_kvs-1")]);
+    stages::run::assert_passes("1", &[env!("CARGO_BIN_EXE_kvs-1")]);
 }

@@ -75,6 +75,6 @@ fn directory_of_another_engine_is_refused() {
 #[test]
 fn passes_the_stages_of_lessons_1_and_2() {
     for name in ["1", "2"] {
-        lesson::run::assert_passes(name, &[env!("CARGO_BIN_EXE_kvs-2")]);
+        stages::run::assert_passes(name, &[env!("CARGO_BIN_EXE_kvs-2")]);
     }
 }

@@ -181,5 +181,5 @@ fn both_programs_print_their_version() {
 
 #[test]
 fn passes_the_stages_of_lesson_3() {
-    lesson::run::assert_passes("3", &[env!("CARGO_BIN_EXE_kvs-server-3")]);
+    stages::run::assert_passes("3", &[env!("CARGO_BIN_EXE_kvs-server-3")]);
 }

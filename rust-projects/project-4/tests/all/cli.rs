@@ -61,5 +61,5 @@ fn exit_code_and_message_explain_why_the_server_cannot_start() {
 
 #[test]
 fn passes_the_stages_of_lesson_4() {
-    lesson::run::assert_passes("4", &[env!("CARGO_BIN_EXE_kvs-server-4")]);
+    stages::run::assert_passes("4", &[env!("CARGO_BIN_EXE_kvs-server-4")]);
 }

@@ -51,6 +51,6 @@ fn server_listens_only_on_loopback() {
 #[test]
 fn passes_the_stages_of_lessons_3_to_5() {
     for name in ["3", "4", "5"] {
-        lesson::run::assert_passes(name, &[SERVER]);
+        stages::run::assert_passes(name, &[SERVER]);
     }
 }

@@ -1,11 +1,10 @@
 //! The file layer under the engines. Every disk access goes through [`FileSystem`], so that tests
-//! can use a simulated disk that fails, tears writes and loses unsynced data (`fault::FaultFs`).
+//! can use a simulated disk that fails, tears writes and loses unsynced data ([`fault::FaultFs`]).
 //!
 //! The semantics are those of POSIX, and no stronger: data is durable after [`File::sync_data`]
 //! returned `Ok`; a file's name (its creation, rename or removal) is durable after
 //! [`FileSystem::sync_dir`] on its directory returned `Ok`.
 
-#[cfg(feature = "fault")]
 pub mod fault;
 mod no_wait;
 mod partial_dir;

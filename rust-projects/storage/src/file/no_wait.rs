@@ -26,7 +26,6 @@ pub fn without_waiting<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-#[cfg(any(target_os = "linux", test, feature = "fault"))]
 pub(super) fn may_wait() -> bool {
     MAY_WAIT.get()
 }

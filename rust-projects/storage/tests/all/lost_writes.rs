@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use storage::{Engine, Error, FjallEngine, Reader, SyncPolicy};
+use storage::{Engine, Error, Reader, SyncPolicy};
+use storage_fjall::FjallEngine;
 
 /// Writes 20 keys, and cuts the log within the value of key 10.
 #[test]

@@ -12,7 +12,6 @@ mod kvs_failed_operation;
 mod kvs_full_disk;
 mod kvs_open_cost;
 mod kvs_race;
-#[cfg(feature = "fjall")]
 mod lost_writes;
 mod model;
 mod model_crash;

@@ -298,7 +298,6 @@ macro_rules! model {
 model!(memory: Memory, cases = 128, with_snapshots);
 #[cfg(feature = "sled")]
 model!(sled: Sled, cases = 16, without_snapshots);
-#[cfg(feature = "fjall")]
 model!(fjall: Fjall, cases = 16, with_snapshots);
 model!(kvs: Kvs, cases = 12, with_snapshots);
 model!(kvs_small: KvsSmall, cases = 32, with_snapshots);

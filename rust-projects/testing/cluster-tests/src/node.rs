@@ -3,6 +3,7 @@
 //!
 //! The node exits when its standard input is closed. So no node keeps running if a test is killed.
 
+#[cfg(debug_assertions)]
 mod fixed_clock;
 
 use std::process::ExitCode;
@@ -17,6 +18,7 @@ fn main() -> ExitCode {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         std::process::exit(0);
     });
+    #[cfg(debug_assertions)]
     fixed_clock::install();
     kvstore_raft::program::main()
 }

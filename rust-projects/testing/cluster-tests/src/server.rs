@@ -5,6 +5,7 @@
 //! timestamp of the cluster, and the time in milliseconds that applies from this timestamp on. The
 //! variables `TEST_BATCH_BYTES` and `TEST_REPLY_BYTES` must then contain its limits.
 
+#[cfg(debug_assertions)]
 mod fixed_clock;
 
 use kvs_server::server::{self, Args, Config, StoreTest};
@@ -14,6 +15,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         std::process::exit(0);
     });
+    #[cfg(debug_assertions)]
     fixed_clock::install();
     let mut config = Config::new(&command_line::parse::<Args>())?;
     if std::env::var_os("TEST_CLOCK").is_some() {

@@ -1,55 +1,22 @@
 //! All lessons, with their stages.
 
-mod cluster;
-mod command_line;
 mod go_track;
 mod halo2;
-mod library;
 mod light_client;
 mod mixer_contract;
 mod noir;
-mod ownership;
 mod pairing;
-mod percolator;
 mod properties;
 mod protocols;
-mod raft;
-pub mod server;
 mod table;
 mod zero_knowledge;
 
-use crate::{Stage, StageResult, Trial};
+pub use stages::lessons::{server, story};
 
-/// A page of the course with stages.
-pub struct Lesson {
-    /// The name on the command line, such as `2` or `2a`. It is also the name of its directory in
-    /// `solutions`.
-    pub name: &'static str,
-    /// The title of the page.
-    pub title: &'static str,
-    /// The file name of the page.
-    pub page: &'static str,
-    /// The name of its directory in `starters` and in a portfolio. In the lessons of one series,
-    /// the learner extends the same program.
-    pub series: &'static str,
-    /// The stages, in the order in which a learner passes them.
-    pub stages: &'static [Stage],
-}
+use crate::Lesson;
 
-/// The lessons of each module, in the order of the course.
+/// The lessons that follow those of [`stages`], in the order of the course.
 const GROUPS: &[&[Lesson]] = &[
-    // Exercises in Rust
-    ownership::LESSONS,
-    // Milestones 1 and 2
-    command_line::LESSONS,
-    // Milestones 3 to 6, and metrics
-    server::LESSONS,
-    // Raft
-    raft::LESSONS,
-    // Percolator
-    percolator::LESSONS,
-    // The store, Raft and Percolator together
-    cluster::LESSONS,
     // Property tests
     properties::LESSONS,
     // A table with indexes
@@ -71,7 +38,7 @@ const GROUPS: &[&[Lesson]] = &[
 
 /// Returns all lessons, in the order of the course.
 pub fn all() -> impl Iterator<Item = &'static Lesson> {
-    GROUPS.iter().copied().flatten()
+    stages::lessons::all().chain(GROUPS.iter().copied().flatten())
 }
 
 /// Returns the lesson with this name. The error lists all names.
@@ -86,56 +53,35 @@ pub fn find(name: &str) -> Result<&'static Lesson, String> {
     })
 }
 
-/// Runs a typical scenario of `lesson`. Returns the events that changed something, and the result
-/// of the run. Returns `None` if the lesson has no simulator.
-pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, StageResult<()>)> {
-    match lesson.series {
-        "percolator" => Some(percolator::story(trial, seed)),
-        _ => raft::story(lesson, trial, seed),
-    }
+/// The position of a lesson among those that extend the same program.
+pub trait Series {
+    /// Returns the lessons of the same series that come before this one.
+    fn earlier(&self) -> Vec<&'static Lesson>;
+
+    /// Returns the lessons of the same series, up to and including this one.
+    fn with_earlier(&'static self) -> Vec<&'static Lesson>;
+
+    /// Returns the next lesson of the same series for a program in `language`.
+    fn next(&self, language: &str) -> Option<&'static Lesson>;
 }
 
-impl Lesson {
-    /// Returns the lessons of the same series that come before this one.
-    pub fn earlier(&self) -> Vec<&'static Lesson> {
-        self.of_series()
+impl Series for Lesson {
+    fn earlier(&self) -> Vec<&'static Lesson> {
+        of_series(self.series)
             .take_while(|other| other.name != self.name)
             .collect()
     }
 
-    /// Returns the lessons of the same series, up to and including this one.
-    pub fn with_earlier(&'static self) -> Vec<&'static Lesson> {
+    fn with_earlier(&'static self) -> Vec<&'static Lesson> {
         [self.earlier(), vec![self]].concat()
     }
 
-    /// Returns the next lesson of the same series for a program in `language`.
-    pub fn next(&self, language: &str) -> Option<&'static Lesson> {
-        let mut later = self.of_series().skip(self.earlier().len() + 1);
+    fn next(&self, language: &str) -> Option<&'static Lesson> {
+        let mut later = of_series(self.series).skip(self.earlier().len() + 1);
         later.find(|lesson| lesson.allows(language))
     }
+}
 
-    /// Returns false if a learner who writes in `language` skips this lesson, because it uses the
-    /// earlier programs as Rust crates.
-    pub fn allows(&self, language: &str) -> bool {
-        language == "rust" || !matches!(self.name, "library" | "cluster" | "transactions")
-    }
-
-    /// Returns the stage with this name. The error lists all names.
-    pub fn stage(&self, name: &str) -> Result<&'static Stage, String> {
-        self.stages
-            .iter()
-            .find(|stage| stage.name == name)
-            .ok_or_else(|| {
-                let names: Vec<_> = self.stages.iter().map(|stage| stage.name).collect();
-                format!(
-                    "lesson {} has no stage `{name}`; use one of {}, or choose another lesson with --lesson",
-                    self.name,
-                    names.join(", ")
-                )
-            })
-    }
-
-    fn of_series(&self) -> impl Iterator<Item = &'static Lesson> {
-        all().filter(|other| other.series == self.series)
-    }
+fn of_series(series: &str) -> impl Iterator<Item = &'static Lesson> {
+    all().filter(move |lesson| lesson.series == series)
 }

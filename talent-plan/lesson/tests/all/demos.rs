@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use lesson::portfolio::{Outline, Portfolio};
 use lesson::project::Project;
-use lesson::{Process, Status, course, lessons, run};
+use lesson::{Series, Process, Status, course, lessons, run};
 
 use crate::solutions::{BuildPlace, FULL};
 

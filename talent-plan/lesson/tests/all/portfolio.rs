@@ -6,7 +6,7 @@ use std::process::Command;
 
 use lesson::portfolio::OUTLINES;
 use lesson::project::{DONE, Project};
-use lesson::{course, lessons};
+use lesson::{Series, course, lessons};
 
 /// Runs `lesson` with the arguments in `line`, checks its exit code, and returns what it printed.
 fn lesson(directory: &Path, line: &str, code: i32) -> String {

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use lesson::project::Project;
-use lesson::{Hint, Lesson, Process, Program, Stop, course, lessons, run};
+use lesson::{Series, Hint, Lesson, Process, Program, Stop, course, lessons, run};
 use serde::Deserialize;
 use tempfile::TempDir;
 
@@ -457,7 +457,7 @@ fn pages_list_their_stages() {
 
 #[test]
 fn hints_point_to_code_that_exists() {
-    let mut paths = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src/lessons")];
+    let mut paths = vec![course::path("lesson/src/lessons").unwrap(), course::path("stages/src/lessons").unwrap()];
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             paths.extend(

@@ -17,8 +17,8 @@ use crate::{Budget, Request, Watcher, watch};
 pub(crate) const EXPIRY_STEP_KEYS: usize = 128;
 
 /// If set, replaces [`View::now`] in the whole process, so that scenarios with TTLs get the same
-/// replies from every backend.
-#[cfg(feature = "test-clock")]
+/// replies from every backend. Release builds do not have it.
+#[cfg(debug_assertions)]
 pub static TEST_CLOCK: std::sync::OnceLock<fn() -> StoreTime> = std::sync::OnceLock::new();
 
 /// The state on which a request is executed.
@@ -145,7 +145,7 @@ pub fn execute(
     budget: &Budget,
     effects: &mut Effects,
 ) -> Result<Reply> {
-    #[cfg(feature = "test-clock")]
+    #[cfg(debug_assertions)]
     let view = &View {
         now: TEST_CLOCK.get().map_or(view.now, |clock| clock()),
         ..*view

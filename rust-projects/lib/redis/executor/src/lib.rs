@@ -44,7 +44,7 @@ pub use budget::Budget;
 pub use clock::coarse_time;
 pub use codec::{decode_reply, encode_reply};
 pub use commands::{Error, Result};
-#[cfg(feature = "test-clock")]
+#[cfg(debug_assertions)]
 pub use execute::TEST_CLOCK;
 pub use execute::{Effects, View, execute, warm_up};
 pub use request::{Access, Body, Call, Request};

@@ -24,8 +24,7 @@ macro_rules! subject {
 subject!(Memory, Memory, MemoryEngine, |_, _| Ok(MemoryEngine::new()));
 #[cfg(feature = "sled")]
 subject!(Sled, Sled, storage::SledEngine, Self::Engine::open);
-#[cfg(feature = "fjall")]
-subject!(Fjall, Fjall, storage::FjallEngine, Self::Engine::open);
+subject!(Fjall, Fjall, storage_fjall::FjallEngine, Self::Engine::open);
 subject!(Kvs, Kvs, LogEngine, |dir, policy| {
     LogEngine::open(dir, Options::default().with_sync(policy))
 });

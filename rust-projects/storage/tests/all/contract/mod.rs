@@ -18,7 +18,6 @@ use suite::{all, cases, contract, fresh, get, keys, open, pairs, put};
 contract!(memory: Memory => core, snapshots, durability, visibility);
 #[cfg(feature = "sled")]
 contract!(sled: Sled => core, directory, durability);
-#[cfg(feature = "fjall")]
 contract!(fjall: Fjall => core, directory, snapshots, durability, visibility, checkpoint);
 contract!(kvs: Kvs => core, directory, snapshots, durability, visibility, checkpoint);
 contract!(kvs_small: KvsSmall => core, directory, snapshots, durability, visibility, checkpoint);

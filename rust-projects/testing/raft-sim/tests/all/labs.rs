@@ -3,16 +3,16 @@
 
 fn assert_passes_cluster_stages(name: &str) {
     let words = [env!("CARGO_BIN_EXE_raft-lesson")];
-    let program = lesson::Program::new(&words, ".".as_ref()).unwrap();
-    let lab = lesson::lessons::find(name).unwrap();
+    let program = stages::Program::new(&words, ".".as_ref()).unwrap();
+    let lab = stages::lessons::find(name).unwrap();
 
     // The other stages expect the messages of the course, but the core has its own.
-    let is_cluster = |stage: &&lesson::Stage| stage.title.starts_with("Cluster:");
+    let is_cluster = |stage: &&stages::Stage| stage.title.starts_with("Cluster:");
     let stages: Vec<_> = lab.stages.iter().filter(is_cluster).collect();
     assert!(!stages.is_empty(), "{}", lab.title);
 
     for stage in stages {
-        lesson::run::assert_passes_stage(lab, stage, &program);
+        stages::run::assert_passes_stage(lab, stage, &program);
     }
 }
 

@@ -10,6 +10,8 @@ use lesson::{Error, course};
 
 static COURSE: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/..");
 const GLOSSARY: &[u8] = include_bytes!("../../../../../docs/glossary.md");
+/// The directories with the source of this tool, and with build outputs.
+const LEFT_OUT: [&str; 3] = ["lesson", "stages", "target"];
 
 /// Returns a directory with the files of the course, and writes them if necessary. Learners need
 /// real files, to open the pages in their editors.
@@ -39,7 +41,7 @@ fn collect(directory: &Dir<'static>, files: &mut Vec<(PathBuf, &[u8])>) {
     for entry in directory.entries() {
         let path = Path::new("talent-plan").join(entry.path());
         match entry {
-            DirEntry::Dir(_) if path.ends_with("lesson") || path.ends_with("target") => {}
+            DirEntry::Dir(_) if LEFT_OUT.iter().any(|name| path.ends_with(name)) => {}
             DirEntry::Dir(inner) => collect(inner, files),
             DirEntry::File(file) => files.push((path, file.contents())),
         }

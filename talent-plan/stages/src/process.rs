@@ -61,7 +61,7 @@ impl Program {
 
     /// Returns a copy whose processes [`Self::kill_all`] can find. No other program of this process
     /// may use `directory`.
-    pub(crate) fn marked(&self, directory: &Path) -> Self {
+    pub fn marked(&self, directory: &Path) -> Self {
         Self {
             mark: format!("{}:{}", std::process::id(), directory.display()),
             ..self.clone()
@@ -100,7 +100,7 @@ impl Program {
     }
 
     /// Marks `command` as a part of this program, so that it ends with the stage or with this tool.
-    pub(crate) fn with_environment(&self, mut command: Command) -> Command {
+    pub fn with_environment(&self, mut command: Command) -> Command {
         // A failure shows the end of standard error, where a backtrace would hide the message of a
         // panic.
         command
@@ -277,7 +277,7 @@ impl Process {
     }
 
     /// Like [`Self::run`], but keeps the standard input that `command` has.
-    pub(crate) fn run_with_input(command: &mut Command, limit: Duration) -> io::Result<Output> {
+    pub fn run_with_input(command: &mut Command, limit: Duration) -> io::Result<Output> {
         // Unlike a pipe, a file needs no reader while the process runs.
         let mut stdout = tempfile::tempfile()?;
         let mut stderr = tempfile::tempfile()?;
@@ -362,7 +362,7 @@ fn text(file: File) -> io::Result<String> {
 
 /// Returns the last `count` lines of `text` that are not empty. Each one is shortened, and follows
 /// a line break and `prefix`.
-pub(crate) fn last_lines(text: &str, count: usize, prefix: &str) -> String {
+pub fn last_lines(text: &str, count: usize, prefix: &str) -> String {
     let lines = text
         .lines()
         .rev()

@@ -143,7 +143,7 @@ pub fn read_files(directories: impl IntoIterator<Item = PathBuf>) -> Result<File
 }
 
 /// Creates `files` below `target`. Fails if one of them exists.
-pub(crate) fn write_files(files: &Files, target: &Path) -> Result<(), Error> {
+pub fn write_files(files: &Files, target: &Path) -> Result<(), Error> {
     for (name, text) in files {
         let path = target.join(name);
         fs::create_dir_all(path.with_file_name(""))

@@ -1,4 +1,4 @@
-//! Engine `fjall`: the library fjall 3 behind this crate's traits.
+//! Engine `fjall`: the library fjall 3 behind the traits of [`storage`].
 //!
 //! # What it is
 //!
@@ -34,22 +34,24 @@
 //!
 //! fjall does not accept empty keys, so each stored key is prefixed with a zero byte.
 
+mod flush_count;
+mod occupied;
+
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
+use storage::file::{DirLock, FileSystem, RealFs};
+use storage::flush::{Backend, Flusher, check_space};
+use storage::{
+    Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
+    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten, successor,
+};
 
-use crate::file::{DirLock, FileSystem, RealFs};
-use crate::flush::{Backend, Flusher, check_space};
 use crate::flush_count::FlushCount;
 use crate::occupied::{Occupied, Span};
-use crate::range::successor;
-use crate::{
-    Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten,
-};
 
 const IDENTITY: Identity = Identity {
     owner: Owner::Engine(EngineKind::Fjall),
@@ -520,7 +522,6 @@ impl Checkpoint for FjallEngine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Checkpoint;
 
     #[test]
     fn fjall_accepts_range_bounds_longer_than_a_key() {

@@ -31,7 +31,7 @@ pub struct Trial {
 impl Trial {
     /// Returns the seeds of a stage with random inputs: the `usual` number, or more if the learner
     /// asks for them.
-    pub(crate) fn seeds(&self, usual: u64) -> RangeInclusive<u64> {
+    pub fn seeds(&self, usual: u64) -> RangeInclusive<u64> {
         1..=usual.max(self.seeds.unwrap_or(0))
     }
 }
@@ -53,9 +53,10 @@ pub enum Stop {
 }
 
 /// A rule that a program must follow, and the help if it does not.
-pub(crate) struct Rule {
+pub struct Rule {
     /// The rule, for the field `why` of a failure.
     pub why: &'static str,
+    /// The help for a program that breaks it.
     pub hint: Hint,
 }
 

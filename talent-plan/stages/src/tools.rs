@@ -25,7 +25,7 @@ const TOOLS: &[(&str, &str)] = &[
 ];
 
 /// Returns the first word of a shell command that names one of these programs and is not installed.
-pub(crate) fn first_missing(command: &str) -> Option<&str> {
+pub fn first_missing(command: &str) -> Option<&str> {
     let is_tool = |word: &&str| TOOLS.iter().any(|(name, _)| name == word);
     let mut tools = command.split_whitespace().filter(is_tool);
     tools.find(|tool| find(tool).is_none())

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::{Direction, Result, successor};
+use storage::{Direction, Result, successor};
 
 /// Maximum memory for the spans, in bytes. Above it, the narrowest gaps are forgotten.
 const MAX_BYTES: usize = 4 << 20;

@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::file::{File, FileSystem};
-use crate::{Error, Result};
+use storage::file::{File, FileSystem};
+use storage::{Error, Result};
 
 /// The file with the number of the last flush (8 bytes), and its checksum.
 const FILE_NAME: &str = "FLUSHES";
