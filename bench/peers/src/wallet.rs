@@ -65,7 +65,7 @@ struct Pool<'p> {
 impl<'p> Pool<'p> {
     fn new(bench: &Bench, program: &'p Path, deposits: u64) -> Result<Self> {
         // Without this option, anvil keeps a copy of its state for each block.
-        let anvil = Anvil::start_if_installed(&["--prune-history", "2"]);
+        let anvil = Anvil::is_installed().then(|| Anvil::start(&["--prune-history", "2"]));
         let anvil = anvil.ok_or("anvil is not installed: run `npm ci` in smart-contracts")?;
         let proxy = RpcProxy::start(&anvil.url());
         let dir = bench.temporary()?;

@@ -3,9 +3,9 @@
 //! # What it is
 //!
 //! One trait per capability ([`Reader`], [`Engine`], [`Snapshots`], [`Durability`], [`Checkpoint`])
-//! and three engines: [`kvs`], keyproof's log-structured engine; [`MemoryEngine`]; and `SledEngine`,
-//! which needs the feature `sled`. The crates `storage-fjall` and `storage-tikv` add an LSM tree and
-//! a TiKV cluster behind the same traits.
+//! and three engines: [`kvs`], keyproof's log-structured engine; [`MemoryEngine`]; and
+//! `SledEngine`, which needs the feature `sled`. The crates `storage-fjall` and `storage-tikv` add
+//! an LSM tree and a TiKV cluster behind the same traits.
 //!
 //! # What it guarantees
 //!

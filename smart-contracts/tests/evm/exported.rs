@@ -1,6 +1,6 @@
 //! Tests that solc compiles an exported verifier to the contract that [`creation_code`] creates
 //! without a compiler. The tests need Node.js and the packages that `npm ci` installs in this
-//! crate's directory. If something is missing, the tests print `SKIPPED`.
+//! crate's directory.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,14 +18,10 @@ use crate::support::{ALICE, Prover, arbitrary_inputs, new_chain};
 /// Names of public inputs. A key with n public inputs uses the first n names.
 const NAMES: &str = "root nullifier_hash context signal e f g h i j k l";
 
-/// Returns the path of `compile.mjs`, or skips the test if solc is missing.
-fn compiler() -> Option<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    if test_support::is_installed("node") && root.join("node_modules/solc").exists() {
-        return Some(root.join("compile.mjs"));
-    }
-    test_support::skip("needs node, and `npm ci` in smart-contracts");
-    None
+/// Returns the path of `compile.mjs`, which needs solc.
+fn compiler() -> PathBuf {
+    test_support::require_path("smart-contracts/node_modules/solc");
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("compile.mjs")
 }
 
 fn compile(compiler: &Path, sources: &[String]) -> Vec<Vec<u8>> {
@@ -76,8 +72,9 @@ fn without_short_words(inputs: usize) -> VerifyingKey {
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn verifier_bytecode_with_inserted_key_equals_solc_output() {
-    let Some(compiler) = compiler() else { return };
+    let compiler = compiler();
     let keys: Vec<_> = (1..=MAX_TEMPLATE_INPUTS).map(without_short_words).collect();
     let sources = exported(&keys, Origin::Insecure);
     for (code, key) in compile(&compiler, &sources).iter().zip(&keys) {
@@ -86,8 +83,9 @@ fn verifier_bytecode_with_inserted_key_equals_solc_output() {
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn exported_verifiers_work_with_many_and_with_no_inputs() {
-    let Some(compiler) = compiler() else { return };
+    let compiler = compiler();
     let counts = [0, 8, 9, 12];
     let keys = counts.map(|count| Prover::of(count).verifying_key());
     let sources = exported(&keys, Origin::Ceremony);
@@ -134,8 +132,9 @@ fn deployed(
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn verifier_for_330_public_inputs_can_be_deployed() {
-    let Some(compiler) = compiler() else { return };
+    let compiler = compiler();
     let prover = Prover::with_seed(330, 1);
     let mut call = deployed(&compiler, Abi::Reverting, &prover.verifying_key());
     let mut data = prover.calldata(&arbitrary_inputs(330));
@@ -149,11 +148,12 @@ fn verifier_for_330_public_inputs_can_be_deployed() {
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn snarkjs_interface_returns_true_only_for_a_valid_proof() {
     alloy_sol_types::sol! {
         function verifyProof(uint[2] a, uint[2][2] b, uint[2] c, uint[2] inputs) returns (bool);
     }
-    let Some(compiler) = compiler() else { return };
+    let compiler = compiler();
     let prover = Prover::of(2);
     let mut call = deployed(&compiler, Abi::Snarkjs, &prover.verifying_key());
     let mut accepts =

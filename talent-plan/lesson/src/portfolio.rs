@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 use crate::project::{self, NO_LANGUAGE, Project, replace_file};
-use crate::{Series, Error, Lesson, course, lessons};
+use crate::{Error, Lesson, Series, course, lessons};
 
 /// The file that marks the top directory of a portfolio.
 pub const FILE: &str = "portfolio.toml";

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::portfolio::{self, Outline, Portfolio};
-use crate::{Series, Error, Lesson, Process, Program, course, lessons, quote, tools};
+use crate::{Error, Lesson, Process, Program, Series, course, lessons, quote, tools};
 
 /// The value of `stage` after the last lesson of a series.
 pub const DONE: &str = "done";

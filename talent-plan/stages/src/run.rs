@@ -58,25 +58,58 @@ fn shorten_lines(text: &mut String) {
     *text = Vec::from_iter(text.lines().map(|line| format!("{line:.1000}"))).join("\n");
 }
 
-/// Prints that a test is skipped. Unlike the output of `eprintln!`, the line also appears if the
-/// test passes.
-pub fn skip(reason: &str) {
-    command_line::print_to_stderr(format_args!("SKIPPED: {reason}"));
+/// The stages of milestones 1 to 5 that need strace or redis-cli, by lesson.
+const EXTERNAL_STAGES: &[(&str, &[&str])] = &[
+    ("2", &["killed", "power", "torn-write", "file-names"]),
+    ("3", &["redis-cli"]),
+    (
+        "5",
+        &[
+            "sync-before-reply",
+            "shared-syncs",
+            "one-batch",
+            "durable-reads",
+            "blocking",
+        ],
+    ),
+];
+
+/// A selection of the stages of a milestone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tier {
+    /// The stages that need no other program.
+    SelfContained,
+    /// The stages that need strace or redis-cli.
+    External,
 }
 
-/// Checks that the program `words` passes all stages of the lesson `name`. This function is for the
+impl Tier {
+    fn of(lesson: &Lesson, stage: &Stage) -> Self {
+        let is_external = EXTERNAL_STAGES
+            .iter()
+            .any(|(name, stages)| *name == lesson.name && stages.contains(&stage.name));
+        if is_external {
+            Self::External
+        } else {
+            Self::SelfContained
+        }
+    }
+}
+
+/// Checks that the program `words` passes one `tier` of the lesson `name`. This function is for the
 /// tests of other crates.
-///
-/// It prints `SKIPPED` for a stage that needs a program that is not installed.
 ///
 /// # Panics
 ///
 /// Panics with the report of the first stage that does not pass.
-pub fn assert_passes(name: &str, words: &[&str]) {
+pub fn assert_passes(name: &str, tier: Tier, words: &[&str]) {
     let lesson = lessons::find(name).expect("the lesson exists");
     let program = Program::new(words, Path::new(".")).expect("there is a program");
+
     for stage in lesson.stages {
-        assert_passes_stage(lesson, stage, &program);
+        if Tier::of(lesson, stage) == tier {
+            assert_passes_stage(lesson, stage, &program);
+        }
     }
 }
 
@@ -84,12 +117,7 @@ pub fn assert_passes(name: &str, words: &[&str]) {
 pub fn assert_passes_stage(lesson: &Lesson, tested: &Stage, program: &Program) {
     let failures = tempfile::tempdir().expect("a temporary directory");
     let report = stage(lesson, tested, program, failures.path());
-    if let Err(Stop::NotInstalled(reason)) = &report.outcome {
-        skip(&format!(
-            "stage {} of lesson {}: {reason}",
-            tested.name, lesson.name
-        ));
-    } else if report.outcome.is_err() {
+    if report.outcome.is_err() {
         let _ = failures.keep();
         panic!("stage {} of lesson {}: {report}", tested.name, lesson.name);
     }

@@ -148,7 +148,7 @@ impl Scratch {
         // Run the test in the directory in which cargo would run it.
         let folder = program.manifest_path.parent().unwrap_or(&self.sources);
         let mut child = Command::new(&program.executable)
-            .arg(&test.function)
+            .args([&test.function, "--include-ignored"])
             .current_dir(folder)
             .stdout(output)
             .stderr(Stdio::null())

@@ -1,5 +1,5 @@
 // Uses the result of `npm pack` as another project would, and compares it with snarkjs.
-// `KEYPROOF_FULL_TESTS=1 cargo test -p zk-prove --test cli packed` runs this file.
+// `cargo test -p zk-prove --test cli packed -- --ignored` runs this file.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { cpSync, readFileSync, statSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-// Uses the pages in Chromium as a person would. `KEYPROOF_FULL_TESTS=1 cargo test -p zk-prove --test cli pages` runs this file.
+// Uses the pages in Chromium as a person would. `cargo test -p zk-prove --test cli pages -- --ignored` runs this file.
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -299,6 +299,7 @@ fn backup_without_an_intact_segment_list_is_not_restored() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn read_only_backup_is_restored_into_a_mount_point() {
     let data = sample_data();
     let backup = data.path("backup");
@@ -606,6 +607,7 @@ fn exit_code_is_kept_if_stderr_is_unwritable() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn directory_of_another_user_is_not_changed() {
     let data = sample_data();
     let identity = Path::new(&data.dir).join("KEYPROOF");

@@ -14,14 +14,14 @@ use crate::support::assert_code;
 
 const ADMIN: &str = env!("CARGO_BIN_EXE_kvs-admin");
 
-/// Starts a cluster, and waits for its leader. Returns `None` if `kvs-node` was not built.
-fn start_cluster(nodes: usize) -> Option<Cluster> {
-    let mut cluster = Cluster::new(sibling_program(ADMIN, "kvs-node")?, nodes + 1, nodes);
+/// Starts a cluster, and waits for its leader.
+fn start_cluster(nodes: usize) -> Cluster {
+    let mut cluster = Cluster::new(sibling_program(ADMIN, "kvs-node"), nodes + 1, nodes);
     cluster.start_all("--segment-mib=1");
     for id in 1..=nodes {
         cluster.ask(id, &["DBSIZE"]);
     }
-    Some(cluster)
+    cluster
 }
 
 /// Runs a `kvs-admin cluster` command with the address and the token of node `id`.
@@ -47,9 +47,7 @@ fn run(cluster: &Cluster, arguments: &str) -> Output {
 
 #[test]
 fn admin_commands_reach_the_leader_through_any_node() {
-    let Some(mut cluster) = start_cluster(3) else {
-        return;
-    };
+    let mut cluster = start_cluster(3);
     assert_eq!(cluster.ask(1, &["SET", "a", "1"]), Reply::OK);
     let before = status(&cluster, 1);
     assert_eq!(before["members"].as_array().unwrap().len(), 3);
@@ -75,9 +73,7 @@ fn admin_commands_reach_the_leader_through_any_node() {
 
 #[test]
 fn a_node_can_be_added_and_removed_before_it_ever_runs() {
-    let Some(cluster) = start_cluster(1) else {
-        return;
-    };
+    let cluster = start_cluster(1);
     let addr = cluster.peer_addr(2);
     assert_code(&admin(&cluster, 1, &format!("add 2 --peer-addr {addr}")), 0);
     let member = &status(&cluster, 1)["members"][1];
@@ -96,9 +92,7 @@ fn a_node_can_be_added_and_removed_before_it_ever_runs() {
 
 #[test]
 fn member_is_unreachable_if_another_node_has_its_address() {
-    let Some(cluster) = start_cluster(1) else {
-        return;
-    };
+    let cluster = start_cluster(1);
     let addr = cluster.peer_addr(1);
     assert_code(&admin(&cluster, 1, &format!("add 2 --peer-addr {addr}")), 0);
     assert_eq!(status(&cluster, 1)["members"][1]["reachable"], false);
@@ -106,8 +100,8 @@ fn member_is_unreachable_if_another_node_has_its_address() {
 
 #[test]
 fn token_file_of_another_cluster_changes_nothing() {
-    let Some(own) = start_cluster(1) else { return };
-    let other = start_cluster(1).unwrap();
+    let own = start_cluster(1);
+    let other = start_cluster(1);
     std::fs::copy(own.token_file(1), other.token_file(1)).unwrap();
 
     let add = "cluster add 2 --peer-addr 127.0.0.1:1 --token-file 1/TOKEN";
@@ -118,9 +112,7 @@ fn token_file_of_another_cluster_changes_nothing() {
 
 #[test]
 fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
-    let Some(mut cluster) = start_cluster(3) else {
-        return;
-    };
+    let mut cluster = start_cluster(3);
     assert_eq!(cluster.ask(2, &["SET", "kept", "yes"]), Reply::OK);
 
     let file = cluster.path().join("monday");
@@ -161,9 +153,7 @@ fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
 
 #[test]
 fn a_truncated_or_damaged_backup_is_not_restored() {
-    let Some(mut cluster) = start_cluster(1) else {
-        return;
-    };
+    let mut cluster = start_cluster(1);
     assert_eq!(cluster.ask(1, &["SET", "kept", "yes"]), Reply::OK);
     let file = cluster.path().join("monday");
     assert_code(&admin(&cluster, 1, "backup monday"), 0);
@@ -210,9 +200,7 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
 
 #[test]
 fn unsafe_recover_command_creates_a_cluster_from_one_node() {
-    let Some(mut cluster) = start_cluster(3) else {
-        return;
-    };
+    let mut cluster = start_cluster(3);
     assert_code(&admin(&cluster, 1, "attest --prefix k"), 0);
     assert_eq!(cluster.ask(1, &["SET", "kept", "yes"]), Reply::OK);
     // After this read, node 2 has the entry in its log.
@@ -249,9 +237,7 @@ fn unsafe_recover_command_creates_a_cluster_from_one_node() {
 
 #[test]
 fn a_node_with_tls_accepts_only_certificates_of_its_ca() {
-    let Some(mut cluster) = start_cluster(1) else {
-        return;
-    };
+    let mut cluster = start_cluster(1);
     let authority = Authority::new("this cluster");
     let node = authority.issue(cluster.path(), "node").options();
     cluster.run(1, cluster.command(1, &node));

@@ -12,7 +12,7 @@ use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Engine, Reader};
 use storage_tikv::TikvEngine;
 use test_support::{FakeClock, Process, ask, call, free_addrs, free_ports};
-use test_support::{is_installed, skip, stderr, stdout, until};
+use test_support::{stderr, stdout, until};
 
 #[derive(clap::Parser)]
 struct Node {
@@ -51,12 +51,11 @@ pub(crate) fn spawn_node(options: &str) -> tokio::runtime::Runtime {
 }
 
 #[test]
+#[ignore = "needs libfaketime"]
 fn copy_with_a_wrong_clock_loses_no_keys() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let Some(clock) = FakeClock::new(&dir.path().join("clock")) else {
-        return skip("libfaketime is not installed");
-    };
+    let clock = FakeClock::new(&dir.path().join("clock")).expect("libfaketime is installed");
     clock.set_offset(86_400).unwrap();
     let (runtime, [addr, peer_addr]) = start_node(&path("node"));
     assert_eq!(
@@ -231,10 +230,9 @@ fn content(port: u16) -> Vec<Reply> {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn all_types_travel_from_redis_and_back() {
-    if !is_installed("redis-server") {
-        return skip("redis-server is not installed");
-    }
+    test_support::require("redis-server");
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
     let (runtime, [addr, peer_addr]) = start_node(&path("node"));
@@ -345,10 +343,9 @@ fn copy_uses_tls_a_user_and_a_unix_socket() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn source_and_target_can_have_different_passwords() {
-    if !is_installed("redis-server") {
-        return skip("redis-server is not installed");
-    }
+    test_support::require("redis-server");
     let dir = tempfile::tempdir().unwrap();
     let [(_from, from), (_to, to)] = [(); 2].map(|()| start_redis(dir.path()));
     ask(from, &["SET", "key", "value"]);

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use test_support::{is_installed, skip, stderr, stdout};
+use test_support::{stderr, stdout};
 
 use crate::harness::{CLIENT, client, in_memory};
 
@@ -24,6 +24,7 @@ fn scan_prints_keys_up_to_a_limit() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn control_characters_are_escaped_only_for_a_terminal() {
     let (server, _dir) = in_memory(&[]);
     let value = b"\x1b[2J\xc2\x9b\xff caf\xc3\xa9";
@@ -32,9 +33,7 @@ fn control_characters_are_escaped_only_for_a_terminal() {
         client(&server, &["get", "k"]).stdout.trim_ascii_end(),
         value
     );
-    if !is_installed("script") {
-        return skip("script, which provides a terminal, is not installed");
-    }
+    test_support::require("script");
     let command = format!("'{CLIENT}' get k --addr {}", server.addr);
     let output = Command::new("script")
         .args(["-qec", &command, "/dev/null"])

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use resp::Reply;
-use test_support::{FakeClock, Server, call, number, skip, wait_until};
+use test_support::{FakeClock, Server, call, number, wait_until};
 
 use crate::harness::SERVER;
 
@@ -18,11 +18,10 @@ fn start(dir: &Path, clock: &FakeClock) -> Server {
 }
 
 #[test]
+#[ignore = "needs libfaketime"]
 fn clock_jump_affects_only_absolute_expiry_times() {
     let dir = tempfile::tempdir().unwrap();
-    let Some(clock) = FakeClock::new(&dir.path().join("clock")) else {
-        return skip("libfaketime is not installed");
-    };
+    let clock = FakeClock::new(&dir.path().join("clock")).expect("libfaketime is installed");
     let mut server = start(dir.path(), &clock);
     server.play("a1 SET relative x EX 3600");
     let in_an_hour = number(&server.call(&["EXPIRETIME", "relative"]));
@@ -45,11 +44,10 @@ fn clock_jump_affects_only_absolute_expiry_times() {
 }
 
 #[test]
+#[ignore = "needs libfaketime"]
 fn expired_key_stays_gone_if_the_clock_is_set_back() {
     let dir = tempfile::tempdir().unwrap();
-    let Some(clock) = FakeClock::new(&dir.path().join("clock")) else {
-        return skip("libfaketime is not installed");
-    };
+    let clock = FakeClock::new(&dir.path().join("clock")).expect("libfaketime is installed");
     for (days, option) in [(1, "PXAT"), (2, "PX")] {
         let mut server = start(dir.path(), &clock);
         let mut db = server.connect();

@@ -260,6 +260,7 @@ fn server_refuses_the_directories_of_a_node() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn data_directory_that_another_user_has_prepared_is_refused() {
     let root = tempfile::tempdir().unwrap();
     let path = |name| root.path().join(name);

@@ -8,6 +8,7 @@ use test_support::size;
 use crate::harness::on_disk;
 
 #[test]
+#[ignore = "needs redis-server"]
 fn random_commands_give_the_replies_of_redis() {
     for seed in seeds(200) {
         let (server, dir) = on_disk(&[]);

@@ -110,6 +110,7 @@ fn monitor_shows_commands_without_passwords() {
 }
 
 #[test]
+#[ignore = "needs redis_exporter"]
 fn redis_exporter_reads_the_statistics() {
     let (server, _dir) = on_disk(&[]);
     monitoring::check_redis_exporter(server.addr.port());
@@ -131,6 +132,7 @@ fn sighup_is_ignored_and_sigterm_is_logged() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn metrics_of_the_dashboard_and_the_alerts_exist() {
     let (server, _dir) = on_disk(&["--metrics-addr=127.0.0.1:0"]);
     server.raw().ask(b"SET a 1\r\n", b"+OK\r\n");
@@ -175,6 +177,7 @@ fn idle_connections_do_not_block_the_metrics_port() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn promtool_accepts_the_alerts_and_the_dashboard_queries() {
     let dashboard: Value =
         serde_json::from_str(&DASHBOARD.replace("$__rate_interval", "1m")).unwrap();

@@ -11,9 +11,7 @@ use test_support::administration::{
 };
 use test_support::certificates::Authority;
 use test_support::client_commands::exchange;
-use test_support::{
-    Process, Server, ask, free_ports, http_get, is_installed, private_file, skip, stderr, until,
-};
+use test_support::{Process, Server, ask, free_ports, http_get, private_file, stderr, until};
 
 use crate::harness::{CLIENT, SERVER, command, in_memory, on_disk, run, start};
 
@@ -83,10 +81,9 @@ fn changed_settings_take_effect() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn commands_have_the_categories_of_redis() {
-    if !is_installed("redis-server") {
-        return skip("redis-server is not installed");
-    }
+    test_support::require("redis-server");
     let (server, dir) = in_memory(&[]);
     let port = free_ports(1).start;
     let options = format!("--bind 127.0.0.1 --port {port} --logfile log");

@@ -1,28 +1,22 @@
-//! Tests with existing Redis programs and libraries. A test prints a notice and is skipped if its
-//! program is not installed.
+//! Tests with existing Redis programs and libraries.
 
 use std::process::{Command, Output};
 
-use test_support::{LibraryTests, check_session, session, size, skip, stderr, stdout};
+use stages::run::{Tier, assert_passes};
+use test_support::{LibraryTests, check_session, session, size, stderr, stdout};
 
 use crate::harness::{SERVER, on_disk, start_with_password};
 
-/// Runs a program. If it is not installed, prints that the test is skipped and returns `None`.
-fn run(program: &str, args: &[&str]) -> Option<Output> {
-    match Command::new(program).args(args).output() {
-        Ok(output) => Some(output),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            skip(&format!("{program} is not installed"));
-            None
-        }
-        Err(error) => panic!("{program}: {error}"),
-    }
+fn run(program: &str, args: &[&str]) -> Output {
+    test_support::require(program);
+    Command::new(program).args(args).output().unwrap()
 }
 
 const MANUAL: &str = include_str!("../../../../docs/kvs-server.md");
 const PROMPT: &str = "127.0.0.1:4000> ";
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn documented_redis_cli_session_gives_the_documented_output() {
     let (server, _dir) = on_disk(&[]);
     let mut steps = session(MANUAL, "console", PROMPT);
@@ -35,6 +29,7 @@ fn documented_redis_cli_session_gives_the_documented_output() {
 }
 
 #[test]
+#[ignore = "needs redis-benchmark"]
 fn redis_benchmark_completes() {
     let (server, _dir) = on_disk(&["--sync", "interval"]);
     let port = server.addr.port().to_string();
@@ -44,9 +39,7 @@ fn redis_benchmark_completes() {
             "-p {port} -c 20 -n {requests} -r 1000 -d 100 -P {pipeline} -t ping,set,get,incr,mset --csv"
         );
         let args: Vec<_> = args.split(' ').collect();
-        let Some(output) = run("redis-benchmark", &args) else {
-            return;
-        };
+        let output = run("redis-benchmark", &args);
         let text = stdout(&output);
         assert!(output.status.success(), "{text}{}", stderr(&output));
         for test in [
@@ -64,21 +57,21 @@ fn redis_benchmark_completes() {
 }
 
 #[test]
+#[ignore = "needs Redis client libraries"]
 fn python_and_javascript_libraries_work() {
     let languages = [LibraryTests::python(), LibraryTests::javascript()];
-    for tests in languages.into_iter().flatten() {
+    for tests in languages {
         let (server, _dir) = start_with_password();
         tests.run(server.addr.port(), "s3cret");
     }
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_shows_the_help_from_the_server() {
     let (server, _dir) = on_disk(&[]);
     let port = server.addr.port().to_string();
-    let Some(output) = run("redis-cli", &["-p", &port, "help", "@string"]) else {
-        return;
-    };
+    let output = run("redis-cli", &["-p", &port, "help", "@string"]);
     let help = stdout(&output);
     for expected in [
         "key [IFEQ value|IFNE value]",
@@ -89,8 +82,15 @@ fn redis_cli_shows_the_help_from_the_server() {
     }
 }
 
+const LESSON_COMMAND: [&str; 4] = ["env", "LESSON_READY=listening", "RUST_LOG=info", SERVER];
+
 #[test]
 fn passes_the_stages_of_lesson_5() {
-    let command = ["env", "LESSON_READY=listening", "RUST_LOG=info", SERVER];
-    stages::run::assert_passes("5", &command);
+    assert_passes("5", Tier::SelfContained, &LESSON_COMMAND);
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn passes_the_durability_stages_of_lesson_5() {
+    assert_passes("5", Tier::External, &LESSON_COMMAND);
 }

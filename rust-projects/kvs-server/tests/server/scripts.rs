@@ -1,11 +1,12 @@
 //! Long and large scripts.
 
 use test_support::scripts::{check_kill, check_kill_by_user, check_limits, start_endless_script};
-use test_support::{ask, skips_slow_test, until};
+use test_support::{ask, until};
 
 use crate::harness::{on_disk, start};
 
 #[test]
+#[ignore = "slow"]
 fn endless_script_can_be_killed_and_limits_can_change() {
     let (server, _dir) = on_disk(&["--threads=1"]);
 
@@ -16,11 +17,8 @@ fn endless_script_can_be_killed_and_limits_can_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn endless_script_does_not_keep_the_server_from_stopping() {
-    if skips_slow_test() {
-        return;
-    }
-
     let (mut server, dir) = on_disk(&["--threads=1"]);
     let _script = start_endless_script(server.addr.port());
     until("the script has arrived", || {

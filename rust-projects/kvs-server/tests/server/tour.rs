@@ -32,15 +32,16 @@ fn adapt(command: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn commands_in_docs_tour_md_print_the_documented_output() {
     let steps = session(TOUR, MARKER, "$ ");
     assert!(steps.len() > 10, "the tour was not found: {steps:?}");
-    if sibling_program(SERVER, "kvs-admin").is_some() {
-        check_session(SERVER, &steps, adapt);
-    }
+    sibling_program(SERVER, "kvs-admin");
+    check_session(SERVER, &steps, adapt);
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn quick_start_commands_print_the_output_in_the_readme() {
     let mut steps = session(README, MARKER, "$ ");
     assert!(steps.len() > 1, "the quick start was not found: {steps:?}");

@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
 use test_support::certificates::{Authority, CertificateFiles};
-use test_support::{Cluster, DEADLINE, skip, stdout, until, wait_until};
+use test_support::{Cluster, DEADLINE, stdout, until, wait_until};
 
 use crate::support::{EXIT_MISUSE, prepare_cluster};
 
@@ -164,16 +164,9 @@ fn silent_tls_connection_is_dropped_and_blocks_no_client() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_works_with_tls_and_password() {
-    let help = Command::new("redis-cli").arg("--help").output();
-    let has_tls = help.is_ok_and(|output| {
-        let text = [output.stdout, output.stderr].concat();
-        String::from_utf8_lossy(&text).contains("--tls")
-    });
-    if !has_tls {
-        skip("redis-cli is not installed, or without TLS");
-        return;
-    }
+    test_support::require("redis-cli");
     let (cluster, _) = start(&format!("{CLIENT_CA} --password-file=password"));
     let redis = |password: &str, arguments: &str| {
         let arguments = format!(

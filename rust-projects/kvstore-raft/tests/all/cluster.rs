@@ -5,9 +5,7 @@ use std::net::{TcpListener, TcpStream};
 
 use resp::{Client, Reply};
 use test_support::client_commands::exchange;
-use test_support::{
-    Cluster, FakeClock, LibraryTests, call, connect, info_number, skip, skips_slow_test, until,
-};
+use test_support::{Cluster, FakeClock, LibraryTests, call, connect, info_number, until};
 
 use crate::support::{prepare_cluster, start_cluster, start_with_password};
 
@@ -99,11 +97,10 @@ fn unwatch_in_a_transaction_is_queued_and_has_no_effect() {
 }
 
 #[test]
+#[ignore = "needs libfaketime"]
 fn node_with_a_wrong_clock_reports_it() {
     let mut cluster = prepare_cluster(3, 3);
-    let Some(clock) = FakeClock::new(&cluster.path().join("clock")) else {
-        return skip("libfaketime is not installed");
-    };
+    let clock = FakeClock::new(&cluster.path().join("clock")).expect("libfaketime is installed");
     clock.set_offset(3600).unwrap();
     let mut command = cluster.member_command(3, "");
     clock.attach(&mut command);
@@ -207,11 +204,8 @@ fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repair_asks_all_nodes_repeatedly_although_the_first_ones_hang() {
-    if skips_slow_test() {
-        return;
-    }
-
     let mut cluster = cluster_with_damaged_value(Hints::Remove);
     cluster.ask(3, &["GET", "photo"]);
     cluster.stop(3);
@@ -258,8 +252,7 @@ fn wait_for_nodes(client: &mut Client<TcpStream>, is_expected: impl Fn(&str) -> 
     });
 }
 
-fn run_with_failover(tests: Option<LibraryTests>) {
-    let Some(tests) = tests else { return };
+fn run_with_failover(tests: LibraryTests) {
     let mut cluster = start_with_password(3);
     let mut client = connect(cluster.port(1));
     call(&mut client, &["AUTH", "s3cret"]);
@@ -271,11 +264,13 @@ fn run_with_failover(tests: Option<LibraryTests>) {
 }
 
 #[test]
+#[ignore = "needs Redis client libraries"]
 fn python_libraries_work_and_fail_over() {
     run_with_failover(LibraryTests::python());
 }
 
 #[test]
+#[ignore = "needs Redis client libraries"]
 fn javascript_libraries_work_and_fail_over() {
     run_with_failover(LibraryTests::javascript());
 }

@@ -7,8 +7,7 @@ use std::process::{Command, Stdio};
 use proto::tikv::pdpb::{UpdateServiceGcSafePointRequest, pd_client::PdClient};
 use resp::Reply;
 use test_support::{
-    Process, RawConnection, check_client_memory_budget, connect, http_get, memory_bytes,
-    skips_slow_test, until,
+    Process, RawConnection, check_client_memory_budget, connect, http_get, memory_bytes, until,
 };
 
 use crate::support::{prepare_cluster, start_cluster};
@@ -119,11 +118,8 @@ fn requests_before_an_invalid_request_are_executed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_connections_keep_no_memory_of_earlier_pipelines() {
-    if skips_slow_test() {
-        return;
-    }
-
     let mut cluster = prepare_cluster(1, 1);
     let mut command = cluster.command(1, "");
     // Otherwise, the allocator keeps freed memory for each thread.

@@ -10,6 +10,7 @@ use crate::support::NODE;
 const README: &str = include_str!("../../../../README.md");
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn readme_tour_prints_the_documented_output() {
     let steps = session(README, "console tour of three nodes", "$ ");
     assert!(steps.len() > 5, "the tour was not found: {steps:?}");

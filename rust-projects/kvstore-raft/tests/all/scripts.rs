@@ -7,6 +7,7 @@ use test_support::scripts::{check_kill, check_kill_by_user, check_limits};
 use crate::support::start_cluster;
 
 #[test]
+#[ignore = "slow"]
 fn followers_can_kill_a_script_and_change_its_limits() {
     let cluster = start_cluster(3, "");
     for id in 1..=3 {

@@ -8,7 +8,7 @@ use proto::tikv::kvrpcpb::{Context, RawGetRequest, RawPutRequest};
 use proto::tikv::pdpb::{GetMembersRequest, GetRegionRequest, TsoRequest, pd_client::PdClient};
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use resp::{ClientError, Reply};
-use test_support::{DEADLINE, Process, call, connect, is_installed, leader, until};
+use test_support::{DEADLINE, Process, call, connect, leader, until};
 
 use crate::support::start_cluster;
 
@@ -16,10 +16,11 @@ use crate::support::start_cluster;
 const SLOW_DELAY: Duration = Duration::from_millis(1100);
 
 fn can_trace() -> bool {
+    test_support::require("strace");
     let scope = std::fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope");
-    let can = is_installed("strace") && !scope.is_ok_and(|scope| scope.trim() != "0");
+    let can = !scope.is_ok_and(|scope| scope.trim() != "0");
     if !can {
-        println!("SKIPPED: strace is not installed, or may not attach to a process");
+        test_support::skip("strace may not attach to a process");
     }
     can
 }
@@ -63,22 +64,26 @@ fn check_transfer(system_call: &str, by: Duration, command: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn leader_with_slow_statfs_transfers_its_leadership() {
     check_transfer("statfs", SLOW_DELAY, &["APPEND"]);
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn leader_with_slow_reads_transfers_its_leadership() {
     check_transfer("pread64", SLOW_DELAY, &["APPEND"]);
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn leader_whose_script_hangs_in_a_read_transfers_its_leadership() {
     let script = ["EVAL", "return #redis.call('GET', KEYS[1])", "1"];
     check_transfer("pread64", 10 * DEADLINE, &script);
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs strace"]
 async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
     if !can_trace() {
         return;
@@ -122,6 +127,7 @@ async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs strace"]
 async fn read_that_hangs_does_not_delay_other_tikv_requests() {
     if !can_trace() {
         return;

@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 use resp::Reply;
 use test_support::waiting::Players;
 use test_support::{
-    Cluster, DEADLINE, Signal, ask, call, connect, memory_bytes, size, skips_slow_test, until,
-    wait_until,
+    Cluster, DEADLINE, Signal, ask, call, connect, memory_bytes, size, until, wait_until,
 };
 
 use crate::support::{prepare_cluster, start_cluster};
@@ -123,11 +122,8 @@ fn lagging_node_catches_up_by_snapshot_after_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn snapshot_wakes_waiting_clients_and_invalidates_caches() {
-    if skips_slow_test() {
-        return;
-    }
-
     let mut cluster = start_cluster(3, SMALL_LOG);
     let away = cluster.leader() % 3 + 1;
     let there = away % 3 + 1;
@@ -157,11 +153,8 @@ fn snapshot_wakes_waiting_clients_and_invalidates_caches() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
-    if skips_slow_test() {
-        return;
-    }
-
     let mut cluster = start_cluster(3, SMALL_LOG);
     let leads = cluster.leader();
     let away = leads % 3 + 1;
@@ -192,6 +185,7 @@ fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
     let mut cluster = prepare_cluster(3, 3);
     if !(1..=3).all(|id| cluster.mount(&cluster.data_dir(id), 32)) {
@@ -225,6 +219,7 @@ fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn write_that_does_not_fit_into_the_log_blocks_no_others() {
     for count in [1, 3] {
         let mut cluster = start_cluster(count, SMALL_LOG);
@@ -261,6 +256,7 @@ fn write_that_does_not_fit_into_the_log_blocks_no_others() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn keys_expire_and_can_be_deleted_on_a_disk_without_inodes() {
     let mut cluster = prepare_cluster(1, 1);
     if !cluster.mount(&cluster.data_dir(1), 64) {
@@ -281,6 +277,7 @@ fn keys_expire_and_can_be_deleted_on_a_disk_without_inodes() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn old_state_is_deleted_only_if_a_majority_has_the_data() {
     let mut cluster = prepare_cluster(3, 3);
     if !cluster.mount(&cluster.data_dir(3), 32) {

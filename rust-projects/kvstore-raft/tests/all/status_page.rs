@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
-use test_support::{http_get, is_installed, skip, skips_slow_test, stderr, until};
+use test_support::{http_get, stderr, until};
 
 use crate::support::{kvs_node, start_cluster, start_dev};
 
@@ -39,6 +39,24 @@ fn page_of_a_node_shows_all_members() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
+fn browser_shows_the_new_leader_after_a_kill() {
+    test_support::require("chromium");
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    let (mut cluster, printed) = start_dev(dir, "--log-level=error");
+    let addr = printed["status_addr"].as_str().unwrap();
+
+    let killed = kvs_node(dir, "dev kill leader").output().unwrap();
+    assert!(killed.status.success(), "{killed:?}");
+    until("Chromium shows the leader", || {
+        let leader = &nodes_in_states(addr, &["follower", "leader", "unreachable"])[1];
+        rendered(addr, dir).find(&format!("Node {} is the leader", leader["id"]))
+    });
+    assert!(cluster.terminate().unwrap().success());
+}
+
+#[test]
 fn page_shows_the_new_leader_after_a_kill() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
@@ -52,14 +70,6 @@ fn page_shows_the_new_leader_after_a_kill() {
     let killed: Value = serde_json::from_slice(&run("kill", "leader").stdout).unwrap();
     let nodes = nodes_in_states(addr, &["follower", "leader", "unreachable"]);
     assert_eq!(nodes[2]["id"], killed["id"]);
-    if !is_installed("chromium") {
-        skip("chromium is not installed");
-    } else if !skips_slow_test() {
-        until("Chromium shows the leader", || {
-            let leader = &nodes_in_states(addr, &["follower", "leader", "unreachable"])[1];
-            rendered(addr, dir).find(&format!("Node {} is the leader", leader["id"]))
-        });
-    }
 
     assert!(run("start", "leader").status.success());
     assert!(stderr(&run("start", "leader")).contains("no node was stopped"));

@@ -8,7 +8,7 @@ use kvstore_raft::messages::StatusReply;
 use kvstore_raft::{AdminError, Credentials, Operator, TlsFiles};
 use resp::Reply;
 use test_support::certificates::{Authority, CertificateFiles};
-use test_support::{Cluster, Signal, skip, until};
+use test_support::{Cluster, Signal, until};
 
 use crate::support::{EXIT_MISUSE, block_on, prepare_cluster, token};
 
@@ -162,13 +162,12 @@ fn error_at_start_says_which_tls_file_is_unusable() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL 3"]
 fn documented_openssl_commands_create_valid_certificates() {
     let version = Command::new("openssl").arg("version").output();
     let is_new = version.is_ok_and(|output| output.stdout.starts_with(b"OpenSSL 3"));
-    if !is_new {
-        skip("openssl 3 is not installed");
-        return;
-    }
+    assert!(is_new, "OpenSSL 3 is missing: run `.ci/install`");
+
     let page = include_str!("../../../../docs/operator.md");
     let (_, after) = page.split_once("```sh certificates\n").unwrap();
     let (commands, _) = after.split_once("```").unwrap();

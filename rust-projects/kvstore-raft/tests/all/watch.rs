@@ -160,6 +160,7 @@ fn operators_can_watch_and_kill_connections() {
 }
 
 #[test]
+#[ignore = "needs redis_exporter"]
 fn redis_exporter_reads_the_statistics() {
     let cluster = start_cluster(1, "");
     monitoring::check_redis_exporter(cluster.port(1));
@@ -182,6 +183,7 @@ fn sighup_is_ignored_and_sigterm_is_logged() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn metrics_of_the_dashboard_and_the_alerts_exist() {
     let cluster = start_cluster(1, "");
     let page = until("the node works", || {

@@ -47,7 +47,8 @@ use storage::file::{DirLock, FileSystem, RealFs};
 use storage::flush::{Backend, Flusher, check_space};
 use storage::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten, successor,
+    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten,
+    successor,
 };
 
 use crate::flush_count::FlushCount;

@@ -10,10 +10,10 @@ mod messages;
 use std::cell::{Cell, RefCell};
 use std::path::Path;
 
-use stages::{Program, lessons, run};
 use percolator::client::{AskError, CommitOutcome, Config, Store};
 use percolator::{Client, Clock, Local, Request, Timestamp};
 use serde_json::{Value, json};
+use stages::{Program, lessons, run};
 use storage::MemoryEngine;
 
 const NAME: &str = "passes_the_stages_of_the_lab";
@@ -36,6 +36,7 @@ fn main() {
             _ => run_transactions(&node),
         }
     } else if !has("--list")
+        && !has("--ignored")
         && (filters.peek().is_none() || filters.any(|filter| NAME.contains(filter)))
     {
         let lesson = lessons::find("percolator").unwrap();

@@ -2,6 +2,8 @@
 
 use std::process::{Command, Output};
 
+use stages::run::{Tier, assert_passes};
+
 fn kvs(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_kvs-1"))
         .args(arguments)
@@ -57,5 +59,5 @@ fn no_data_is_kept_after_the_process_exits() {
 
 #[test]
 fn passes_the_stages_of_the_lesson() {
-    stages::run::assert_passes("1", &[env!("CARGO_BIN_EXE_kvs-1")]);
+    assert_passes("1", Tier::SelfContained, &[env!("CARGO_BIN_EXE_kvs-1")]);
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+use stages::run::{Tier, assert_passes};
 use tempfile::TempDir;
 
 fn kvs(directory: &Path, arguments: &[&str]) -> Output {
@@ -75,6 +76,12 @@ fn directory_of_another_engine_is_refused() {
 #[test]
 fn passes_the_stages_of_lessons_1_and_2() {
     for name in ["1", "2"] {
-        stages::run::assert_passes(name, &[env!("CARGO_BIN_EXE_kvs-2")]);
+        assert_passes(name, Tier::SelfContained, &[env!("CARGO_BIN_EXE_kvs-2")]);
     }
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn passes_the_crash_stages_of_lesson_2() {
+    assert_passes("2", Tier::External, &[env!("CARGO_BIN_EXE_kvs-2")]);
 }

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+use stages::run::{Tier, assert_passes};
 use tempfile::TempDir;
 use test_support::Server;
 
@@ -181,5 +182,15 @@ fn both_programs_print_their_version() {
 
 #[test]
 fn passes_the_stages_of_lesson_3() {
-    stages::run::assert_passes("3", &[env!("CARGO_BIN_EXE_kvs-server-3")]);
+    assert_passes(
+        "3",
+        Tier::SelfContained,
+        &[env!("CARGO_BIN_EXE_kvs-server-3")],
+    );
+}
+
+#[test]
+#[ignore = "needs redis-cli"]
+fn works_with_redis_cli() {
+    assert_passes("3", Tier::External, &[env!("CARGO_BIN_EXE_kvs-server-3")]);
 }

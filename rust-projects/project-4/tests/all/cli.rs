@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use resp::{Client, Reply};
+use stages::run::{Tier, assert_passes};
 use test_support::Server;
 
 fn command(directory: &Path, arguments: &[&str]) -> Command {
@@ -61,5 +62,9 @@ fn exit_code_and_message_explain_why_the_server_cannot_start() {
 
 #[test]
 fn passes_the_stages_of_lesson_4() {
-    stages::run::assert_passes("4", &[env!("CARGO_BIN_EXE_kvs-server-4")]);
+    assert_passes(
+        "4",
+        Tier::SelfContained,
+        &[env!("CARGO_BIN_EXE_kvs-server-4")],
+    );
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use stages::run::{Tier, assert_passes};
 use test_support::{Server, stderr, stdout};
 
 const SERVER: &str = env!("CARGO_BIN_EXE_kvs-server-5");
@@ -51,6 +52,14 @@ fn server_listens_only_on_loopback() {
 #[test]
 fn passes_the_stages_of_lessons_3_to_5() {
     for name in ["3", "4", "5"] {
-        stages::run::assert_passes(name, &[SERVER]);
+        assert_passes(name, Tier::SelfContained, &[SERVER]);
+    }
+}
+
+#[test]
+#[ignore = "needs redis-cli and strace"]
+fn passes_the_external_stages_of_lessons_3_and_5() {
+    for name in ["3", "5"] {
+        assert_passes(name, Tier::External, &[SERVER]);
     }
 }

@@ -473,10 +473,11 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
+    #[ignore = "needs root"]
     fn file_system_may_give_all_files_to_another_user() {
         let dir = tempfile::tempdir().unwrap();
         if std::os::unix::fs::chown(dir.path(), Some(12345), None).is_err() {
-            return eprintln!("SKIPPED: only root can change the owner of a file");
+            return test_support::skip("only root can change the owner of a file");
         }
         assert!(RealFs.create_own_dir(dir.path()).is_err());
         std::thread::scope(|scope| {

@@ -13,9 +13,7 @@ use storage::{
     Batch, Checkpoint, Durability, Engine, Error, KeyRange, Reader, Snapshots, SyncPolicy,
 };
 
-use crate::support::{
-    DIR, Map, apply, content, fault_points, open, open_with, options, segments, test_size,
-};
+use crate::support::{DIR, Map, apply, content, fault_points, open, open_with, options, segments};
 
 fn random_key(random: &mut SplitMix64) -> Bytes {
     Bytes::from(format!("key{:02}", random.below(24)))
@@ -219,7 +217,7 @@ fn power_loss_without_syncs_leaves_an_earlier_state() {
 
 #[test]
 fn acknowledged_batches_survive_torn_writes() {
-    for seed in 100..test_size(106, 140) {
+    for seed in 100..test_support::size(106, 140) {
         let whole = FaultFs::new();
         assert!(workload(&whole, seed, 40, SyncPolicy::Always).finished);
         let operations = whole.operations();

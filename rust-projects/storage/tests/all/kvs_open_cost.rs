@@ -88,6 +88,7 @@ const OPEN_THIS: &str = "KEYPROOF_TEST_OPEN_THIS";
 
 /// Runs in its own process, whose allocator holds no free memory from other tests.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn store_needs_at_most_96_bytes_of_memory_per_key() {
     const KEYS: u64 = 300_000;
     let options = || Options {
@@ -104,10 +105,7 @@ fn store_needs_at_most_96_bytes_of_memory_per_key() {
         assert!(taken <= most, "{taken} bytes taken, at most {most} allowed");
         return;
     }
-    if resident_bytes().is_none() {
-        eprintln!("SKIPPED: this system does not tell how much memory a process has");
-        return;
-    }
+
     let dir = tempfile::tempdir().unwrap();
     let engine = LogEngine::open(dir.path(), options()).unwrap();
     fill(&engine, KEYS, b"value");

@@ -15,7 +15,7 @@ use storage::{
 
 use crate::contract::Subject;
 use crate::contract::engines::*;
-use crate::support::{Map, apply, test_size};
+use crate::support::{Map, apply};
 
 type Snapshot = Box<dyn Reader + Send + Sync>;
 
@@ -278,7 +278,7 @@ macro_rules! model {
 
             proptest! {
                 #![proptest_config(ProptestConfig {
-                    cases: test_size($cases / 4, $cases),
+                    cases: test_support::size($cases / 4, $cases),
                     failure_persistence: None,
                     ..ProptestConfig::default()
                 })]

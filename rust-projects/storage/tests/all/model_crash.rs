@@ -10,7 +10,7 @@ use storage::file::fault::{CrashMode, Fault, FaultFs, Operation, Tearing};
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Durability, Engine, Error, KeyRange, Op, Reader, Snapshots, SyncPolicy};
 
-use crate::support::{self, Map, apply, content, open_with, test_size};
+use crate::support::{self, Map, apply, content, open_with};
 
 /// Maximum number of open snapshots.
 const SNAPSHOTS: usize = 3;
@@ -263,7 +263,7 @@ impl Run {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: test_size(20, 200),
+        cases: test_support::size(20, 200),
         max_shrink_iters: 300,
         failure_persistence: None,
         ..ProptestConfig::default()

@@ -183,7 +183,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::support::test_size(200, 1000)))]
+    #![proptest_config(ProptestConfig::with_cases(test_support::size(200, 1000)))]
 
     #[test]
     fn final_changes_have_the_same_result_as_all_changes(

@@ -16,18 +16,10 @@ pub(crate) const DIR: &str = "/data";
 /// The expected or actual content of an engine.
 pub(crate) type Map = BTreeMap<Bytes, Bytes>;
 
-/// Returns the size of a costly test: `full` with `KEYPROOF_FULL_TESTS=1`, otherwise `quick`.
-pub(crate) fn test_size<T>(quick: T, full: T) -> T {
-    match std::env::var_os("KEYPROOF_FULL_TESTS") {
-        Some(_) => full,
-        None => quick,
-    }
-}
-
 /// Returns the points at which a test injects a fault: all with `KEYPROOF_FULL_TESTS=1`, otherwise
 /// every seventh. The step is odd, so that it meets both the writes and the syncs between them.
 pub(crate) fn fault_points(all: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
-    all.step_by(test_size(7, 1))
+    all.step_by(test_support::size(7, 1))
 }
 
 /// Returns options for small segments, without a background thread.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::rpc_proxy::post;
-use crate::{Process, free_ports, private_file, root, skip, stdout, until};
+use crate::{Process, free_ports, private_file, require_path, root, stdout, until};
 
 const PASSWORD: &str = "password of a test";
 /// Balance of a new account in wei: 100 ether.
@@ -18,12 +18,6 @@ const BALANCE: u128 = 100 * 10_u128.pow(18);
 
 fn foundry_directory() -> PathBuf {
     root().join("smart-contracts/node_modules/.bin")
-}
-
-/// Returns the path of `anvil`, `cast` or `forge`, if `npm ci` in `smart-contracts` has installed
-/// it.
-pub fn foundry_program(name: &str) -> Option<PathBuf> {
-    Some(foundry_directory().join(name)).filter(|path| path.exists())
 }
 
 /// A running node, which is killed when it is dropped. All methods panic if the node or `cast`
@@ -38,26 +32,15 @@ pub struct Anvil {
 }
 
 impl Anvil {
-    /// Starts a node on a free port, with Ethereum's limits and further `options`. Without options,
-    /// it mines each transaction at once, and a block is final after 64 more.
-    ///
-    /// Reports the test as skipped and returns `None`, unless `KEYPROOF_FULL_TESTS` is 1 and anvil
-    /// is installed.
-    pub fn start(options: &[&str]) -> Option<Self> {
-        if !env::var("KEYPROOF_FULL_TESTS").is_ok_and(|value| value == "1") {
-            skip("a test with an Ethereum node runs only with KEYPROOF_FULL_TESTS=1");
-            return None;
-        }
-        let anvil = Self::start_if_installed(options);
-        if anvil.is_none() {
-            skip("anvil is not installed: run `npm ci` in smart-contracts");
-        }
-        anvil
+    /// Returns true if `npm ci` in `smart-contracts` has installed anvil.
+    pub fn is_installed() -> bool {
+        foundry_directory().join("anvil").exists()
     }
 
-    /// Starts a node as [`Self::start`] does, for a benchmark.
-    pub fn start_if_installed(options: &[&str]) -> Option<Self> {
-        let mut command = Command::new(foundry_program("anvil")?);
+    /// Starts a node on a free port, with Ethereum's limits and further `options`. Without options,
+    /// it mines each transaction at once, and a block is final after 64 more.
+    pub fn start(options: &[&str]) -> Self {
+        let mut command = Command::new(require_path(foundry_directory().join("anvil")));
         let home = tempfile::tempdir().expect("a temporary directory can be created");
         let port = free_ports(1).start.to_string();
         command
@@ -75,7 +58,7 @@ impl Anvil {
         };
         private_file(&anvil.password_file(), PASSWORD);
         anvil.wait_until_it_listens();
-        Some(anvil)
+        anvil
     }
 
     fn wait_until_it_listens(&mut self) {

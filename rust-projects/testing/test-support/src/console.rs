@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::{DEADLINE, free_ports, is_installed, poll};
+use crate::{DEADLINE, free_ports, poll};
 
 /// The ports in the documentation: those of three servers for clients, and for their peers.
 const DOCUMENTED_PORTS: [&str; 6] = ["4000", "4001", "4002", "2379", "2380", "2381"];
@@ -19,15 +19,12 @@ const SEPARATOR: &str = "@@ next\n";
 /// Runs the `steps` of a [`session`] with the store in one shell, in an empty directory.
 ///
 /// The shell finds `program` and the programs next to it. `adapt` turns a documented command into
-/// the one to run. After that, free ports replace the documented ones. The test is skipped if
-/// redis-cli is not installed.
+/// the one to run. After that, free ports replace the documented ones. The test needs redis-cli.
 ///
 /// # Panics
 /// Panics unless the standard output of each command [`matches()`] the documented one.
 pub fn check_session(program: &str, steps: &[(&str, String)], adapt: impl Fn(&str) -> String) {
-    if !is_installed("redis-cli") {
-        return skip("redis-cli is not installed");
-    }
+    crate::require("redis-cli");
     let first_port = free_ports(DOCUMENTED_PORTS.len() as u16).start;
 
     let mut script = String::new();
@@ -105,8 +102,8 @@ pub fn assert_failure(output: &Output, code: i32, message: &str) {
     assert!(stderr(output).contains(message), "{message}: {output:?}");
 }
 
-/// Prints that the current test, or a part of it, is skipped. The line appears even if the test
-/// passes.
+/// Prints that the current test is skipped for lack of a privilege, which no installation can
+/// provide. The line appears even if the test passes.
 pub fn skip(reason: &str) {
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");

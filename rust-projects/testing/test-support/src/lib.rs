@@ -34,7 +34,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-pub use anvil::{Anvil, foundry_program};
+pub use anvil::Anvil;
 pub use client::{ask, call, connect, http_get, leader, number};
 pub use client_memory::{check_client_memory_budget, info_number};
 pub use clock::FakeClock;
@@ -47,7 +47,8 @@ pub use libraries::LibraryTests;
 pub use monitoring::Metrics;
 pub use ports::{free_addrs, free_ports};
 pub use process::{
-    DEADLINE, Process, is_installed, memory_bytes, poll, sibling_program, until, wait_until,
+    DEADLINE, Process, is_installed, memory_bytes, poll, require, require_path, sibling_program,
+    until, wait_until,
 };
 pub use provider::{Mined, Provider, Seen};
 pub use rpc_proxy::{Fault, RpcProxy};
@@ -75,19 +76,8 @@ pub fn seeds(full_rounds: u64) -> Range<u64> {
 
 /// Returns the size of a test: `full` with `KEYPROOF_FULL_TESTS=1`, and otherwise `default`.
 pub fn size<T>(default: T, full: T) -> T {
-    if is_full_run() { full } else { default }
-}
-
-/// Reports the current test as skipped and returns true, unless `KEYPROOF_FULL_TESTS` is 1.
-pub fn skips_slow_test() -> bool {
-    if !is_full_run() {
-        skip("a slow check runs only with KEYPROOF_FULL_TESTS=1");
-    }
-    !is_full_run()
-}
-
-fn is_full_run() -> bool {
-    std::env::var_os("KEYPROOF_FULL_TESTS").is_some_and(|value| value == "1")
+    let is_full = std::env::var_os("KEYPROOF_FULL_TESTS").is_some_and(|value| value == "1");
+    if is_full { full } else { default }
 }
 
 /// An error of a test or benchmark that runs programs.
@@ -174,12 +164,8 @@ pub fn build_example(example: &str) -> Result<PathBuf> {
     build_target(&options, example, &format!("examples/{example}"))
 }
 
-fn build_target(options: &[&str], program: &str, place: &str) -> Result<PathBuf> {
-    let failed = |reason: &str| Error::Program {
-        program: program.into(),
-        reason: reason.into(),
-    };
-
+/// Prepares Cargo to run in the workspace, as if the user had started it.
+fn cargo() -> Command {
     // With these variables, `cargo run` describes the running package. The build script of `ring`
     // watches them, so Cargo would compile `ring` again, and all crates that depend on it.
     let mut cargo = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".into()));
@@ -190,11 +176,20 @@ fn build_target(options: &[&str], program: &str, place: &str) -> Result<PathBuf>
         }
     }
 
-    let status = cargo
+    cargo.current_dir(root());
+    cargo
+}
+
+fn build_target(options: &[&str], program: &str, place: &str) -> Result<PathBuf> {
+    let failed = |reason: &str| Error::Program {
+        program: program.into(),
+        reason: reason.into(),
+    };
+
+    let status = cargo()
         .args(["build", "--release"])
         .args(options)
         .arg(program)
-        .current_dir(root())
         .status()
         .map_err(doing("run cargo"))?;
     if !status.success() {

@@ -3,42 +3,33 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::{is_installed, skip, skips_slow_test, stderr, stdout};
+use crate::{require, require_path, stderr, stdout};
 
-/// The tests with the Redis libraries of one language. They run only with `KEYPROOF_FULL_TESTS=1`.
+/// The tests with the Redis libraries of one language.
 #[derive(Debug)]
 pub struct LibraryTests(Command);
 
 impl LibraryTests {
-    /// Returns the tests for Python. If the libraries are not installed, prints that the test is
-    /// skipped and returns `None`.
-    pub fn python() -> Option<Self> {
-        let mut tests = Self::find("python3", "libraries.py", "python_modules")?;
+    /// Returns the tests for Python.
+    pub fn python() -> Self {
+        let mut tests = Self::find("python3", "libraries.py", "python_modules");
         tests.0.env("PYTHONPATH", "python_modules");
-        Some(tests)
+        tests
     }
 
-    /// Returns the tests for JavaScript. If the libraries are not installed, prints that the test
-    /// is skipped and returns `None`.
-    pub fn javascript() -> Option<Self> {
+    /// Returns the tests for JavaScript.
+    pub fn javascript() -> Self {
         Self::find("node", "libraries.js", "node_modules")
     }
 
-    fn find(interpreter: &str, script: &str, modules: &str) -> Option<Self> {
-        if skips_slow_test() {
-            return None;
-        }
-
+    fn find(interpreter: &str, script: &str, modules: &str) -> Self {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
-        if !dir.join(modules).exists() || !is_installed(interpreter) {
-            skip(&format!(
-                "the Redis libraries for {interpreter} are not installed: see docs/clients.md"
-            ));
-            return None;
-        }
+        require(interpreter);
+        require_path(dir.join(modules));
+
         let mut command = Command::new(interpreter);
         command.arg(script).current_dir(dir);
-        Some(Self(command))
+        Self(command)
     }
 
     /// Makes the last test kill the node that its clients are connected to.

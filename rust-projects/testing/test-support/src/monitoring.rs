@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Command, Stdio};
 
-use crate::{Process, ask, free_addrs, http_get, is_installed, root, skip, stderr, until};
+use crate::{Process, ask, free_addrs, http_get, root, stderr, until};
 
 /// The name of redis_exporter in Debian.
 const EXPORTER: &str = "prometheus-redis-exporter";
@@ -42,9 +42,7 @@ impl Metrics {
 
 /// Checks the values that redis_exporter reads from a new server on this port.
 pub fn check_redis_exporter(port: u16) {
-    if !is_installed(EXPORTER) {
-        return skip(&format!("{EXPORTER} is not installed"));
-    }
+    crate::require(EXPORTER);
     ask(port, &["MSET", "a", "1", "b", "2"]);
     ask(port, &["EXPIRE", "a", "1000"]);
     ask(port, &["MGET", "a", "b", "missing"]);
@@ -115,9 +113,7 @@ pub fn check_metrics_page(program: &str, page: &str) {
 
 /// Runs promtool with `input` as its standard input, and checks that it succeeds.
 pub fn promtool(args: &[&str], input: &str) {
-    if !is_installed("promtool") {
-        return skip("promtool is not installed");
-    }
+    crate::require("promtool");
     let output = tempfile::NamedTempFile::new().and_then(|file| {
         fs::write(&file, input)?;
         Command::new("promtool")

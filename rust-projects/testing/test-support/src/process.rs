@@ -222,18 +222,54 @@ pub fn is_installed(program: impl AsRef<OsStr>) -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
+/// Checks that an external program is installed. A test that needs one is marked
+/// `#[ignore = "needs PROGRAM"]`.
+///
+/// # Panics
+/// Panics with advice if the program is missing.
+#[track_caller]
+pub fn require(program: &str) {
+    assert!(
+        is_installed(program),
+        "{program} is missing: run `.ci/install`"
+    );
+}
+
+/// Like [`require`], for an installed file or directory in the workspace. Returns its absolute
+/// path.
+#[track_caller]
+pub fn require_path(path: impl AsRef<Path>) -> PathBuf {
+    let path = crate::root().join(path);
+    assert!(
+        path.exists(),
+        "{} is missing: run `.ci/install`",
+        path.display()
+    );
+    path
+}
+
 /// Returns the path of the program `name` of another package, which lies next to `own_program`.
-/// `cargo test` builds it, but `cargo test -p` does not. If it is missing, reports the test as
-/// skipped and returns `None`.
-pub fn sibling_program(own_program: &str, name: &str) -> Option<PathBuf> {
+/// Builds it if it is missing, as after `cargo test -p` in a fresh clone.
+///
+/// # Panics
+/// Panics if the build fails.
+pub fn sibling_program(own_program: &str, name: &str) -> PathBuf {
     let path = Path::new(own_program).with_file_name(name);
     if !path.exists() {
-        crate::skip(&format!(
-            "{name} is missing: run `cargo build --bin {name}`"
-        ));
-        return None;
+        let mut build = crate::cargo();
+        build.args(["build", "--bin", name]);
+        if !cfg!(debug_assertions) {
+            build.arg("--release");
+        }
+
+        let status = build.status().expect("Cargo is installed");
+        assert!(
+            status.success() && path.exists(),
+            "cannot build {}",
+            path.display()
+        );
     }
-    Some(path)
+    path
 }
 
 #[cfg(test)]

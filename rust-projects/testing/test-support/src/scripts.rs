@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use resp::{Client, Reply};
 
 use crate::administration::play;
-use crate::{ask, call, connect, size, skips_slow_test, wait_until};
+use crate::{ask, call, connect, size, wait_until};
 
 /// Starts a script that writes the key `written` and never ends. Returns its connection.
 pub fn start_endless_script(port: u16) -> Client<TcpStream> {
@@ -20,12 +20,9 @@ pub fn start_endless_script(port: u16) -> Client<TcpStream> {
 
 /// Checks that a permitted user can log in and kill a script that has already written.
 /// `wait_until_running` must return only after the script has begun.
+///
+/// This is slow: a server reports a script only after five seconds of CPU time.
 pub fn check_kill_by_user(ports: [u16; 2], wait_until_running: impl Fn()) {
-    // A server reports a script only after it has kept a processor busy for five seconds.
-    if skips_slow_test() {
-        return;
-    }
-
     play(
         ports,
         "

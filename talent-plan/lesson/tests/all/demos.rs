@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use lesson::portfolio::{Outline, Portfolio};
 use lesson::project::Project;
-use lesson::{Series, Process, Status, course, lessons, run};
+use lesson::{Process, Series, Status, course, lessons};
 
-use crate::solutions::{BuildPlace, FULL};
+use crate::solutions::BuildPlace;
 
 /// The longest time for a demo, including its build.
 const TIME_LIMIT: Duration = Duration::from_secs(1800);
@@ -18,10 +18,6 @@ const TIME_LIMIT: Duration = Duration::from_secs(1800);
 /// Checks that the demo of the portfolio that begins with the lesson `first` succeeds, and prints
 /// the texts in `expected`. `tools` are the outside programs that it needs.
 fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
-    if env::var_os(FULL).is_none() {
-        return run::skip(&format!("the demo of a portfolio needs {FULL}=1"));
-    }
-
     let root = course::root().unwrap();
     let mut search_path = vec![
         Path::new(env!("CARGO_BIN_EXE_lesson")).with_file_name(""),
@@ -30,9 +26,11 @@ fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
     ];
     search_path.extend(env::split_paths(&env::var_os("PATH").unwrap()));
     for tool in tools {
-        if !search_path.iter().any(|path| path.join(tool).is_file()) {
-            return run::skip(&format!("the demo of a portfolio needs {tool}"));
-        }
+        let is_installed = search_path.iter().any(|path| path.join(tool).is_file());
+        assert!(
+            is_installed,
+            "{tool} is missing: run `.ci/install` and `cargo build`"
+        );
     }
 
     let place = BuildPlace::lock();
@@ -71,12 +69,14 @@ fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn database_answers_after_the_death_of_its_leader() {
     let expected = ["survived the death of the leader", "still has 9 coins"];
     assert_demo_prints("1", &["redis-cli"], &expected);
 }
 
 #[test]
+#[ignore = "needs anvil and solc"]
 fn mixer_pays_on_anvil() {
     assert_demo_prints(
         "password",
@@ -90,6 +90,7 @@ fn mixer_pays_on_anvil() {
 }
 
 #[test]
+#[ignore = "needs snarkjs"]
 fn snarkjs_accepts_the_proof_of_the_prover() {
     let verdicts = ["snarkjs: OK!", "snarkjs: Invalid proof"];
     assert_demo_prints("proofs", &["snarkjs"], &verdicts);

@@ -94,10 +94,8 @@ fn refused_command_says_why_and_creates_nothing() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn report_tests_the_current_code_and_names_copied_files() {
-    if lesson::tools::find("python3").is_none() {
-        return lesson::run::skip("this test needs python3");
-    }
     let top = tempfile::tempdir().unwrap();
     let top = top.path();
     lesson(top, "new . --python", 0);

@@ -9,13 +9,9 @@ use std::thread;
 use std::time::Duration;
 
 use lesson::project::Project;
-use lesson::{Series, Hint, Lesson, Process, Program, Stop, course, lessons, run};
+use lesson::{Hint, Lesson, Process, Program, Series, course, lessons, run};
 use serde::Deserialize;
 use tempfile::TempDir;
-
-/// If this variable is set, the tests run the part of each lesson that CI has time for. Otherwise
-/// they run only the first lesson.
-pub(crate) const FULL: &str = "KEYPROOF_FULL_TESTS";
 
 /// If this variable is set, the tests check everything: the starters and solutions in all
 /// languages, all bugs, and that each bug passes the stages before its own.
@@ -52,7 +48,7 @@ const SOLIDITY: &str = concat!(
 struct Bugs {
     /// The language of the solution into which the bugs are planted.
     language: String,
-    /// True if the lesson takes too long for [`FULL`], for example to compile its dependencies.
+    /// True if the lesson takes too long for CI, for example to compile its dependencies.
     #[serde(default)]
     slow: bool,
     bug: Vec<Bug>,
@@ -138,13 +134,8 @@ fn create(
     directory
 }
 
-/// Builds a version of the program of `lesson`. Returns `None` if the compiler or interpreter is
-/// missing.
-fn build(
-    lesson: &'static Lesson,
-    language: &str,
-    version: Version<'_>,
-) -> Option<(TempDir, Program)> {
+/// Builds a version of the program of `lesson`.
+fn build(lesson: &'static Lesson, language: &str, version: Version<'_>) -> (TempDir, Program) {
     let tool = match language {
         "solidity" if !Path::new(SOLIDITY).exists() => SOLIDITY,
         "circom" | "solidity" if Path::new(CIRCOM).exists() => "node",
@@ -153,16 +144,16 @@ fn build(
         "noir" => NOIR,
         "python" => "python3",
         "rust" if lesson.name == "capstone" && !Path::new(SOLIDITY).exists() => SOLIDITY,
-        "rust" => return Some(build_rust(lesson, version)),
+        "rust" => return build_rust(lesson, version),
         other => other,
     };
-    if Command::new(tool).arg("--help").output().is_err() {
-        run::skip(&format!(
-            "the solution of lesson {} needs {tool}",
-            lesson.name
-        ));
-        return None;
-    }
+    let is_installed = Command::new(tool).arg("--help").output().is_ok();
+    assert!(
+        is_installed,
+        "lesson {} needs {tool}: run `.ci/install`",
+        lesson.name
+    );
+
     let directory = tempfile::tempdir().expect("a temporary directory");
     let project = create(directory.path(), lesson, language, version);
     if language == "circom" {
@@ -186,7 +177,7 @@ fn build(
     .expect("a writable file");
     let project = Project::open(&project).expect("a project");
     let program = project.build().expect("the program builds");
-    Some((directory, program))
+    (directory, program)
 }
 
 /// Builds a Rust program.
@@ -259,30 +250,21 @@ fn languages(lesson: &Lesson) -> Vec<String> {
     if is_thorough() {
         let directory = course::path("solutions").expect("the course");
         languages = course::languages(&directory.join(lesson.name)).expect("solutions");
-    } else if lesson.name == "1" {
-        // This solution needs no outside program.
-        languages.push("rust".into());
     }
     languages
 }
 
 fn solution_passes(lesson: &'static Lesson, language: &str) {
-    if let Some((_directory, program)) = build(lesson, language, Version::Solution) {
-        for stage in lesson.stages {
-            run::assert_passes_stage(lesson, stage, &program);
-        }
+    let (_directory, program) = build(lesson, language, Version::Solution);
+    for stage in lesson.stages {
+        run::assert_passes_stage(lesson, stage, &program);
     }
 }
 
 fn starter_fails_with_advice(lesson: &'static Lesson, language: &str) {
-    let Some((directory, program)) = build(lesson, language, Version::Starter) else {
-        return;
-    };
+    let (directory, program) = build(lesson, language, Version::Starter);
     let failures = directory.path().join(".lesson");
     let report = run::stage(lesson, &lesson.stages[0], &program, &failures);
-    if let Err(Stop::NotInstalled(reason)) = &report.outcome {
-        return run::skip(reason);
-    }
     let has_advice = report.failure().is_some_and(|failure| {
         let texts = [&failure.expected, &failure.got, &failure.why];
         texts.iter().all(|text| !text.is_empty()) && failure.hint.code().is_ok()
@@ -298,9 +280,7 @@ fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
 
     for bug in &bugs.bug[..count] {
         let language = bug.language.as_ref().unwrap_or(&bugs.language);
-        let Some((directory, program)) = build(lesson, language, Version::WithBug(bug)) else {
-            return;
-        };
+        let (directory, program) = build(lesson, language, Version::WithBug(bug));
         if is_thorough() {
             for earlier in lesson
                 .stages
@@ -312,10 +292,6 @@ fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
         }
         let stage = lesson.stage(&bug.stage).expect("the stage of the bug");
         let report = run::stage(lesson, stage, &program, &directory.path().join(".lesson"));
-        if let Err(Stop::NotInstalled(reason)) = &report.outcome {
-            run::skip(reason);
-            continue;
-        }
         assert!(
             report.failure().is_some(),
             "lesson {}, stage {}: `{}` gives: {report}",
@@ -343,10 +319,7 @@ fn for_each_lesson(test: fn(&'static Lesson)) {
     let waiting = Mutex::new(match std::env::var(LESSON) {
         Ok(name) => vec![lessons::find(&name).unwrap()],
         Err(_) if is_thorough() => lessons::all().collect(),
-        Err(_) if std::env::var_os(FULL).is_some() => {
-            lessons::all().filter(|lesson| !bugs(lesson).slow).collect()
-        }
-        Err(_) => vec![lessons::find("1").unwrap()],
+        Err(_) => lessons::all().filter(|lesson| !bugs(lesson).slow).collect(),
     });
     let next = || waiting.lock().unwrap().pop();
     thread::scope(|scope| {
@@ -357,6 +330,14 @@ fn for_each_lesson(test: fn(&'static Lesson)) {
 }
 
 #[test]
+fn first_rust_solution_passes_but_its_starter_fails() {
+    let lesson = lessons::find("1").unwrap();
+    solution_passes(lesson, "rust");
+    starter_fails_with_advice(lesson, "rust");
+}
+
+#[test]
+#[ignore = "needs the compilers of all lessons"]
 fn solutions_pass_but_starters_and_bugs_fail() {
     for_each_lesson(|lesson| {
         for language in languages(lesson) {
@@ -406,17 +387,14 @@ fn cargo_test_in_a_starter_runs_the_stages() {
 }
 
 #[test]
+#[ignore = "needs Python and strace"]
 fn compare_counts_the_syncs_of_both_programs() {
     let lesson = lessons::find("5").unwrap();
     let bugs = bugs(lesson).bug;
     let never_syncs = bugs.iter().find(|bug| bug.stage == "sync-before-reply");
-    let (Some((yours, _)), Some((other, program)), Ok(_)) = (
-        build(lesson, "python", Version::Solution),
-        build(lesson, "python", Version::WithBug(never_syncs.unwrap())),
-        Command::new("strace").arg("-V").output(),
-    ) else {
-        return run::skip("this test needs python3 and strace");
-    };
+    let (yours, _) = build(lesson, "python", Version::Solution);
+    let (other, program) = build(lesson, "python", Version::WithBug(never_syncs.unwrap()));
+
     let script = other.path().join("other");
     fs::write(&script, format!("#!/bin/sh\nexec {program} \"$@\"\n")).unwrap();
     fs::set_permissions(&script, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
@@ -457,7 +435,10 @@ fn pages_list_their_stages() {
 
 #[test]
 fn hints_point_to_code_that_exists() {
-    let mut paths = vec![course::path("lesson/src/lessons").unwrap(), course::path("stages/src/lessons").unwrap()];
+    let mut paths = vec![
+        course::path("lesson/src/lessons").unwrap(),
+        course::path("stages/src/lessons").unwrap(),
+    ];
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             paths.extend(

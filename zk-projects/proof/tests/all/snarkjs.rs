@@ -1,5 +1,4 @@
-//! Files exchanged with snarkjs. Without Node or `npm ci` in `zk-projects`, the tests print that
-//! they were skipped.
+//! Files exchanged with snarkjs.
 
 use ark_bn254::Fr;
 use proof::files::{json, wtns, zkey};
@@ -30,10 +29,9 @@ fn accepts(snarkjs: &Snarkjs, proof: &Proof, public: &[Fr]) -> bool {
 }
 
 #[test]
+#[ignore = "needs snarkjs"]
 fn snarkjs_accepts_our_proof_with_a_snarkjs_key_and_witness() {
-    let Some(snarkjs) = Snarkjs::installed() else {
-        return;
-    };
+    let snarkjs = Snarkjs::installed();
     let wires = witness(CIRCUIT);
     let prover = Prover::new(key(CIRCUIT)).unwrap();
     let proof = prover.prove(&wires, &mut seeded(1)).unwrap();
@@ -46,10 +44,9 @@ fn snarkjs_accepts_our_proof_with_a_snarkjs_key_and_witness() {
 }
 
 #[test]
+#[ignore = "needs snarkjs"]
 fn snarkjs_proves_and_verifies_with_our_key_and_witness() {
-    let Some(snarkjs) = Snarkjs::installed() else {
-        return;
-    };
+    let snarkjs = Snarkjs::installed();
     let ours = setup::insecure_setup(&constraints(CIRCUIT), &mut seeded(2)).unwrap();
     let wires = witness(CIRCUIT);
     zkey::write(&ours, &mut snarkjs.create("ours.zkey")).unwrap();

@@ -1,5 +1,4 @@
-//! A ceremony with contributions of both snarkjs and `ptau`. Without Node or `npm ci` in
-//! `zk-projects`, the test prints that it was skipped.
+//! A ceremony with contributions of both snarkjs and `ptau`.
 
 use ptau::ceremony::Quiet;
 use ptau::{Powers, Ptau, powers};
@@ -17,10 +16,9 @@ fn change_powers(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&m
 }
 
 #[test]
+#[ignore = "needs snarkjs"]
 fn snarkjs_and_keyproof_can_contribute_to_the_same_powers() {
-    let Some(snarkjs) = Snarkjs::installed() else {
-        return;
-    };
+    let snarkjs = Snarkjs::installed();
     ptau::write(&powers::new(4).unwrap(), &mut snarkjs.create("0.ptau")).unwrap();
     change_powers(&snarkjs, "0.ptau", "1.ptau", |powers| {
         powers::contribute(powers, Some("ours"), &mut seeded(1), &Quiet).unwrap();

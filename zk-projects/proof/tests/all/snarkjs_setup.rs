@@ -1,5 +1,4 @@
-//! A key with contributions of both snarkjs and this crate. Without Node or `npm ci` in
-//! `zk-projects`, the test prints that it was skipped.
+//! A key with contributions of both snarkjs and this crate.
 
 use proof::files::zkey;
 use proof::key::ProvingKey;
@@ -26,10 +25,9 @@ fn change_key(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&mut 
 }
 
 #[test]
+#[ignore = "needs snarkjs"]
 fn snarkjs_and_keyproof_can_contribute_to_the_same_key() {
-    let Some(snarkjs) = Snarkjs::installed() else {
-        return;
-    };
+    let snarkjs = Snarkjs::installed();
     let r1cs = constraints(CIRCUIT);
     let ptau = powers_of_tau();
     snarkjs.write("c.r1cs", golden(CIRCUIT, "circuit.r1cs"));

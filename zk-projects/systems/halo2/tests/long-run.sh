@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 
 halo2() { cargo run --quiet --release -p zk-prove-halo2 -- "$@"; }
 attacks() { cargo run --quiet --release -p zk-prove-halo2 --example attacks -- "$@"; }
-tests() { cargo test --release -p zk-prove-halo2 --test all -- "$@"; }
+tests() { cargo test --release -p zk-prove-halo2 --test all -- --include-ignored "$@"; }
 
 # The keys and proofs of a stopped run are kept, so they must belong to the same circuits.
 (export KEYPROOF_RECORD_CIRCUITS="$work/circuits-now" && tests digests::aggregation digests::recursion)
@@ -36,7 +36,7 @@ cp -R "$work/aggregation/all" stored/aggregation
 cp -R "$work"/recursion/step-[123] stored/recursion
 
 attacks recursion
-(export KEYPROOF_FULL_TESTS=1 && tests stored::)
+tests stored::
 
 # Record the circuits only after they have withstood all attacks.
 cp -R "$work/circuits/." stored

@@ -35,14 +35,13 @@ template Hash(rounds) {
 }";
 
 /// Returns a project with a library, and a circuit whose main template has this body.
-fn project(body: &str) -> Option<TempDir> {
-    npm_programs()?;
+fn project(body: &str) -> TempDir {
     let place = TempDir::new().unwrap();
     let at = place.path();
     fs::create_dir(at.join("my library")).unwrap();
     fs::write(at.join("my library/slope.circom"), SLOPE).unwrap();
     write_main(at, body);
-    Some(place)
+    place
 }
 
 /// Writes `my.circom`. The body begins in line 2.
@@ -57,15 +56,14 @@ fn write_main(at: &Path, body: &str) {
 /// Runs a command with the compiler in the PATH. Checks its exit code, and returns all its output.
 fn ends_with(code: i32, directory: &Path, command: &str) -> String {
     let path = std::env::var("PATH").unwrap();
-    let path = format!("{}:{path}", npm_programs().unwrap().display());
+    let path = format!("{}:{path}", npm_programs().display());
     exits_with(code, command_in(directory, command).env("PATH", path))
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn source_file_gets_two_witnesses_and_a_sarif_report() {
-    let Some(place) = project("signal s <== Slope()(x[0] - 5, x[1] - 9); y <== s * s;") else {
-        return;
-    };
+    let place = project("signal s <== Slope()(x[0] - 5, x[1] - 9); y <== s * s;");
     let at = place.path();
     let files = "--out build --sarif my.sarif --first-wtns 1.wtns --second-wtns 2.wtns";
     let report = json(&ends_with(
@@ -97,10 +95,9 @@ fn source_file_gets_two_witnesses_and_a_sarif_report() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn check_that_only_the_witness_program_makes_is_found() {
-    let Some(place) = project("assert(x[1] < 1000); y <== x[0] * x[1];") else {
-        return;
-    };
+    let place = project("assert(x[1] < 1000); y <== x[0] * x[1];");
     let report = ends_with(1, place.path(), "audit my.circom");
     assert!(
         report.contains("program refuses") && report.contains("(main.x[1]) = "),
@@ -119,8 +116,9 @@ fn check_that_only_the_witness_program_makes_is_found() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
-    let Some(place) = project("") else { return };
+    let place = project("");
     let at = place.path();
     let source = "pragma circom 2.1.0;
         function same(n) { if (n == 0) { return 0; } return 1 + same(n - 1); }
@@ -139,10 +137,9 @@ fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn audit_runs_no_program_of_the_project_and_replaces_only_its_own_report() {
-    let Some(place) = project("y <== x[0] * x[1];") else {
-        return;
-    };
+    let place = project("y <== x[0] * x[1];");
     let at = place.path();
     let hostile = at.join("node_modules/.bin/circom2");
     fs::create_dir_all(hostile.parent().unwrap()).unwrap();
@@ -160,10 +157,9 @@ fn audit_runs_no_program_of_the_project_and_replaces_only_its_own_report() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn compiler_errors_and_the_time_limit_are_reported() {
-    let Some(place) = project("y <== x[0] * x[0] * x[1];") else {
-        return;
-    };
+    let place = project("y <== x[0] * x[0] * x[1];");
     let at = place.path();
     let error = ends_with(2, at, "audit my.circom");
     assert!(error.contains("Non quadratic"), "{error}");
@@ -183,9 +179,10 @@ fn accept_all(at: &Path, report: &str) {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn acceptance_survives_edits_and_hides_no_new_finding() {
     let body = "y <== x[0] * x[1];\n_ <== IsZero()(x[0]);";
-    let Some(place) = project(body) else { return };
+    let place = project(body);
     let at = place.path();
     let report = ends_with(1, at, "audit my.circom");
     assert!(report.contains("--> my.circom:3"), "{report}");
@@ -211,11 +208,10 @@ fn acceptance_survives_edits_and_hides_no_new_finding() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn acceptance_ends_when_the_finding_reaches_further() {
     let hashes = "signal root <== Hash(9)(x[0]); signal debug <== Hash(9)(root + x[1]);";
-    let Some(place) = project(&format!("{hashes} y <== root;")) else {
-        return;
-    };
+    let place = project(&format!("{hashes} y <== root;"));
     let at = place.path();
     let audit = "audit my.circom --accepted accepted.txt";
     accept_all(at, &ends_with(1, at, "audit my.circom"));
@@ -240,10 +236,11 @@ fn acceptance_ends_when_the_finding_reaches_further() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn hash_is_unchecked_if_it_is_discarded_or_its_root_is_private() {
     for check in ["_ <== h.digest; x[1] === 1;", "h.digest === x[1];"] {
         let body = format!("component h = Hash(9); h.x <== x[0]; y <== x[0] * x[0]; {check}");
-        let Some(place) = project(&body) else { return };
+        let place = project(&body);
 
         // The audit of a directory must also find a main component that a file only includes.
         let at = place.path();
@@ -255,9 +252,10 @@ fn hash_is_unchecked_if_it_is_discarded_or_its_root_is_private() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn undecided_place_in_a_library_is_accepted_for_one_caller() {
     let body = "signal a <== Hash(9)(x[0]), b <== Hash(9)(x[1]);\ny <== Slope()(a, b);";
-    let Some(place) = project(body) else { return };
+    let place = project(body);
     let at = place.path();
     symlink("my library", at.join("library")).unwrap();
     let report = ends_with(4, at, "audit my.circom -l library");
@@ -271,10 +269,9 @@ fn undecided_place_in_a_library_is_accepted_for_one_caller() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn directory_is_audited_to_the_end_despite_an_error() {
-    let Some(place) = project("y <-- x[0] * x[1];") else {
-        return;
-    };
+    let place = project("y <-- x[0] * x[1];");
     let at = place.path();
     let reports = json(&ends_with(1, at, "audit . --json"));
     assert_eq!(reports.as_array().unwrap().len(), 1);
@@ -287,8 +284,9 @@ fn directory_is_audited_to_the_end_despite_an_error() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn template_with_parameters_may_have_spare_signals() {
-    let Some(place) = project("") else { return };
+    let place = project("");
     let at = &place.path().join("my library");
     assert!(ends_with(2, at, "audit slope.circom").contains("pass --template"));
     let report = ends_with(0, at, "audit slope.circom --template Hash(4) --public x");
@@ -299,9 +297,10 @@ fn template_with_parameters_may_have_spare_signals() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn audit_without_valid_inputs_is_not_a_success() {
     let body = "signal h <== Hash(9)(12345); y <== Hash(9)(x[0] + x[1]); y === h;";
-    let Some(place) = project(body) else { return };
+    let place = project(body);
     let at = place.path();
     assert!(ends_with(4, at, "audit my.circom").contains("INCOMPLETE"));
     fs::write(at.join("my.input.json"), r#"{"x": [12345, 0]}"#).unwrap();

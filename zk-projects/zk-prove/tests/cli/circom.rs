@@ -245,10 +245,9 @@ fn published_hashes_and_beacon_values_are_shown() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn mixer_circuit_passes_the_stages_of_its_lesson() {
-    let Some(programs) = npm_programs() else {
-        return;
-    };
+    let programs = npm_programs();
     let place = TempDir::new().unwrap();
     let output = Command::new(programs.join("circom2"))
         .args(["mixer.circom", "--r1cs", "--wasm", "--sym", "--O0", "-o"])
@@ -258,10 +257,15 @@ fn mixer_circuit_passes_the_stages_of_its_lesson() {
         .unwrap();
     assert!(output.status.success(), "{}", test_support::stderr(&output));
     let circuit = place.path().join("mixer.r1cs");
-    lesson::run::assert_passes("mixer", &[circuit.to_str().unwrap()]);
+    let lesson = lesson::lessons::find("mixer").unwrap();
+    let program = lesson::Program::new(&[circuit.to_str().unwrap()], place.path()).unwrap();
+    for stage in lesson.stages {
+        lesson::run::assert_passes_stage(lesson, stage, &program);
+    }
 }
 
 #[test]
+#[ignore = "needs anvil and circom"]
 fn walkthrough_of_the_circom_mixer_works() {
     let more = r#"
         zk-prove mixer deposit --note 2.note --dir ann --account ann
@@ -271,17 +275,10 @@ fn walkthrough_of_the_circom_mixer_works() {
         zk-prove setup mixer --out rust-keys
         cp rust-keys/* mixer-deployment/keys/mixer
         refused 'another circuit' zk-prove mixer attach mixer-deployment --dir ben"#;
-    if npm_programs().is_some() && crate::is_full_run() {
-        crate::shell::run_on_node("zk-projects/mixer-circom/README.md", more);
-    }
+    crate::shell::run_on_node("zk-projects/mixer-circom/README.md", more);
 }
 
-/// Returns the directory of `circom2` and `snarkjs`. Prints a notice if they are not installed.
-pub(crate) fn npm_programs() -> Option<PathBuf> {
-    let directory = test_support::root().join("zk-projects/node_modules/.bin");
-    if !directory.exists() {
-        test_support::skip("needs `npm ci` in zk-projects");
-        return None;
-    }
-    Some(directory)
+/// Returns the directory of `circom2` and `snarkjs`.
+pub(crate) fn npm_programs() -> PathBuf {
+    test_support::require_path("zk-projects/node_modules/.bin")
 }

@@ -225,10 +225,9 @@ fn variables_of_foundry_do_not_affect_the_built_in_chain() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn directory_stays_with_the_node_of_its_first_success() {
-    let Some(mut anvil) = Anvil::start(&[]) else {
-        return;
-    };
+    let mut anvil = Anvil::start(&[]);
     let place = TempDir::new().unwrap();
     let olga = anvil.account("olga");
     let at = place.path();
@@ -263,10 +262,9 @@ fn directory_stays_with_the_node_of_its_first_success() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn mainnet_refuses_money_and_development_keys() {
-    let Some(anvil) = Anvil::start(&["--chain-id", "1"]) else {
-        return;
-    };
+    let anvil = Anvil::start(&["--chain-id", "1"]);
     let place = TempDir::new().unwrap();
     let run = |arguments| command_on(&anvil, place.path(), arguments);
     anvil.account("olga");
@@ -284,10 +282,9 @@ fn mainnet_refuses_money_and_development_keys() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn killed_deployment_is_finished_by_the_same_command() {
-    let Some(anvil) = Anvil::start(&[]) else {
-        return;
-    };
+    let anvil = Anvil::start(&[]);
     let olga = anvil.account("olga");
     let proxy = RpcProxy::start(&anvil.url());
     for (method, fault) in [
@@ -317,10 +314,9 @@ fn killed_deployment_is_finished_by_the_same_command() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn deployment_is_planned_again_if_its_nonce_is_taken() {
-    let Some(anvil) = Anvil::start(&[]) else {
-        return;
-    };
+    let anvil = Anvil::start(&[]);
     let anvil = std::sync::Arc::new(anvil);
     let olga = anvil.account("olga");
     let proxy = RpcProxy::start(&anvil.url());

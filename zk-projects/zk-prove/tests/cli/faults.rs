@@ -41,8 +41,8 @@ struct Scene {
 }
 
 impl Scene {
-    fn start(options: &[&str]) -> Option<Self> {
-        let anvil = Anvil::start(options)?;
+    fn start(options: &[&str]) -> Self {
+        let anvil = Anvil::start(options);
         anvil.account("olga");
         anvil.account("ann");
         let mut scene = Self {
@@ -56,7 +56,7 @@ impl Scene {
             .as_str()
             .unwrap()
             .to_owned();
-        Some(scene)
+        scene
     }
 
     fn command(&self, arguments: &str) -> Command {
@@ -179,10 +179,9 @@ fn fault_at(method: &'static str, fault: Fault) -> impl FnMut(&Value) -> Option<
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn deposit_survives_a_kill_at_each_request() {
-    let Some(scene) = Scene::start(FAST) else {
-        return;
-    };
+    let scene = Scene::start(FAST);
     for step in 0.. {
         // Old transactions leave the journal, so that each deposit makes the same requests.
         scene.anvil.mine(64);
@@ -200,10 +199,9 @@ fn deposit_survives_a_kill_at_each_request() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn withdrawal_and_deployment_survive_a_kill_at_each_stage() {
-    let Some(scene) = Scene::start(FAST) else {
-        return;
-    };
+    let scene = Scene::start(FAST);
     for (index, (method, fault)) in STAGES.into_iter().enumerate() {
         assert!(scene.kill(&deposit(index), fault_at(method, fault.clone())));
         scene.run(&deposit(index));
@@ -225,10 +223,9 @@ fn withdrawal_and_deployment_survive_a_kill_at_each_stage() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn lost_replies_and_limits_of_a_provider_change_nothing() {
-    let Some(scene) = Scene::start(FAST) else {
-        return;
-    };
+    let scene = Scene::start(FAST);
     for (index, fault) in [Fault::LoseReply, Fault::Status(429)]
         .into_iter()
         .enumerate()
@@ -252,10 +249,9 @@ fn lost_replies_and_limits_of_a_provider_change_nothing() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn next_command_settles_unknown_and_reorganised_payments() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
 
     // The deposit reaches the node, but from then on no reply comes back.
     let mut is_cut_off = false;
@@ -284,10 +280,9 @@ fn next_command_settles_unknown_and_reorganised_payments() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn twenty_simultaneous_deposits_succeed_once_each() {
-    let Some(scene) = Scene::start(FAST) else {
-        return;
-    };
+    let scene = Scene::start(FAST);
     let anvil = &scene.anvil;
     scene.attach(20);
     scene.deposit_at_once(deposit, || ());
@@ -316,10 +311,9 @@ fn twenty_simultaneous_deposits_succeed_once_each() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn mistakes_get_a_clear_error_before_anything_is_sent() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let anvil = &scene.anvil;
     let home = scene.anvil.home();
     let refused = |more: &str, expected| scene.fails(&format!("{} {more}", deposit(0)), expected);
@@ -331,7 +325,7 @@ fn mistakes_get_a_clear_error_before_anything_is_sent() {
     refused("--timeout 1", "HTTP 429");
     scene.proxy.inject(|_| None);
 
-    let sepolia = Anvil::start(&["--chain-id", "11155111"]).unwrap();
+    let sepolia = Anvil::start(&["--chain-id", "11155111"]);
     refused(&format!("--rpc-url {}", sepolia.url()), "wrong chain");
     refused("--chain sepolia", "wrong chain");
     write_private(&home.join("wrong"), "wrong");
@@ -367,10 +361,9 @@ fn mistakes_get_a_clear_error_before_anything_is_sent() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn https_works_only_with_a_trusted_certificate() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
 
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     fs::write(scene.anvil.home().join("root.pem"), own.cert.pem()).unwrap();

@@ -1,7 +1,7 @@
 //! Tests of the light client on an Ethereum node.
 
 use crate::shell::run_on_node;
-use crate::walkthroughs::has_store;
+use crate::walkthroughs::build_store;
 
 /// Adds a node. Two people then send its handover at the same time. After that, the contract
 /// refuses the old committee's proof.
@@ -20,8 +20,8 @@ const HANDOVER: &str = "
     zk-prove light-client deploy --dir olga --account olga --broadcast | grep 'already deployed'";
 
 #[test]
+#[ignore = "needs anvil"]
 fn walkthrough_on_a_node_works() {
-    if has_store() {
-        run_on_node("zk-projects/light-client/README.md", HANDOVER);
-    }
+    build_store();
+    run_on_node("zk-projects/light-client/README.md", HANDOVER);
 }

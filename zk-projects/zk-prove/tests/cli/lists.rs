@@ -22,15 +22,15 @@ struct Faulty {
 }
 
 impl Faulty {
-    fn start() -> Option<Self> {
-        let anvil = Anvil::start(&[])?;
+    fn start() -> Self {
+        let anvil = Anvil::start(&[]);
         let proxy = RpcProxy::start(&anvil.url());
         let shell = Shell::on_node(proxy.url());
-        Some(Self {
+        Self {
             shell,
             proxy,
             anvil,
-        })
+        }
     }
 
     fn run(&self, script: &str) {
@@ -77,6 +77,7 @@ impl Faulty {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn merkle_walkthrough_on_a_node_works() {
     let more = "
         signal='zk-prove merkle signal --dir ben --secret ben.secret --message no --scope'
@@ -95,10 +96,9 @@ fn merkle_walkthrough_on_a_node_works() {
 }
 
 #[test]
+#[ignore = "needs anvil and curl"]
 fn login_walkthrough_on_a_node_works() {
-    if !test_support::is_installed("curl") {
-        return test_support::skip("curl is not installed");
-    }
+    test_support::require("curl");
     let more = r#"
         service=http://service.localhost:8001 list='curl -sf http://wallet.localhost:8002/list'
         request=$(curl -sf -c cookies $service/login/request)
@@ -125,8 +125,9 @@ fn login_walkthrough_on_a_node_works() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn no_member_is_lost_after_faults() {
-    let Some(node) = Faulty::start() else { return };
+    let node = Faulty::start();
     node.run(
         "zk-prove merkle deploy --broadcast
         for i in 1 2 3 4 5 6; do zk-prove merkle new-identity --secret $i.secret > $i; done
@@ -157,8 +158,9 @@ fn no_member_is_lost_after_faults() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn no_revocation_is_lost_after_faults() {
-    let Some(node) = Faulty::start() else { return };
+    let node = Faulty::start();
     let issue = |name| format!("login issue --wallet {name} --born 2001-05-14 --region DE");
     let revoke = |name| format!("login revoke --holder $(grep -o '[0-9a-f]\\{{64\\}}' {name}.id)");
     let add = |name, count| {
@@ -196,6 +198,7 @@ fn no_revocation_is_lost_after_faults() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn change_survives_a_reorganisation_of_final_blocks() {
     let script = "
         add() { echo $1 > leaf; zk-prove merkle add --leaves leaf --account olga; }

@@ -26,7 +26,7 @@ mod vote;
 mod walkthroughs;
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -91,16 +91,6 @@ fn write_private(path: &Path, content: &str) {
 
 fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777
-}
-
-/// Returns whether the slowest tests should run. Prints a notice if not.
-fn is_full_run() -> bool {
-    let is_full = std::env::var("KEYPROOF_FULL_TESTS").is_ok_and(|value| value == "1");
-    if !is_full {
-        let line = b"SKIPPED: a slow test of zk-prove runs only with KEYPROOF_FULL_TESTS=1\n";
-        let _ = std::io::stderr().write_all(line);
-    }
-    is_full
 }
 
 #[test]
@@ -317,16 +307,21 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
 }
 
 #[test]
-fn each_application_has_deploy_and_a_demo_with_a_next_step() {
+fn help_leads_to_the_demo() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     assert!(done(at, "--help").contains("Start here:\n  demo "));
     for command in ["demo password", "password demo"] {
         assert!(done(at, command).contains("On chain  her commitment 0x"));
     }
-    if !is_full_run() {
-        return;
-    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_application_has_deploy_and_a_demo_with_a_next_step() {
+    walkthroughs::build_store();
+    let place = TempDir::new().unwrap();
+    let at = place.path();
     let rows = json(&done(at, "demo --json"));
     let facts = [
         "Ann hides",
@@ -338,8 +333,7 @@ fn each_application_has_deploy_and_a_demo_with_a_next_step() {
         "with 7 ether",
         "shipped",
     ];
-    let count = 7 + usize::from(walkthroughs::has_store());
-    for (index, fact) in facts[..count].iter().enumerate() {
+    for (index, fact) in facts.iter().enumerate() {
         let field = |name| rows[index][name].as_str().unwrap();
         assert!(rows[index].to_string().contains(fact), "{}", rows[index]);
         done(at, &format!("{} deploy --help", field("application")));

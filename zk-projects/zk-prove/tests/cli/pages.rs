@@ -2,21 +2,16 @@
 
 use std::process::Command;
 
-use test_support::{Anvil, is_installed, root, skip, stderr, stdout};
+use test_support::{Anvil, root, stderr, stdout};
 
 fn run(scenario: &str) {
-    if !crate::is_full_run() {
-        return;
-    }
-
     run_with(Command::new("node"), "pages.mjs", &[scenario]);
 }
 
 fn run_with(mut node: Command, script: &str, arguments: &[&str]) {
     let projects = root().join("zk-projects");
-    if !projects.join("node_modules/playwright-core").exists() || !is_installed("chromium") {
-        return skip("needs chromium, and `npm ci` in zk-projects");
-    }
+    test_support::require("chromium");
+    test_support::require_path("zk-projects/node_modules/playwright-core");
     let output = node
         .arg(projects.join("browser/tests").join(script))
         .args(arguments)
@@ -32,42 +27,45 @@ fn run_with(mut node: Command, script: &str, arguments: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn packed_package_replaces_snarkjs() {
-    if crate::is_full_run() {
-        run_with(Command::new("node"), "package.mjs", &[]);
-    }
+    run_with(Command::new("node"), "package.mjs", &[]);
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn holder_logs_in_until_the_revocation() {
     run("login");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn prover_page_proves_without_a_network() {
     run("prover");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn result_page_verifies_its_own_counts() {
     run("vote");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn organiser_replaces_and_withdraws_invitations() {
     run("invitations");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn served_vote_waits_for_its_trustee() {
     run("voteWithTrustee");
 }
 
 #[test]
+#[ignore = "needs anvil and Chromium"]
 fn three_invited_people_vote_once_each_despite_faults() {
-    let Some(anvil) = Anvil::start(&["--slots-in-an-epoch", "1"]) else {
-        return;
-    };
+    let anvil = Anvil::start(&["--slots-in-an-epoch", "1"]);
     let mut node = Command::new("node");
     anvil.account("olga");
     anvil.configure(&mut node);

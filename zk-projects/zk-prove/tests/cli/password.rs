@@ -5,6 +5,7 @@ use test_support::{Anvil, Fault, RpcProxy};
 use crate::shell::{Shell, run_on_node};
 
 #[test]
+#[ignore = "needs anvil"]
 fn walkthrough_on_a_node_works() {
     let more = "
         export ZK_PROVE_USER_PASSWORD_FILE=ann.password
@@ -15,10 +16,9 @@ fn walkthrough_on_a_node_works() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn interrupted_registration_keeps_its_key_and_salt() {
-    let Some(anvil) = Anvil::start(&[]) else {
-        return;
-    };
+    let anvil = Anvil::start(&[]);
     let proxy = RpcProxy::start(&anvil.url());
     let shell = Shell::on_node(proxy.url());
     shell.run(

@@ -13,9 +13,7 @@ const INSECURE: &str = "--allow-insecure-keys";
 /// Lets Ann and Ben deposit at different times. Each then spends through a relayer, on the same
 /// state of the chain. Checks that the provider gets the same requests from both.
 fn compare_requests(application: &str, deposit: &str, spend: &str, blocks_between: u64) {
-    let Some(anvil) = Anvil::start(&["--chain-id", "84532", "--slots-in-an-epoch", "1"]) else {
-        return;
-    };
+    let anvil = Anvil::start(&["--chain-id", "84532", "--slots-in-an-epoch", "1"]);
     let shell = Shell::on_node(anvil.url());
     let zk = format!("zk-prove {application}");
 
@@ -83,6 +81,7 @@ fn compare_requests(application: &str, deposit: &str, spend: &str, blocks_betwee
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn withdrawal_does_not_show_the_node_its_deposit() {
     compare_requests(
         "mixer",
@@ -93,6 +92,7 @@ fn withdrawal_does_not_show_the_node_its_deposit() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn token_payment_does_not_show_the_node_its_deposit() {
     compare_requests(
         "token",
@@ -103,11 +103,8 @@ fn token_payment_does_not_show_the_node_its_deposit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn user_is_warned_before_linking_a_withdrawal() {
-    if !crate::is_full_run() {
-        return;
-    }
-
     let script = format!(
         "zk-prove mixer deposit --note note --from {ACCOUNT}
         refused allow-link zk-prove mixer withdraw --note note --to {ACCOUNT}

@@ -71,11 +71,8 @@ fn profile_with_a_moved_store_is_refused_until_it_is_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn applications_follow_a_reorganisation_of_the_chain() {
-    if !crate::is_full_run() {
-        return;
-    }
-
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "mixer deposit --note first");

@@ -28,8 +28,8 @@ struct World {
 }
 
 impl World {
-    fn with_notes(notes: &[&str]) -> Option<Self> {
-        let anvil = Anvil::start(&[])?;
+    fn with_notes(notes: &[&str]) -> Self {
+        let anvil = Anvil::start(&[]);
         let proxy = RpcProxy::start(&anvil.url());
         let rex = anvil.account("rex");
         anvil.account("ann");
@@ -49,7 +49,7 @@ impl World {
         }
         // A new rule also clears the proxy's list of requests.
         world.proxy.inject(|_| None);
-        Some(world)
+        world
     }
 
     fn command(&self, person: &str, line: &str) -> Command {
@@ -155,6 +155,7 @@ fn assert_says(reply: &str, text: &str) {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn walkthrough_on_a_node_works() {
     let more = "
         refused pay-gas-myself zk-prove mixer withdraw --note ann.note --to $new --dir ann
@@ -164,10 +165,9 @@ fn walkthrough_on_a_node_works() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn user_survives_a_lying_relayer_and_stays_anonymous() {
-    let Some(world) = World::with_notes(&["a", "b"]) else {
-        return;
-    };
+    let world = World::with_notes(&["a", "b"]);
 
     // Ann refuses the high fee at first. When she accepts it, the relayer withholds her call.
     let (liar, calls) = world.withholding_relayer(ETHER / 2);
@@ -219,10 +219,9 @@ fn user_survives_a_lying_relayer_and_stays_anonymous() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn relayed_call_is_recovered_after_a_reorganisation() {
-    let Some(world) = World::with_notes(&["a"]) else {
-        return;
-    };
+    let world = World::with_notes(&["a"]);
     let (running, url) = world.relayer("--fee 0.01");
     world.expect(0, &withdraw("a", &url), &["Paid 0.99 ether"]);
     world.anvil.reorg(1);
@@ -250,10 +249,9 @@ fn relayed_call_is_recovered_after_a_reorganisation() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn relayer_pays_once_for_valid_calls_within_its_budget() {
-    let Some(world) = World::with_notes(&["a", "b", "c"]) else {
-        return;
-    };
+    let world = World::with_notes(&["a", "b", "c"]);
     let [a, rival, cheap, b, c] = [("a", 2), ("a", 3), ("a", 1), ("b", 2), ("c", 2)]
         .map(|(note, fee)| world.intercept(note, fee));
 
@@ -298,10 +296,9 @@ fn relayer_pays_once_for_valid_calls_within_its_budget() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn relayer_pays_for_only_one_failed_withdrawal_of_a_note() {
-    let Some(world) = World::with_notes(&["a"]) else {
-        return;
-    };
+    let world = World::with_notes(&["a"]);
     // This code fails unless the price of gas is 0, as in a simulation.
     world
         .anvil
@@ -318,10 +315,9 @@ fn relayer_pays_for_only_one_failed_withdrawal_of_a_note() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn relayer_refuses_junk_without_asking_its_provider() {
-    let Some(world) = World::with_notes(&["a"]) else {
-        return;
-    };
+    let world = World::with_notes(&["a"]);
     let unpaid = world.intercept("a", 0);
     // The alias is another number, but modulo r it is the same nullifier.
     let group_order = smart_contracts::words::word(-ark_bn254::Fr::from(1)) + U256::ONE;
@@ -339,10 +335,9 @@ fn relayer_refuses_junk_without_asking_its_provider() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn relayer_does_not_pay_for_a_copy_after_a_reorganisation() {
-    let Some(world) = World::with_notes(&["a"]) else {
-        return;
-    };
+    let world = World::with_notes(&["a"]);
     let call = world.intercept("a", 0);
     let (running, url) = world.relayer("--fee 0");
     let first = world.post(&url, &call);
@@ -360,10 +355,9 @@ fn relayer_does_not_pay_for_a_copy_after_a_reorganisation() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn restarted_relayer_finishes_a_stuck_call_that_pays_for_itself() {
-    let Some(world) = World::with_notes(&["a"]) else {
-        return;
-    };
+    let world = World::with_notes(&["a"]);
     let call = world.intercept("a", ETHER / 10);
     let options = "--budget 1wei --timeout 1";
 

@@ -40,13 +40,13 @@ const REFUSALS: &str = "
     refused frozen zk-prove rollup run";
 
 #[test]
+#[ignore = "slow"]
 fn walkthrough_of_the_rollup_works() {
-    if crate::is_full_run() {
-        run_page(README, REFUSALS);
-    }
+    run_page(README, REFUSALS);
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn walkthrough_on_a_node_works() {
     let more = "
         refused 'with --operator' zk-prove rollup send --wallet ann.wallet --to $ben 1 --dir ann
@@ -77,14 +77,14 @@ fn capstone_settles_its_stored_proof_and_refuses_forgeries() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fresh_capstone_fails_with_a_verifier_that_accepts_anything() {
-    if crate::is_full_run() {
-        let script = "refused BatchNotProved zk-prove demo capstone --fresh";
-        Shell::new().run(&[FAKE_HALO2, script].concat());
-    }
+    let script = "refused BatchNotProved zk-prove demo capstone --fresh";
+    Shell::new().run(&[FAKE_HALO2, script].concat());
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn operator_fills_an_aggregate_unless_a_request_is_old() {
     let (page, _) = split_page(
         "zk-projects/rollup/aggregation.md",
@@ -102,6 +102,7 @@ fn operator_fills_an_aggregate_unless_a_request_is_old() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn verifier_counts_as_insecure_until_its_code_is_checked() {
     let script = "
         deploy='zk-prove rollup deploy --aggregate 2 --dir olga --account olga --broadcast'
@@ -130,8 +131,8 @@ struct Scene {
 }
 
 impl Scene {
-    fn start() -> Option<Self> {
-        let anvil = Anvil::start(&[])?;
+    fn start() -> Self {
+        let anvil = Anvil::start(&[]);
         let scene = Self {
             shell: Shell::on_node(anvil.url()),
             service: format!("127.0.0.1:{}", free_ports(1).start),
@@ -141,7 +142,7 @@ impl Scene {
             "by olga deploy --batch-size 2 --broadcast
             for name in ann ben cy; do by $name attach rollup-deployment; done",
         );
-        Some(scene)
+        scene
     }
 
     /// Runs a script with these functions: `by PERSON COMMAND`, `deposit PERSON ETHER`,
@@ -174,8 +175,9 @@ impl Scene {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn reorganisation_pays_no_stranger() {
-    let Some(scene) = Scene::start() else { return };
+    let scene = Scene::start();
     scene.run("deposit ann 5");
     scene.anvil.mine(FINALITY);
     scene.run("deposit ben 1 | grep 'account 2'; deposit ben 7");
@@ -260,8 +262,9 @@ fn on_broadcast(proxy: &RpcProxy, fault: Fault) {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn kills_and_lost_replies_pay_once() {
-    let Some(scene) = Scene::start() else { return };
+    let scene = Scene::start();
     let proxy = RpcProxy::start(&scene.anvil.url());
     let kill_at_broadcast = |mut process: Process| {
         until("the broadcast is held", || proxy.is_holding().then_some(()));
@@ -326,8 +329,9 @@ fn kills_and_lost_replies_pay_once() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn users_leave_without_the_operator() {
-    let Some(scene) = Scene::start() else { return };
+    let scene = Scene::start();
     scene.run(
         "deposit ann 5
         by olga run --once

@@ -231,14 +231,14 @@ pub(crate) fn run_on_node(page: &str, more: &str) {
 
     if let Ok(url) = env::var("KEYPROOF_NODE_URL") {
         follow(url);
-    } else if let Some(anvil) = Anvil::start(&["--block-time", "1", "--slots-in-an-epoch", "1"]) {
+    } else {
+        let anvil = Anvil::start(&["--block-time", "1", "--slots-in-an-epoch", "1"]);
         follow(anvil.url());
     }
 }
 
 /// Starts anvil with these options, and runs the script in [`Shell::on_node`].
 pub(crate) fn run_script_on_node(anvil_options: &[&str], script: &str) {
-    if let Some(anvil) = Anvil::start(anvil_options) {
-        Shell::on_node(anvil.url()).run(script);
-    }
+    let anvil = Anvil::start(anvil_options);
+    Shell::on_node(anvil.url()).run(script);
 }

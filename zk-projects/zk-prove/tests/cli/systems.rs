@@ -55,11 +55,8 @@ fn arguments_reach_the_program_of_the_system() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn compare_has_rows_only_for_systems_that_are_built() {
-    if !crate::is_full_run() {
-        return;
-    }
-
     let directory = installed();
     let output = run(&directory, "compare --runs 1 --out docs/page.md --json");
     assert!(output.status.success(), "{output:?}");
@@ -82,10 +79,9 @@ fn compare_has_rows_only_for_systems_that_are_built() {
 }
 
 #[test]
+#[ignore = "needs circom"]
 fn compare_proves_the_circom_circuit_with_both_provers() {
-    let Some(programs) = crate::circom::npm_programs().filter(|_| crate::is_full_run()) else {
-        return;
-    };
+    let programs = crate::circom::npm_programs();
     // The inherited PATH could contain the slow systems.
     let directory = installed();
     let node = application::find_program("node").unwrap();

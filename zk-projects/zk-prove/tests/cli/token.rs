@@ -11,11 +11,11 @@ const MINT: &str = "zk-prove token mint --account ann --wallet ann";
 const NOT_AGAIN: &str = "it was not paid again";
 
 /// Starts a node that mines at once, behind a proxy. A block is final after 64 more.
-fn start() -> Option<(Anvil, RpcProxy, Shell)> {
-    let anvil = Anvil::start(&[])?;
+fn start() -> (Anvil, RpcProxy, Shell) {
+    let anvil = Anvil::start(&[]);
     let proxy = RpcProxy::start(&anvil.url());
     let shell = Shell::on_node(proxy.url());
-    Some((anvil, proxy, shell))
+    (anvil, proxy, shell)
 }
 
 fn balance(shell: &Shell, wallet: &str) -> serde_json::Value {
@@ -33,6 +33,7 @@ fn send_to_ben(shell: &Shell) -> String {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn walkthrough_on_a_node_works() {
     let more = format!(
         "send='zk-prove token send --dir ben --wallet ben.seed --to {ACCOUNT} 2.4'
@@ -46,10 +47,9 @@ fn walkthrough_on_a_node_works() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn pool_uses_the_decimals_of_its_token() {
-    let Some((_anvil, proxy, shell)) = start() else {
-        return;
-    };
+    let (_anvil, proxy, shell) = start();
     let code = alloy_primitives::hex::encode(HOSTILE_TOKEN.creation_code());
     shell.run(&format!(
         "token=$(cast receipt $(cast send --account tom --async --create {code}) contractAddress)
@@ -81,10 +81,9 @@ fn pool_uses_the_decimals_of_its_token() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn killed_and_repeated_payment_is_paid_once() {
-    let Some((_anvil, proxy, shell)) = start() else {
-        return;
-    };
+    let (_anvil, proxy, shell) = start();
     let deployed = json(&shell.run(&format!("{DEPLOY} --json 2> /dev/null")));
     let token = &deployed["contracts"]["demo-token"];
     shell.kill_while_sending(&proxy, Fault::HoldReply, &format!("{MINT} 10"));
@@ -110,10 +109,9 @@ fn killed_and_repeated_payment_is_paid_once() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn relayer_that_withholds_a_transfer_cannot_make_it_pay_twice() {
-    let Some((_anvil, _proxy, shell)) = start() else {
-        return;
-    };
+    let (_anvil, _proxy, shell) = start();
     shell.run(&format!("{DEPLOY}; {MINT} 100"));
     let send = send_to_ben(&shell);
     shell.run(&format!(
@@ -139,10 +137,9 @@ fn relayer_that_withholds_a_transfer_cannot_make_it_pay_twice() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn relayed_payment_that_is_repeated_after_a_reorganisation_is_paid_once() {
-    let Some(anvil) = Anvil::start(&["--slots-in-an-epoch", "1"]) else {
-        return;
-    };
+    let anvil = Anvil::start(&["--slots-in-an-epoch", "1"]);
     let shell = Shell::on_node(anvil.url());
     shell.run(&format!("{DEPLOY}; {MINT} 100"));
     let send = send_to_ben(&shell);
@@ -170,10 +167,9 @@ fn relayed_payment_that_is_repeated_after_a_reorganisation_is_paid_once() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn wallet_survives_a_reorganisation_that_moves_its_note() {
-    let Some((anvil, _proxy, shell)) = start() else {
-        return;
-    };
+    let (anvil, _proxy, shell) = start();
     let other = "zk-prove token mint --dir cy --account cy --wallet cy.seed";
     shell.run(&format!(
         "{DEPLOY}; zk-prove token attach token-deployment --dir cy"
@@ -203,10 +199,9 @@ fn wallet_survives_a_reorganisation_that_moves_its_note() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn simultaneous_deposits_arrive_and_are_read_once() {
-    let Some((anvil, proxy, shell)) = start() else {
-        return;
-    };
+    let (anvil, proxy, shell) = start();
     shell.run(&format!(
         "{DEPLOY}; zk-prove token address --wallet ann
         cast rpc evm_setIntervalMining 1

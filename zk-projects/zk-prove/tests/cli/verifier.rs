@@ -28,6 +28,7 @@ pub(crate) fn deploy_and_verify(create_proof: &str, more: &str) {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn circom_proof_is_accepted_only_by_its_verifier() {
     let more = r#"
         test "$(deploy $node --account ann --broadcast)" = $verifier
@@ -66,10 +67,9 @@ fn verifier_works_on_the_built_in_chain() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn page_for_sepolia_works_with_its_chain_id() {
-    let Some(anvil) = Anvil::start(&["--chain-id", "11155111", "--block-time", "1"]) else {
-        return;
-    };
+    let anvil = Anvil::start(&["--chain-id", "11155111", "--block-time", "1"]);
     let page = std::fs::read_to_string(test_support::root().join("docs/sepolia.md")).unwrap();
     let node_and_faucet = format!(
         "sh\nexport ETH_RPC_URL={}\ncast rpc anvil_setBalance $me $(cast to-hex $(cast to-wei 0.01))",

@@ -14,6 +14,7 @@ use crate::{command_in, done, ends_with};
 const CHAIN: &str = "zk-profile/chain.json";
 
 #[test]
+#[ignore = "needs anvil"]
 fn walkthrough_on_a_node_works() {
     let more = "
         zk-prove vote attach vote-deployment --dir ann > attached
@@ -30,10 +31,9 @@ fn walkthrough_on_a_node_works() {
 /// While the trustee waits, the chain loses the only ballot and `close`. A share for the old totals
 /// would have revealed this ballot.
 #[test]
+#[ignore = "needs anvil"]
 fn trustee_decrypts_only_final_ballots() {
-    let Some(anvil) = Anvil::start(&[]) else {
-        return;
-    };
+    let anvil = Anvil::start(&[]);
     let place = TempDir::new().unwrap();
     let command = |line: &str, account: &str| {
         let mut command = command_in(
@@ -82,10 +82,9 @@ fn trustee_decrypts_only_final_ballots() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
-    let Some(anvil) = Anvil::start(&["--no-mining"]) else {
-        return;
-    };
+    let anvil = Anvil::start(&["--no-mining"]);
     let olga = anvil.account("olga");
     let log = anvil.home().join("log");
     let log_contains = |text| {
@@ -136,11 +135,8 @@ fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn trustee_refuses_a_second_total() {
-    if !crate::is_full_run() {
-        return;
-    }
-
     let place = TempDir::new().unwrap();
     let at = place.path();
     let options = "--option a --option b --voters 1 --trustees 1";

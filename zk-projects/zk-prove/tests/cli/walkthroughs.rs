@@ -1,63 +1,53 @@
 //! Runs the commands in the documentation.
 
-use std::path::Path;
-
-use test_support::{Anvil, foundry_program, free_ports, root};
+use test_support::{Anvil, free_ports, root};
 
 use crate::shell::{Shell, run_page};
 
 #[test]
+#[ignore = "needs anvil"]
 fn local_node_of_the_documentation_works() {
-    if foundry_program("anvil").is_none() {
-        test_support::skip("needs `npm ci` in smart-contracts");
-    } else if crate::is_full_run() {
-        let page = std::fs::read_to_string(root().join("docs/ethereum.md")).unwrap();
-        let page = page.replace("8545", &free_ports(1).start.to_string());
-        Shell::new().follow(&page, "");
-    }
+    test_support::require_path("smart-contracts/node_modules/.bin/anvil");
+    let page = std::fs::read_to_string(root().join("docs/ethereum.md")).unwrap();
+    let page = page.replace("8545", &free_ports(1).start.to_string());
+    Shell::new().follow(&page, "");
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn own_contract_calls_an_exported_verifier() {
-    if let Some(anvil) = Anvil::start(&[]) {
-        let page = std::fs::read_to_string(root().join("docs/solidity.md")).unwrap();
-        let more = "[[ $(cast balance $vault) = $(cast to-wei 1) ]]
-            refused c3b0d8cd cast call --account ben $vault 'pay(bytes,address,uint256)' $proof $ben 1ether";
-        Shell::on_node(anvil.url()).follow(&page, more);
-    }
+    let anvil = Anvil::start(&[]);
+    let page = std::fs::read_to_string(root().join("docs/solidity.md")).unwrap();
+    let more = "[[ $(cast balance $vault) = $(cast to-wei 1) ]]
+        refused c3b0d8cd cast call --account ben $vault 'pay(bytes,address,uint256)' $proof $ben 1ether";
+    Shell::on_node(anvil.url()).follow(&page, more);
 }
 
 #[test]
+#[ignore = "slow"]
 fn walkthroughs_of_the_toolkit_work() {
-    if crate::is_full_run() {
-        run_page("docs/zk-architecture.md", "");
-        run_page("docs/zk-setup.md", "");
-    }
+    run_page("docs/zk-architecture.md", "");
+    run_page("docs/zk-setup.md", "");
 }
 
 #[test]
+#[ignore = "needs snarkjs"]
 fn snarkjs_agrees_with_each_step_of_its_replacement() {
-    if !root().join("zk-projects/node_modules/snarkjs").exists() {
-        test_support::skip("needs `npm ci` in zk-projects");
-    } else if crate::is_full_run() {
-        let more = r#"
-            PATH=$SOURCES/zk-projects/node_modules/.bin:$PATH
-            snarkjs zkey verify circuit.r1cs final.ptau 1.zkey | grep 'second'
-            snarkjs zkey export verificationkey 1.zkey expected.json
-            cmp expected.json verification_key.json
-            snarkjs groth16 verify verification_key.json public.json proof.json
-            [[ $(snarkjs generatecall) = "$(zk-prove generatecall)" ]]
-            grep 'contract Groth16Verifier' verifier.sol"#;
-        run_page("docs/snarkjs.md", more);
-    }
+    test_support::require_path("zk-projects/node_modules/snarkjs");
+    let more = r#"
+        PATH=$SOURCES/zk-projects/node_modules/.bin:$PATH
+        snarkjs zkey verify circuit.r1cs final.ptau 1.zkey | grep 'second'
+        snarkjs zkey export verificationkey 1.zkey expected.json
+        cmp expected.json verification_key.json
+        snarkjs groth16 verify verification_key.json public.json proof.json
+        [[ $(snarkjs generatecall) = "$(zk-prove generatecall)" ]]
+        grep 'contract Groth16Verifier' verifier.sol"#;
+    run_page("docs/snarkjs.md", more);
 }
 
 #[test]
+#[ignore = "slow"]
 fn readmes_show_the_output_of_their_commands() {
-    if !crate::is_full_run() {
-        return;
-    }
-
     for name in [
         "password-verifier",
         "merkle-proof",
@@ -70,37 +60,31 @@ fn readmes_show_the_output_of_their_commands() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn walkthrough_of_the_login_works() {
-    if !test_support::is_installed("curl") {
-        return test_support::skip("curl is not installed");
-    }
+    test_support::require("curl");
     let more = "curl -sf --retry 20 --retry-connrefused -o /dev/null http://wallet.localhost:8002
         refused 'not on' zk-prove login answer --service $service --wallet ben.wallet -- $request";
     run_page("zk-projects/login/README.md", more);
 }
 
-/// Returns whether the store's programs were built beside `zk-prove`. Prints a notice if not.
-pub(crate) fn has_store() -> bool {
-    let own = Path::new(env!("CARGO_BIN_EXE_zk-prove"));
-    let is_built = ["kvs-node", "kvs-admin", "kvs-client"]
-        .iter()
-        .all(|name| own.with_file_name(name).exists());
-    if !is_built {
-        test_support::skip("the light client needs the store's programs: run `cargo test`");
+/// Puts the store's programs beside `zk-prove`, for the light client.
+pub(crate) fn build_store() {
+    for name in ["kvs-node", "kvs-admin", "kvs-client"] {
+        test_support::sibling_program(env!("CARGO_BIN_EXE_zk-prove"), name);
     }
-    is_built
 }
 
 #[test]
+#[ignore = "slow"]
 fn walkthrough_of_the_light_client_works() {
-    if crate::is_full_run() && has_store() {
-        let more = "zk-prove light-client import orders/18 | grep 'node 4 .* signed'
-            refused 'attests only' zk-prove light-client import salaries/ann
-            refused sign kvs-admin cluster remove 4 $admin
-            kvs-admin cluster attest --off $admin
-            refused attest zk-prove light-client import orders/17";
-        run_page("zk-projects/light-client/README.md", more);
-    }
+    build_store();
+    let more = "zk-prove light-client import orders/18 | grep 'node 4 .* signed'
+        refused 'attests only' zk-prove light-client import salaries/ann
+        refused sign kvs-admin cluster remove 4 $admin
+        kvs-admin cluster attest --off $admin
+        refused attest zk-prove light-client import orders/17";
+    run_page("zk-projects/light-client/README.md", more);
 }
 
 #[cfg(feature = "noir")]

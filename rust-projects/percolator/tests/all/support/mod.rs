@@ -6,8 +6,5 @@ pub(crate) mod world;
 
 /// Returns the size of a random test: `full` with `KEYPROOF_FULL_TESTS=1`, and otherwise a quarter.
 pub(crate) fn test_size(full: u32) -> u32 {
-    match std::env::var_os("KEYPROOF_FULL_TESTS") {
-        Some(_) => full,
-        None => full.div_ceil(4),
-    }
+    test_support::size(full.div_ceil(4), full)
 }

@@ -931,9 +931,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(
-            if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() { 256 } else { 32 }
-        ))]
+        #![proptest_config(ProptestConfig::with_cases(test_support::size(32, 256)))]
 
         #[test]
         fn index_behaves_like_an_ordered_map(

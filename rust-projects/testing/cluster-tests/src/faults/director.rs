@@ -431,6 +431,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs root"]
     fn power_cut_loses_only_unsynced_data() {
         let temporary = tempfile::tempdir().unwrap();
         let dir = temporary.path().join("disk");

@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
-use test_support::{skip, stderr, stdout};
+use test_support::{stderr, stdout};
 
 #[test]
+#[ignore = "needs BullMQ and RQ"]
 fn bullmq_and_rq_work_on_all_backends() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("frameworks");
-    if !dir.join("python_modules").exists() {
-        return skip("the job queues are not installed: see docs/queues.md");
-    }
+    test_support::require_path(dir.join("python_modules"));
     let output = Command::new(dir.join("check"))
         .args(["--framework=bullmq", "--framework=rq"])
         .args(["--kvs-server", env!("CARGO_BIN_EXE_test-server")])

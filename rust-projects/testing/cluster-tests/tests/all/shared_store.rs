@@ -15,7 +15,7 @@ use resp::{Client, Reply};
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use test_support::client_commands::exchange;
 use test_support::{
-    DEADLINE, FakeClock, Process, call, connect, free_ports, info_number, memory_bytes, skip, until,
+    DEADLINE, FakeClock, Process, call, connect, free_ports, info_number, memory_bytes, until,
 };
 
 use crate::support::TikvCluster;
@@ -275,12 +275,11 @@ fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
 /// The node starts with a clock that is an hour ahead. By that clock, a key that expires in half an
 /// hour would be gone at once.
 #[test]
+#[ignore = "needs libfaketime"]
 fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
     let cluster = TikvCluster::reserve(1);
     let nodes = &cluster.nodes;
-    let Some(clock) = FakeClock::new(&nodes.path().join("clock")) else {
-        return skip("libfaketime is not installed");
-    };
+    let clock = FakeClock::new(&nodes.path().join("clock")).expect("libfaketime is installed");
     clock.set_offset(3600).unwrap();
     let mut command = nodes.command(1, "");
     clock.attach(&mut command);

@@ -22,8 +22,7 @@ fn violation(seed: u64) -> Option<String> {
 fn every_invariant_holds_for_all_seeds() {
     let seeds = match std::env::var("KEYPROOF_SIM_SEEDS") {
         Ok(text) => text.parse().expect("KEYPROOF_SIM_SEEDS is a number"),
-        Err(_) if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() => 200,
-        Err(_) => 8,
+        Err(_) => test_support::size(8, 200),
     };
     assert!(seeds > 0, "KEYPROOF_SIM_SEEDS is 0: no seed would run");
 

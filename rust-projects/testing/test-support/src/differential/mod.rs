@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use fastrand::Rng;
 use resp::{Client, Reply};
 
-use crate::{Process, call, connect, free_ports, is_installed, skip};
+use crate::{Process, call, connect, free_ports};
 use replies::{is_over_time, normalize, show_difference};
 use templates::{Request, Templates};
 
@@ -22,13 +22,9 @@ use templates::{Request, Templates};
 const JUNK: [&str; 4] = ["junk", "", "-1", "nan"];
 const SCRIPT: &str = "return redis.pcall(unpack(ARGV))";
 
-/// Returns the [seeds](crate::seeds) of the rounds to play. Reports the test as skipped if
-/// `redis-server` is not installed.
+/// Returns the [seeds](crate::seeds) of the rounds to play. They need `redis-server`.
 pub fn seeds(full_rounds: u64) -> Range<u64> {
-    if !is_installed("redis-server") {
-        skip("redis-server is not installed");
-        return 0..0;
-    }
+    crate::require("redis-server");
     crate::seeds(full_rounds)
 }
 

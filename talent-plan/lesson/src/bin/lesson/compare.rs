@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use lesson::lessons::server::{Connection, Server, bulk, request};
 use lesson::project::Project;
-use lesson::{Series, Error, Lesson, Process, Program, Status, lessons};
+use lesson::{Error, Lesson, Process, Program, Series, Status, lessons};
 use serde_json::{Value, json};
 
 #[derive(clap::Args)]

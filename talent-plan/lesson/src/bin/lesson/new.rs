@@ -5,7 +5,7 @@ use std::process::{Command, ExitCode};
 
 use lesson::portfolio::{Outline, Portfolio};
 use lesson::project::{NO_LANGUAGE, Project};
-use lesson::{Series, Error, Lesson, course, lessons, quote};
+use lesson::{Error, Lesson, Series, course, lessons, quote};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

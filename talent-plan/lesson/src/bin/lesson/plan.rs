@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use lesson::portfolio::{self, Outline, Portfolio};
 use lesson::project::{self, DONE, Project, replace_file};
-use lesson::{Series, Error, Lesson, Stage, course, lessons};
+use lesson::{Error, Lesson, Series, Stage, course, lessons};
 use serde::{Deserialize, Serialize};
 
 const WEEKS_PER_MONTH: f64 = 52.0 / 12.0;

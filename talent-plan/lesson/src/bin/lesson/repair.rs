@@ -70,7 +70,10 @@ impl Exercise {
         let bug = Bug::parse(&self.patch, &self.patch_text()?)?;
         let command = |package: &str, test: &TestName| {
             let target = test.target().join(" ");
-            format!("cargo test -p {package} {target} {}", test.function)
+            format!(
+                "cargo test -p {package} {target} {} -- --include-ignored",
+                test.function
+            )
         };
 
         Ok(match bug.seeds {

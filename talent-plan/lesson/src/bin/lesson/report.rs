@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use lesson::project::{self, DONE, NO_LANGUAGE, Project};
-use lesson::{Series, Error, Lesson, Stage, Stop, course, run};
+use lesson::{Error, Lesson, Series, Stage, Stop, course, run};
 
 /// The results of a lesson that the learner has solved.
 struct Tested {

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use lesson::project::Project;
-use lesson::{Series, Error, Lesson, Stop, Trial, lessons};
+use lesson::{Error, Lesson, Series, Stop, Trial, lessons};
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use lesson::project::{DONE, Project};
 use lesson::run::{self, Report};
-use lesson::{Series, Error, Lesson, Program, Stage, course, lessons};
+use lesson::{Error, Lesson, Program, Series, Stage, course, lessons};
 
 use crate::hint;
 

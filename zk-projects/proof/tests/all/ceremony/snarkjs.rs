@@ -15,15 +15,10 @@ pub(crate) struct Snarkjs {
 }
 
 impl Snarkjs {
-    /// Finds snarkjs, or prints why the test is skipped.
-    pub(crate) fn installed() -> Option<Self> {
-        let program = test_support::root().join("zk-projects/node_modules/snarkjs/build/cli.cjs");
-        if !program.is_file() || !test_support::is_installed("node") {
-            test_support::skip("needs node, and `npm ci` in zk-projects");
-            return None;
-        }
+    pub(crate) fn installed() -> Self {
+        let program = test_support::require_path("zk-projects/node_modules/snarkjs/build/cli.cjs");
         let folder = tempfile::tempdir().unwrap();
-        Some(Self { program, folder })
+        Self { program, folder }
     }
 
     /// Reads a file from snarkjs' folder.

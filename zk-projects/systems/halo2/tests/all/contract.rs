@@ -1,7 +1,5 @@
-//! The exported contract in the local EVM. Without a Solidity compiler, these tests print
-//! `SKIPPED`.
+//! The exported contract in the local EVM.
 
-use std::io::Write;
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, B256, Bytes, U256};
@@ -22,20 +20,16 @@ use crate::PROVED;
 
 const SELECTOR_BYTES: usize = 4;
 
-static CODE: LazyLock<Option<Vec<u8>>> = LazyLock::new(|| {
-    // The test runner would hide the output of `eprintln!`.
-    let skipped = |reason: &_| _ = writeln!(std::io::stderr(), "SKIPPED: {reason}");
-    let compiler = contract::compiler().inspect_err(skipped);
+static CODE: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let compiler = contract::compiler().unwrap();
     let source = contract::source(&PROVED.keys).unwrap();
-    Some(contract::compile(compiler.ok()?, &source).unwrap())
+    contract::compile(compiler, &source).unwrap()
 });
 
 /// Runs `test` with the contract and the calldata of a valid proof.
 fn with_contract(test: impl FnOnce(Deployed, Vec<u8>)) {
-    if let Some(code) = &*CODE {
-        let calldata = contract::calldata(&PROVED.public, &PROVED.proof);
-        test(Deployed::new(code).unwrap(), calldata);
-    }
+    let calldata = contract::calldata(&PROVED.public, &PROVED.proof);
+    test(Deployed::new(&CODE).unwrap(), calldata);
 }
 
 /// Returns the contract's error for each word of the calldata, after `amount` was added to this
@@ -54,6 +48,7 @@ fn errors_after_adding(contract: &mut Deployed, calldata: &[u8], amount: U256) -
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn valid_proof_is_accepted_within_size_and_gas() {
     with_contract(|mut contract, calldata| {
         let gas = contract.call(&calldata).unwrap();
@@ -77,6 +72,7 @@ fn valid_proof_is_accepted_within_size_and_gas() {
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn each_changed_word_is_refused() {
     with_contract(|mut contract, calldata| {
         let errors = errors_after_adding(&mut contract, &calldata, U256::ONE);
@@ -87,6 +83,7 @@ fn each_changed_word_is_refused() {
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn nullifier_or_any_other_word_plus_r_is_refused() {
     with_contract(|mut contract, calldata| {
         let errors = errors_after_adding(&mut contract, &calldata, U256::from_limbs(Fr::MODULUS.0));
@@ -97,6 +94,7 @@ fn nullifier_or_any_other_word_plus_r_is_refused() {
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn membership_contract_counts_a_member_once() {
     with_contract(|Deployed { mut chain, address }, _| {
         let sender = Address::repeat_byte(2);

@@ -61,11 +61,9 @@ fn batches() -> Vec<submitCall> {
 }
 
 #[test]
+#[ignore = "needs solc"]
 fn stored_verifier_is_the_contract_of_the_stored_key() {
-    let compiler = match contract::compiler() {
-        Ok(compiler) => compiler,
-        Err(reason) => return test_support::skip(&reason.to_string()),
-    };
+    let compiler = contract::compiler().unwrap();
     let key = Key::load(&crate::stored::stored("rollup"), aggregation::PROTOCOL).unwrap();
     let source = aggregation::contract(&key).unwrap();
     let deployed = Deployed::new(&contract::compile(compiler, &source).unwrap()).unwrap();

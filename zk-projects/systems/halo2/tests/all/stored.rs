@@ -148,10 +148,9 @@ fn finished_steps_are_kept_and_never_overwritten() {
 }
 
 #[test]
+#[ignore = "needs anvil and solc"]
 fn contract_accepts_only_the_valid_aggregate() {
-    let Ok(compiler) = contract::compiler() else {
-        return test_support::skip("solc is not installed: run `npm ci` in smart-contracts");
-    };
+    let compiler = contract::compiler().unwrap();
     let (key, proof) = read("aggregation", "all");
     let (_, forged) = read("aggregation", "forged");
     let code = contract::compile(compiler, &aggregation::contract(&key).unwrap()).unwrap();
@@ -182,9 +181,7 @@ fn contract_accepts_only_the_valid_aggregate() {
         assert!(error.contains(name), "{error}");
     }
 
-    let Some(anvil) = Anvil::start(&[]) else {
-        return;
-    };
+    let anvil = Anvil::start(&[]);
     let from = &anvil.rpc("eth_accounts", json!([]))[0];
     let send = |to: &Value, data: Vec<u8>| {
         let call = json!({ "from": from, "to": to, "data": Bytes::from(data), "gas": "0x800000" });

@@ -15,6 +15,7 @@ const ETHER: u128 = 10_u128.pow(18);
 const NOT_AGAIN: &str = "so it was not sent again";
 
 #[test]
+#[ignore = "needs anvil"]
 fn password() {
     for_each_seed(0, |story| {
         let user = "--user ann --key ann.key --user-password-file secret --dir ann --account ann";
@@ -32,6 +33,7 @@ fn password() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn merkle_proof() {
     for_each_seed(1, |story| {
         story.prepare("for name in ann ben; do zk-prove merkle new-identity --secret $name.secret; done > leaves");
@@ -51,6 +53,7 @@ fn merkle_proof() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn mixer() {
     for_each_seed(2, |story| {
         let deposit = |name| {
@@ -83,6 +86,7 @@ fn mixer() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn token() {
     for_each_seed(3, |story| {
         story.play(&[
@@ -103,6 +107,7 @@ fn token() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn login() {
     for_each_seed(4, |story| {
         let holder = "--enrolment ann.enrolment --born 2001-05-14 --region DE";
@@ -128,6 +133,7 @@ fn login() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn vote() {
     for_each_seed(5, |story| {
         story.prepare(
@@ -194,6 +200,7 @@ fn check_decryptions(story: &Story) {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn rollup() {
     for_each_seed(6, |story| {
         let user = |verb: &str, name| {
@@ -231,10 +238,9 @@ fn rollup() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn light_client() {
-    if !crate::walkthroughs::has_store() {
-        return;
-    }
+    crate::walkthroughs::build_store();
 
     for_each_seed(7, |story| {
         let port = test_support::free_ports(6).start;

@@ -132,9 +132,7 @@ pub(super) fn selector<C: SolCall>() -> String {
 /// Runs `test` on a new chain for each seed. Tests with different `salt` meet different faults.
 pub(super) fn for_each_seed(salt: u64, test: impl Fn(&mut Story)) {
     for seed in seeds(25) {
-        let Some(anvil) = Anvil::start(&["--chain-id", BASE_SEPOLIA, "--no-mining"]) else {
-            return;
-        };
+        let anvil = Anvil::start(&["--chain-id", BASE_SEPOLIA, "--no-mining"]);
         for name in ["olga", "ann", "ben", "rex"] {
             anvil.account(name);
         }

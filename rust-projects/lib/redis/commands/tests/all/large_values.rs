@@ -149,7 +149,10 @@ fn setrange_at_page_and_chunk_boundaries_keeps_all_bytes() {
 
     for len in [1000, 20_000, CHUNK - 1, CHUNK, CHUNK + 1] {
         let page_end = len.next_multiple_of(PAGE);
-        for offset in [len, page_end, page_end + PAGE].into_iter().flat_map(around) {
+        for offset in [len, page_end, page_end + PAGE]
+            .into_iter()
+            .flat_map(around)
+        {
             for end in around((offset + 2).next_multiple_of(CHUNK)) {
                 // The last write exposes overlapping chunks, which a read alone can miss.
                 let middle = offset.midpoint(end);

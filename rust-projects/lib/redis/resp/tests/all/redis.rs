@@ -1,7 +1,5 @@
 //! Compares with a real redis-server: malformed requests get the same errors, inline commands are
 //! split into the same words, and replies of all types can be parsed.
-//!
-//! Prints a notice and skips the test if redis-server is not installed.
 
 #![cfg(unix)]
 
@@ -24,23 +22,16 @@ struct Redis {
 }
 
 impl Redis {
-    /// Starts the server. Prints a notice and returns `None` if the program is not installed.
-    fn start() -> Option<Self> {
+    fn start() -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let process = Command::new("redis-server")
             .current_dir(directory.path())
             .args(["--port", "0", "--unixsocket", "socket", "--save", ""])
             .args(["--enable-debug-command", "yes"])
             .stdout(Stdio::null())
-            .spawn();
-        let process = match process {
-            Ok(process) => process,
-            Err(error) => {
-                eprintln!("SKIPPED: redis-server cannot be started: {error}");
-                return None;
-            }
-        };
-        Some(Self { process, directory })
+            .spawn()
+            .expect("redis-server is installed: run `.ci/install`");
+        Self { process, directory }
     }
 
     fn connect(&self) -> UnixStream {
@@ -69,8 +60,9 @@ impl Drop for Redis {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn malformed_requests_get_the_errors_of_a_real_redis() {
-    let Some(redis) = Redis::start() else { return };
+    let redis = Redis::start();
     let too_long = vec![b'a'; 64 * 1024 + 1];
     let streams: [&[u8]; 14] = [
         b"*a\r\n",
@@ -109,8 +101,9 @@ fn malformed_requests_get_the_errors_of_a_real_redis() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn inline_request_is_split_into_the_same_words_as_by_redis() {
-    let Some(redis) = Redis::start() else { return };
+    let redis = Redis::start();
     let lines: [&[u8]; 8] = [
         b"ECHO plain\n",
         b"  ECHO \t 'a \\' \\n b' \r\n",
@@ -140,8 +133,9 @@ fn inline_request_is_split_into_the_same_words_as_by_redis() {
 
 #[test]
 #[expect(clippy::approx_constant, reason = "the number redis-server sends")]
+#[ignore = "needs redis-server"]
 fn replies_of_all_types_from_a_real_redis_are_parsed() {
-    let Some(redis) = Redis::start() else { return };
+    let redis = Redis::start();
     let mut client = Client::new(redis.connect());
     let hello = client.call(&[b"HELLO", b"3"]).unwrap();
     let Reply::Map(pairs) = hello else {

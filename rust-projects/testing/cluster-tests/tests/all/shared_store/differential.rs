@@ -16,6 +16,7 @@ fn assert_consistent(data: &dyn Reader, seed: u64) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn raft_backend_gives_the_replies_of_redis() {
     for seed in seeds(50) {
         let mut cluster = TikvCluster::start(1);
@@ -28,6 +29,7 @@ fn raft_backend_gives_the_replies_of_redis() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn tikv_backend_gives_the_replies_of_redis() {
     for seed in seeds(140) {
         let cluster = TikvCluster::start(1);

@@ -60,8 +60,8 @@ struct Scene {
 }
 
 impl Scene {
-    fn start(options: &[&str]) -> Option<Self> {
-        let anvil = Anvil::start(options)?;
+    fn start(options: &[&str]) -> Self {
+        let anvil = Anvil::start(options);
         let password = std::fs::read_to_string(anvil.password_file()).unwrap();
         let mut scene = Self {
             signer: Signer::keystore(&anvil.keystore("ann"), &password).unwrap(),
@@ -73,7 +73,7 @@ impl Scene {
             &scene.node_in("deployer", NodeOptions::default()),
             &scene.unlocked(),
         );
-        Some(scene)
+        scene
     }
 
     fn unlocked(&self) -> Signer {
@@ -177,10 +177,9 @@ fn built_in_chain_follows_the_interface() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn node_follows_the_interface() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     check_interface(&scene.node(), &scene.signer);
     check_interface(&scene.node(), &scene.unlocked());
 }

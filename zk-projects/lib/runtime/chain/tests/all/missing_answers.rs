@@ -26,10 +26,9 @@ impl Scene {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn incomplete_events_are_neither_returned_nor_cached() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
     let expected = scene.mint(1).unwrap().events;
     scene.anvil.mine(70);
     let read = || {
@@ -57,10 +56,9 @@ fn incomplete_events_are_neither_returned_nor_cached() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn events_are_found_although_no_attempt_sees_all() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
     let mut expected = Vec::new();
     for amount in 1..=30 {
         expected.extend(scene.mint(amount).unwrap().events);
@@ -84,10 +82,9 @@ fn events_are_found_although_no_attempt_sees_all() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn next_command_does_not_accept_an_older_block() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
     let old = scene
         .anvil
         .rpc("eth_getBlockByNumber", json!(["latest", false]));
@@ -104,10 +101,9 @@ fn next_command_does_not_accept_an_older_block() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn missing_final_block_is_not_block_zero() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
     scene.anvil.mine(199);
 
     let mut faults = vec![
@@ -124,10 +120,9 @@ fn missing_final_block_is_not_block_zero() {
 
 /// The proxy passes the transaction on, but answers with an error and then denies knowing it.
 #[test]
+#[ignore = "needs anvil"]
 fn refusal_of_an_accepted_transaction_does_not_pay_twice() {
-    let Some(scene) = Scene::start(PUBLIC).map(Arc::new) else {
-        return;
-    };
+    let scene = Arc::new(Scene::start(PUBLIC));
 
     for (count, error) in (1..).zip(["nonce too low", "insufficient funds", "method not found"]) {
         let shared = Arc::downgrade(&scene);
@@ -153,10 +148,9 @@ fn refusal_of_an_accepted_transaction_does_not_pay_twice() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn old_transaction_is_found_without_its_receipt_and_state() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
     scene.anvil.mine(70);
 
     let node = scene.node();
@@ -192,10 +186,9 @@ fn old_transaction_is_found_without_its_receipt_and_state() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn nonce_that_was_used_on_a_replaced_branch_proves_nothing() {
-    let Some(scene) = Scene::start(PUBLIC).map(Arc::new) else {
-        return;
-    };
+    let scene = Arc::new(Scene::start(PUBLIC));
     let node = scene.node_with_timeout();
     let prepared = node.prepare(&scene.signer, mint(scene.token, 1)).unwrap();
     let pending = node.send(prepared).unwrap();
@@ -222,10 +215,9 @@ fn nonce_that_was_used_on_a_replaced_branch_proves_nothing() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn ether_waits_until_its_contract_is_final() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
 
     let error = submit(&scene.node_with_timeout(), &scene.signer, scene.payment()).unwrap_err();
     assert!(
@@ -239,10 +231,9 @@ fn ether_waits_until_its_contract_is_final() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn failed_payment_is_repeated_only_when_its_failure_is_final() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
     scene.anvil.mine(FINALITY_DEPTH);
 
     // The payment overflows the total.
@@ -266,10 +257,9 @@ fn failed_payment_is_repeated_only_when_its_failure_is_final() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn call_before_its_contract_is_not_a_success() {
-    let Some(scene) = Scene::start(PUBLIC) else {
-        return;
-    };
+    let scene = Scene::start(PUBLIC);
     let node = scene.node_in("ann", NodeOptions::default());
     let prepared = node.prepare(&scene.signer, mint(scene.token, 1)).unwrap();
 

@@ -28,10 +28,9 @@ impl Scene {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn only_new_and_unfinalised_blocks_are_read_again() {
-    let Some(scene) = Scene::start(FAST) else {
-        return;
-    };
+    let scene = Scene::start(FAST);
     let mut expected = Vec::new();
     for gap in [9, 10, 0, 73, 1, 0] {
         expected.extend(scene.mint(1).unwrap().events);
@@ -48,10 +47,9 @@ fn only_new_and_unfinalised_blocks_are_read_again() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn anonymous_reader_begins_at_a_block_that_all_users_share() {
-    let Some(scene) = Scene::start(&["--slots-in-an-epoch", "1", "--prune-history", "8"]) else {
-        return;
-    };
+    let scene = Scene::start(&["--slots-in-an-epoch", "1", "--prune-history", "8"]);
     let first_query = |directory, is_anonymous| {
         scene.proxy.inject(|_| None);
         let node = scene.node_in(
@@ -80,10 +78,9 @@ fn anonymous_reader_begins_at_a_block_that_all_users_share() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn cache_recovers_from_damage_and_from_any_reorganisation() {
-    let Some(mut scene) = Scene::start(FAST) else {
-        return;
-    };
+    let mut scene = Scene::start(FAST);
     let kept = scene.mint(1).unwrap().events;
     scene.mint(2).unwrap();
     scene.anvil.mine(5);
@@ -106,10 +103,9 @@ fn cache_recovers_from_damage_and_from_any_reorganisation() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn reorganisation_during_a_read_is_noticed() {
-    let Some(scene) = Scene::start(FAST) else {
-        return;
-    };
+    let scene = Scene::start(FAST);
     scene.mint(1).unwrap();
     scene.anvil.mine(5);
     scene
@@ -128,10 +124,9 @@ fn reorganisation_during_a_read_is_noticed() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn snapshot_is_exact_while_anvil_mines() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let node = scene.node();
     let before = node.snapshot(Finality::Latest).unwrap();
     scene.mint(5).unwrap();
@@ -145,10 +140,9 @@ fn snapshot_is_exact_while_anvil_mines() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn waiting_for_finality_on_an_idle_node_ends_with_advice() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let error = scene.node_with_timeout().wait_until_final(1).unwrap_err();
     assert!(error.to_string().contains("anvil_mine 64"), "{error}");
     scene.anvil.mine(64);

@@ -50,10 +50,9 @@ impl Scene {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn disturbed_broadcast_takes_effect_once() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let mut expected = 0;
     for signer in [scene.signer.clone(), scene.unlocked()] {
         for fault in [
@@ -72,10 +71,9 @@ fn disturbed_broadcast_takes_effect_once() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn repetition_is_refused_until_the_outcome_was_reported() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let mut expected = 0;
     for signer in [scene.signer.clone(), scene.unlocked()] {
         for fault in [Fault::LoseRequest, Fault::LoseReply] {
@@ -97,10 +95,9 @@ fn repetition_is_refused_until_the_outcome_was_reported() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn open_transaction_is_unknown_and_is_not_repeated() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     scene.stop_mining();
     for _ in 0..3 {
         let node = scene.node_with_timeout();
@@ -113,10 +110,9 @@ fn open_transaction_is_unknown_and_is_not_repeated() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn transactions_are_sent_again_until_they_are_final() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     scene.mint(1).unwrap();
     scene.mint(2).unwrap();
 
@@ -139,10 +135,9 @@ fn transactions_are_sent_again_until_they_are_final() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn nothing_is_sent_again_to_a_lost_contract_or_a_new_chain() {
-    let Some(mut scene) = Scene::start(&[]) else {
-        return;
-    };
+    let mut scene = Scene::start(&[]);
     let sends_nothing = |scene: &Scene| {
         scene.proxy.inject(|_| None);
         scene.node_with_timeout();
@@ -167,19 +162,17 @@ fn nothing_is_sent_again_to_a_lost_contract_or_a_new_chain() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn loser_of_a_race_for_a_nonce_gets_a_new_one() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     scene.lose_race(&scene.node()).wait().unwrap();
     assert_eq!(scene.minted(), 11);
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn on_a_public_chain_a_race_is_lost_only_in_a_final_block() {
-    let Some(scene) = Scene::start(&["--chain-id", "11155111"]) else {
-        return;
-    };
+    let scene = Scene::start(&["--chain-id", "11155111"]);
     let outcome = scene.lose_race(&scene.node_with_timeout()).wait();
     assert!(matches!(outcome, Err(Error::Unknown { .. })), "{outcome:?}");
     assert_eq!(scene.minted(), 10);
@@ -190,10 +183,9 @@ fn on_a_public_chain_a_race_is_lost_only_in_a_final_block() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn cancelled_transaction_is_not_signed_again() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     scene.hit_next_broadcast(Fault::LoseRequest);
     let pending = scene.send(&scene.node(), &scene.unlocked());
     let own = scene.unlocked().address();
@@ -205,10 +197,9 @@ fn cancelled_transaction_is_not_signed_again() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn refused_transaction_leaves_no_record() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let without_key = Signer::unlocked(scene.signer.address());
     let error = submit(&scene.node(), &without_key, mint(scene.token, 1)).unwrap_err();
     assert!(error.to_string().contains("Nothing was sent"), "{error}");
@@ -216,10 +207,9 @@ fn refused_transaction_leaves_no_record() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn stuck_transactions_get_a_higher_fee_and_keep_their_nonces() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     scene.stop_mining();
     let node = scene.node();
     let [abandoned, pending] = [(); 2].map(|()| scene.send(&node, &scene.signer));
@@ -246,10 +236,9 @@ fn stuck_transactions_get_a_higher_fee_and_keep_their_nonces() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn transaction_that_reverts_in_a_block_has_a_reason() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let node = scene.node();
     let all = Mint::mintCall { amount: U256::MAX };
     let overflowing = Transaction::call("the big mint", scene.token.address, U256::ZERO, &all);
@@ -263,10 +252,9 @@ fn transaction_that_reverts_in_a_block_has_a_reason() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn receipt_needs_the_chosen_confirmations() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     scene.stop_mining();
     let options = NodeOptions {
         confirmations: 3,
@@ -288,10 +276,9 @@ fn receipt_needs_the_chosen_confirmations() {
 }
 
 #[test]
+#[ignore = "needs anvil"]
 fn gas_is_estimated_although_hardhat_refuses_to() {
-    let Some(scene) = Scene::start(&[]) else {
-        return;
-    };
+    let scene = Scene::start(&[]);
     let node = scene.node();
     let transaction = mint(scene.token, 1);
     let estimate = || node.estimate(scene.signer.address(), &transaction).unwrap();
