@@ -128,18 +128,15 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
     /// Returns the next action.
     fn finish_requests(&mut self) -> Next {
         self.requests.shrink();
-        if self.client.monitor.is_on() {
+        let must_close = self.client.closes_after_reply.load(Ordering::Relaxed);
+        if self.client.monitor.is_on() && !must_close {
             self.client.take_monitor_lines(&mut self.output);
         }
         if let Some(error) = self.requests.error.take() {
             self.report_protocol_error(error);
             return Next::Close;
         }
-        if self.client.closes_after_reply.load(Ordering::Relaxed) {
-            Next::Close
-        } else {
-            Next::Read
-        }
+        if must_close { Next::Close } else { Next::Read }
     }
 
     /// Counts the buffers of this connection towards the memory budget.

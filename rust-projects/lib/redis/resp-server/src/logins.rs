@@ -74,9 +74,17 @@ impl Clients {
 
     /// Compares all connections with their users in `records`.
     pub(crate) async fn check_logins(&self, records: &mut Records<'_, impl Backend>) {
+        self.check_logins_of(|_| true, records).await;
+    }
+
+    async fn check_logins_of(
+        &self,
+        is_wanted: impl Fn(&User) -> bool,
+        records: &mut Records<'_, impl Backend>,
+    ) {
         // Look at the connections first, so that the users are at least as new.
         let mut by_name = BTreeMap::<_, Vec<_>>::new();
-        for login in self.logins(&lock(&self.subscribers.table), |_| true) {
+        for login in self.logins(&lock(&self.subscribers.table), is_wanted) {
             let name = login.user.name().to_owned();
             by_name.entry(name).or_default().push(login);
         }
@@ -140,8 +148,20 @@ impl Client {
         let records = &mut Records::local(backend);
         let _ = self.clients.ask_others(&[], others, records).await;
 
-        // Any earlier, the periodic check of the logins could close the client without its reply.
-        self.is_changing_users.store(false, Relaxed);
+        // The message about the change may reach this server late, so check the own login now.
+        let own = lock(&self.last_activity).session.user.clone();
+        if let Some(own) = own {
+            let is_own = |user: &User| user.name() == own.name();
+            let records = &mut Records::latest(backend);
+            self.clients.check_logins_of(is_own, records).await;
+        }
+
+        // The reply is not sent yet. If the change has ended this login, the flag stays set, so
+        // that no later check aborts the connection before it has sent the reply and closed
+        // itself.
+        if !self.closes_after_reply.load(Relaxed) {
+            self.is_changing_users.store(false, Relaxed);
+        }
     }
 
     /// Finishes a command such as SUBSCRIBE, which starts or ends messages to the client.

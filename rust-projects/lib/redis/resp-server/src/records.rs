@@ -44,7 +44,7 @@ pub(crate) struct Records<'a, B> {
 
 impl<'a, B: Backend> Records<'a, B> {
     /// Returns an access whose reads see all acknowledged writes.
-    fn latest(backend: &'a mut B) -> Self {
+    pub(crate) fn latest(backend: &'a mut B) -> Self {
         Self {
             backend,
             allows_stale_reads: false,

@@ -9,6 +9,7 @@ use resp::{Protocol, Reply};
 use storage::{Direction, Engine, Entries, KeyRange, Reader};
 
 use super::support::{Client, RUNTIME, Store, TestBackend, assert_error, words};
+use crate::pipeline::Pipeline;
 use crate::records::Records;
 use crate::session::{Admitted, Session};
 use crate::{ClientOptions, Memory};
@@ -199,6 +200,46 @@ fn client_with_no_evict_is_closed_after_smaller_ones() {
 }
 
 #[test]
+fn login_check_does_not_drop_the_unsent_reply_to_deluser() {
+    let store = Store::new();
+    let mut client = Client::new(&store, 1);
+    client.send("ACL SETUSER guest on >secret +@all");
+    let connection = Arc::clone(&client.connection);
+    let pipeline = &mut client.pipeline;
+    let backend = &mut TestBackend::new(&store);
+
+    RUNTIME.block_on(async {
+        log_in_as_guest(&connection, pipeline).await;
+        pipeline.push(words("ACL DELUSER guest"));
+        pipeline
+            .advance(|reply, _| assert_eq!(*reply, Reply::Integer(1)))
+            .await;
+
+        // The reply is encoded, but not yet written to the socket.
+        connection
+            .clients
+            .check_logins(&mut Records::local(backend))
+            .await;
+    });
+
+    assert!(connection.closes_after_reply.load(Ordering::Relaxed));
+    assert!(!connection.is_closing());
+}
+
+async fn log_in_as_guest(connection: &crate::Client, pipeline: &mut Pipeline<TestBackend>) {
+    let login = words("AUTH guest secret");
+    connection
+        .exchange_records(&mut pipeline.session, &login, &mut pipeline.backend)
+        .await;
+
+    pipeline.push(login);
+    pipeline
+        .advance(|reply, _| assert_eq!(*reply, Reply::OK))
+        .await;
+    connection.record_session(&pipeline.session);
+}
+
+#[test]
 fn user_that_deletes_itself_stays_until_its_reply() {
     let store = Store::new();
     let mut client = Client::new(&store, 1);
@@ -208,14 +249,7 @@ fn user_that_deletes_itself_stays_until_its_reply() {
     let backend = &mut TestBackend::new(&store);
 
     RUNTIME.block_on(async {
-        let login = words("AUTH guest secret");
-        let session = &mut pipeline.session;
-        connection.exchange_records(session, &login, backend).await;
-        pipeline.push(login);
-        pipeline
-            .advance(|reply, _| assert_eq!(*reply, Reply::OK))
-            .await;
-        connection.record_session(&pipeline.session);
+        log_in_as_guest(&connection, pipeline).await;
 
         // The reply waits for another server. Meanwhile, the periodic check finds no such user.
         pipeline.backend.other_servers = 1;
