@@ -19,11 +19,17 @@ const ZKVM: &str = "zk-projects/systems/zkvm";
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   cargo xtask install
+  cargo xtask install --debug
   cargo xtask install --zkvm --to ~/.local/bin")]
 pub(crate) struct Arguments {
     /// Directory for the programs, created if missing [default: target/bin]
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
+
+    /// Install debug builds, which reuse the crates that `cargo test` has compiled. The zkVM is
+    /// always a release build
+    #[arg(long)]
+    debug: bool,
 
     /// Also build `zk-prove zkvm`. Takes much longer, and needs a C++ compiler
     #[arg(long)]
@@ -54,13 +60,16 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     for member in &members {
         options.extend(["--package", member]);
     }
+    if !arguments.debug {
+        options.push("--release");
+    }
     if arguments.fjall {
         options.push("--features=kvs-server/fjall");
     }
 
     install(&build(root(), &options)?, &directory)?;
     if arguments.zkvm {
-        install(&build(&root().join(ZKVM), &[])?, &directory)?;
+        install(&build(&root().join(ZKVM), &["--release"])?, &directory)?;
     }
 
     let path = env::var_os("PATH").unwrap_or_default();
@@ -87,7 +96,7 @@ fn check_cpp_compiler() -> Result<(), Error> {
     ))
 }
 
-/// Runs a release build in `workspace`, and returns the paths of its programs.
+/// Runs `cargo build` in `workspace`, and returns the paths of its programs.
 fn build(workspace: &Path, options: &[&str]) -> Result<Vec<PathBuf>, Error> {
     /// One line of Cargo's output.
     #[derive(Deserialize)]
@@ -95,7 +104,7 @@ fn build(workspace: &Path, options: &[&str]) -> Result<Vec<PathBuf>, Error> {
         executable: Option<PathBuf>,
     }
 
-    let output = command("cargo", &["build", "--release", "--locked"])
+    let output = command("cargo", &["build", "--locked"])
         .arg("--message-format=json-render-diagnostics")
         .args(options)
         .current_dir(workspace)

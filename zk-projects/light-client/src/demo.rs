@@ -61,11 +61,17 @@ pub(crate) struct Programs {
 }
 
 pub(crate) fn programs() -> Result<Programs> {
+    let profile = if cfg!(debug_assertions) {
+        ""
+    } else {
+        " --release"
+    };
+
     match (find_program("kvs-node"), find_program("kvs-admin")) {
         (Some(node), Some(admin)) => Ok(Programs { node, admin }),
-        _ => Err(Error::new(
-            "this demo needs a cluster: run `cargo xtask install` in the repository",
-        )),
+        _ => Err(Error::new(format!(
+            "this demo needs kvs-node and kvs-admin: run `cargo build{profile}` in the repository"
+        ))),
     }
 }
 

@@ -159,6 +159,10 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
     }
 
     tracing::info!("kvs-server is starting");
+    if let Some(warning) = command_line::DEBUG_BUILD_WARNING {
+        tracing::warn!("{warning}");
+    }
+
     let stats = Arc::default();
     let other_connections = 0;
     let server = Server::bind(

@@ -24,6 +24,13 @@ pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";
 
+/// The warning that a debug build prints wherever speed matters; `None` in a release build.
+pub const DEBUG_BUILD_WARNING: Option<&str> = if cfg!(debug_assertions) {
+    Some("this is a debug build: for real use and for benchmarks, build with `--release`")
+} else {
+    None
+};
+
 /// Parses the arguments of this process. If the arguments are invalid, or ask for help, the version
 /// or completions, prints the text and exits.
 #[must_use]

@@ -42,6 +42,14 @@ impl CommandStatus {
 pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
     let json = arguments.json;
     let output = Output { json };
+
+    if let Some(warning) = command_line::DEBUG_BUILD_WARNING
+        && is_compute_bound(&arguments.command)
+        && !json
+    {
+        command_line::print_to_stderr(format_args!("zk-prove: {warning}"));
+    }
+
     match arguments.command {
         Command::Browser(listen) => browser::serve(&listen),
         Command::ExampleInput { name } => output::text(&statements::find(&name)?.sample()),
@@ -64,4 +72,19 @@ pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
         Command::Relay(relay) => relay.run(output),
         Command::Application(command) => command.run(output),
     }
+}
+
+/// Returns true for the commands whose speed users compare with that of other provers.
+fn is_compute_bound(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Demo(_)
+            | Command::Setup(_)
+            | Command::Prove(_)
+            | Command::Groth16(_)
+            | Command::Wtns(_)
+            | Command::Ptau(_)
+            | Command::Zkey(_)
+            | Command::Halo2(_)
+    )
 }

@@ -242,7 +242,11 @@ impl Site {
         self,
         handler: impl Fn(&Request) -> Response + Send + Sync + 'static,
     ) -> Result<Infallible, ServerError> {
-        let handler: Handler = Arc::new(handler);
+        self.serve_dyn(&(Arc::new(handler) as Handler))
+    }
+
+    /// Runs the server. It is not generic, so that each application does not compile hyper again.
+    fn serve_dyn(self, handler: &Handler) -> Result<Infallible, ServerError> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .max_blocking_threads(HANDLERS)
             .enable_all()
