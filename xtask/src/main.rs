@@ -1,6 +1,7 @@
 //! Developer commands, one module each: `cargo xtask <command>`.
 
 mod book;
+mod builds;
 mod cycles;
 mod edges;
 mod formulas;
@@ -41,6 +42,8 @@ enum Verb {
     Fix,
     /// Check for forbidden dependencies between crates, and for import cycles between modules
     Edges,
+    /// Check that all commands of a profile share one build of each crate
+    Builds,
     /// Check the format, links in Markdown, generated files, and that planted bugs still apply
     /// (needs lychee)
     Tidy,
@@ -64,6 +67,7 @@ fn main() -> ExitCode {
         Verb::Install(arguments) => install::run(&arguments),
         Verb::Fix => run::fix(),
         Verb::Edges => edges::run(),
+        Verb::Builds => builds::run(),
         Verb::Tidy => tidy::run(),
         Verb::Planted(arguments) => planted::run(&arguments),
         Verb::Book => book::build(),

@@ -17,6 +17,7 @@ pub(crate) struct Metadata {
 /// A crate of the workspace.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Package {
+    pub(crate) id: String,
     pub(crate) name: String,
     /// Path of the crate's `Cargo.toml`.
     pub(crate) manifest_path: PathBuf,

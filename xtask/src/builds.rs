@@ -1,0 +1,112 @@
+//! `cargo xtask builds`: checks that all commands of a profile share one build of each crate.
+//!
+//! The check compares Cargo's unit graphs, so it compiles nothing. `xtask/features/unbuilt.rs`
+//! explains how the features are unified.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+
+use serde::Deserialize;
+
+use crate::metadata::Metadata;
+use crate::run::{Error, cannot, command, report};
+
+/// The packages with optional parts that are too costly for the default build. Only tests and
+/// programs depend on them, so compiling them again is cheap.
+const WITH_OPTIONAL_PARTS: [&str; 3] = ["kvs-server", "raft-sim", "zk-prove"];
+
+/// The output of Cargo's `--unit-graph`.
+#[derive(Deserialize)]
+struct UnitGraph {
+    units: Vec<Unit>,
+}
+
+/// A package with the features that it is compiled with.
+#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+struct Unit {
+    pkg_id: String,
+    features: BTreeSet<String>,
+}
+
+/// Checks that each command uses the features of the largest build, and that no feature for tests
+/// reaches a release build.
+pub(crate) fn run() -> Result<(), Error> {
+    let metadata = Metadata::read()?;
+    let default = units("test")?;
+    let mut largest = units("test --workspace --all-features")?;
+    let mut findings = Vec::new();
+
+    for package in &metadata.packages {
+        if WITH_OPTIONAL_PARTS.contains(&package.name.as_str()) {
+            largest.retain(|unit| unit.pkg_id != package.id);
+        }
+
+        if metadata.workspace_default_members.contains(&package.id) {
+            findings.extend(recompiled(&format!("test -p {}", package.name), &default)?);
+        }
+    }
+
+    findings.extend(recompiled("build", &default)?);
+    for arguments in [
+        "test",
+        "test -p noir",
+        "test -p zk-prove-halo2",
+        "test -p circuit-audit",
+    ] {
+        findings.extend(recompiled(arguments, &largest)?);
+    }
+
+    let release = units("build --release")?;
+    findings.extend(recompiled("build --release", &units("bench")?)?);
+    findings.extend(recompiled("build --release --bin kvs-server", &release)?);
+
+    for Unit { pkg_id, features } in &release {
+        for feature in features.iter().filter(|name| is_for_tests(name)) {
+            findings.push(format!(
+                "the feature `{feature}` of {pkg_id} reaches release builds"
+            ));
+        }
+    }
+    report(findings)
+}
+
+/// Returns a message for each package that `cargo ARGUMENTS` compiles with other features than the
+/// `shared` build.
+fn recompiled(arguments: &str, shared: &BTreeSet<Unit>) -> Result<Vec<String>, Error> {
+    let mut findings = Vec::new();
+    for unit in units(arguments)?.difference(shared) {
+        let Some(other) = shared.iter().find(|other| other.pkg_id == unit.pkg_id) else {
+            continue;
+        };
+
+        let features = Vec::from_iter(unit.features.symmetric_difference(&other.features));
+        findings.push(format!(
+            "`cargo {arguments}` compiles {} again: add {features:?} in xtask/features/Cargo.toml, \
+             and make unify-features a dev-dependency of each new crate",
+            unit.pkg_id
+        ));
+    }
+    Ok(findings)
+}
+
+/// Recognises the customary names of test hooks, such as Tokio's `test-util`.
+fn is_for_tests(feature: &str) -> bool {
+    let mut words = feature.split(['-', '_']);
+    words.any(|word| matches!(word, "test" | "testing" | "mock" | "fault" | "failpoints"))
+}
+
+/// Returns what `cargo ARGUMENTS` would compile in a fresh clone.
+fn units(arguments: &str) -> Result<BTreeSet<Unit>, Error> {
+    // The option is unstable, but the toolchain is pinned.
+    let output = command("cargo", &Vec::from_iter(arguments.split(' ')))
+        .args(["--locked", "--unit-graph", "-Zunstable-options"])
+        .env("RUSTC_BOOTSTRAP", "1")
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(cannot("run Cargo"))?;
+
+    let graph: UnitGraph = serde_json::from_slice(&output.stdout).map_err(cannot(format!(
+        "read the unit graph of `cargo {arguments}`"
+    )))?;
+    Ok(graph.units.into_iter().collect())
+}
