@@ -81,7 +81,7 @@ mod tests {
         let (sender, receiver) = mpsc::channel();
         let work = async move {
             tokio::spawn(async move { sender.send("it went on") });
-            run_blocking(|| receiver.recv_timeout(std::time::Duration::from_secs(30)))
+            run_blocking(|| receiver.recv_timeout(test_support::DEADLINE))
         };
         let runtime = runtime.unwrap();
         let told = runtime.block_on(runtime.spawn(work)).unwrap();

@@ -389,7 +389,7 @@ mod tests {
             if interval > Duration::from_secs(1) {
                 drop(flusher);
             }
-            on_flush.recv_timeout(Duration::from_secs(60)).unwrap();
+            on_flush.recv_timeout(test_support::DEADLINE).unwrap();
         }
     }
 }

@@ -137,7 +137,7 @@ mod tests {
         let (inbox, incoming) = NodeHandle::new();
         let mut client = TcpStream::connect(start(inbox)).await.unwrap();
         client.write_all(b"FLUSHALL\nINFO\n").await.unwrap();
-        let next = || tokio::task::block_in_place(|| incoming.next(Duration::from_secs(60)));
+        let next = || tokio::task::block_in_place(|| incoming.next(test_support::DEADLINE));
         let Some(NodeRequest::Write(_, responder)) = next() else {
             panic!("expected FLUSHALL first");
         };
@@ -167,7 +167,7 @@ mod tests {
             .unwrap();
         let mut replies = String::new();
         let read =
-            tokio::time::timeout(Duration::from_secs(30), client.read_to_string(&mut replies));
+            tokio::time::timeout(test_support::DEADLINE, client.read_to_string(&mut replies));
         read.await.unwrap().unwrap();
         assert_eq!(replies.matches("-NOAUTH").count(), 3);
         assert!(incoming.try_next().is_none());
@@ -184,7 +184,7 @@ mod tests {
         let mut first = TcpStream::connect(addr).await.unwrap();
         first.write_all(b"SET first x\r\n").await.unwrap();
         // Take the request in place of the node's thread, and do not answer it yet.
-        let next = || incoming.next(Duration::from_secs(10));
+        let next = || incoming.next(test_support::DEADLINE);
         let Some(NodeRequest::Write(_, responder)) = tokio::task::block_in_place(next) else {
             panic!("expected the first client's request");
         };

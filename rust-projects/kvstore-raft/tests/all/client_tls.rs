@@ -5,7 +5,6 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use resp::{Client, Reply};
 use rustls::pki_types::pem::PemObject;
@@ -83,7 +82,7 @@ fn node_with_client_tls_refuses_plain_connections() {
     assert_eq!(call(&mut client, &[b"SET", b"a", &large]), Reply::OK);
     assert_eq!(call(&mut client, &[b"GET", b"a"]), Reply::bulk(large));
 
-    let plain = Client::connect(("127.0.0.1", cluster.port(1)), Duration::from_secs(10));
+    let plain = Client::connect(("127.0.0.1", cluster.port(1)), DEADLINE);
     let answered = plain.unwrap().call(&[b"GET", b"a"]);
     assert!(answered.is_err(), "{answered:?}");
     let others = Authority::new("another").issue(cluster.path(), "other");

@@ -163,7 +163,7 @@ fn join_refuses_the_directory_of_another_cluster() {
 #[test]
 fn too_low_limit_on_open_files_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let script = "ulimit -n 512; exec timeout 60 \"$0\" run --id=1 --data-dir=node";
+    let script = "ulimit -n 512; exec timeout 300 \"$0\" run --id=1 --data-dir=node";
     let output = Command::new("sh")
         .args(["-c", script, NODE])
         .current_dir(&dir)

@@ -9,7 +9,8 @@ use crate::support::start_cluster;
 #[test]
 #[ignore = "slow"]
 fn followers_can_kill_a_script_and_change_its_limits() {
-    let cluster = start_cluster(3, "");
+    // The script must stay on one leader.
+    let cluster = start_cluster(3, "--election-timeout-ms=5000");
     for id in 1..=3 {
         cluster.ask(id, &["SET", "has", "started"]);
     }

@@ -79,7 +79,7 @@ fn leader_with_slow_reads_transfers_its_leadership() {
 #[ignore = "needs strace"]
 fn leader_whose_script_hangs_in_a_read_transfers_its_leadership() {
     let script = ["EVAL", "return #redis.call('GET', KEYS[1])", "1"];
-    check_transfer("pread64", 10 * DEADLINE, &script);
+    check_transfer("pread64", 2 * DEADLINE, &script);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,7 +97,7 @@ async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
     let mut timestamps = tikv.tso(no_requests).await.unwrap().into_inner();
     let mut redis = connect(cluster.port(stuck));
 
-    let strace = delay(cluster.pid(stuck), "fdatasync", 10 * DEADLINE);
+    let strace = delay(cluster.pid(stuck), "fdatasync", 2 * DEADLINE);
     let error = until("the node closes the connection of a waiting write", || {
         redis.call(&[b"SET", b"other", b"value"]).err()
     });
@@ -157,7 +157,7 @@ async fn read_that_hangs_does_not_delay_other_tikv_requests() {
         ..RawGetRequest::default()
     };
 
-    let _strace = delay(cluster.pid(1), "pread64", 10 * DEADLINE);
+    let _strace = delay(cluster.pid(1), "pread64", 2 * DEADLINE);
     // Reads succeed until strace has attached. Each value is read only once, so that no cache hides
     // the disk.
     for number in 0.. {

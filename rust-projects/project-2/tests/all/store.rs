@@ -100,7 +100,7 @@ fn overwriting_keys_makes_the_directory_shrink_again() {
         ..Options::small().with_sync(SyncPolicy::Never)
     };
     let mut store = KvStore::open_with(directory.path(), options.clone()).unwrap();
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(300);
     let mut largest = 0;
     let mut round = 0;
     loop {

@@ -7,25 +7,26 @@ use std::time::Duration;
 
 use project_3::{KvStore, Server};
 use resp::{Client, Reply};
+use test_support::DEADLINE;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Starts a server with a short idle timeout. The server runs as long as the test process.
+/// Starts a server that runs as long as the test process.
 fn server() -> SocketAddr {
+    server_with_idle_timeout(2 * DEADLINE)
+}
+
+fn server_with_idle_timeout(timeout: Duration) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     thread::spawn(move || {
         let directory = tempfile::tempdir().unwrap();
         let store = KvStore::open(directory.path()).unwrap();
-        Server::new(store)
-            .with_idle_timeout(Duration::from_millis(200))
-            .run(&listener)
+        Server::new(store).with_idle_timeout(timeout).run(&listener)
     });
     addr
 }
 
 fn client(addr: SocketAddr) -> Client<TcpStream> {
-    Client::connect(addr, TIMEOUT).unwrap()
+    Client::connect(addr, DEADLINE).unwrap()
 }
 
 fn error(reply: Reply) -> String {
@@ -39,7 +40,7 @@ fn error(reply: Reply) -> String {
 /// closes the connection.
 fn exchange(addr: SocketAddr, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(addr).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
     stream.write_all(bytes).unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
     let mut answer = String::new();
@@ -93,13 +94,16 @@ fn malformed_input_gets_an_error_and_the_server_continues() {
 
 #[test]
 fn silent_connection_is_closed_so_the_next_client_is_served() {
-    let addr = server();
+    let addr = server_with_idle_timeout(Duration::from_millis(200));
     let silent = TcpStream::connect(addr).unwrap();
     let mut half_open = TcpStream::connect(addr).unwrap();
     half_open.write_all(b"*2\r\n$3\r\nGE").unwrap();
-    assert_eq!(
-        client(addr).call(&[b"PING"]).unwrap(),
-        Reply::Simple("PONG".into())
-    );
-    drop((silent, half_open));
+    let next = TcpStream::connect(addr).unwrap();
+
+    // The server takes one connection at a time, so each end shows that it has left the earlier
+    // ones.
+    for mut stream in [&silent, &half_open, &next] {
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
+        stream.read_to_end(&mut Vec::new()).unwrap();
+    }
 }

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use resp::{Client, Reply};
 use stages::run::{Tier, assert_passes};
@@ -18,7 +17,7 @@ fn command(directory: &Path, arguments: &[&str]) -> Command {
 }
 
 fn call(server: &Server, args: &[&[u8]]) -> Reply {
-    let mut client = Client::connect(server.addr, Duration::from_secs(30)).unwrap();
+    let mut client = Client::connect(server.addr, test_support::DEADLINE).unwrap();
     client.call(args).unwrap()
 }
 

@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use project_4::thread_pool::{NaiveThreadPool, RayonThreadPool, SharedQueueThreadPool};
 use project_4::{KvsEngine, KvsError, Result, Server, StopHandle, ThreadPool};
 use resp::{Client, Reply};
+use test_support::DEADLINE;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_CONNECTIONS: usize = 6;
 
 macro_rules! for_each_pool {
@@ -84,7 +84,7 @@ impl Running {
     }
 
     fn client(&self) -> Client<TcpStream> {
-        Client::connect(self.addr, TIMEOUT).unwrap()
+        Client::connect(self.addr, DEADLINE).unwrap()
     }
 }
 
@@ -143,7 +143,7 @@ fn malformed_input_gets_an_error_reply<P: ThreadPool>() {
     use std::io::{Read, Write};
     let server = Running::start::<P>();
     let mut stream = TcpStream::connect(server.addr).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
     stream.write_all(b"*1\r\n$nonsense\r\n").unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
@@ -159,7 +159,7 @@ fn connections_over_the_limit_are_refused_until_one_closes<P: ThreadPool>() {
     assert!(matches!(refusal, Reply::Error(message) if message.contains("max number of clients")));
     drop(clients);
 
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + DEADLINE;
     while !matches!(server.client().call(&[b"PING"]), Ok(Reply::Simple(_))) {
         assert!(
             Instant::now() < deadline,
@@ -177,6 +177,6 @@ fn stopping_the_server_ends_silent_connections<P: ThreadPool>() {
         drop(server);
         let _ = stopped.send(());
     });
-    has_stopped.recv_timeout(TIMEOUT).unwrap();
+    has_stopped.recv_timeout(DEADLINE).unwrap();
     assert!(client.call(&[b"PING"]).is_err());
 }

@@ -9,9 +9,7 @@ use std::time::Duration;
 use project_4::thread_pool::{
     NaiveThreadPool, PoolError, RayonThreadPool, SharedQueueThreadPool, ThreadPool,
 };
-
-/// Time limit for these tests, so that a hanging test fails.
-const TIMEOUT: Duration = Duration::from_secs(30);
+use test_support::DEADLINE;
 
 macro_rules! for_each_pool {
     ($($test:ident)*) => {
@@ -80,7 +78,7 @@ fn dropping_the_pool_waits_for_jobs_that_are_queued_or_running<P: ThreadPool>() 
     );
 
     release.send(()).unwrap();
-    is_dropped.recv_timeout(TIMEOUT).unwrap();
+    is_dropped.recv_timeout(DEADLINE).unwrap();
     dropper.join().unwrap();
     assert_eq!(done.load(Ordering::Relaxed), 11);
 }
@@ -105,7 +103,7 @@ fn all_threads_still_work_after_a_thousand_panics<P: ThreadPool>() {
         });
     }
     for _ in 0..4 {
-        if is_done.recv_timeout(TIMEOUT).is_err() {
+        if is_done.recv_timeout(DEADLINE).is_err() {
             // Do not drop the pool here, because this would wait forever.
             std::mem::forget(pool);
             panic!("the pool has fewer than four threads left");
@@ -123,7 +121,7 @@ fn a_pool_can_be_dropped_after_jobs_panicked<P: ThreadPool>() {
         drop(pool);
         let _ = dropped.send(());
     });
-    is_dropped.recv_timeout(TIMEOUT).unwrap();
+    is_dropped.recv_timeout(DEADLINE).unwrap();
 }
 
 fn any_thread_can_spawn_jobs<P: ThreadPool + Sync>() {

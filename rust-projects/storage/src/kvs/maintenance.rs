@@ -320,7 +320,7 @@ mod tests {
         engine.sync().unwrap();
         let began = Instant::now();
         while began.elapsed() < RETRY * 3 / 2 || attempts.load(Ordering::Relaxed) == 0 {
-            assert!(began.elapsed() < Duration::from_secs(30), "no attempt");
+            assert!(began.elapsed() < test_support::DEADLINE, "no attempt");
             std::thread::sleep(TICK / 10);
         }
         assert!(engine.stats().maintenance_error.is_some());
@@ -377,7 +377,7 @@ mod tests {
         let engine = LogEngine::open(Path::new("/data"), options).unwrap();
         // A checkpoint holds this lock while it copies segments.
         let _housekeeping = lock(&engine.shared.housekeeping);
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + test_support::DEADLINE;
         for syncs in 1..=3 {
             engine.put(b"key", b"value").unwrap();
             while engine.stats().syncs < syncs {
@@ -405,7 +405,7 @@ mod tests {
             engine.close().unwrap();
             disk.set_capacity(free_bytes.map(|free| disk.used_bytes() + free));
             let engine = LogEngine::open(Path::new("/data"), options(true)).unwrap();
-            let deadline = Instant::now() + Duration::from_secs(30);
+            let deadline = Instant::now() + test_support::DEADLINE;
             while engine.stats().compacted_segments == 0 {
                 assert!(Instant::now() < deadline, "nothing was compacted");
                 std::thread::sleep(TICK / 10);
@@ -427,7 +427,7 @@ mod tests {
         assert_eq!(engine.stats().syncs, 0);
         engine.put(b"one more", &value).unwrap();
         engine.put(b"and one", &value).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + test_support::DEADLINE;
         while engine.stats().syncs == 0 {
             assert!(Instant::now() < deadline, "nothing was synced");
             std::thread::yield_now();

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Direction, Durability, Engine, KeyRange, Reader, Snapshots, SyncPolicy};
+use test_support::DEADLINE;
 
 use crate::support::{self, open_with};
 
@@ -17,7 +18,6 @@ const WRITERS: u64 = 3;
 const KEYS: u64 = 40;
 /// Number of segments that compaction must have replaced before the test ends.
 const MIN_COMPACTED_SEGMENTS: u64 = 30;
-const DEADLINE: Duration = Duration::from_secs(60);
 
 fn options() -> Options {
     Options {

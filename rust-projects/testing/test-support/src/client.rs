@@ -3,14 +3,10 @@
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
-use std::time::Duration;
 
 use resp::{Client, Reply};
 
 use crate::{DEADLINE, until};
-
-/// Time limit for a single attempt of a request that is repeated.
-const ATTEMPT: Duration = Duration::from_secs(10);
 
 /// Waits until a server on this port has opened its data, and connects to it.
 pub fn connect(port: u16) -> Client<TcpStream> {
@@ -34,7 +30,7 @@ pub fn call<S: Read + Write>(client: &mut Client<S>, request: &[&str]) -> Reply 
 pub fn ask(port: u16, request: &[&str]) -> Reply {
     let arguments: Vec<_> = request.iter().map(|argument| argument.as_bytes()).collect();
     until(&format!("{request:?} is answered"), || {
-        let mut client = Client::connect(("127.0.0.1", port), ATTEMPT).ok()?;
+        let mut client = Client::connect(("127.0.0.1", port), DEADLINE).ok()?;
         let reply = client.call(&arguments).ok()?;
         (!matches!(reply, Reply::Error(_))).then_some(reply)
     })

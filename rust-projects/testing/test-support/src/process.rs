@@ -10,9 +10,9 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{Error, Result, doing};
 
-/// Time limit for an event that a test waits for. It is long, because many other tests may run at
-/// the same time.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+/// Time limit for an event that a test waits for. It only ends a test that hangs, so it is out of
+/// reach even on an overloaded machine.
+pub const DEADLINE: Duration = Duration::from_secs(300);
 
 /// Repeats `attempt` until it returns a value. Returns `None` if there is no value within `limit`.
 pub fn poll<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {

@@ -12,6 +12,7 @@ use resp::{Client, Reply};
 use storage::file::fault::{Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
 use storage::{Durability, SyncPolicy};
+use test_support::DEADLINE;
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
@@ -25,7 +26,6 @@ mod wakeups;
 
 /// Number of keys in one step of expiry.
 const EXPIRE_SLICE: usize = 128;
-const DEADLINE: Duration = Duration::from_secs(60);
 /// Time after which a test assumes that no reply will arrive.
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{Intent, Mode, Mutation, Prewrite, Timestamp};
@@ -52,7 +51,7 @@ impl FakeLeader {
     }
 
     fn serve(&self, incoming: &RequestReceiver) {
-        while let Some(input) = incoming.next(Duration::from_secs(30)) {
+        while let Some(input) = incoming.next(test_support::DEADLINE) {
             drop(self.pause.blocking_lock());
             let leads = self.leads.load(Ordering::Relaxed);
             match input {

@@ -313,7 +313,7 @@ impl Story {
         self.start(&step.line);
 
         let server = self.servers.last_mut().unwrap();
-        let listens = poll(5 * test_support::DEADLINE, || match server.ended() {
+        let listens = poll(test_support::DEADLINE, || match server.ended() {
             Some(_) => Some(false),
             None => TcpStream::connect(("127.0.0.1", self.port))
                 .ok()

@@ -204,7 +204,7 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
     };
 
     // The oldest transaction takes the lock. The others join the queue out of order.
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + test_support::DEADLINE;
     let takes_newest = false;
     let first = world
         .store

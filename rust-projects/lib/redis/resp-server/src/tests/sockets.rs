@@ -5,7 +5,6 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use command_line::secrets;
 use resp::{Limits, Protocol, Reply, encode_request};
@@ -51,7 +50,7 @@ fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc
 
 fn connect(addr: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(addr).unwrap();
-    let timeout = Some(Duration::from_secs(60));
+    let timeout = Some(test_support::DEADLINE);
     stream.set_read_timeout(timeout).unwrap();
     stream.set_write_timeout(timeout).unwrap();
     stream

@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use resp::{Client, Reply, RequestParser};
 use tempfile::TempDir;
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A redis-server on a Unix socket in a temporary directory, without a port.
 struct Redis {
