@@ -155,6 +155,11 @@ async fn run(verb: Verb, log_level: &str) -> Result<(), (u8, String)> {
         }
         Verb::Run(arguments) => arguments.config,
     };
+
+    if let Some(warning) = command_line::DEBUG_BUILD_WARNING {
+        tracing::warn!("{warning}");
+    }
+
     let result = crate::run(config, stop()).await;
     result.map_err(|error| (error.exit_code(), error.to_string()))
 }

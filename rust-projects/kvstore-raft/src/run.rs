@@ -123,10 +123,6 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         listeners = Listeners::open(&mut config, &authenticator.credentials) => listeners?,
     };
 
-    if let Some(warning) = command_line::DEBUG_BUILD_WARNING {
-        tracing::warn!("{warning}");
-    }
-
     let (claim, identity) = Claim::new(&config)?;
     shared.set_identity(&identity);
     let starts_alone =

@@ -184,12 +184,15 @@ impl Identity {
     }
 
     /// Writes the identity file, and replaces an existing one.
-    pub(crate) fn record(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
+    ///
+    /// # Errors
+    /// The file cannot be written or synced.
+    pub fn record(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
         files.write_durably(&Self::path(dir), self.line().as_bytes())
     }
 
     /// Returns the path of the identity file.
-    pub(crate) fn path(dir: &Path) -> std::path::PathBuf {
+    pub fn path(dir: &Path) -> std::path::PathBuf {
         dir.join(FILE_NAME)
     }
 }

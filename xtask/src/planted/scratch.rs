@@ -196,7 +196,6 @@ impl Scratch {
             .args(test.target())
             .current_dir(&self.sources)
             .env("CARGO_TARGET_DIR", &self.target)
-            .env("CARGO_INCREMENTAL", "1")
             .stderr(Stdio::piped())
             .output()
             .map_err(cannot("run `cargo test`"))?;

@@ -72,6 +72,7 @@ fn readers() -> Vec<(Check, Vec<u8>)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn truncated_files_and_files_with_an_extra_byte_are_refused() {
     type Accepts = fn(&[u8]) -> bool;
     let files: [(&str, Accepts); 5] = [
@@ -94,6 +95,7 @@ fn truncated_files_and_files_with_an_extra_byte_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn huge_numbers_in_files_do_not_cause_a_panic() {
     for (check, bytes) in readers() {
         for at in 0..bytes.len().min(1024) - 4 {

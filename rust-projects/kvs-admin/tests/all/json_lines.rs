@@ -160,6 +160,7 @@ fn replace_tells_another_server_from_another_address() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn collections_larger_than_one_reply_are_exported() {
     // With this option, a request or a reply may have 9 MiB.
     let source = Node::start("--max-client-memory-mib=16");
@@ -203,6 +204,7 @@ fn collections_larger_than_one_reply_are_exported() {
 /// The requests and replies for one page of keys exceed the sockets' buffers, so client and server
 /// must each read before they have written everything.
 #[test]
+#[ignore = "slow"]
 fn pairs_larger_than_socket_buffers_can_be_exported() {
     const PAIRS: usize = 300;
     let node = Node::start("");

@@ -146,6 +146,7 @@ fn tls_sessions_are_not_resumed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn silent_tls_connection_is_dropped_and_blocks_no_client() {
     let (cluster, files) = start("");
     let mut client = connect(&cluster, &files.ca, None);

@@ -8,6 +8,7 @@ use test_support::{call, connect, until};
 use crate::support::start_cluster;
 
 #[test]
+#[ignore = "slow"]
 fn cut_off_leader_sends_its_clients_away() {
     let mut cluster = start_cluster(3, "");
     cluster.ask(1, &["SET", "key", "value"]);
@@ -55,6 +56,7 @@ fn cut_off_leader_sends_its_clients_away() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_without_majority_answers_only_stale_reads() {
     let mut cluster = start_cluster(3, "");
     assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);

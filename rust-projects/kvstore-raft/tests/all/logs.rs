@@ -56,7 +56,8 @@ fn json_log_contains_the_reason_of_a_failed_start() {
         EXIT_MISUSE,
         "ERROR",
     );
-    assert_eq!(lines(&cluster.log(1)).len(), 1);
+    let warnings = usize::from(command_line::DEBUG_BUILD_WARNING.is_some());
+    assert_eq!(lines(&cluster.log(1)).len(), warnings + 1);
 }
 
 #[test]

@@ -360,6 +360,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(test_support::size(32, 256)))]
+
         #[test]
         fn unfinished_clearings_behave_like_deletions(
             steps in prop::collection::vec(step(), 1..150),

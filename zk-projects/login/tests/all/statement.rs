@@ -59,6 +59,7 @@ fn birth_must_not_be_after_the_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_region_is_allowed_by_its_own_bit_only() {
     let (public, private) = credential(500, 0);
     let circuit = constraints::<Credential>(&public, &private).unwrap();

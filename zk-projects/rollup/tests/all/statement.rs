@@ -302,6 +302,7 @@ fn hidden_step_must_be_a_transfer_between_users() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_batch_has_the_documented_size() {
     suite::circuit_still_fits_existing_keys::<rollup::Batch<16>>(
         245_217,

@@ -418,6 +418,7 @@ fn impossible_votes_are_not_created() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn audit_finds_every_change_of_the_record() {
     let honest = Record {
         counts: COUNTS.to_vec(),

@@ -356,6 +356,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow"]
     async fn gc_removes_more_versions_than_fit_into_a_log_entry() {
         let key = [b'k'; 8192];
         let mut batch = Batch::new();

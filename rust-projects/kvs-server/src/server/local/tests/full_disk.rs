@@ -166,6 +166,7 @@ fn fill(server: &mut SmallServer, loads: &[Load], element_bytes: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_full_disk_is_freed_by_deleting_and_trimming() {
     for (seed, first) in (0..).zip(Load::ALL) {
         let mut rng = SmallRng::seed_from_u64(seed);

@@ -226,7 +226,7 @@ fn login_check_does_not_drop_the_unsent_reply_to_deluser() {
     assert!(!connection.is_closing());
 }
 
-async fn log_in_as_guest(connection: &crate::Client, pipeline: &mut Pipeline<TestBackend>) {
+async fn log_in_as_guest(connection: &Arc<crate::Client>, pipeline: &mut Pipeline<TestBackend>) {
     let login = words("AUTH guest secret");
     connection
         .exchange_records(&mut pipeline.session, &login, &mut pipeline.backend)

@@ -315,11 +315,13 @@ fn transfer_above_the_budget_changes_nothing(port: u16) {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "needs the test clock")]
 fn local_backend_gives_the_expected_replies() {
     play_all(&TikvCluster::reserve(1), &Backend::Local);
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "needs the test clock")]
 fn raft_backend_gives_the_expected_replies() {
     let mut cluster = TikvCluster::reserve(3);
     append_line(&cluster, "fixed-clock", START_MS);
