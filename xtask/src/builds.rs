@@ -25,6 +25,8 @@ struct UnitGraph {
 #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 struct Unit {
     pkg_id: String,
+    /// `None` in a macro or a build script, for which Cargo resolves features separately.
+    platform: Option<String>,
     features: BTreeSet<String>,
 }
 
@@ -60,7 +62,10 @@ pub(crate) fn run() -> Result<(), Error> {
     findings.extend(recompiled("build --release", &units("bench")?)?);
     findings.extend(recompiled("build --release --bin kvs-server", &release)?);
 
-    for Unit { pkg_id, features } in &release {
+    for Unit {
+        pkg_id, features, ..
+    } in &release
+    {
         for feature in features.iter().filter(|name| is_for_tests(name)) {
             findings.push(format!(
                 "the feature `{feature}` of {pkg_id} reaches release builds"
@@ -75,7 +80,9 @@ pub(crate) fn run() -> Result<(), Error> {
 fn recompiled(arguments: &str, shared: &BTreeSet<Unit>) -> Result<Vec<String>, Error> {
     let mut findings = Vec::new();
     for unit in units(arguments)?.difference(shared) {
-        let Some(other) = shared.iter().find(|other| other.pkg_id == unit.pkg_id) else {
+        let is_same =
+            |other: &&Unit| other.pkg_id == unit.pkg_id && other.platform == unit.platform;
+        let Some(other) = shared.iter().find(is_same) else {
             continue;
         };
 
@@ -100,6 +107,7 @@ fn units(arguments: &str) -> Result<BTreeSet<Unit>, Error> {
     // The option is unstable, but the toolchain is pinned.
     let output = command("cargo", &Vec::from_iter(arguments.split(' ')))
         .args(["--locked", "--unit-graph", "-Zunstable-options"])
+        .arg("--target=host-tuple")
         .env("RUSTC_BOOTSTRAP", "1")
         .stderr(Stdio::inherit())
         .output()
