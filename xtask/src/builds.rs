@@ -28,6 +28,12 @@ struct Unit {
     /// `None` in a macro or a build script, for which Cargo resolves features separately.
     platform: Option<String>,
     features: BTreeSet<String>,
+    target: Target,
+}
+
+#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+struct Target {
+    kind: Vec<String>,
 }
 
 /// Checks that each command uses the features of the largest build, and that no feature for tests
@@ -102,7 +108,7 @@ fn is_for_tests(feature: &str) -> bool {
     words.any(|word| matches!(word, "test" | "testing" | "mock" | "fault" | "failpoints"))
 }
 
-/// Returns what `cargo ARGUMENTS` would compile in a fresh clone.
+/// Returns the libraries that `cargo ARGUMENTS` would compile in a fresh clone.
 fn units(arguments: &str) -> Result<BTreeSet<Unit>, Error> {
     // The option is unstable, but the toolchain is pinned.
     let output = command("cargo", &Vec::from_iter(arguments.split(' ')))
@@ -116,5 +122,9 @@ fn units(arguments: &str) -> Result<BTreeSet<Unit>, Error> {
     let graph: UnitGraph = serde_json::from_slice(&output.stdout).map_err(cannot(format!(
         "read the unit graph of `cargo {arguments}`"
     )))?;
-    Ok(graph.units.into_iter().collect())
+
+    // Programs, tests and build scripts have the features of their library.
+    let is_library =
+        |unit: &Unit| unit.target.kind == ["lib"] || unit.target.kind == ["proc-macro"];
+    Ok(graph.units.into_iter().filter(is_library).collect())
 }

@@ -59,7 +59,7 @@ impl Program {
         })
     }
 
-    /// Returns a copy whose processes [`Self::kill_all`] can find. No other program of this process
+    /// Returns a copy whose processes the stage runner can kill. No other program of this process
     /// may use `directory`.
     pub fn marked(&self, directory: &Path) -> Self {
         Self {
