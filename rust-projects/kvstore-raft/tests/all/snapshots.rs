@@ -142,10 +142,11 @@ fn snapshot_wakes_waiting_clients_and_invalidates_caches() {
 
     let before = in_use();
     cluster.node(away).signal(Signal::STOP);
-    // The sockets may still hold the first entries for the stopped node, but not the one with `q`.
-    (0..3).for_each(|round| fill(&cluster, there, round));
+    // Exceed the 16 MiB that the leader may have in flight, so that the stopped node never gets the
+    // entry with `q`.
+    (0..6).for_each(|round| fill(&cluster, there, round));
     assert_eq!(cluster.ask(there, &["RPUSH", "q", "x"]), Reply::Integer(1));
-    (3..5).for_each(|round| fill(&cluster, there, round));
+    (6..8).for_each(|round| fill(&cluster, there, round));
 
     cluster.node(away).signal(Signal::CONT);
     players.play("a1 => *2 q x\n a2 => *2 invalidate $-1");
