@@ -32,7 +32,7 @@ const FORBIDDEN: &[(&str, &str)] = &[
 ];
 
 /// The crates whose top-level modules must not form a cycle.
-const ACYCLIC: &str = "commands replica kvstore-raft kvs-admin bench";
+const ACYCLIC: &str = "commands replica kvstore-raft kvs-admin bench resp-server";
 
 /// Checks [`FORBIDDEN`] and [`ACYCLIC`].
 pub(crate) fn run() -> Result<(), Error> {

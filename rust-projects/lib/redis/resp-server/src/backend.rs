@@ -6,7 +6,7 @@ use commands::Command;
 use executor::{Budget, Request, Watch};
 use resp::Reply;
 
-use crate::session::{ServerInfo, Session};
+use crate::{ServerInfo, Session};
 
 /// One connection's access to the data: the local engine, the Raft log or TiKV.
 pub trait Backend: Send + 'static {

@@ -12,8 +12,8 @@ use commands::waiting::{self, Queue};
 use executor::{Body, Call, Request, Stage};
 use resp::Reply;
 
-use crate::session::Session;
-use crate::waiters::Waiter;
+use crate::clients::Waiter;
+use crate::state::Session;
 use crate::{Backend, Client, Refusal};
 
 /// Maximum number of keys for which one command can wait.

@@ -9,7 +9,7 @@ use executor::coarse_time;
 use crate::blocking::Blocked;
 use crate::pipeline::Pipeline;
 use crate::requests::Requests;
-use crate::session::Session;
+use crate::state::Session;
 use crate::{Backend, Client};
 
 /// Size of the replies, in bytes, at which they are sent before more commands are executed.

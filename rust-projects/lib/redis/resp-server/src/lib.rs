@@ -32,15 +32,26 @@
 //!     session      checks each command, and executes those about the connection
 //!     backend      executes all other commands with the crate `executor`, and commits them
 //! ```
+//!
+//! The modules form five layers. Each layer depends only on those listed before it, and on
+//! utilities such as `config`, `stats` and `tls`.
+//!
+//! 1. `state` holds the plain data of one connection, the [`Session`].
+//! 2. `clients` is the shared registry of connections. Its submodules implement the tables that it
+//!    owns, such as subscribers and tracked keys. They refer back to it, because delivering to one
+//!    client can exceed the memory budget and evict another.
+//! 3. `session`, `info` and `script_host` handle the commands that need no backend.
+//! 4. `backend` is the interface to the data; `records`, `coordination` and `blocking` build on it.
+//! 5. `pipeline`, `handler`, `loading`, `connection` and `server` drive the requests, as shown
+//!    above.
 
 mod backend;
 mod blocking;
-mod census;
-mod client_commands;
 mod clients;
 mod config;
 pub mod connect;
 mod connection;
+mod coordination;
 mod handler;
 pub mod http;
 mod info;
@@ -48,9 +59,6 @@ mod listener;
 mod loading;
 mod log;
 mod log_limit;
-mod logins;
-mod mailbox;
-mod monitor;
 mod open_files;
 mod pipeline;
 mod process;
@@ -62,35 +70,30 @@ mod script_host;
 mod server;
 mod session;
 mod settings;
-mod slowlog;
+mod state;
 mod stats;
-mod subscribers;
-mod survey;
 #[cfg(test)]
 mod tests;
 pub mod tls;
-mod tracking;
-mod waiters;
 
 use std::str::FromStr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use backend::{Backend, Refusal};
-pub use census::CensusReport;
-pub use clients::{Client, Clients, Memory};
+pub use clients::{CensusReport, Client, Clients, Memory, Waiters};
 pub use config::{ClientOptions, DEFAULT_ADDR};
+pub use coordination::follow_records;
 pub use info::Info;
 pub use listener::{Address, bind};
 pub use log::LogThread;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use process::{cache_bytes, ignore_hangup, return_free_memory, stop_signal};
-pub use records::follow_records;
 pub use reloading::Reloading;
 pub use server::{Server, StartError};
-pub use session::{Endpoint, ServerInfo, Session, Topology};
+pub use session::{Endpoint, ServerInfo, Topology};
 pub use settings::Settings;
+pub use state::Session;
 pub use stats::Stats;
-pub use waiters::Waiters;
 
 /// Locks a mutex, also after a panic of another connection: one connection must not stop all
 /// others.

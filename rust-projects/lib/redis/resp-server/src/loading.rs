@@ -10,8 +10,8 @@ use tokio::sync::SetOnce;
 use crate::handler::{ClientHandler, Next};
 use crate::pipeline::Pipeline;
 use crate::requests::Requests;
-use crate::session::{Admitted, ServerInfo, Session};
-use crate::{Backend, Client, Clients};
+use crate::session::{Admitted, ServerInfo};
+use crate::{Backend, Client, Clients, Session};
 
 /// Client libraries recognise this error by its whole text.
 const LOADING: &str = "LOADING Redis is loading the dataset in memory";

@@ -16,8 +16,8 @@ use resp::{Protocol, Reply};
 use storage::MemoryEngine;
 
 use crate::blocking::Blocked;
-use crate::session::{Admitted, Session};
-use crate::{Backend, Client, Memory};
+use crate::session::Admitted;
+use crate::{Backend, Client, Memory, Session};
 
 /// Maximum number of commands without a reply.
 const MAX_STEPS: usize = 1024;

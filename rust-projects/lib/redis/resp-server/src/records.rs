@@ -1,7 +1,6 @@
 //! Reads and writes the users and the replicated settings, which are records in the data.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use commands::acl::{self, User};
@@ -10,31 +9,9 @@ use executor::Request;
 use resp::Reply;
 
 use crate::backend::submit_one;
-use crate::session::Session;
 use crate::settings::Setting;
+use crate::state::Session;
 use crate::{Backend, Client, Clients, Settings};
-
-const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Once per second, reads the replicated settings and checks the logins. In between, answers the
-/// questions of other servers. Each server must run this future, which never completes.
-pub async fn follow_records<B: Backend>(
-    clients: Arc<Clients>,
-    make_backend: impl FnOnce(Arc<Client>) -> B,
-) {
-    let mut backend = make_backend(clients.internal_client());
-    let records = &mut Records::local(&mut backend);
-
-    loop {
-        if clients.settings().is_replicated() {
-            load_settings(clients.settings(), records).await;
-        }
-        clients.check_logins(records).await;
-
-        let next = tokio::time::Instant::now() + FOLLOW_INTERVAL;
-        clients.send_answers(records, next).await;
-    }
-}
 
 /// The server's own access to the data.
 pub(crate) struct Records<'a, B> {
@@ -148,7 +125,7 @@ pub(crate) async fn load_user(
 }
 
 /// Reads the replicated settings. Keeps the last known values if the data cannot be read.
-async fn load_settings(settings: &Settings, records: &mut Records<'_, impl Backend>) {
+pub(crate) async fn load_settings(settings: &Settings, records: &mut Records<'_, impl Backend>) {
     for setting in Setting::REPLICATED {
         let reply = records
             .run(stored_settings::load_command(setting.name()))

@@ -7,8 +7,8 @@ use commands::messages::Message;
 use commands::{Command, Context, Host};
 use resp::Reply;
 
-use crate::Clients;
-use crate::session::{ServerInfo, Session};
+use crate::session::ServerInfo;
+use crate::{Clients, Session};
 
 impl Host for Clients {
     fn receivers(&self, message: &Message) -> i64 {

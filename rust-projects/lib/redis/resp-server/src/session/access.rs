@@ -30,11 +30,6 @@ fn named_login(args: &[Bytes]) -> Option<&Bytes> {
 }
 
 impl Session {
-    /// Returns the user that has logged in; `None` for the default user.
-    pub(crate) fn user(&self) -> Option<&Arc<User>> {
-        self.user.as_ref()
-    }
-
     /// Returns true if the server must read a user or settings before it admits the request `args`.
     #[inline]
     pub(crate) fn needs_records(&self, args: &[Bytes]) -> bool {

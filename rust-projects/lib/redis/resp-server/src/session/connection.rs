@@ -8,9 +8,9 @@ use commands::glob::{Case, Pattern};
 use commands::{Command, REDIS_VERSION, SYNTAX, parse_i64};
 use resp::{Protocol, Reply};
 
-use super::queue::Transaction;
 use super::{Admitted, ReplyMode, ServerInfo, Session};
 use crate::clients::EvictionOrder;
+use crate::state::Transaction;
 
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
      user. Are you sure your configuration is correct?";

@@ -1,4 +1,4 @@
-//! The state of a connection, and the commands about it.
+//! Request admission, and the commands about a connection.
 //!
 //! # What it is
 //!
@@ -24,11 +24,8 @@
 
 mod access;
 mod connection;
-mod queue;
 mod server;
-mod state;
 mod subscriptions;
-mod summary;
 mod topology;
 mod tracking;
 mod transaction;
@@ -37,15 +34,11 @@ use bytes::Bytes;
 use commands::{Command, CommandKind};
 use resp::Reply;
 
-use state::ReplyMode;
+use crate::state::{ReplyMode, Session};
 
 pub(crate) use server::Admitted;
 pub use server::ServerInfo;
-pub use state::Session;
-pub(crate) use subscriptions::SubscriptionKind;
-pub(crate) use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
-pub(crate) use tracking::{Invalidation, Tracking, TrackingMode};
 
 impl Session {
     /// Checks one request, which begins with the command's name. Queues it after MULTI, up to

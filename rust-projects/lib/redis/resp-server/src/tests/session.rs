@@ -11,8 +11,8 @@ use storage::{Direction, Engine, Entries, KeyRange, Reader};
 use super::support::{Client, RUNTIME, Store, TestBackend, assert_error, words};
 use crate::pipeline::Pipeline;
 use crate::records::Records;
-use crate::session::{Admitted, Session};
-use crate::{ClientOptions, Memory};
+use crate::session::Admitted;
+use crate::{ClientOptions, Memory, Session};
 
 /// A reader that always fails.
 struct Broken;

@@ -13,8 +13,8 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::clients::tests::{connect, without_sockets};
 use crate::pipeline::Pipeline;
-use crate::session::{ServerInfo, Session};
-use crate::{Backend, ClientOptions, Clients};
+use crate::session::ServerInfo;
+use crate::{Backend, ClientOptions, Clients, Session};
 
 /// The runtime of all clients without a socket.
 pub(crate) static RUNTIME: LazyLock<Runtime> =

@@ -8,21 +8,21 @@ const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 
 /// The requests that a client has queued since MULTI.
 #[derive(Debug, Default)]
-pub(super) struct Transaction {
-    pub(super) requests: Vec<Vec<Bytes>>,
-    pub(super) queued_bytes: usize,
-    pub(super) has_failed: bool,
+pub(crate) struct Transaction {
+    pub(crate) requests: Vec<Vec<Bytes>>,
+    pub(crate) queued_bytes: usize,
+    pub(crate) has_failed: bool,
 }
 
 impl Transaction {
     /// Returns the number of queued requests.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.requests.len()
     }
 
     /// Queues a request for EXEC. Marks the transaction as failed if it would take more than
     /// `max_bytes`.
-    pub(super) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
+    pub(crate) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
         let bytes: usize = args
             .iter()
             .map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES)
@@ -43,7 +43,7 @@ impl Transaction {
     }
 
     /// Marks the transaction as failed, so that EXEC refuses it.
-    pub(super) fn fail(&mut self) {
+    pub(crate) fn fail(&mut self) {
         self.has_failed = true;
         self.requests = Vec::new();
     }

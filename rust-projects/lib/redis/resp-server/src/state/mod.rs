@@ -1,4 +1,9 @@
-//! The state of one connection.
+//! The state of one connection, as plain data. The commands in [`crate::session`] change it.
+
+mod queue;
+mod subscriptions;
+mod summary;
+mod tracking;
 
 use std::sync::Arc;
 
@@ -8,13 +13,14 @@ use commands::{CommandId, Database};
 use executor::Request;
 use resp::{Protocol, Reply};
 
-use super::queue::Transaction;
-use super::subscriptions::Subscriptions;
-use super::tracking::Tracking;
+pub(crate) use queue::Transaction;
+pub(crate) use subscriptions::{SubscriptionKind, Subscriptions};
+pub(crate) use summary::SessionSummary;
+pub(crate) use tracking::{Invalidation, Tracking, TrackingMode};
 
 /// The requests that get a reply, as chosen with CLIENT REPLY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ReplyMode {
+pub(crate) enum ReplyMode {
     On,
     Off,
     SkipNext,
@@ -23,31 +29,31 @@ pub(super) enum ReplyMode {
 /// The state of one connection.
 #[derive(Debug)]
 pub struct Session {
-    pub(super) id: u64,
-    pub(super) protocol: Protocol,
-    pub(super) is_authenticated: bool,
-    pub(super) user: Option<Arc<User>>,
+    pub(crate) id: u64,
+    pub(crate) protocol: Protocol,
+    pub(crate) is_authenticated: bool,
+    pub(crate) user: Option<Arc<User>>,
     /// The stored user that the next AUTH or HELLO names.
-    pub(super) login_candidate: Option<Arc<User>>,
+    pub(crate) login_candidate: Option<Arc<User>>,
     /// The reply to the next request, if the server has already refused it.
-    pub(super) refusal: Option<Box<Reply>>,
-    pub(super) name: Bytes,
-    pub(super) library_name: Bytes,
-    pub(super) library_version: Bytes,
-    pub(super) last_command: Option<CommandId>,
-    pub(super) reply_mode: ReplyMode,
+    pub(crate) refusal: Option<Box<Reply>>,
+    pub(crate) name: Bytes,
+    pub(crate) library_name: Bytes,
+    pub(crate) library_version: Bytes,
+    pub(crate) last_command: Option<CommandId>,
+    pub(crate) reply_mode: ReplyMode,
     /// True if the last request gets no reply.
-    pub(super) is_silent: bool,
-    pub(super) is_monitoring: bool,
-    pub(super) subscriptions: Subscriptions,
-    pub(super) tracking: Option<Arc<Tracking>>,
+    pub(crate) is_silent: bool,
+    pub(crate) is_monitoring: bool,
+    pub(crate) subscriptions: Subscriptions,
+    pub(crate) tracking: Option<Arc<Tracking>>,
     /// True if CLIENT CACHING applies to the current command or transaction.
-    pub(super) follows_caching: bool,
-    pub(super) transaction: Option<Transaction>,
-    pub(super) watched_keys: usize,
-    pub(super) has_failed_watch: bool,
-    pub(super) reads_stale: bool,
-    pub(super) database: Database,
+    pub(crate) follows_caching: bool,
+    pub(crate) transaction: Option<Transaction>,
+    pub(crate) watched_keys: usize,
+    pub(crate) has_failed_watch: bool,
+    pub(crate) reads_stale: bool,
+    pub(crate) database: Database,
 }
 
 impl Session {
@@ -103,6 +109,11 @@ impl Session {
     /// Returns true if the client gave a correct password.
     pub(crate) fn is_authenticated(&self) -> bool {
         self.is_authenticated
+    }
+
+    /// Returns the user that has logged in; `None` for the default user.
+    pub(crate) fn user(&self) -> Option<&Arc<User>> {
+        self.user.as_ref()
     }
 
     /// Gives `request` the user and the consistency that the client has chosen.

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use commands::messages::Message;
 
-use crate::session::{Invalidation, Session, SubscriptionKind};
+use crate::state::{Invalidation, Session, SubscriptionKind};
 use crate::{Client, Memory, lock};
 
 /// Size of a client's unsent messages, in bytes, above which it is too slow.

@@ -7,6 +7,17 @@
 //! ones have freed their memory. This cannot deadlock, because closing a connection does not wait
 //! for its client.
 
+mod admin;
+mod logins;
+mod mailbox;
+mod monitor;
+mod slowlog;
+mod subscriber_counts;
+mod subscribers;
+mod survey;
+mod tracking;
+mod waiters;
+
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
@@ -21,16 +32,21 @@ use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;
 
 use crate::log_limit::LogLimit;
-use crate::mailbox::Mailbox;
-use crate::monitor::{Monitor, Monitors};
-use crate::session::SessionSummary;
 use crate::settings::Setting;
-use crate::slowlog::SlowLog;
-use crate::subscribers::Subscribers;
-use crate::survey::Surveys;
-use crate::tracking::Trackers;
-use crate::waiters::{WaitState, Waiters};
+use crate::state::SessionSummary;
 use crate::{ClientOptions, Reloading, Settings, Stats, lock};
+use mailbox::Mailbox;
+use monitor::{Monitor, Monitors};
+use slowlog::SlowLog;
+use subscribers::Subscribers;
+use survey::Surveys;
+use tracking::Trackers;
+use waiters::WaitState;
+
+pub use subscriber_counts::CensusReport;
+pub(crate) use survey::{Query, invalid_query};
+pub(crate) use waiters::Waiter;
+pub use waiters::Waiters;
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and
 /// replies takes no lock.

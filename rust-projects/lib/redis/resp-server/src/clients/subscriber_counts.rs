@@ -14,8 +14,8 @@ use bytes::{Buf, BufMut, Bytes};
 use commands::messages::{Message, MessageKind, put_field, take_field};
 use tokio::sync::{Notify, oneshot};
 
-use crate::session::SubscriptionKind;
-use crate::subscribers::Table;
+use super::subscribers::Table;
+use crate::state::SubscriptionKind;
 use crate::{Clients, lock};
 
 /// Size from which a report takes no further channel, in bytes.
@@ -25,7 +25,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The part of a node's [`Table`] that concerns the reports.
 #[derive(Debug)]
-pub(crate) struct Census {
+pub(crate) struct SubscriberCounts {
     own_node: u64,
     /// The channels and patterns for the next report.
     changed: BTreeSet<(SubscriptionKind, Bytes)>,
@@ -39,7 +39,7 @@ pub(crate) struct Census {
     known_nodes: BTreeSet<u64>,
 }
 
-impl Census {
+impl SubscriberCounts {
     /// Notes that the number of this node's subscribers of `name` has changed.
     pub(crate) fn mark_changed(&mut self, kind: SubscriptionKind, name: &Bytes) {
         self.changed.insert((kind, name.clone()));
@@ -165,7 +165,7 @@ impl Clients {
     /// [`Clients::next_census_report`].
     pub fn start_census(&self, own_node: u64) {
         let mut table = lock(&self.subscribers.table);
-        table.census = Some(Census {
+        table.census = Some(SubscriberCounts {
             own_node,
             changed: BTreeSet::new(),
             needs_restart: false,

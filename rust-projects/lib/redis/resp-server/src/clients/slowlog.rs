@@ -8,9 +8,9 @@ use bytes::Bytes;
 use commands::Command;
 use resp::Reply;
 
-use crate::monitor::shown_arguments;
-use crate::session::Session;
+use super::monitor::shown_arguments;
 use crate::settings::Setting;
+use crate::state::Session;
 use crate::{Client, integer, lock, parse};
 
 /// Limits of an entry, as in Redis: number of arguments, and bytes per argument.

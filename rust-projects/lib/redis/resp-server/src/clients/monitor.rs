@@ -12,7 +12,7 @@ use std::time::UNIX_EPOCH;
 use bytes::Bytes;
 use tokio::sync::Notify;
 
-use crate::session::Session;
+use crate::state::Session;
 use crate::{Client, Memory, lock};
 
 /// Memory for one element of the queue of unsent lines, in bytes.

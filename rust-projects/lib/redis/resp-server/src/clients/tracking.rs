@@ -19,7 +19,7 @@ use commands::messages::{Message, MessageKind, take_field};
 use resp::Reply;
 use storage::Op;
 
-use crate::session::{Invalidation, Session, Tracking, TrackingMode};
+use crate::state::{Invalidation, Session, Tracking, TrackingMode};
 use crate::{Client, Clients, lock, parse};
 
 /// Approximate memory for a registration without its key, in bytes.

@@ -15,8 +15,8 @@ use commands::glob::{Case, Pattern};
 use commands::messages::{Message, MessageKind};
 use tokio::sync::Notify;
 
-use crate::census::Census;
-use crate::session::SubscriptionKind;
+use super::subscriber_counts::SubscriberCounts;
+use crate::state::SubscriptionKind;
 use crate::{Client, Clients, lock};
 
 /// Size of the posted messages, in bytes, above which the server itself is too slow.
@@ -44,7 +44,7 @@ pub(crate) struct Table {
     /// The channels or patterns of each [`SubscriptionKind`] that have subscribers.
     pub(crate) audiences: [BTreeMap<Bytes, Audience>; 3],
     /// `None` unless the server is a node of a cluster.
-    pub(crate) census: Option<Census>,
+    pub(crate) census: Option<SubscriberCounts>,
 }
 
 /// The subscribers of one channel or pattern.

@@ -11,8 +11,8 @@ use commands::{CommandId, NOT_AN_INTEGER, SYNTAX};
 use executor::coarse_time;
 use resp::Reply;
 
-use crate::clients::Activity;
-use crate::session::{Session, Tracking, TrackingMode};
+use super::Activity;
+use crate::state::{Session, Tracking, TrackingMode};
 use crate::{Client, Clients, Memory, integer, lock, parse, tls};
 
 const NO_SUCH_CLIENT: &str = "ERR No such client";
