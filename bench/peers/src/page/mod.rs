@@ -94,7 +94,7 @@ fn headlines(results: &Results) -> Result<Vec<Bar>> {
         let section = results.section(headline.section)?;
         let [ours, peer] = headline.subjects;
         bars.push(Bar {
-            label: format!("{}, beside {peer}", headline.label),
+            label: format!("{}, vs {peer}", headline.label),
             lead: lead(section, ours, peer, headline.figure)?,
         });
     }
@@ -168,7 +168,7 @@ impl Table {
         let peer = self.peers[0];
         let bar = |row: &Row| {
             Ok(Bar {
-                label: format!("{}, beside {peer}", row.label),
+                label: format!("{}, vs {peer}", row.label),
                 lead: lead(section, self.ours[0], peer, row.figure)?,
             })
         };

@@ -52,17 +52,17 @@ const fn headline(
 
 #[rustfmt::skip]
 pub(super) const HEADLINES: [Headline; 13] = [
-    headline("Durable SETs per second", "rates", "always_p1_set_per_s", [KVS, VALKEY]),
-    headline("Pipelined GETs per second", "rates", "interval_p16_get_per_s", [KVS, VALKEY]),
-    headline("Processor time of ZINCRBY", "commands", "zincrby_s", [KVS, VALKEY]),
-    headline("Processor time of HSET", "commands", "hset_s", [KVS, KVROCKS]),
-    headline("Reads from the disk per second", "large-data", "get_per_s", [KVS, KVROCKS]),
-    headline("Durable BullMQ jobs per second", "queue", "jobs_per_s", [KVS, VALKEY]),
-    headline("Memory of a million waiting jobs", "backlog", "memory_bytes", [KVS, VALKEY]),
-    headline("Memory of ten million keys", "many-keys", "memory_bytes", [KVS, VALKEY]),
-    headline("Disk space of ten million keys", "many-keys", "disk_bytes", [KVS, VALKEY]),
+    headline("Durable SET throughput", "rates", "always_p1_set_per_s", [KVS, VALKEY]),
+    headline("Pipelined GET throughput", "rates", "interval_p16_get_per_s", [KVS, VALKEY]),
+    headline("CPU time per ZINCRBY", "commands", "zincrby_s", [KVS, VALKEY]),
+    headline("CPU time per HSET", "commands", "hset_s", [KVS, KVROCKS]),
+    headline("Disk read throughput", "large-data", "get_per_s", [KVS, KVROCKS]),
+    headline("Durable BullMQ throughput", "queue", "jobs_per_s", [KVS, VALKEY]),
+    headline("Memory for a million waiting jobs", "backlog", "memory_bytes", [KVS, VALKEY]),
+    headline("Memory for ten million keys", "many-keys", "memory_bytes", [KVS, VALKEY]),
+    headline("Disk space for ten million keys", "many-keys", "disk_bytes", [KVS, VALKEY]),
     headline("Restart with ten million keys", "many-keys", "restart_s", [KVS, VALKEY]),
-    headline("Copy of ten million keys to a new node", "many-keys", "catch_up_s", [KVS, VALKEY]),
+    headline("Node catch-up with ten million keys", "many-keys", "catch_up_s", [KVS, VALKEY]),
     headline("Replicated writes, 1 client", "raft", "put_1_per_s", ["kvs-node", "etcd"]),
     headline("Replicated writes, 64 clients", "raft", "put_64_per_s", ["kvs-node", "etcd"]),
 ];
@@ -82,21 +82,21 @@ pub(super) const TABLES: [Table; 16] = [
     Table {
         name: "rates",
         section: "rates",
-        heading: "requests",
+        heading: "throughput",
         rows: &[
-            row("SET, sync before each reply", "always_p1_set_per_s"),
-            row("the same in pipelines of 16", "always_p16_set_per_s"),
-            row("SET, sync every second", "interval_p1_set_per_s"),
-            row("the same in pipelines of 16", "interval_p16_set_per_s"),
+            row("SET, fsync before each reply", "always_p1_set_per_s"),
+            row("same, pipeline depth 16", "always_p16_set_per_s"),
+            row("SET, fsync every second", "interval_p1_set_per_s"),
+            row("same, pipeline depth 16", "interval_p16_set_per_s"),
             row("GET", "interval_p1_get_per_s"),
-            row("the same in pipelines of 16", "interval_p16_get_per_s"),
+            row("same, pipeline depth 16", "interval_p16_get_per_s"),
         ],
         ..BESIDE_VALKEY
     },
     Table {
         name: "commands",
         section: "commands",
-        heading: "processor time of",
+        heading: "CPU time per command",
         peers: &[VALKEY, KVROCKS],
         rows: &[
             row("GET", "get_s"),
@@ -124,9 +124,9 @@ pub(super) const TABLES: [Table; 16] = [
         section: "large-data",
         peers: &[KVROCKS],
         rows: &[
-            row("GETs", "get_per_s"),
-            row("99th percentile of the latency", "get_p99_s"),
-            row("processor time of a GET", "get_processor_s"),
+            row("GET throughput", "get_per_s"),
+            row("p99 latency", "get_p99_s"),
+            row("CPU time per GET", "get_processor_s"),
             row("memory", "memory_bytes"),
         ],
         ..BESIDE_VALKEY
@@ -136,15 +136,15 @@ pub(super) const TABLES: [Table; 16] = [
         section: "queue",
         ours: &[KVS, NODES, SHARED_STORE],
         rows: &[
-            row("jobs", "jobs_per_s"),
-            row("processor time of a job", "job_processor_s"),
+            row("job throughput", "jobs_per_s"),
+            row("CPU time per job", "job_processor_s"),
         ],
         ..BESIDE_VALKEY
     },
     Table {
         name: "job-reads",
         section: "queue",
-        heading: "for each job",
+        heading: "per job",
         ours: &[SHARED_STORE],
         peers: &[],
         rows: &[
@@ -170,7 +170,7 @@ pub(super) const TABLES: [Table; 16] = [
             row("memory after overwriting", "overwritten_memory_bytes"),
             row("disk space after overwriting", "disk_bytes"),
             row("restart after SIGKILL", "restart_s"),
-            row("catch-up of a new node", "catch_up_s"),
+            row("new node catch-up", "catch_up_s"),
             row("removal of a million expired keys", "expiry_s"),
         ],
         ..BESIDE_VALKEY
@@ -178,7 +178,7 @@ pub(super) const TABLES: [Table; 16] = [
     Table {
         name: "waits",
         section: "many-keys",
-        heading: "longest wait of a reader, while",
+        heading: "maximum read latency while",
         rows: &[
             row("all keys are written", "write_wait_s"),
             row("all keys are overwritten", "overwrite_wait_s"),
@@ -195,12 +195,12 @@ pub(super) const TABLES: [Table; 16] = [
         ours: &["kvs-node"],
         peers: &["etcd"],
         rows: &[
-            row("writes of 1 client", "put_1_per_s"),
-            row("writes of 64 clients", "put_64_per_s"),
-            row("writes of 256 clients", "put_256_per_s"),
-            row("reads of 64 clients", "get_64_per_s"),
-            row("median latency of a write, 1 client", "put_1_p50_s"),
-            row("99th percentile, 64 clients", "put_64_p99_s"),
+            row("writes, 1 client", "put_1_per_s"),
+            row("writes, 64 clients", "put_64_per_s"),
+            row("writes, 256 clients", "put_256_per_s"),
+            row("reads, 64 clients", "get_64_per_s"),
+            row("median write latency, 1 client", "put_1_p50_s"),
+            row("p99 write latency, 64 clients", "put_64_p99_s"),
         ],
         has_plot: false,
     },
@@ -216,7 +216,7 @@ pub(super) const TABLES: [Table; 16] = [
     Table {
         name: "txn",
         section: "txn",
-        heading: "operations",
+        heading: "throughput",
         ours: &["1 key", "8 keys"],
         peers: &[],
         rows: &[
@@ -232,7 +232,7 @@ pub(super) const TABLES: [Table; 16] = [
     Table {
         name: "contention",
         section: "txn",
-        heading: "transactions that fail",
+        heading: "abort rate",
         ours: &["1 key", "8 keys"],
         peers: &[],
         rows: &[
@@ -246,7 +246,7 @@ pub(super) const TABLES: [Table; 16] = [
     Table {
         name: "shared-store",
         section: "shared-store",
-        heading: "operations",
+        heading: "throughput",
         ours: &[SHARED_STORE],
         peers: &["tikv-client"],
         rows: &[
@@ -259,7 +259,7 @@ pub(super) const TABLES: [Table; 16] = [
     Table {
         name: "store-reads",
         section: "shared-store",
-        heading: "reads of",
+        heading: "reads per command",
         ours: &[SHARED_STORE],
         peers: &[],
         rows: &[
@@ -281,7 +281,7 @@ pub(super) const TABLES: [Table; 16] = [
         ours: &["kvs"],
         peers: &["redb", "fjall", "sled"],
         rows: &[
-            row("puts in batches", "put_batch_per_s"),
+            row("batched puts", "put_batch_per_s"),
             row("single puts", "put_single_per_s"),
             row("random gets", "get_per_s"),
             row("memory", "rss_after_get_bytes"),

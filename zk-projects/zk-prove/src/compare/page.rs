@@ -9,45 +9,55 @@ pub(super) const PLOTS: &str = "plots";
 
 const TITLE: &str = "Proof systems compared";
 
-const STATEMENT: &str = "Groth16, Circom, Noir and Halo2 prove the statement `merkle` for the same random input: a member of a tree with 2^32 \
-    leaves sends a message without showing which member it is. \
-    RISC Zero proves a much smaller statement: the prover knows 32 bytes with a certain SHA-256 digest. The tree's hash function, \
-    Poseidon over BN254, would be far too slow on its 32-bit processor.";
+const STATEMENT: &str = "Groth16, Circom, Noir and Halo2 prove the `merkle` statement on the same \
+    random input: a member of a Merkle tree with 2^32 leaves sends a message anonymously. RISC \
+    Zero proves a much smaller statement, knowledge of a 32-byte SHA-256 preimage, because the \
+    tree's hash function, Poseidon over BN254, would be far too slow on its 32-bit virtual \
+    machine.";
 
-const METHOD: &str = "Each command ran in a process of its own. Every proof was accepted by a separate process, and refused for a changed \
-    public input. The time to prove includes the witness and one verification, but not loading the key. Processor time and memory are \
-    those of the whole command. Gas is that of a transaction that only verifies; 21,000 of it is the base cost of any transaction.";
+const METHOD: &str = "Each command ran in its own process. A separate process accepted every \
+    proof, and rejected it with a modified public input. Proving time includes witness generation \
+    and one verification, but not key loading. CPU time and memory cover the whole command. Gas is \
+    for a transaction that only verifies, including the base cost of 21,000.";
 
-const KEYS: &str = "The setup here creates development keys; a ceremony takes longer. Halo2 stores only the powers of tau, and \
-    computes its keys when it loads them. The lines are those of the circuit's source files. Groth16, Circom and Noir take Poseidon \
-    from a library, which is not counted; for Halo2, it is part of the circuit. RISC Zero takes SHA-256 from a library. \
-    The lines of Groth16 and Circom also leave out the Merkle path. snarkjs gets its key from `zk-prove setup`. Its time to load the key \
-    includes starting its threads and compiling its arithmetic.";
+const KEYS: &str = "Setup times are for development keys; a ceremony takes longer. Halo2 stores \
+    only the powers of tau, and derives its keys on loading. Line counts cover the circuit's \
+    source but not its libraries: Poseidon for Groth16, Circom and Noir, the Merkle path for \
+    Groth16 and Circom, and SHA-256 for RISC Zero. Halo2's count includes Poseidon. snarkjs gets \
+    its key from `zk-prove setup`, and its loading time includes starting threads and compiling \
+    its field arithmetic.";
 
 const CHOICES: [&str; 5] = [
-    "Choose Groth16 if a contract verifies many proofs of a circuit that rarely changes. It has the smallest proofs and needs the least \
-     gas. Each change of the circuit needs a new ceremony.",
-    "Choose Circom if you want to use its many existing circuits, or to control each constraint. This toolkit and snarkjs prove with \
-     the same keys. The compiler does not notice a missing constraint, so run `zk-prove audit`.",
-    "Choose Noir if you want to write the statement as a program instead of as constraints. Here it is translated to Groth16, so proofs, gas \
-     and ceremony are the same. The compiler decides how many constraints the prover needs.",
-    "Choose Halo2 if you have many circuits, or change them often. One `.ptau` file serves all of them. Custom gates and lookups make \
-     some computations much cheaper than in R1CS, but the circuit is more work to write, and proofs and gas are larger.",
-    "Choose a zkVM (RISC Zero) if the statement is existing Rust code, or if you cannot accept a trusted setup. Its proofs (STARKs) rely \
-     only on hash functions, not on elliptic curves. Proving is much slower, and a proof has hundreds of kilobytes. In the version \
-     that is used here, the proofs can reveal information about the input.",
+    "Choose Groth16 if a contract verifies many proofs for a stable circuit. It has the smallest \
+     proofs and the lowest gas cost, but every change to the circuit needs a new trusted setup.",
+    "Choose Circom for its circuit libraries, or for control over each constraint. This toolkit \
+     and snarkjs prove with the same keys. The compiler accepts underconstrained circuits, so run \
+     `zk-prove audit`.",
+    "Choose Noir to write a program instead of constraints, leaving the constraint count to the \
+     compiler. Its backend here is Groth16, so proof size, gas and setup are the same.",
+    "Choose Halo2 if you have many circuits or change them often, since one `.ptau` file serves \
+     them all. Its PLONKish arithmetization, with custom gates and lookups, makes some \
+     computations much cheaper than R1CS, but circuits are harder to write, and proofs are larger \
+     and cost more gas.",
+    "Choose a zkVM (RISC Zero) to prove existing Rust code, or to avoid a trusted setup. Its STARK \
+     proofs rely on hash functions rather than elliptic curves, but take much longer to generate \
+     and run to hundreds of kilobytes. In the version used here, they can leak information about \
+     the input.",
 ];
 
 const TRADE_OFFS: [&str; 3] = [
-    "Gas and assumptions. Groth16 and Halo2 with KZG commitments are verified with pairings, which Ethereum offers as a precompiled \
-     contract. That makes them cheap, but they rely on the curve BN254, which has about 100 bits of security, and which a large quantum \
-     computer would break. A STARK uses FRI, which needs only a hash function. But its proof is so large that the calldata alone would \
-     cost millions of gas. So a STARK is often wrapped in a Groth16 proof, which brings back the curve and the ceremony.",
-    "Trusted setup and transparency. Groth16 needs a ceremony for each circuit, and has the smallest proofs. Halo2 here needs \
-     one ceremony for all circuits. In both cases, proofs can be forged if all contributors collude. A STARK is transparent: its setup \
-     has no secret. In these tables, less trust means larger proofs.",
-    "Language and proof system. Rust with arkworks, Circom and Noir all lead to Groth16 here, so they have the same proof size, gas and \
-     trust. The language decides how easily you can forget a constraint, and how fast the witness is computed.",
+    "Gas and assumptions. Groth16 and Halo2 with KZG commitments are cheap to verify on-chain \
+     because Ethereum has a pairing precompile. Both rely on BN254, which has about 100 bits of \
+     security and is not post-quantum secure. A STARK uses FRI, which needs only a hash function, \
+     but its calldata alone would cost millions of gas. STARKs are therefore often wrapped in a \
+     Groth16 proof, which reintroduces the curve and the trusted setup.",
+    "Trusted setup and transparency. Groth16's setup is circuit-specific, while Halo2 with KZG has \
+     a universal setup: one ceremony for all circuits. In both, the contributors can forge proofs \
+     if they all collude. A STARK is transparent, meaning that its setup involves no secret. In \
+     these tables, weaker trust assumptions come with larger proofs.",
+    "Language and proof system. arkworks, Circom and Noir are frontends to the same Groth16 \
+     backend here, so they share its proof size, gas cost and trust assumptions. The frontend \
+     determines how easy it is to omit a constraint, and how fast witness generation is.",
 ];
 
 /// A part of the page. In texts, backticks enclose code.
@@ -74,7 +84,7 @@ const GAS: Column = ("gas", |row| on_chain(row, row.costs.gas, count));
 
 const PROOF_COLUMNS: [Column; 7] = [
     PROVE,
-    ("processor time", |row| cell(row.costs.processor_ms, time)),
+    ("CPU time", |row| cell(row.costs.processor_ms, time)),
     MEMORY,
     PROOF,
     VERIFY,
