@@ -1,33 +1,24 @@
-//! Milestone 2: a key-value store that keeps its data after the process ends.
+//! Milestone 2: a log-structured key-value store in the style of Bitcask.
 //!
-//! # What it is
-//!
-//! [`KvStore`], the course's string interface over the log-structured engine of the `storage`
-//! crate, and `kvs-2`, its command line for the store in the current directory.
-//!
-//! # What it guarantees
-//!
-//! A write that returned is on the disk. After any crash, the store opens with all of these writes.
-//! The space of replaced and removed values is freed in the background.
-//!
-//! # Limits
-//!
-//! Only one process can use a store at a time; a second process is refused. There is no network;
-//! milestone 3 adds it.
-//!
-//! # How it works
+//! The design is that of Sheehy and Smith, [*Bitcask: A Log-Structured Hash Table for Fast
+//! Key/Value Data*](https://riak.com/assets/bitcask-intro.pdf) (2010). Every write is appended to a
+//! log, which is split into *segment* files. An in-memory hash index, the *keydir*, maps each key to
+//! the location of its newest record, so a lookup costs one read and values stay on disk.
 //!
 //! ```text
 //!   set a 1, set b 2, set a 3, rm b
 //!
-//!   log     | a=1 | b=2 | a=3 | b gone |          every write is appended; compaction drops the records marked ^^^:
-//!             ^^^   ^^^         ^^^^^^            a=1 and b=2 are stale, and so is "b gone" once no older b is left
-//!   index   { a -> third frame }                  in memory: key -> position in the log; rebuilt when the store is opened
+//!   log      segment 1 (immutable)      segment 2 (active)
+//!            | a=1 | b=2 |              | a=3 | tombstone for b |
+//!                                       ^
+//!   keydir   a -> segment 2, offset 0 --+
 //! ```
 //!
-//! The log, the index, recovery and compaction are parts of `storage::kvs`. The lesson
-//! (`talent-plan/project-2.md`) explains each of them. This crate only provides the interface that
-//! the course asks for:
+//! *Recovery* rebuilds the keydir by replaying the log. *Compaction* (the paper's *merge*) copies
+//! the live records to new segments and deletes the old ones. Read `record.rs`, `segment.rs` and
+//! `store.rs`, in that order.
+//!
+//! # Example
 //!
 //! ```
 //! # let directory = tempfile::tempdir().unwrap();
@@ -39,82 +30,24 @@
 //! assert_eq!(store.get("lang".to_owned())?, Some("Rust".to_owned()));
 //! # Ok::<(), project_2::KvsError>(())
 //! ```
+//!
+//! # Guarantees
+//!
+//! An acknowledged write survives a power cut, and an interrupted write is atomic. All I/O goes
+//! through [`storage::file`], so the tests can cut the power at every file operation. Checksums
+//! turn corruption into an error, except at the very end of the log, where recovery cannot tell it
+//! from a torn write.
+//!
+//! # Limits
+//!
+//! All keys must fit in memory, opening reads the whole log, and compaction blocks the write that
+//! triggers it. The full engine, [`storage::kvs`], adds hint files, background compaction, group
+//! commit, range scans and snapshots.
 
-use std::path::PathBuf;
+mod error;
+mod record;
+mod segment;
+mod store;
 
-use storage::kvs::LogEngine;
-use storage::strings;
-
-pub use storage::kvs::Options;
-
-/// Errors of a store.
-pub use storage::strings::Error as KvsError;
-
-/// The result of an operation on a store.
-pub type Result<T> = std::result::Result<T, KvsError>;
-
-/// A map from strings to strings in a directory.
-pub struct KvStore {
-    engine: LogEngine,
-}
-
-impl KvStore {
-    /// Opens the store in the directory `path`, and creates the directory if it does not exist.
-    ///
-    /// # Errors
-    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
-    /// errors.
-    pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
-        Self::open_with(path, Options::small())
-    }
-
-    /// Opens the store in the directory `path` with the given sizes and sync policy, and creates
-    /// the directory if it does not exist.
-    ///
-    /// # Errors
-    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
-    /// errors.
-    pub fn open_with(path: impl Into<PathBuf>, options: Options) -> Result<Self> {
-        let engine = LogEngine::open(&path.into(), options)?;
-        strings::check_format(&engine)?;
-        Ok(Self { engine })
-    }
-
-    /// Sets `key` to `value` and replaces an earlier value.
-    ///
-    /// # Errors
-    /// [`KvsError::Store`] if the key or value is too long, or the disk fails or is full.
-    // The course prescribes that strings are passed by value; clippy prefers references.
-    #[expect(clippy::needless_pass_by_value)]
-    pub fn set(&mut self, key: String, value: String) -> Result<()> {
-        strings::set(&self.engine, &key, &value)
-    }
-
-    /// Returns the value of `key`.
-    ///
-    /// # Errors
-    /// [`KvsError::Store`] if reading fails, or another program wrote a value that is not text.
-    #[expect(clippy::needless_pass_by_value)]
-    pub fn get(&self, key: String) -> Result<Option<String>> {
-        strings::get(&self.engine, &key)
-    }
-
-    /// Removes `key`.
-    ///
-    /// # Errors
-    /// [`KvsError::KeyNotFound`] if the key does not exist; [`KvsError::Store`] if the disk fails
-    /// or is full.
-    #[expect(clippy::needless_pass_by_value)]
-    pub fn remove(&mut self, key: String) -> Result<()> {
-        strings::remove(&self.engine, &key)
-    }
-
-    /// Compacts the log if a large enough part of it is outdated. A background thread does this
-    /// too, so only programs that end soon after a write need to call this.
-    ///
-    /// # Errors
-    /// [`KvsError::Store`] if the disk fails.
-    pub fn compact_if_due(&self) -> Result<()> {
-        Ok(self.engine.maintain()?)
-    }
-}
+pub use error::{KvsError, Result};
+pub use store::{KvStore, Options};

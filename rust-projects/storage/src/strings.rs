@@ -1,4 +1,4 @@
-//! A map from strings to strings in any engine. The course's milestones are built on it.
+//! A map from strings to strings in any engine. Milestones 3 to 5 are built on it.
 //!
 //! An engine key is the byte `T` and the key's text, and an engine value is the value's text. No
 //! key of `kvs-server` begins with this byte, so each program can refuse the other's data.
@@ -28,6 +28,9 @@ pub enum Error {
         /// The key whose value is not text.
         key: String,
     },
+    /// A server's thread pool could not start. The Talent Plan has one error type for both.
+    #[error("{0}")]
+    ThreadPool(String),
 }
 
 /// Checks that all keys in `reader` belong to this module. Call it before the first write.

@@ -54,6 +54,7 @@ const DATABASE: Outline = Outline {
         step("4"),
         step("5"),
         step("library"),
+        step("bitcask"),
         step("2a"),
         step("2b"),
         step("2c"),

@@ -53,10 +53,7 @@ fn run(command: Command) -> Result<()> {
     let mut store = KvStore::open(".")?;
 
     match command {
-        Command::Set { key, value } => {
-            store.set(key, value)?;
-            store.compact_if_due()
-        }
+        Command::Set { key, value } => store.set(key, value),
         Command::Get { key } => {
             match store.get(key)? {
                 Some(value) => println!("{value}"),
@@ -64,9 +61,6 @@ fn run(command: Command) -> Result<()> {
             }
             Ok(())
         }
-        Command::Rm { key } => {
-            store.remove(key)?;
-            store.compact_if_due()
-        }
+        Command::Rm { key } => store.remove(key),
     }
 }

@@ -3,5 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod cli;
+mod crash;
 mod failure;
 mod store;

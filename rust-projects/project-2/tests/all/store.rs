@@ -1,7 +1,6 @@
 //! Tests of the store through the interface that the course prescribes.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use project_2::{KvStore, KvsError, Options};
 use storage::kvs::LogEngine;
@@ -100,7 +99,6 @@ fn overwriting_keys_makes_the_directory_shrink_again() {
         ..Options::small().with_sync(SyncPolicy::Never)
     };
     let mut store = KvStore::open_with(directory.path(), options.clone()).unwrap();
-    let deadline = Instant::now() + Duration::from_secs(300);
     let mut largest = 0;
     let mut round = 0;
     loop {
@@ -114,7 +112,7 @@ fn overwriting_keys_makes_the_directory_shrink_again() {
         }
         largest = size;
         assert!(
-            Instant::now() < deadline,
+            round < 100,
             "after {round} rounds the directory has {size} bytes and never shrank"
         );
     }
@@ -130,8 +128,7 @@ fn overwriting_keys_makes_the_directory_shrink_again() {
     all_right(&KvStore::open_with(directory.path(), options).unwrap());
 }
 
-/// Returns the size of all files in `directory`, in bytes. Ignores files that compaction removes in
-/// the meantime.
+/// Returns the size of all files in `directory`, in bytes.
 fn size_bytes(directory: &Path) -> u64 {
     directory
         .read_dir()
@@ -161,9 +158,32 @@ fn data_of_kvs_server_is_refused_and_stays_intact() {
 #[test]
 fn non_utf8_value_is_reported_with_its_key() {
     let directory = directory();
-    open_engine(&directory).put(b"Tk", b"\xff").unwrap();
+
+    // This also pins format 1: two checksums, two lengths, the key and the value.
+    let record = b"\xbc\x7b\xa6\x2f\x1e\x4f\xd2\xea\x01\0\0\0\x01\0\0\0k\xff";
+    std::fs::write(directory.path().join("0000000001.v1.bitcask"), record).unwrap();
 
     let store = KvStore::open(directory.path()).unwrap();
     let error = store.get(text("k")).unwrap_err();
     assert!(matches!(error, KvsError::NotText { key } if key == "k"));
+}
+
+#[test]
+fn later_milestones_can_use_the_same_directory() {
+    let directory = directory();
+    let open = || KvStore::open(directory.path()).unwrap();
+    open().set(text("a"), text("1")).unwrap();
+    open_engine(&directory).put(b"a", b"2").unwrap();
+
+    assert_eq!(open().get(text("a")).unwrap(), Some(text("1")));
+    assert_eq!(open_engine(&directory).get(b"a").unwrap().unwrap(), "2");
+}
+
+#[test]
+fn segment_of_another_format_version_is_rejected() {
+    let directory = directory();
+    std::fs::write(directory.path().join("0000000001.v2.bitcask"), "new").unwrap();
+
+    let opened = KvStore::open(directory.path());
+    assert!(matches!(opened, Err(KvsError::UnknownVersion(_))));
 }

@@ -32,7 +32,7 @@ const GROUPS: &[&[Lesson]] = &[
     ownership::LESSONS,
     // Milestones 1 and 2
     command_line::LESSONS,
-    // Milestones 3 to 6, and metrics
+    // Milestones 3 to 6, Bitcask and metrics
     server::LESSONS,
     // Raft
     raft::LESSONS,
@@ -65,7 +65,7 @@ impl Lesson {
     /// Returns false if a learner who writes in `language` skips this lesson, because it uses the
     /// earlier programs as Rust crates.
     pub fn allows(&self, language: &str) -> bool {
-        language == "rust" || !matches!(self.name, "library" | "cluster" | "transactions")
+        language == "rust" || !matches!(self.name, "library" | "bitcask" | "cluster" | "transactions")
     }
 
     /// Returns the stage with this name. The error lists all names.

@@ -62,7 +62,10 @@ fn run(arguments: Arguments) -> io::Result<ExitCode> {
     let mut store = Store::open(".")?;
     match arguments.command {
         Some(Command::Set { key, value }) => store.set(&key, &value)?,
-        Some(Command::Get { key }) => println!("{}", store.get(&key).unwrap_or("Key not found")),
+        Some(Command::Get { key }) => {
+            let value = store.get(&key)?;
+            println!("{}", value.as_deref().unwrap_or("Key not found"));
+        }
         Some(Command::Rm { key }) => {
             if !store.remove(&key)? {
                 println!("Key not found");

@@ -3,12 +3,15 @@
 //! Each stage builds one file of `checks` as a package that depends on the learner's crate. So a
 //! stage needs only its own part of the interface.
 
+pub(super) mod bitcask;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use super::ownership::{CHECK_MAIN, run_check};
+use crate::process::Output;
 use crate::{Failure, Hint, Lesson, Process, Rule, Stage, StageResult, Status, Stop, Trial, quote};
 
 pub(super) const LESSON: Lesson = Lesson {
@@ -145,30 +148,15 @@ impl Check {
         let program = repository.join(format!("target/debug/check-{}", self.name));
 
         // In the repository, Cargo finds the learner's settings and the compiled dependencies.
-        let word = |path: &Path| quote(&path.to_string_lossy());
-        let build = format!(
-            "(cd {} && cargo build -q --target-dir target --manifest-path {})",
-            word(&repository),
-            word(&manifest)
-        );
-        let failure = |expected: &str, got: &str| {
-            Stop::from(Failure {
-                timeline: Vec::new(),
-                commands: vec![format!("{build} && {}", word(&program))],
-                expected: expected.into(),
-                got: got.into(),
-                why: self.rule.why.into(),
-                hint: self.rule.hint,
-            })
-        };
+        let options = format!("--target-dir target --manifest-path {}", word(&manifest));
+        let build = in_directory(&repository, &format!("cargo build -q {options}"));
+        let command = format!("{build} && {}", word(&program));
+        let failure = |expected: &str, got: &str| failure(&self.rule, &command, expected, got);
 
-        let mut shell = trial.program.with_environment(Command::new("sh"));
-        let output = Process::run(shell.args(["-c", &build]), BUILD_LIMIT)?;
+        let output = run_cargo(trial, &build)?;
         if output.status != Status::Code(0) {
-            let mut messages = output.stderr.split("\n\n");
-            let error = messages.find(|message| message.starts_with("error"));
             let expected = "a library that compiles with our check.rs, which calls it";
-            return Err(failure(expected, error.unwrap_or(&output.stderr)));
+            return Err(failure(expected, compiler_error(&output)));
         }
 
         run_check(trial, &program, failure)?;
@@ -197,6 +185,38 @@ impl Check {
         fs::write(&path, manifest)?;
         Ok(path)
     }
+}
+
+/// Quotes a path for the shell.
+fn word(path: &Path) -> String {
+    quote(&path.to_string_lossy())
+}
+
+fn in_directory(directory: &Path, command: &str) -> String {
+    format!("(cd {} && {command})", word(directory))
+}
+
+fn run_cargo(trial: &Trial, command: &str) -> StageResult<Output> {
+    let mut shell = trial.program.with_environment(Command::new("sh"));
+    Ok(Process::run(shell.args(["-c", command]), BUILD_LIMIT)?)
+}
+
+/// Returns the first compiler error, or all of standard error if there is none.
+fn compiler_error(output: &Output) -> &str {
+    let mut messages = output.stderr.split("\n\n");
+    let error = messages.find(|message| message.starts_with("error"));
+    error.unwrap_or(&output.stderr)
+}
+
+fn failure(rule: &Rule, command: &str, expected: &str, got: &str) -> Stop {
+    Stop::from(Failure {
+        timeline: Vec::new(),
+        commands: vec![command.into()],
+        expected: expected.into(),
+        got: got.into(),
+        why: rule.why.into(),
+        hint: rule.hint,
+    })
 }
 
 /// Returns the portfolio in which the learner's program was built.

@@ -61,7 +61,8 @@ pub(super) const CHECK_MAIN: &str = include_str!("checks/main.rs");
 
 const RUSTC_OPTIONS: &str = "--edition=2024 -Awarnings -Funsafe-code check.rs";
 const COMPILE_LIMIT: Duration = Duration::from_secs(300);
-const RUN_LIMIT: Duration = Duration::from_secs(30);
+/// The largest check writes and syncs about 500 MB.
+const RUN_LIMIT: Duration = Duration::from_secs(120);
 
 struct Exercise {
     /// The name of the learner's file.

@@ -53,6 +53,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 run: protocol::restart,
             },
             Stage {
+                name: "compaction",
+                title: "a running server compacts and loses nothing",
+                run: protocol::compaction,
+            },
+            Stage {
                 name: "pipelining",
                 title: "several requests arrive in one piece",
                 run: protocol::pipelining,
@@ -181,6 +186,7 @@ pub(super) const LESSONS: &[Lesson] = &[
         ],
     },
     super::library::LESSON,
+    super::library::bitcask::LESSON,
     Lesson {
         name: "metrics",
         title: "Options, logs and metrics",

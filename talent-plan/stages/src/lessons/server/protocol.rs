@@ -1,5 +1,7 @@
 //! Milestone 3: RESP, with one client at a time.
 
+use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -166,6 +168,75 @@ pub(super) fn restart(trial: &Trial) -> StageResult {
     session.call(client, &["GET", "b"], NULL)?;
     session.call(client, &["GET", "a"], &bulk("1"))?;
     Ok(None)
+}
+
+const COMPACTS: Rule = Rule {
+    why: "a server runs for months, so it must compact whenever enough garbage has accumulated, not only at startup.",
+    hint: Hint {
+        question: "In milestone 2, each process made one write. Is your garbage count still right after the second write?",
+        idea: "Update the count in each write, compare it with the threshold each time, and reset it after a compaction.",
+        solution: ("2/rust/src/store.rs", "pub fn write"),
+    },
+};
+
+const SURVIVES_COMPACTION: Rule = Rule {
+    why: "writes that follow a compaction must survive a restart too.",
+    hint: Hint {
+        question: "Compaction renames a new file over the log. Which file does your open handle refer to afterwards?",
+        idea: "It still refers to the old file, which has lost its name and disappears with the process. Reopen the log after the rename.",
+        solution: ("2/rust/src/store.rs", "fn compact"),
+    },
+};
+
+pub(super) fn compaction(trial: &Trial) -> StageResult {
+    const SIZE_LIMIT: u64 = 5_000_000;
+    const OVERWRITES: usize = 100;
+    /// Further overwrites give a background compaction time to catch up.
+    const MAX_OVERWRITES: usize = 500;
+
+    let (mut session, client) = Session::start(trial, &COMPACTS)?;
+    session.call(client, &["SET", "before", "1"], OK)?;
+    session.call(client, &["SET", "removed", "1"], OK)?;
+
+    let mut value = String::new();
+    for count in 1..=MAX_OVERWRITES {
+        value = format!("{count}{}", "x".repeat(100_000));
+        session.call(client, &["SET", "large", &value], OK)?;
+        if count < OVERWRITES {
+            continue;
+        }
+
+        session.settle();
+        let size = disk_usage(&trial.directory.join("data"));
+        if size <= SIZE_LIMIT {
+            break;
+        }
+        if count == MAX_OVERWRITES {
+            session.add_command("du --bytes --summarize");
+            let got = format!("{} MB after {count} overwrites of one key", size / 1_000_000);
+            return Err(session.fail("at most 5 MB in the directory", &got));
+        }
+    }
+
+    session.rule = &SURVIVES_COMPACTION;
+    session.call(client, &["GET", "before"], &bulk("1"))?;
+    session.call(client, &["SET", "after", "2"], OK)?;
+    session.call(client, &["DEL", "removed"], ":1\r\n")?;
+
+    let (mut session, client) = session.restart()?;
+    session.call(client, &["GET", "after"], &bulk("2"))?;
+    session.call(client, &["GET", "before"], &bulk("1"))?;
+    session.call(client, &["GET", "removed"], NULL)?;
+    session.call(client, &["GET", "large"], &bulk(&value))?;
+    Ok(None)
+}
+
+/// Returns the bytes in the files below `path`, ignoring those that disappear meanwhile.
+fn disk_usage(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|it| disk_usage(&it.path())).sum(),
+        Err(_) => fs::metadata(path).map_or(0, |metadata| metadata.len()),
+    }
 }
 
 const PIPELINING: Rule = Rule {
