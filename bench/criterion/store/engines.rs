@@ -1,5 +1,5 @@
-//! The Talent Plan's engine comparison, for project 2, the full engine `kvs` and sled: 100 writes of
-//! random pairs with one fsync at the end, and 1000 reads of these pairs.
+//! The Talent Plan's engine comparison, for project 2, the full engine `kvs` and sled: 100 writes
+//! of random pairs with one fsync at the end, and 1000 reads of these pairs.
 
 use std::path::Path;
 use std::time::Duration;
@@ -26,8 +26,12 @@ pub(crate) fn bench(criterion: &mut Criterion) {
         let options = project_2::Options::default().with_sync(SyncPolicy::Never);
         project_2::KvStore::open_with(directory, options).unwrap()
     });
-    bench_engine(criterion, "kvs", |directory| Store::new(unsynced_kvs(directory)));
-    bench_engine(criterion, "sled", |directory| Store::new(unsynced_sled(directory)));
+    bench_engine(criterion, "kvs", |directory| {
+        Store::new(unsynced_kvs(directory))
+    });
+    bench_engine(criterion, "sled", |directory| {
+        Store::new(unsynced_sled(directory))
+    });
 }
 
 /// The operations under measurement.

@@ -11,7 +11,7 @@
 //! # What it guarantees
 //!
 //! If the caller keeps the order below, no transaction commits at or below the timestamp of a
-//! reader that did not see its locks (bug class P8 in `docs/security.md`). If the reader comes
+//! reader that did not see its locks (bug class P8 in `docs/bug-classes.md`). If the reader comes
 //! first, the writer learns the reader's timestamp. If the writer comes first, the reader is
 //! refused here or sees the lock.
 //!

@@ -2,8 +2,8 @@
 //!
 //! The design is that of Sheehy and Smith, [*Bitcask: A Log-Structured Hash Table for Fast
 //! Key/Value Data*](https://riak.com/assets/bitcask-intro.pdf) (2010). Every write is appended to a
-//! log, which is split into *segment* files. An in-memory hash index, the *keydir*, maps each key to
-//! the location of its newest record, so a lookup costs one read and values stay on disk.
+//! log, which is split into *segment* files. An in-memory hash index, the *keydir*, maps each key
+//! to the location of its newest record, so a lookup costs one read and values stay on disk.
 //!
 //! ```text
 //!   set a 1, set b 2, set a 3, rm b

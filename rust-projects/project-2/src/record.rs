@@ -4,8 +4,8 @@
 //! | header CRC | body CRC | key length | value length | key | value |
 //! ```
 //!
-//! Unlike in Bitcask, the header has its own checksum. Without it, a corrupt length could point past
-//! the end of the file, and recovery would discard the rest of the log as a torn write.
+//! Unlike in Bitcask, the header has its own checksum. Without it, a corrupt length could point
+//! past the end of the file, and recovery would discard the rest of the log as a torn write.
 
 use crate::{KvsError, Result};
 

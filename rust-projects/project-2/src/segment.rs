@@ -35,7 +35,13 @@ impl Segment {
 
     /// Returns the IDs of the segments in `directory`, oldest first.
     pub(crate) fn list(files: &dyn FileSystem, directory: &Path) -> Result<Vec<u64>> {
-        let parse = |path: &Path| path.file_name()?.to_str()?.strip_suffix(SUFFIX)?.parse().ok();
+        let parse = |path: &Path| {
+            path.file_name()?
+                .to_str()?
+                .strip_suffix(SUFFIX)?
+                .parse()
+                .ok()
+        };
 
         let mut paths = files.list(directory)?;
         paths.retain(|path| path.extension() == Path::new(SUFFIX).extension());
@@ -68,7 +74,8 @@ impl Segment {
         Record::decode(&bytes, location.offset).ok_or_else(|| self.corrupt(location.offset))
     }
 
-    /// Returns the next record of a file of `file_len` bytes, or `None` where its valid records end.
+    /// Returns the next record of a file of `file_len` bytes, or `None` where its valid records
+    /// end.
     pub(crate) fn replay_next(&mut self, file_len: u64) -> Result<Option<(Record, Location)>> {
         let offset = self.len;
         let remaining = file_len - offset;

@@ -22,8 +22,8 @@ const MIN_GARBAGE_BYTES: u64 = 1 << 20;
 pub struct Options {
     /// The size at which a segment becomes immutable and a new one begins. Default: 64 MiB.
     pub segment_bytes: u64,
-    /// Every write is synced unless this is [`SyncPolicy::Never`]. That policy is for benchmarks and
-    /// bulk loads: a power cut before [`KvStore::sync`] can leave the log corrupt.
+    /// Every write is synced unless this is [`SyncPolicy::Never`]. That policy is for benchmarks
+    /// and bulk loads: a power cut before [`KvStore::sync`] can leave the log corrupt.
     pub sync: SyncPolicy,
     /// The file system, which tests replace with a simulated disk.
     pub files: Arc<dyn FileSystem>,
@@ -317,7 +317,8 @@ impl KvStore {
     }
 
     /// Runs `change` unless an earlier one failed. After a failed write or fsync the content of the
-    /// disk is unknown, and a retried fsync can report success for pages that the kernel has dropped.
+    /// disk is unknown, and a retried fsync can report success for pages that the kernel has
+    /// dropped.
     fn poison_on_error(&mut self, change: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         if let Some(cause) = self.poisoned_by.clone() {
             return Err(storage::Error::Poisoned { cause }.into());

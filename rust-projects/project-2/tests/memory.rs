@@ -23,7 +23,9 @@ fn gigabyte_is_written_compacted_and_reopened_in_100_mb() {
     drop(store);
 
     let files = directory.path().read_dir().unwrap();
-    let disk_bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
+    let disk_bytes: u64 = files
+        .map(|file| file.unwrap().metadata().unwrap().len())
+        .sum();
     assert!(disk_bytes < 1100 << 20, "not compacted: {disk_bytes} bytes");
 
     let store = KvStore::open(directory.path()).unwrap();

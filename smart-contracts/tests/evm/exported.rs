@@ -115,7 +115,9 @@ fn deployed(
     abi: Abi,
     key: &VerifyingKey,
 ) -> impl FnMut(&[u8]) -> Result<Vec<u8>, CallError> + use<> {
-    let names: Vec<_> = (0..key.public()).map(|index| format!("x{index}")).collect();
+    let names: Vec<_> = (0..key.num_public())
+        .map(|index| format!("x{index}"))
+        .collect();
     let names: Vec<_> = names.iter().map(String::as_str).collect();
     let source = solidity::export_as(abi, key, Origin::Unknown, "V0", &names).unwrap();
     let code = &compile(compiler, &[source])[0];

@@ -47,7 +47,7 @@ pub(crate) fn check_key(summary: &[u8]) -> Result<String> {
     let (key, verifier) = checked(summary)?;
     let sizes = json!({
         "wires": key.wires(),
-        "publicSignals": verifier.key().public(),
+        "publicSignals": verifier.key().num_public(),
         "domainSize": key.domain_size(),
     });
     Ok(sizes.to_string())
@@ -86,7 +86,7 @@ pub(crate) fn finish(
     random: &mut ChaCha20Rng,
 ) -> Result<String> {
     let (key, verifier) = checked(summary)?;
-    let public = split::read_scalars(public, verifier.key().public())?;
+    let public = split::read_scalars(public, verifier.key().num_public())?;
     let Some(proof) = split::finish(&key, &verifier, sums, &public, random)? else {
         return Ok("null".to_owned());
     };

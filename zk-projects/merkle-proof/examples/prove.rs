@@ -1,7 +1,7 @@
 //! Ben sends a message as one of three members, without showing which one he is.
 
 use ark_std::rand::rngs::OsRng;
-use merkle_proof::signal::number_of;
+use merkle_proof::signal::hash_to_field;
 use merkle_proof::{Group, Identity, Membership};
 use proof::circuit::{constraints, witness};
 use proof::prove::Prover;
@@ -17,8 +17,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut group = Group::new(MemoryEngine::new());
     group.add(&[ann.leaf(), ben.leaf(), cy.leaf()])?;
 
-    let scope = number_of(b"budget");
-    let (public, private) = group.prepare_signal(&ben, scope, number_of(b"yes"))?;
+    let scope = hash_to_field(b"budget");
+    let (public, private) = group.prepare_signal(&ben, scope, hash_to_field(b"yes"))?;
 
     // The person who creates a key alone can forge proofs. A real key needs a ceremony.
     let r1cs = constraints::<Membership>(&public, &private)?;
@@ -34,7 +34,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // An attacker copies the proof, and changes the message.
     let mut forged = public;
-    forged.signal = number_of(b"no");
+    forged.signal = hash_to_field(b"no");
     let verdict = verifier.verify(&Membership::public_inputs(&forged), &proof);
     assert!(verdict.is_err());
     println!("Refused: the same proof with the message no.");

@@ -6,7 +6,7 @@ use gadgets::context::{self, Word, abi_encode_address, abi_encode_uint, keccak};
 
 /// Hashes a text to a field element: `keccak256(message) % r`. Use it for messages.
 #[must_use]
-pub fn number_of(message: &[u8]) -> Fr {
+pub fn hash_to_field(message: &[u8]) -> Fr {
     Fr::from_be_bytes_mod_order(&keccak(message))
 }
 

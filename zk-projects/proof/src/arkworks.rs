@@ -103,7 +103,7 @@ pub(crate) fn read_r1cs(system: &ConstraintSystemRef<Fr>) -> Result<R1cs, Synthe
 
     // `new_wires` maps arkworks' number of each wire to its new number. The constant and the public
     // inputs keep theirs.
-    let first_private = r1cs.public() + 1;
+    let first_private = r1cs.num_public() + 1;
     let mut new_wires: Vec<u32> = (0..r1cs.wires).collect();
     for (wire, index) in (first_private..).zip(&order) {
         new_wires[first_private as usize + index] = wire;

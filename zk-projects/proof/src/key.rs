@@ -35,7 +35,7 @@ pub struct VerifyingKey {
 impl VerifyingKey {
     /// Returns the number of public inputs.
     #[must_use]
-    pub fn public(&self) -> usize {
+    pub fn num_public(&self) -> usize {
         self.ic.len().saturating_sub(1)
     }
 }
@@ -135,8 +135,8 @@ pub struct ProvingKey {
 impl ProvingKey {
     /// Returns the number of public inputs.
     #[must_use]
-    pub fn public(&self) -> usize {
-        self.verifying.public()
+    pub fn num_public(&self) -> usize {
+        self.verifying.num_public()
     }
 
     /// Returns the number of the circuit's constraints: the rows of the matrix A without those that
@@ -149,7 +149,7 @@ impl ProvingKey {
             .coefficients
             .last()
             .map_or(0, |term| term.constraint as usize);
-        last_row.saturating_sub(self.public())
+        last_row.saturating_sub(self.num_public())
     }
 }
 

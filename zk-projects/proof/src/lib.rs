@@ -27,7 +27,7 @@
 //!     let inputs = read_inputs(br#"{"tag": 7, "price": 200, "amount": 255}"#)?;
 //!     let witness = calculator.witness(&inputs)?;
 //!     let proof = prover.prove(&witness, &mut OsRng)?;
-//!     let public = prover.public(&witness);
+//!     let public = prover.public_inputs(&witness);
 //!
 //!     // The verifier needs only the small verification key.
 //!     let key = json::read_verifying_key(&fs::read("verification_key.json")?)?;

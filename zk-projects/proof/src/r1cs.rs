@@ -144,7 +144,7 @@ impl R1cs {
 
     /// Returns the number of public values: outputs and inputs.
     #[must_use]
-    pub fn public(&self) -> u32 {
+    pub fn num_public(&self) -> u32 {
         self.public_outputs + self.public_inputs
     }
 

@@ -141,7 +141,7 @@ impl Verifier {
     /// The key must not be used, or is for a different number of public inputs.
     pub fn from_statement<S: Statement>(key: VerifyingKey) -> Result<Self, VerifierError> {
         let verifier = Self::new(key)?;
-        let found = verifier.key.public();
+        let found = verifier.key.num_public();
         let expected = S::PUBLIC_INPUTS.len();
         if found != expected {
             return Err(VerifierError::Inputs {
@@ -187,7 +187,7 @@ impl Verifier {
 
     fn check_inputs(&self, inputs: &[Fr]) -> Result<(), VerifyError> {
         let found = inputs.len();
-        let expected = self.key.public();
+        let expected = self.key.num_public();
         if found != expected {
             return Err(VerifyError::Inputs { found, expected });
         }

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use alloy_primitives::{Address, U256};
 use application::{CheckedKeyCache, Profile, milliseconds};
 use ark_bn254::Fr;
-use program::KeyDirectory;
 use proof::key::{Origin, VerifyingKey};
 use proof::prove::Backend;
 use proof::solidity;
@@ -13,6 +12,7 @@ use proof::verify::Proof;
 use serde_json::json;
 use smart_contracts::evm::{Block, Evm};
 use smart_contracts::verifier::creation_code;
+use zk_program::KeyDirectory;
 
 use crate::applications::{self, Entry};
 use crate::commands::CommandStatus;

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use circuit_audit::AuditError;
 use command_line::secrets;
-use program::{KeyDirectoryError, ProgramError};
 use proof::key::KeyError;
 use proof::prove::ProveError;
 use proof::setup::SetupError;
 use proof::solidity::ExportError;
 use proof::verify::{VerifierError, VerifyError};
 use ptau::ceremony::CeremonyError;
+use zk_program::{KeyDirectoryError, ProgramError};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use ark_bn254::Fr;
 use circom::{Calculator, Inputs, Limits, read_inputs};
 use command_line::files::{Access, replace};
-use program::KeyDirectory;
 use proof::files::zkey::KeyFile;
 use proof::files::{json, r1cs, wtns, zkey};
 use proof::key::{ProvingKey, VerifyingKey};
@@ -17,6 +16,7 @@ use proof::setup::verify::InvalidKey;
 use proof::verify::Proof;
 use ptau::Ptau;
 use zeroize::Zeroizing;
+use zk_program::KeyDirectory;
 
 use crate::error::CliError;
 use crate::paths;

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use command_line::files::{Access, replace};
 use command_line::secrets;
-use program::MappedFile;
 use tempfile::TempDir;
 use zeroize::Zeroizing;
+use zk_program::MappedFile;
 
 use crate::error::CliError;
 

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use ark_bn254::Fr;
 use circom::Calculator;
-use program::{Circuit, Program, WitnessError};
 use proof::files::wtns;
 use zeroize::Zeroizing;
+use zk_program::{Circuit, Program, WitnessError};
 
 use crate::error::CliError;
 use crate::formats::{Kind, read_calculator, read_labelled_r1cs, read_names};

@@ -4,11 +4,11 @@ use std::marker::PhantomData;
 
 use ark_std::rand::rngs::OsRng;
 use circuit_audit::AuditOptions;
-use program::{Circuit, Program, ProgramError, StatementProgram};
 use proof::circuit::R1csCircuit;
 use proof::input;
 use proof::statement::PublicInput;
 use zeroize::Zeroizing;
+use zk_program::{Circuit, Program, ProgramError, StatementProgram};
 
 use crate::error::CliError;
 

@@ -22,7 +22,7 @@ impl ConstraintSynthesizer<Fr> for Replay<'_> {
         let unknown = || Err(SynthesisError::AssignmentMissing);
         let mut wires = vec![Variable::One];
         for wire in 1..r1cs.wires {
-            wires.push(if wire <= r1cs.public() {
+            wires.push(if wire <= r1cs.num_public() {
                 system.new_input_variable(unknown)?
             } else {
                 system.new_witness_variable(unknown)?

@@ -68,7 +68,11 @@ fn measure_keyproof(circuit: Circuit, files: &Files, repeats: usize) -> Result<F
     let wires = files.wires()?;
 
     let prove = || Ok(prover.prove(&wires, &mut OsRng)?);
-    let verify = |proof: &_| Ok(prover.verifier().verify(prover.public(&wires), proof)?);
+    let verify = |proof: &_| {
+        Ok(prover
+            .verifier()
+            .verify(prover.public_inputs(&wires), proof)?)
+    };
     let mut figures = measure(repeats, prove, verify)?;
     figures.insert("load_s".into(), median(repeats, load)?);
 
@@ -83,7 +87,7 @@ fn measure_keyproof(circuit: Circuit, files: &Files, repeats: usize) -> Result<F
 fn measure_arkworks(circuit: Circuit, files: &Files, repeats: usize) -> Result<Figures> {
     let key = files.key()?;
     let wires = files.wires()?;
-    let public = &wires[1..=key.public()];
+    let public = &wires[1..=key.num_public()];
     let verifier = Verifier::new(key.verifying.clone())?;
     let key = ArkworksKey::new(key);
 
@@ -101,7 +105,10 @@ fn measure_arkworks(circuit: Circuit, files: &Files, repeats: usize) -> Result<F
 fn arkworks_command(files: &Files) -> Result<Figures> {
     let key = files.key()?;
     let wires = files.wires()?;
-    fs::write("public.json", json::write_public(&wires[1..=key.public()]))?;
+    fs::write(
+        "public.json",
+        json::write_public(&wires[1..=key.num_public()]),
+    )?;
 
     let r = Fr::rand(&mut OsRng);
     let s = Fr::rand(&mut OsRng);

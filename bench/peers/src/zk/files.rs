@@ -71,7 +71,10 @@ pub(super) fn prepare(circuit: Circuit, dir: &Path) -> Result<Figures> {
     zkey::write(&key, &mut BufWriter::new(fs::File::create(&files.zkey)?))?;
     wtns::write(&wires, BufWriter::new(fs::File::create(&files.wtns)?))?;
     fs::write(&files.vkey, json::write_verifying_key(&key.verifying)?)?;
-    fs::write(&files.public, json::write_public(&wires[1..=key.public()]))?;
+    fs::write(
+        &files.public,
+        json::write_public(&wires[1..=key.num_public()]),
+    )?;
 
     Ok(figures([
         ("constraints", r1cs.constraints() as f64),

@@ -8,7 +8,7 @@ use commands::rdb::Value;
 use commands::{Database, Pair};
 use serde::Serialize;
 
-use super::place::{MARKER_KEY, OpenPlace};
+use super::endpoint::{MARKER_KEY, OpenEndpoint};
 use crate::failure::Failure;
 use crate::progress::Progress;
 
@@ -50,7 +50,7 @@ pub(super) struct Range {
 
 impl Inventory {
     /// Reads the keys of `source` that match `pattern`.
-    pub(super) fn read(source: &mut OpenPlace, pattern: &[u8]) -> Result<Self, Failure> {
+    pub(super) fn read(source: &mut OpenEndpoint, pattern: &[u8]) -> Result<Self, Failure> {
         let mut keys = BTreeMap::new();
         source.read_source(
             pattern,
@@ -74,7 +74,7 @@ impl Inventory {
     }
 
     /// Reads all of `target`, and records which keys it has.
-    pub(super) fn look_up_in(&mut self, target: &mut OpenPlace) -> Result<(), Failure> {
+    pub(super) fn look_up_in(&mut self, target: &mut OpenEndpoint) -> Result<(), Failure> {
         for summary in self.keys.values_mut() {
             summary.is_in_target = false;
         }

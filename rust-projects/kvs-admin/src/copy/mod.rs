@@ -8,12 +8,12 @@
 //! Two kinds of copies are neither marked as unfinished nor compared, because clients may write
 //! meanwhile: one with `--replace`, and an export to JSON lines.
 
+mod endpoint;
 mod inventory;
 mod json;
 mod json_file;
 mod pages;
 mod parts;
-mod place;
 mod reply;
 mod server;
 
@@ -30,15 +30,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 use crate::progress::Progress;
+use endpoint::{ALL_KEYS, Endpoint, MARKER_KEY, OpenEndpoint};
 use inventory::{CLOCK_TOLERANCE, Inventory, Range};
 use json_file::{FAILURE_LINE, STANDARD_STREAM};
 use parts::{PART_WEIGHT, Request, parts};
-use place::{ALL_KEYS, MARKER_KEY, OpenPlace, Place};
 
-const SAME_PLACE: &str = "--from and --to are the same place: choose another target";
+const SAME_ENDPOINT: &str = "--from and --to are the same endpoint: choose another target";
 
 const HELP: &str = "\
-Places:
+Endpoints:
   DIR                         data directory of the engine kvs; for others, start the server
   redis://HOST:PORT           running kvs-server, kvs-node, Redis or Valkey
   rediss://HOST:PORT          the same with TLS; needs --tls-ca
@@ -60,12 +60,12 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
-    /// Place to read
-    #[arg(long, value_name = "PLACE")]
-    from: Place,
-    /// Place to write; must have no keys, unless you pass --replace
-    #[arg(long, value_name = "PLACE")]
-    to: Place,
+    /// Endpoint to read
+    #[arg(long, value_name = "ENDPOINT")]
+    from: Endpoint,
+    /// Endpoint to write; must have no keys, unless you pass --replace
+    #[arg(long, value_name = "ENDPOINT")]
+    to: Endpoint,
     /// Accept a target that has keys, and overwrite those that the source has too. A file is
     /// replaced as a whole
     #[arg(long)]
@@ -90,20 +90,20 @@ pub(crate) struct Options {
 impl Options {
     /// Checks the combination of the options. Returns a message if it is invalid.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
-        if matches!(self.to, Place::Rdb(_)) {
+        if matches!(self.to, Endpoint::Rdb(_)) {
             return Err(
                 "a target file must end with .jsonl; to get an RDB file, copy to a running Redis, and send it SAVE",
             );
         }
         if self.from.identity() == self.to.identity() && !self.writes_to_stdout() {
-            return Err(SAME_PLACE);
+            return Err(SAME_ENDPOINT);
         }
 
-        let uses_tls =
-            matches!(self.from, Place::TlsServer(_)) || matches!(self.to, Place::TlsServer(_));
+        let uses_tls = matches!(self.from, Endpoint::TlsServer(_))
+            || matches!(self.to, Endpoint::TlsServer(_));
         if uses_tls != self.credentials.tls_ca.is_some() {
             return Err(
-                "pass --tls-ca (or KVS_ADMIN_TLS_CA) and a rediss:// place together, or neither",
+                "pass --tls-ca (or KVS_ADMIN_TLS_CA) and a rediss:// endpoint together, or neither",
             );
         }
         Ok(())
@@ -111,7 +111,7 @@ impl Options {
 
     /// Returns true if the target is standard output.
     pub(crate) fn writes_to_stdout(&self) -> bool {
-        matches!(&self.to, Place::Json(path) if path == STANDARD_STREAM)
+        matches!(&self.to, Endpoint::Json(path) if path == STANDARD_STREAM)
     }
 
     fn pattern(&self) -> &[u8] {
@@ -120,10 +120,10 @@ impl Options {
             .map_or(ALL_KEYS, |pattern| pattern.as_encoded_bytes())
     }
 
-    fn open_target(&self) -> Result<OpenPlace, Failure> {
+    fn open_target(&self) -> Result<OpenEndpoint, Failure> {
         // The password of a source with TLS must not cross the network without it.
         let shared = match (&self.from, &self.to) {
-            (Place::TlsServer(_), Place::Server(_)) => Credentials::default(),
+            (Endpoint::TlsServer(_), Endpoint::Server(_)) => Credentials::default(),
             _ => self.credentials.clone(),
         };
         let credentials = Credentials {
@@ -131,7 +131,7 @@ impl Options {
             password_file: self.to_password_file.clone().or(shared.password_file),
             ..shared
         };
-        OpenPlace::target(&self.to, &credentials)
+        OpenEndpoint::target(&self.to, &credentials)
     }
 }
 
@@ -191,7 +191,7 @@ impl fmt::Display for Report {
 /// Runs the command. `options` must have passed [`Options::check`].
 pub(crate) fn run(options: &Options) -> Result<Report, Failure> {
     match &options.to {
-        Place::Json(path) => export(options, path),
+        Endpoint::Json(path) => export(options, path),
         _ => copy_to_store(options),
     }
 }
@@ -205,7 +205,7 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
         )));
     }
 
-    let mut source = OpenPlace::source(&options.from, &options.credentials)?;
+    let mut source = OpenEndpoint::source(&options.from, &options.credentials)?;
     let mut report = Report {
         at: source.freeze(options.at)?,
         ..Report::default()
@@ -247,7 +247,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
 
     let from = options.from.identity();
     let pattern = options.pattern();
-    let mut source = OpenPlace::source(&options.from, &options.credentials)?;
+    let mut source = OpenEndpoint::source(&options.from, &options.credentials)?;
 
     // A new directory is created only after all checks.
     let mut target = None;
@@ -274,7 +274,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     let mut target = target.map_or_else(|| options.open_target(), Ok)?;
     if options.replace && source.is_alias_of(&mut target)? {
         source.close()?;
-        return Err(Failure::Copy(SAME_PLACE.into()));
+        return Err(Failure::Copy(SAME_ENDPOINT.into()));
     }
 
     target.upgrade()?;
@@ -308,7 +308,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     Ok(report)
 }
 
-fn no_keys(source: &Place) -> Failure {
+fn no_keys(source: &Endpoint) -> Failure {
     Failure::Copy(format!(
         "{source} has no keys to copy: check --from, --match and --at"
     ))
@@ -316,7 +316,7 @@ fn no_keys(source: &Place) -> Failure {
 
 /// Fails if the copy must not write to `target`. Returns the marker if the copy continues an
 /// unfinished one.
-fn check_target(target: &mut OpenPlace, options: &Options) -> Result<Option<Marker>, Failure> {
+fn check_target(target: &mut OpenEndpoint, options: &Options) -> Result<Option<Marker>, Failure> {
     let to = &options.to;
     let replies = target.execute(&[vec!["GET".into(), MARKER_KEY.into()]])?;
     if let [Reply::Bulk(text)] = &replies[..]
@@ -345,13 +345,13 @@ fn check_target(target: &mut OpenPlace, options: &Options) -> Result<Option<Mark
 
 /// Fails unless `target` has exactly the matching keys of `source`. Returns their checksums.
 fn compare(
-    source: &mut OpenPlace,
-    target: &mut OpenPlace,
+    source: &mut OpenEndpoint,
+    target: &mut OpenEndpoint,
     mut inventory: Inventory,
     pattern: &[u8],
 ) -> Result<Vec<Range>, Failure> {
     // Only a server can have changed since `inventory` was read.
-    if matches!(source, OpenPlace::Server(_)) {
+    if matches!(source, OpenEndpoint::Server(_)) {
         drop(inventory);
         inventory = Inventory::read(source, pattern)?;
     }
@@ -362,10 +362,13 @@ fn compare(
 
 /// Fails if the clocks differ, because keys would expire at the wrong time or at once. `target` is
 /// `None` for a new directory.
-fn check_clocks(source: &mut OpenPlace, target: Option<&mut OpenPlace>) -> Result<(), Failure> {
+fn check_clocks(
+    source: &mut OpenEndpoint,
+    target: Option<&mut OpenEndpoint>,
+) -> Result<(), Failure> {
     // The source is asked twice, so that a slow reply does not look like a difference.
     let before = source.now_ms()?;
-    let target_ms = target.map_or_else(|| Ok(place::wall_ms()), OpenPlace::now_ms)?;
+    let target_ms = target.map_or_else(|| Ok(endpoint::wall_ms()), OpenEndpoint::now_ms)?;
     let after = source.now_ms()?;
 
     let difference = Duration::from_millis(
@@ -384,7 +387,7 @@ fn check_clocks(source: &mut OpenPlace, target: Option<&mut OpenPlace>) -> Resul
 
 /// Loads the `libraries` that the target does not have yet. The target refuses one whose name it
 /// uses for other code.
-fn load_missing(libraries: &[Bytes], target: &mut OpenPlace) -> Result<(), Failure> {
+fn load_missing(libraries: &[Bytes], target: &mut OpenEndpoint) -> Result<(), Failure> {
     if libraries.is_empty() {
         return Ok(());
     }
@@ -398,8 +401,8 @@ fn load_missing(libraries: &[Bytes], target: &mut OpenPlace) -> Result<(), Failu
 
 /// Writes the keys that the target does not have yet.
 fn write_missing(
-    source: &mut OpenPlace,
-    target: &mut OpenPlace,
+    source: &mut OpenEndpoint,
+    target: &mut OpenEndpoint,
     inventory: &Inventory,
     pattern: &[u8],
 ) -> Result<(), Failure> {
@@ -432,7 +435,7 @@ struct Batch {
 
 impl Batch {
     /// Adds the requests for `pair`. Writes the batch whenever it is full.
-    fn add(&mut self, pair: &Pair, target: &mut OpenPlace) -> Result<(), Failure> {
+    fn add(&mut self, pair: &Pair, target: &mut OpenEndpoint) -> Result<(), Failure> {
         for (index, part) in parts(pair).into_iter().enumerate() {
             // A further part may be sent only after the previous one has succeeded.
             if index > 0 || self.weight + part.weight > PART_WEIGHT {
@@ -450,7 +453,7 @@ impl Batch {
         Ok(())
     }
 
-    fn write(&mut self, target: &mut OpenPlace) -> Result<(), Failure> {
+    fn write(&mut self, target: &mut OpenEndpoint) -> Result<(), Failure> {
         match &std::mem::take(self).requests[..] {
             [] => Ok(()),
             requests => target.execute(requests).map(drop),

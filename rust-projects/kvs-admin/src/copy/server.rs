@@ -278,11 +278,11 @@ pub(super) fn require_success(request: &[Bytes], reply: &Reply) -> Result<(), Fa
     Ok(())
 }
 
-/// Returns the database with this number, in which `place` has keys.
-pub(super) fn database(number: u64, place: &dyn Display) -> Result<Database, Failure> {
+/// Returns the database with this number, in which `endpoint` has keys.
+pub(super) fn database(number: u64, endpoint: &dyn Display) -> Result<Database, Failure> {
     u8::try_from(number).ok().and_then(Database::new).ok_or_else(|| {
         Failure::Copy(format!(
-            "{place} has keys in database {number}, but keyproof has only the databases 0 to 15: move them with SWAPDB"
+            "{endpoint} has keys in database {number}, but keyproof has only the databases 0 to 15: move them with SWAPDB"
         ))
     })
 }

@@ -151,7 +151,7 @@ fn replace_tells_another_server_from_another_address() {
             .unwrap()
     };
 
-    assert_refused(&copy_to(&source), "the same place");
+    assert_refused(&copy_to(&source), "the same endpoint");
     assert_code(&copy_to(&other), 0);
 
     for node in [&source, &other] {

@@ -1,5 +1,5 @@
 //! Runs the commands of README.md and docs/tour.md in blocks marked `console tour`, and compares
-//! their output. Also checks that the tests named in docs/security.md exist.
+//! their output. Also checks that the tests named in docs/bug-classes.md exist.
 //!
 //! The tests use the programs of this build, an empty directory and a free port.
 
@@ -11,7 +11,7 @@ use crate::harness::SERVER;
 
 const README: &str = include_str!("../../../../README.md");
 const TOUR: &str = include_str!("../../../../docs/tour.md");
-const SECURITY: &str = include_str!("../../../../docs/security.md");
+const SECURITY: &str = include_str!("../../../../docs/bug-classes.md");
 
 /// The marker of the code blocks whose commands are run.
 const MARKER: &str = "console tour";
@@ -85,7 +85,7 @@ fn tests_named_in_the_security_page_exist() {
         let plain = format!("fn {start}{end}");
         assert!(
             all.contains(&plain) || all.contains(&generic),
-            "docs/security.md names the test {name}, which is not there"
+            "docs/bug-classes.md names the test {name}, which is not there"
         );
         count += 1;
     }

@@ -56,7 +56,7 @@ pub(crate) enum NodeRequest {
     /// The reads of a Redis client.
     Read(Consistency, Vec<executor::Request>, ResponseSender),
     /// Asks whether this node leads. If it does, the response contains the applied state.
-    Lead(ResponseSender),
+    ConfirmLeadership(ResponseSender),
     /// Changes that were computed from the applied state of this node.
     Changes(Changes, ResponseSender),
     /// A script or a long read has ended on another thread.
@@ -99,7 +99,9 @@ impl NodeRequest {
     /// Returns true for a question whose sender no longer waits for the answer.
     fn is_cancelled(&self) -> bool {
         match self {
-            Self::Read(.., responder) | Self::Lead(responder) => responder.answer.is_closed(),
+            Self::Read(.., responder) | Self::ConfirmLeadership(responder) => {
+                responder.answer.is_closed()
+            }
             Self::Status(answer) => answer.is_closed(),
             Self::Report(answer) => answer.is_closed(),
             Self::Claim(_, answer) => answer.is_closed(),
@@ -112,7 +114,7 @@ impl NodeRequest {
     fn refuse(self) {
         if let Self::Write(_, responder)
         | Self::Read(.., responder)
-        | Self::Lead(responder)
+        | Self::ConfirmLeadership(responder)
         | Self::Changes(_, responder) = self
         {
             responder.send(Answer::NoLeader);
@@ -473,7 +475,7 @@ impl NodeHandle {
                 | NodeRequest::Read(..)
                 | NodeRequest::Status(_)
                 | NodeRequest::Claim(..)
-                | NodeRequest::Lead(_)
+                | NodeRequest::ConfirmLeadership(_)
                 | NodeRequest::Changes(..)
         );
 
@@ -576,7 +578,7 @@ impl NodeHandle {
 
     /// Asks whether this node leads. If it does, the answer contains the applied state.
     pub(crate) async fn lead(&self) -> Answer {
-        self.answer(None, NodeRequest::Lead).await
+        self.answer(None, NodeRequest::ConfirmLeadership).await
     }
 
     /// Sends an empty read, which the metrics do not count. It has replies once this node has

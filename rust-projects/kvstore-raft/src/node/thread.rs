@@ -301,9 +301,9 @@ impl Node {
                 NodeRequest::Read(kind, requests, answer) => {
                     reads.extend(self.read(kind, requests, answer)?);
                 }
-                NodeRequest::Lead(answer) => {
+                NodeRequest::ConfirmLeadership(answer) => {
                     let client = self.client(answer, None);
-                    self.step(Event::Lead(client))?;
+                    self.step(Event::ConfirmLeadership(client))?;
                 }
                 NodeRequest::Changes(changes, answer) => {
                     let client = self.client(answer, Some(Instant::now()));

@@ -1,4 +1,5 @@
-//! Fault injection on a simulated disk: power cuts, killed processes, failed operations and bit rot.
+//! Fault injection on a simulated disk: power cuts, killed processes, failed operations and bit
+//! rot.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -85,7 +86,10 @@ fn assert_survives_power_cut(disk: &FaultFs, allowed: &[Model]) {
     let random = (0..4).map(|seed| CrashMode::Random(seed + disk.operations()));
     for mode in random.chain([CrashMode::LoseAll, CrashMode::KeepAll]) {
         let disk = disk.crash_torn(mode, Tearing::Byte);
-        assert!(allowed.contains(&content(&open(&disk).unwrap())), "{mode:?}");
+        assert!(
+            allowed.contains(&content(&open(&disk).unwrap())),
+            "{mode:?}"
+        );
 
         let [written, _] = run_workload(&disk, 99, 2);
         assert_eq!(content(&open(&disk.crash(mode)).unwrap()), written);
@@ -102,10 +106,10 @@ fn power_cut_at_every_operation_loses_no_acknowledged_write() {
 
 /// Restarts the process with the power still on. What it then reads must survive a power cut.
 fn assert_restart_is_durable(disk: &FaultFs, allowed: &[Model]) {
-        let disk = disk.fork();
-        let recovered = content(&open(&disk).unwrap());
-        assert!(allowed.contains(&recovered));
-        assert_survives_power_cut(&disk, &[recovered]);
+    let disk = disk.fork();
+    let recovered = content(&open(&disk).unwrap());
+    assert!(allowed.contains(&recovered));
+    assert_survives_power_cut(&disk, &[recovered]);
 }
 
 #[test]

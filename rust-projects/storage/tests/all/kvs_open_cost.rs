@@ -1,4 +1,4 @@
-//! Limits for the cost of opening: bytes read and memory used (S7 in `docs/security.md`). The
+//! Limits for the cost of opening: bytes read and memory used (S7 in `docs/bug-classes.md`). The
 //! duration is measured in benchmarks, not tested.
 
 use std::path::Path;

@@ -266,7 +266,7 @@ impl Cluster {
 
     /// Asks a server whether it is the leader.
     pub(crate) fn lead(&mut self, id: NodeId) -> Stepped<Client> {
-        self.ask(id, Event::Lead)
+        self.ask(id, Event::ConfirmLeadership)
     }
 
     /// Sends a server changes that a client has computed from the server's state.

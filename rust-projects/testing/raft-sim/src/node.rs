@@ -151,7 +151,7 @@ pub(crate) fn kind(event: &Event) -> u64 {
         Event::Stop => 12,
         Event::Removed => 13,
         Event::Changes(changes) => 14 | (changes.len() as u64) << 8,
-        Event::Lead(client) => 15 | client << 8,
+        Event::ConfirmLeadership(client) => 15 | client << 8,
         Event::Space(space) => 20 | space.available << 8,
     }
 }

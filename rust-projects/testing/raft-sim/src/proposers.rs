@@ -10,7 +10,7 @@ use std::sync::Weak;
 
 use raft::{NodeId, Role, Term, Time};
 use redis_replica::Answer;
-use replica::{Changes, Client, Lead, StateEngine};
+use replica::{Changes, Client, ConfirmedLeader, StateEngine};
 use simulation::Random;
 use storage::{Batch, Reader};
 
@@ -121,12 +121,12 @@ impl TransactionClients {
     /// Returns the state of a server that believes that it is the leader, without asking a majority
     /// again. Returns `None` unless a majority has confirmed the server as the leader earlier
     /// in this term.
-    fn presumed_lead(&self, node: NodeId, cluster: &Cluster) -> Option<Lead> {
+    fn presumed_lead(&self, node: NodeId, cluster: &Cluster) -> Option<ConfirmedLeader> {
         let (term, engine) = self.confirmed.get(&node)?;
         let core = cluster.replica(node)?.core();
         let leads = core.role() == Role::Leader && core.hard_state().term == *term;
         let engine = engine.upgrade()?;
-        leads.then_some(Lead {
+        leads.then_some(ConfirmedLeader {
             term: *term,
             engine,
         })
@@ -135,7 +135,7 @@ impl TransactionClients {
     fn propose(
         &mut self,
         node: NodeId,
-        lead: &Lead,
+        lead: &ConfirmedLeader,
         at_least: i64,
         cluster: &mut Cluster,
     ) -> Stepped {

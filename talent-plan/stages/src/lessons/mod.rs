@@ -65,7 +65,11 @@ impl Lesson {
     /// Returns false if a learner who writes in `language` skips this lesson, because it uses the
     /// earlier programs as Rust crates.
     pub fn allows(&self, language: &str) -> bool {
-        language == "rust" || !matches!(self.name, "library" | "bitcask" | "cluster" | "transactions")
+        language == "rust"
+            || !matches!(
+                self.name,
+                "library" | "bitcask" | "cluster" | "transactions"
+            )
     }
 
     /// Returns the stage with this name. The error lists all names.

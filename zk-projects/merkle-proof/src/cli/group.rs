@@ -20,7 +20,7 @@ use smart_contracts::words::{number, proof_argument, word};
 use storage::kvs::LogEngine;
 
 use super::list::{HEADER, List};
-use crate::signal::{number_of, scope_of};
+use crate::signal::{hash_to_field, scope_of};
 use crate::statement::TREE;
 use crate::{Group, GroupError, Identity, Membership, Public, PublicMembership};
 
@@ -169,7 +169,7 @@ impl<'p> GroupContract<'p> {
         let topic = keccak(topic.as_bytes());
         let chain = self.profile.latest()?;
         let scope = scope_of(chain.chain_id(), self.contract.address.into_array(), topic);
-        let signal = number_of(message.as_bytes());
+        let signal = hash_to_field(message.as_bytes());
         let prepared = self.group.prepare_signal(member, scope, signal);
         let (public, private) = prepared.map_err(advice_for_member)?;
 
@@ -260,7 +260,7 @@ impl<'p> GroupContract<'p> {
     pub(super) fn prove_value(&self, value: Fr, message: &str) -> Result<Report> {
         let prepared = self
             .group
-            .prepare_value_proof(value, number_of(message.as_bytes()));
+            .prepare_value_proof(value, hash_to_field(message.as_bytes()));
         let (public, private) = prepared.map_err(advice_for_member)?;
 
         let loaded = self.profile.load_prover::<PublicMembership>()?;

@@ -7,7 +7,7 @@ use smart_contracts::abi::Membership::{RootChanged, signalCall};
 use smart_contracts::words::number;
 
 use super::group::{NAME, Parameters};
-use crate::signal::{number_of, scope_of};
+use crate::signal::{hash_to_field, scope_of};
 use crate::{Membership, Public};
 
 /// Returns a relayer's offer for the profile's group.
@@ -27,7 +27,7 @@ pub fn offer(profile: &Profile) -> Result<Offer> {
             root: number(call.provedRoot),
             nullifier: number(call.nullifier),
             scope: scope_of(chain_id, contract.address.into_array(), call.topic.0),
-            signal: number_of(&call.message),
+            signal: hash_to_field(&call.message),
         };
         require_proof::<Membership>(&verifier, &call.proof, &public)?;
 

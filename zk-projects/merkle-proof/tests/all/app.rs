@@ -3,7 +3,7 @@
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
-use merkle_proof::signal::{number_of, scope_of};
+use merkle_proof::signal::{hash_to_field, scope_of};
 use merkle_proof::{Group, GroupError, Identity, Membership, PublicMembership};
 use proof::field_text::parse_lines;
 use proof::statement::Statement;
@@ -29,8 +29,8 @@ fn reopened_group_prepares_a_valid_signal() {
 
     let mut group = Group::at_root(open(), root);
     let restored: Identity = member(2).to_text().parse().unwrap();
-    let scope = number_of(b"lunch");
-    let signal = number_of(b"soup");
+    let scope = hash_to_field(b"lunch");
+    let signal = hash_to_field(b"soup");
     let (public, private) = group.prepare_signal(&restored, scope, signal).unwrap();
     assert_eq!(Membership::check(&public, &private), Ok(()));
 
@@ -197,7 +197,7 @@ fn error_says_which_line_of_a_leaf_file_is_invalid() {
 }
 
 /// The scope, and so a member's nullifier, is different for another contract or another chain (bug
-/// Z6 in docs/security.md).
+/// Z6 in docs/bug-classes.md).
 #[test]
 fn nullifier_scope_depends_on_topic_contract_and_chain() {
     let scope = scope_of(1, [1; 20], [2; 32]);

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
-use merkle_proof::signal::{number_of, scope_of};
+use merkle_proof::signal::{hash_to_field, scope_of};
 use merkle_proof::{Group, Identity, Membership};
 use smart_contracts::abi::Membership::{
     AlreadySignalled, Signalled, UnknownRoot, setRootCall, signalCall,
@@ -51,7 +51,7 @@ impl Scene {
     /// Creates the contract call that sends a member's message.
     fn signal(&self, member: usize, topic: B256, message: &'static str) -> signalCall {
         let scope = scope_of(CHAIN_ID, self.contract.into_array(), topic.0);
-        let signal = number_of(message.as_bytes());
+        let signal = hash_to_field(message.as_bytes());
         let (public, private) = self
             .group
             .prepare_signal(&self.members[member], scope, signal)

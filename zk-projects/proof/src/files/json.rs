@@ -299,7 +299,7 @@ pub fn write_verifying_key(key: &VerifyingKey) -> Result<String, KeyError> {
     Ok(write_document(&KeyDocument {
         protocol: Some(Protocol::Groth16),
         curve: Some(Curve::Bn254),
-        public: Some(key.public()),
+        public: Some(key.num_public()),
         vk_alpha_1: Json(key.alpha_g1),
         vk_beta_2: Json(key.beta_g2),
         vk_gamma_2: Json(key.gamma_g2),

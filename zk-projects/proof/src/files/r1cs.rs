@@ -85,7 +85,7 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
     let header = read_header(sections.section(HEADER)?)?;
     let mut r1cs = header.r1cs;
     let labels = read_labels(sections.section(LABELS)?, &r1cs, header.labels)?;
-    r1cs.private_inputs = labels.private_wires(r1cs.public());
+    r1cs.private_inputs = labels.private_wires(r1cs.num_public());
 
     let mut cursor = sections.section(CONSTRAINTS)?;
     cursor.expect_at_least(header.constraints, EMPTY_CONSTRAINT_BYTES, "constraints")?;

@@ -149,8 +149,8 @@ impl<'a> KeyFile<'a> {
 
     /// Returns the number of public inputs.
     #[must_use]
-    pub fn public(&self) -> usize {
-        self.header.verifying.public()
+    pub fn num_public(&self) -> usize {
+        self.header.verifying.num_public()
     }
 
     /// Returns the number of contributions in the key's ceremony.
@@ -311,9 +311,9 @@ impl<'a> KeyFile<'a> {
 
     fn split_coefficients(&self) -> Result<SplitCoefficients<'a>, ReadError> {
         let mut rest = self.lists.coefficients.clone();
-        let of_circuit = rest.take(rest.count().saturating_sub(self.public() + 1));
+        let of_circuit = rest.take(rest.count().saturating_sub(self.num_public() + 1));
         let added = rest.read(|cursor| self.header.read_coefficient(cursor))?;
-        let public_rows = PublicRows::new(&added, self.public()).map_err(KeyError::Shape)?;
+        let public_rows = PublicRows::new(&added, self.num_public()).map_err(KeyError::Shape)?;
         Ok(SplitCoefficients {
             of_circuit,
             added,
@@ -625,7 +625,7 @@ fn header(key: &ProvingKey) -> Vec<u8> {
     write_modulus::<Fq>(&mut out);
     write_modulus::<Fr>(&mut out);
 
-    let public = u32::try_from(key.public()).expect("fewer public inputs than wires");
+    let public = u32::try_from(key.num_public()).expect("fewer public inputs than wires");
     for number in [key.wires, public, key.domain_size] {
         out.extend(number.to_le_bytes());
     }

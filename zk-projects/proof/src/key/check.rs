@@ -228,7 +228,7 @@ impl ProvingKey {
     }
 
     /// Checks that the points of all wires in G2 are in the subgroup of prime order. This takes
-    /// about as long as computing a proof's point in G2, so the crate `program` caches the
+    /// about as long as computing a proof's point in G2, so the crate `zk-program` caches the
     /// result. In G1 every point of the curve is in the subgroup.
     ///
     /// # Errors
@@ -240,7 +240,7 @@ impl ProvingKey {
 
     fn check_shape(&self) -> Result<(), ShapeError> {
         let wires = self.wires as usize;
-        let public = self.public();
+        let public = self.num_public();
         if !self.domain_size.is_power_of_two() || self.domain_size > 1 << super::MAX_DOMAIN_LOG2 {
             return Err(ShapeError::Domain(self.domain_size));
         }

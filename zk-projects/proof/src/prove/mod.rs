@@ -184,8 +184,8 @@ impl Prover {
     ///
     /// If the witness has fewer wires than the key has public inputs.
     #[must_use]
-    pub fn public<'a>(&self, wires: &'a [Fr]) -> &'a [Fr] {
-        &wires[1..=self.key.public()]
+    pub fn public_inputs<'a>(&self, wires: &'a [Fr]) -> &'a [Fr] {
+        &wires[1..=self.key.num_public()]
     }
 
     /// Creates a proof from the values of all wires, on all cores, and verifies the proof.
@@ -210,7 +210,7 @@ impl Prover {
         wires: &[Fr],
         random: &mut dyn CryptoRngCore,
     ) -> Result<Proof, ProveError> {
-        if r1cs.wires != self.key.wires || r1cs.public() as usize != self.key.public() {
+        if r1cs.wires != self.key.wires || r1cs.num_public() as usize != self.key.num_public() {
             return Err(ProveError::ForeignConstraints);
         }
         let proof = self.prove(wires, random);
@@ -263,7 +263,7 @@ fn checked_proof(
     }
 
     let proof = compute(&secret(random), &secret(random))?;
-    let public = &wires[1..=verifier.key().public()];
+    let public = &wires[1..=verifier.key().num_public()];
     verifier
         .verify(public, &proof)
         .map_err(ProveError::Rejected)?;
@@ -293,7 +293,7 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
 
     let compute_c0 = || {
         let quotient = quotient(key.coefficients, key.domain_size, wires)?;
-        let private = &wires[verifying.public() + 1..];
+        let private = &wires[verifying.num_public() + 1..];
         unblinded_c(key.h_g1, quotient, key.l_g1, private)
     };
 

@@ -23,7 +23,7 @@ impl R1cs {
         let mut hasher = Sha256::new();
         hasher.update(TAG);
         hasher.update(self.wires.to_le_bytes());
-        hasher.update(self.public().to_le_bytes());
+        hasher.update(self.num_public().to_le_bytes());
         hasher.update((self.constraints() as u64).to_le_bytes());
 
         let mut bytes = Vec::new();

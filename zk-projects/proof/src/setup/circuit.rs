@@ -67,7 +67,7 @@ use ptau::{List, Ptau};
 ///
 /// [`SetupError::TooLarge`], [`SetupError::Wires`].
 pub fn domain_log2(r1cs: &R1cs) -> Result<u32, SetupError> {
-    let public = r1cs.public() as usize;
+    let public = r1cs.num_public() as usize;
     let terms = [&r1cs.a, &r1cs.b, &r1cs.c]
         .into_iter()
         .flat_map(Matrix::rows)
@@ -115,7 +115,7 @@ pub fn check_powers(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<u32, SetupError> {
 }
 
 /// Returns the key of a circuit before any contribution, from prepared powers of tau. Never use
-/// this key for proofs: anyone can forge them (bug class Z1 in `docs/security.md`).
+/// this key for proofs: anyone can forge them (bug class Z1 in `docs/bug-classes.md`).
 ///
 /// # Errors
 ///
@@ -163,7 +163,7 @@ fn vanishing_points(ptau: &Ptau<'_>, domain: usize) -> Result<Vec<G1Affine>, Set
 }
 
 /// Returns the key before any contribution: gamma and delta are the generators. Never use this key
-/// for proofs: anyone can forge them (bug class Z1 in `docs/security.md`).
+/// for proofs: anyone can forge them (bug class Z1 in `docs/bug-classes.md`).
 ///
 /// # Errors
 ///
@@ -186,7 +186,7 @@ where
 
     let [a, b, c] = columns(r1cs);
     let wires = r1cs.wires as usize;
-    let inputs = r1cs.public() as usize + 1;
+    let inputs = r1cs.num_public() as usize + 1;
 
     // K = beta A + alpha B + C, which is divided by delta for private wires.
     let k_g1: Vec<G1Affine> = sums(wires, |wire| {
@@ -296,7 +296,7 @@ impl Columns {
 /// constant 1 and the public inputs.
 fn columns(r1cs: &R1cs) -> [Columns; 3] {
     let wires = r1cs.wires as usize;
-    let added: Vec<Term> = (0..=r1cs.public())
+    let added: Vec<Term> = (0..=r1cs.num_public())
         .map(|wire| Term {
             wire,
             coefficient: Fr::one(),
@@ -312,7 +312,8 @@ fn columns(r1cs: &R1cs) -> [Columns; 3] {
 /// Returns the coefficients of the matrices A and B in the order of a key: row after row, A's terms
 /// before B's, then the rows that the setup adds to A.
 pub(crate) fn coefficients(r1cs: &R1cs) -> Vec<Coefficient> {
-    let mut all = Vec::with_capacity(r1cs.a.terms() + r1cs.b.terms() + r1cs.public() as usize + 1);
+    let mut all =
+        Vec::with_capacity(r1cs.a.terms() + r1cs.b.terms() + r1cs.num_public() as usize + 1);
     for (constraint, (a, b)) in (0..).zip(r1cs.a.rows().zip(r1cs.b.rows())) {
         for (matrix, row) in [(MatrixName::A, a), (MatrixName::B, b)] {
             all.extend(row.iter().map(|term| Coefficient {
@@ -325,7 +326,7 @@ pub(crate) fn coefficients(r1cs: &R1cs) -> Vec<Coefficient> {
     }
 
     let rows = u32::try_from(r1cs.constraints()).expect("at most 2^27 rows");
-    all.extend((0..=r1cs.public()).map(|wire| Coefficient {
+    all.extend((0..=r1cs.num_public()).map(|wire| Coefficient {
         matrix: MatrixName::A,
         constraint: rows + wire,
         wire,

@@ -180,7 +180,7 @@ pub fn export_as(
     contract: &str,
     inputs: &[&str],
 ) -> Result<String, ExportError> {
-    let count = key.public();
+    let count = key.num_public();
     if inputs.len() != count {
         return Err(ExportError::Names {
             names: inputs.len(),

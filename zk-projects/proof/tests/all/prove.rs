@@ -35,7 +35,7 @@ fn long_key() -> (ProvingKey, Vec<Fr>) {
     }
     let mut key = key("ranges");
     let mut wires = witness("ranges");
-    let private = key.public() + 1;
+    let private = key.num_public() + 1;
     for term in &mut key.coefficients {
         term.wire += (PIECE as u32 - 10) * u32::from(term.wire as usize >= private);
     }
@@ -96,7 +96,7 @@ fn proofs_verify_only_with_their_own_inputs() {
         let prover = Prover::new(key(circuit)).unwrap();
         let wires = witness(circuit);
         let proof = prover.prove(&wires, &mut seeded(1)).unwrap();
-        let public = prover.public(&wires);
+        let public = prover.public_inputs(&wires);
         let verifier = Verifier::new(key(circuit).verifying).unwrap();
         assert_eq!(verifier.verify(public, &proof), Ok(()), "{circuit}");
         for index in 0..public.len() {
@@ -218,7 +218,7 @@ fn proof_with_invalid_points_is_refused_before_pairing() {
 }
 
 /// An attacker who has a proof can create other proofs of the same inputs without the witness (bug
-/// class Z4 in `docs/security.md`).
+/// class Z4 in `docs/bug-classes.md`).
 #[test]
 fn proof_can_be_rerandomised_without_the_witness() {
     let (proof, public) = proof_of_snarkjs("ranges");

@@ -172,7 +172,7 @@ fn key_is_refused_if_any_listed_point_changes() {
 }
 
 /// Changes each value that the transcript of a contribution depends on (bug class Z13 in
-/// `docs/security.md`).
+/// `docs/bug-classes.md`).
 #[test]
 fn contribution_cannot_be_moved_to_another_ceremony() {
     let multiplier = Multiplier::new();

@@ -37,8 +37,8 @@ fn snarkjs_accepts_our_proof_with_a_snarkjs_key_and_witness() {
     let proof = prover.prove(&wires, &mut seeded(1)).unwrap();
     let verification_key = golden(CIRCUIT, "verification_key.json");
     snarkjs.write("verification_key.json", verification_key);
-    assert!(accepts(&snarkjs, &proof, prover.public(&wires)));
-    let mut other = prover.public(&wires).to_vec();
+    assert!(accepts(&snarkjs, &proof, prover.public_inputs(&wires)));
+    let mut other = prover.public_inputs(&wires).to_vec();
     other[1] += Fr::from(1);
     assert!(!accepts(&snarkjs, &proof, &other));
 }

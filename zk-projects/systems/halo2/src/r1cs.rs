@@ -34,7 +34,7 @@ const SPARE_ROWS: usize = 20;
 pub fn circuit(r1cs: &R1cs, values: &[ark_bn254::Fr]) -> Builder {
     let mut builder = Builder::from_stage(CircuitBuilderStage::Mock).use_instance_columns(1);
     let mut table = Table::new(builder.main(0), values);
-    let public = Vec::from_iter((1..=r1cs.public()).map(|wire| table.wire(wire)));
+    let public = Vec::from_iter((1..=r1cs.num_public()).map(|wire| table.wire(wire)));
     for ((a, b), c) in r1cs.a.rows().zip(r1cs.b.rows()).zip(r1cs.c.rows()) {
         table.constrain(a, b, c);
     }

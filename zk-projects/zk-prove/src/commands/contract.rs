@@ -5,7 +5,6 @@ use std::fmt;
 use alloy_primitives::{Address, B256, Bytes, hex, keccak256};
 use application::{Blueprint, DeployArgs, Error, Plan, Report, Result, Snapshot, chain};
 use ark_bn254::Fr;
-use program::KeyDirectory;
 use proof::key::{Origin, VerifyingKey};
 use proof::solidity::key_hash;
 use proof::verify::{Proof, Verifier};
@@ -14,6 +13,7 @@ use smart_contracts::abi::{self, IVerifier};
 use smart_contracts::contracts::describe_revert;
 use smart_contracts::verifier::creation_code;
 use smart_contracts::words::{proof_argument, word};
+use zk_program::KeyDirectory;
 
 use crate::args::keys::Deploy;
 

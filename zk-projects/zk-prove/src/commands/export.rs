@@ -4,7 +4,6 @@ use std::path::Path;
 
 use alloy_primitives::B256;
 use ark_bn254::Fr;
-use program::{KeyDirectory, ManifestInput};
 use proof::digest::Digest;
 use proof::files::{json, r1cs};
 use proof::key::Origin;
@@ -12,6 +11,7 @@ use proof::r1cs::R1cs;
 use proof::verify::Proof;
 use proof::{setup, solidity};
 use smart_contracts::words::word;
+use zk_program::{KeyDirectory, ManifestInput};
 
 use super::CommandStatus;
 use crate::args::keys::Solidity;
@@ -116,7 +116,7 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
         if proving.is_some() && manifest.is_none() {
             circuit.check_key(&formats::parse_key_file(path, &paths::map(path)?)?, path)?;
         }
-        if circuit.public_inputs.len() != key.public() {
+        if circuit.public_inputs.len() != key.num_public() {
             let problem = "the key has other public inputs than the circuit: check --keys";
             return Err(application::Error::file(path)(problem).into());
         }
@@ -144,7 +144,7 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
 
     let named = export(inputs.iter().flatten().map(identifier).collect());
     // Number the inputs if their names are unknown, or are not allowed in Solidity.
-    let numbered = (0..key.public()).map(|index| format!("input{index}"));
+    let numbered = (0..key.num_public()).map(|index| format!("input{index}"));
     let source = named.or_else(|_| export(numbered.collect()))?;
 
     Ok(match origin {

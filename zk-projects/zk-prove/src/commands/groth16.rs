@@ -142,7 +142,7 @@ fn prove(
     let proved = Instant::now();
     drop(spinner);
 
-    let count = key.public();
+    let count = key.num_public();
     // The public values follow wire 0, which is the constant 1.
     public_file.write(write_public(&wires[1..=count]).as_bytes())?;
     proof_file.write(write_proof(&proof).as_bytes())?;

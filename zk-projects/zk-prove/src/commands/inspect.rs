@@ -244,7 +244,7 @@ fn describe_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
         ..Contents::new("proving key", bytes)
             .with("constraints", key.constraints())
             .with("wires", key.wires)
-            .with("public_inputs", key.public())
+            .with("public_inputs", key.num_public())
             .with("domain", key.domain_size)
             .with("circuit_hash", format_hash(&key.ceremony.circuit_hash))
     }
@@ -281,6 +281,6 @@ fn describe_json(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
 fn describe_verifying_key(key: &VerifyingKey, bytes: &[u8]) -> Contents {
     Contents {
         warning: key.check().err().map(|error| error.to_string()),
-        ..Contents::new("verification key", bytes).with("public_inputs", key.public())
+        ..Contents::new("verification key", bytes).with("public_inputs", key.num_public())
     }
 }

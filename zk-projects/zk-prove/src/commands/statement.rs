@@ -7,13 +7,13 @@ use alloy_primitives::Address;
 use application::{checked_keys, milliseconds};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use program::KeyDirectory;
 use proof::files::json::{write_proof, write_public};
 use proof::key::{Origin, ProvingKey};
 use proof::r1cs::R1cs;
 use proof::setup;
 use proof::verify::{Proof, Verifier};
 use serde_json::json;
+use zk_program::KeyDirectory;
 
 use super::{CommandStatus, contract};
 use crate::args::keys::{ProofFiles, Prove, Setup, Verify};

@@ -9,12 +9,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use command_line::secrets;
-use program::KeyDirectory;
 use proof::files::json;
 use proof::solidity;
 use serde::Serialize;
 use serde_json::Value;
 use tempfile::TempDir;
+use zk_program::KeyDirectory;
 
 use super::circom;
 use super::systems::{Contract, System};

@@ -4,7 +4,7 @@ use ark_bn254::Fr;
 use ark_r1cs_std::{fields::fp::FpVar, prelude::*};
 use ark_relations::gr1cs::{ConstraintSynthesizer, ConstraintSystemRef, SynthesisError};
 use gadgets::{inputs::private_input, poseidon};
-use program::arkworks::{ExportError, write_r1cs, write_wtns};
+use zk_program::arkworks::{ExportError, write_r1cs, write_wtns};
 
 /// The circuit. The setup runs it without values.
 struct Preimage {

@@ -5,8 +5,8 @@ use ark_r1cs_std::{fields::fp::FpVar, prelude::*};
 use ark_relations::gr1cs::predicate::PredicateConstraintSystem;
 use ark_relations::gr1cs::{ConstraintSynthesizer, ConstraintSystemRef, Result};
 use gadgets::inputs::{mark_private, private_input};
-use program::arkworks::{write_r1cs, write_wtns};
 use proof::arkworks::{CircuitError, constraints};
+use zk_program::arkworks::{write_r1cs, write_wtns};
 
 use super::*;
 use crate::shell::Shell;

@@ -6,12 +6,12 @@ use std::process::Stdio;
 
 use alloy_primitives::keccak256;
 use application::{Blueprint, CheckedKeyCache, DeployArgs, Plan, Profile};
-use program::{Circuit, KeyDirectory};
 use proof::digest::Digest;
 use proof::key::{Origin, ProvingKey};
 use serde_json::json;
 use smart_contracts::contracts::DEMO_TOKEN;
 use test_support::{Anvil, Fault, RpcProxy};
+use zk_program::{Circuit, KeyDirectory};
 
 use super::*;
 

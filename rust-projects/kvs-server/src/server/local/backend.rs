@@ -9,7 +9,7 @@ use resp::Reply;
 use resp_server::{Backend, Client, Memory, ServerInfo};
 use storage::Seq;
 
-use super::turn::{Obstacle, Reads, SHORT_SCRIPT_TIME, Turn};
+use super::locked_store::{LockedStore, Reads, RetryReason, SHORT_SCRIPT_TIME};
 use super::{Store, lock};
 
 /// A turn ends when its replies or its reads have these sizes in bytes, or after this time.
@@ -64,13 +64,13 @@ impl LocalBackend {
                 Reads::MayWait
             };
             let gate_guard = store.gate.read().await;
-            let (position, obstacle) = self.take_turn(requests, reads, replies);
+            let (position, retry) = self.take_turn(requests, reads, replies);
             drop(gate_guard);
 
-            match obstacle {
+            match retry {
                 _ if !replies.is_empty() => return position,
-                Some(Obstacle::Time) => return self.run_long_script(first, replies).await,
-                Some(Obstacle::Disk) => {
+                Some(RetryReason::Time) => return self.run_long_script(first, replies).await,
+                Some(RetryReason::Disk) => {
                     let next = requests.iter().take(WARM_UP_REQUESTS).cloned().collect();
                     store.warm_up(next).await;
                     warm_ups += 1;
@@ -104,9 +104,9 @@ impl LocalBackend {
 
         let run = move || {
             let mut replies = Vec::new();
-            let mut turn = Turn::for_long_script(&store);
-            turn.execute(&request, Reads::MayWait, &mut replies);
-            let position = turn.finish(&mut replies);
+            let mut locked = LockedStore::for_long_script(&store);
+            locked.execute(&request, Reads::MayWait, &mut replies);
+            let position = locked.finish(&mut replies);
             drop(closed_gate);
             (position, replies)
         };
@@ -123,7 +123,7 @@ impl LocalBackend {
         position
     }
 
-    /// Executes requests until the turn ends, or until one of them meets an obstacle. `reads`
+    /// Executes requests until the turn ends, or until one of them must be retried. `reads`
     /// applies to the first one. Returns the position that must be durable before the replies are
     /// sent. Executes nothing while the clients use too much memory.
     fn take_turn(
@@ -131,14 +131,14 @@ impl LocalBackend {
         requests: &[Request],
         mut reads: Reads,
         replies: &mut Vec<Reply>,
-    ) -> (Seq, Option<Obstacle>) {
-        let mut turn = Turn::new(&self.store);
+    ) -> (Seq, Option<RetryReason>) {
+        let mut locked = LockedStore::new(&self.store);
         // Check this under the lock, so that several threads cannot each add a large reply.
         if self.client.is_budget_exceeded() {
             return (0, None);
         }
 
-        let mut obstacle = None;
+        let mut retry = None;
         let mut began = coarse_time();
         let deadline = began + TURN_TIME;
         let mut reply_bytes = 0;
@@ -146,8 +146,8 @@ impl LocalBackend {
             if index % PREFETCH_KEYS == 0 {
                 Request::prefetch(&requests[index..], self.store.host.engine.latest());
             }
-            obstacle = turn.execute(request, reads, replies);
-            if obstacle.is_some() {
+            retry = locked.execute(request, reads, replies);
+            if retry.is_some() {
                 break;
             }
 
@@ -158,7 +158,7 @@ impl LocalBackend {
             reads = Reads::CachedOnly;
 
             if reply_bytes >= TURN_REPLY_BYTES
-                || turn.read_bytes >= TURN_READ_BYTES
+                || locked.read_bytes >= TURN_READ_BYTES
                 || ended >= deadline
             {
                 break;
@@ -166,7 +166,7 @@ impl LocalBackend {
         }
 
         self.client.set_memory(Memory::Replies, reply_bytes);
-        (turn.finish(replies), obstacle)
+        (locked.finish(replies), retry)
     }
 }
 

@@ -14,11 +14,11 @@ mod backend;
 mod clock;
 mod committer;
 mod damage;
+mod locked_store;
 mod outbox;
 mod pending;
 #[cfg(test)]
 mod tests;
-mod turn;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -40,8 +40,8 @@ use super::open::{self, OpenEngine};
 use super::{Config, Data, ServerError};
 use backend::LocalBackend;
 use clock::ClockUpdater;
+use locked_store::{LockedStore, Reads, State};
 use outbox::Outbox;
-use turn::{Reads, State, Turn};
 
 /// Maximum number of threads that load data from the disk.
 pub(super) const DISK_READERS: usize = 32;
@@ -196,7 +196,7 @@ impl Store {
 
     async fn expire_in_turn(&self, reads: Reads) -> Option<bool> {
         let _gate_guard = self.gate.read().await;
-        Turn::new(self).expire(reads)
+        LockedStore::new(self).expire(reads)
     }
 
     /// Returns the budget of a request with the current settings.

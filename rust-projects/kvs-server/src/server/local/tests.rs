@@ -346,7 +346,10 @@ fn long_keys_expire_on_a_full_disk() {
     engine.commit().unwrap();
 
     disk.set_capacity(Some(disk.used_bytes()));
-    assert_eq!(Turn::new(&server.store).expire(Reads::MayWait), Some(true));
+    assert_eq!(
+        LockedStore::new(&server.store).expire(Reads::MayWait),
+        Some(true)
+    );
     assert!(server.store.host.expired_keys.get() > 0);
 }
 
@@ -404,7 +407,7 @@ fn queue_can_be_drained_on_a_full_disk() {
         }
         assert_eq!(call(client, "DBSIZE"), Reply::Integer(0));
 
-        while Turn::new(&server.store).expire(Reads::MayWait) == Some(true) {}
+        while LockedStore::new(&server.store).expire(Reads::MayWait) == Some(true) {}
         assert_eq!(call(client, &format!("{push} again")), Reply::Integer(1));
     }
 }

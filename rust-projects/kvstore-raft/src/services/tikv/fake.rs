@@ -7,7 +7,7 @@ use bytes::Bytes;
 use percolator::{Intent, Mode, Mutation, Prewrite, Timestamp};
 use raft::{LogId, Refused};
 use redis_replica::Answer;
-use replica::{Epoch, Lead};
+use replica::{ConfirmedLeader, Epoch};
 use storage::{Batch, Engine, MemoryEngine};
 
 use super::store::Store;
@@ -56,10 +56,10 @@ impl FakeLeader {
             let leads = self.leads.load(Ordering::Relaxed);
             match input {
                 NodeRequest::Stop => return,
-                NodeRequest::Lead(responder) => {
+                NodeRequest::ConfirmLeadership(responder) => {
                     self.leadership_checks.fetch_add(1, Ordering::Relaxed);
                     responder.send(if leads {
-                        Answer::Leads(Lead {
+                        Answer::Leads(ConfirmedLeader {
                             term: 1,
                             engine: Arc::clone(&self.engine) as _,
                         })

@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use percolator::{Oracle, OracleError, Timestamp, Timestamps};
 use raft::Term;
-use replica::Lead;
+use replica::ConfirmedLeader;
 use storage::Reader;
 
 use super::failure::Failure;
@@ -85,7 +85,7 @@ impl LeaderOracle {
     /// [`Failure`] if the term is over, the window cannot be read, or the oracle refuses a request.
     pub(super) fn allocate(
         &self,
-        lead: &Lead,
+        lead: &ConfirmedLeader,
         now_ms: u64,
         counts: &[u64],
         issued: &mut Vec<Timestamps>,

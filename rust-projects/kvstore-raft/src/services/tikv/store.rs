@@ -37,7 +37,7 @@ use percolator::{
 use proto::tikv::errorpb;
 use raft::{Refused, Term};
 use redis_replica::Answer;
-use replica::{Changes, Epoch, Lead, StateEngine};
+use replica::{Changes, ConfirmedLeader, Epoch, StateEngine};
 use storage::{Batch, Limits, Op, Reader};
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -257,7 +257,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Failure::NotLeader`].
-    pub(super) async fn lead(&self) -> Result<Lead, Failure> {
+    pub(super) async fn lead(&self) -> Result<ConfirmedLeader, Failure> {
         match self.inbox.lead().await {
             Answer::Leads(lead) => {
                 self.state().lead = Some((lead.term, Arc::downgrade(&lead.engine)));
@@ -270,12 +270,12 @@ impl Store {
     /// Returns the term and the engine without asking a majority, for a decision that is confirmed
     /// later. Returns `None` unless a majority has already confirmed this node's leadership in
     /// the current term.
-    fn presumed_lead(&self) -> Option<Lead> {
+    fn presumed_lead(&self) -> Option<ConfirmedLeader> {
         let (term, engine) = self.state().lead.clone()?;
         let view = self.shared.read();
         let leads = view.leadership.leader == Some(view.identity.node);
         let engine = engine.upgrade()?;
-        (leads && view.leadership.term == term).then_some(Lead { term, engine })
+        (leads && view.leadership.term == term).then_some(ConfirmedLeader { term, engine })
     }
 
     /// Confirms that no other node led between the start of `term` and now, so that a decision of
@@ -314,7 +314,7 @@ impl Store {
 
         // Check again that this node leads. Otherwise the next leader may apply a commit below `ts`
         // for which this read has not waited.
-        let leads = |lead: &Lead| {
+        let leads = |lead: &ConfirmedLeader| {
             self.presumed_lead()
                 .is_some_and(|now| now.term == lead.term)
         };

@@ -15,7 +15,7 @@
 //! - Damage to data that the log has recorded as durable is reported. If the node may have lost its
 //!   vote or an acknowledged entry, the log does not open ([`Error::Damaged`]), and its segments
 //!   stay as they are.
-//! - A failed write or sync poisons the log; it is never retried (S1 in `docs/security.md`).
+//! - A failed write or sync poisons the log; it is never retried (S1 in `docs/bug-classes.md`).
 //! - A full disk is detected before a frame is written. There is still room for purges, which free
 //!   space.
 //!

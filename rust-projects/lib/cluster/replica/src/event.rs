@@ -58,7 +58,7 @@ pub enum Event {
     Executed(JobResult),
     /// Asks whether this server is the leader. The answer is [`Answer::Leads`] once the server has
     /// applied everything that was committed before, or [`Answer::Refused`].
-    Lead(Client),
+    ConfirmLeadership(Client),
     /// All writes up to this number are durable.
     Persisted(WriteNumber),
     /// The engine has made all entries up to this index durable, as [`Actions::flush`] requested.
@@ -121,7 +121,7 @@ pub enum Answer<R = Vec<u8>> {
     /// the id of the log entry.
     Done(LogId),
     /// This server is the leader. Contains its term and its engine.
-    Leads(Lead),
+    Leads(ConfirmedLeader),
     /// The changes were not applied, because the region changed after they were computed.
     Stale,
     /// The request was not executed, and never will be. Contains the reason.
@@ -222,23 +222,23 @@ pub struct Changes {
 
 /// The state of a leader whose leadership was confirmed by a majority.
 #[derive(Clone)]
-pub struct Lead {
+pub struct ConfirmedLeader {
     /// The term in which the server is the leader.
     pub term: Term,
     /// The leader's engine. It contains everything that was committed before the caller passed
-    /// [`crate::Event::Lead`].
+    /// [`crate::Event::ConfirmLeadership`].
     pub engine: Arc<dyn StateEngine>,
 }
 
-impl std::fmt::Debug for Lead {
+impl std::fmt::Debug for ConfirmedLeader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Lead")
+        f.debug_struct("ConfirmedLeader")
             .field("term", &self.term)
             .finish_non_exhaustive()
     }
 }
 
-impl PartialEq for Lead {
+impl PartialEq for ConfirmedLeader {
     fn eq(&self, other: &Self) -> bool {
         self.term == other.term && Arc::ptr_eq(&self.engine, &other.engine)
     }

@@ -65,7 +65,9 @@ mod server;
 mod settings;
 mod state;
 
-pub use event::{Actions, AdminCommand, Answer, Changes, Client, Event, Lead, Now, Space, Stop};
+pub use event::{
+    Actions, AdminCommand, Answer, Changes, Client, ConfirmedLeader, Event, Now, Space, Stop,
+};
 pub use execution::job::{Application, Failure, Job, JobResult, Transaction};
 pub use format::attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};
 pub use format::codec::{FORMAT, Malformed};

@@ -208,8 +208,8 @@ impl Replica {
                     self.reads.wait(server, client, Question::Read);
                 }
             }
-            Event::Lead(client) => {
-                let question = Question::Lead(server.core.hard_state().term);
+            Event::ConfirmLeadership(client) => {
+                let question = Question::Leadership(server.core.hard_state().term);
                 self.reads.wait(server, client, question);
             }
             Event::Changes(proposals) => self.changes.propose_changes(server, proposals)?,

@@ -40,7 +40,10 @@ pub(crate) const LESSON: Lesson = Lesson {
 
 const KEYDIR: Check = Check {
     name: "keydir",
-    source: concat!("const ROUNDS: usize = 1;\n", include_str!("checks/large_data.rs")),
+    source: concat!(
+        "const ROUNDS: usize = 1;\n",
+        include_str!("checks/large_data.rs")
+    ),
     rule: Rule {
         why: "values stay on disk. Memory holds only the keys and their offsets, also during recovery.",
         hint: Hint {
@@ -53,7 +56,10 @@ const KEYDIR: Check = Check {
 
 const MERGE: Check = Check {
     name: "merge",
-    source: concat!("const ROUNDS: usize = 4;\n", include_str!("checks/large_data.rs")),
+    source: concat!(
+        "const ROUNDS: usize = 4;\n",
+        include_str!("checks/large_data.rs")
+    ),
     rule: Rule {
         why: "64 MB of values are written in each of four rounds. Compaction must stream them, update their offsets, and keep space amplification within 3 and write amplification within 5.",
         hint: Hint {
@@ -109,7 +115,12 @@ fn benchmark(trial: &Trial) -> StageResult {
 
     if output.status != Status::Code(0) {
         let got = compiler_error(&output);
-        return Err(failure(&BENCHMARK, &command, "benchmarks that compile and run", got));
+        return Err(failure(
+            &BENCHMARK,
+            &command,
+            "benchmarks that compile and run",
+            got,
+        ));
     }
 
     for name in ["write/kvs", "write/sled", "read/kvs", "read/sled"] {

@@ -213,7 +213,10 @@ pub(super) fn compaction(trial: &Trial) -> StageResult {
         }
         if count == MAX_OVERWRITES {
             session.add_command("du --bytes --summarize");
-            let got = format!("{} MB after {count} overwrites of one key", size / 1_000_000);
+            let got = format!(
+                "{} MB after {count} overwrites of one key",
+                size / 1_000_000
+            );
             return Err(session.fail("at most 5 MB in the directory", &got));
         }
     }

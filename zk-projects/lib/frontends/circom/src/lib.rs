@@ -38,9 +38,9 @@ use std::fmt;
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
-use program::{Circuit, Program, WitnessError};
 use wasmi::{Engine, Module, TrapCode};
 use zeroize::Zeroizing;
+use zk_program::{Circuit, Program, WitnessError};
 
 pub use self::input::{Inputs, read_inputs};
 pub use self::names::template_names;

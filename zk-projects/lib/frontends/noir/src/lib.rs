@@ -1,5 +1,5 @@
-//! Translates compiled [Noir] programs to R1CS, so that the crate `program` can create Groth16 keys
-//! and proofs for them.
+//! Translates compiled [Noir] programs to R1CS, so that the crate `zk-program` can create Groth16
+//! keys and proofs for them.
 //!
 //! The compiler writes an *artifact*: a JSON file with the types of the parameters (the ABI), and
 //! with the program in the format [ACIR]. An ACIR program is a list of *opcodes* over variables

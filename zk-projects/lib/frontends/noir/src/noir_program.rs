@@ -6,10 +6,10 @@ use acir::FieldElement;
 use acir::circuit::opcodes::MemOpKind;
 use acir::native_types::Witness;
 use ark_bn254::Fr;
-use program::{Circuit, ManifestInput, WitnessError};
 use proof::statement::Range;
 use serde::Serialize;
 use zeroize::Zeroizing;
+use zk_program::{Circuit, ManifestInput, WitnessError};
 
 use crate::Opcode;
 use crate::abi::{Element, Parameter, Role};
@@ -55,7 +55,7 @@ impl Execution {
     /// Returns the values of the public inputs, in the order of their names in
     /// [`NoirProgram::circuit`].
     #[must_use]
-    pub fn public(&self) -> &[Fr] {
+    pub fn public_inputs(&self) -> &[Fr] {
         &self.wires[1..=self.public]
     }
 }
@@ -262,7 +262,7 @@ impl NoirProgram {
     }
 }
 
-impl program::Program for NoirProgram {
+impl zk_program::Program for NoirProgram {
     fn circuit(&self) -> Option<&Circuit> {
         Some(&self.circuit)
     }

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use program::{Circuit, KeyDirectory, KeyDirectoryError, Manifest};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::key::Origin;
 use proof::prove::Prover;
 use proof::statement::Statement;
+use zk_program::{Circuit, KeyDirectory, KeyDirectoryError, Manifest};
 
 use crate::deployment::Record;
 use crate::{Error, Frontend, LoadedProver, Profile, ProfileReader, Result, files};

@@ -67,7 +67,6 @@ pub use files::{
 };
 pub use list::{ListSource, RootHistory, export_list, published_roots};
 pub use profile::{Profile, is_ahead, now};
-pub use program::{CheckedKeyCache, Circuit};
 pub use programs::find_program;
 pub use prompt::ask_secret;
 pub use prover::{Frontend, LoadedProver, TimedProof, milliseconds};
@@ -75,6 +74,7 @@ pub use reader::ProfileReader;
 pub use sending::Sender;
 pub use serde_json::json;
 pub use stores::StoreHandle;
+pub use zk_program::{CheckedKeyCache, Circuit};
 
 /// Number of deposits or members below which a command warns that an observer can guess the user.
 pub const SMALL_ANONYMITY_SET: u64 = 10;

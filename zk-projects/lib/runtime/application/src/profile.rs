@@ -16,8 +16,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use alloy_primitives::Address;
 use chain::{NodeOptions, Snapshot};
-use program::CheckedKeyCache;
 use storage::kvs::LogEngine;
+use zk_program::CheckedKeyCache;
 
 use crate::connection::Connection;
 use crate::stores::{self, StoreHandle};

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use program::Circuit;
 use proof::circuit::{R1csCircuit, witness};
 use proof::key::Origin;
 use proof::prove::Prover;
@@ -12,6 +11,7 @@ use proof::r1cs::R1cs;
 use proof::statement::Statement;
 use proof::verify::{Proof, Verifier};
 use zeroize::Zeroizing;
+use zk_program::Circuit;
 
 use crate::Result;
 
@@ -104,7 +104,7 @@ fn prove_wires(
     let began = Instant::now();
     Ok(TimedProof {
         proof: prover.prove_constraints(r1cs, wires, &mut OsRng)?,
-        public: prover.public(wires).to_vec(),
+        public: prover.public_inputs(wires).to_vec(),
         witness,
         proving: began.elapsed(),
     })

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chain::{Finality, Network, Snapshot};
-use program::{Circuit, KeyDirectory, Manifest};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::statement::Statement;
 use proof::verify::Verifier;
+use zk_program::{Circuit, KeyDirectory, Manifest};
 
 use crate::connection::Connection;
 use crate::keys::KEYS;
@@ -211,7 +211,7 @@ impl ProfileReader {
 
 #[cfg(test)]
 mod tests {
-    use program::CheckedKeyCache;
+    use zk_program::CheckedKeyCache;
 
     use super::*;
     use crate::Profile;

@@ -3,7 +3,7 @@
 //!
 //! If not, the prover can choose a value that the circuit's author wanted to determine: a signal
 //! that is assigned but not constrained, a division whose hint is not checked, a bit decomposition
-//! with two solutions (bug classes Z8 and Z9 in `docs/security.md`). In addition, `lints` search
+//! with two solutions (bug classes Z8 and Z9 in `docs/bug-classes.md`). In addition, `lints` search
 //! for faults that uniqueness cannot show: selectors that are not bits (Z7), public inputs that no
 //! constraint uses (Z11), ranges that are not enforced, comparisons that are misused, amounts
 //! that wrap around, hashes that nothing checks, and two secrets for one key.

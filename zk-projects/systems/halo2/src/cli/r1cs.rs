@@ -90,7 +90,7 @@ fn read_witness(path: &Path, r1cs: &R1cs) -> Result<Vec<Fr>> {
 }
 
 fn public_inputs<'a>(r1cs: &R1cs, wires: &'a [Fr]) -> &'a [Fr] {
-    &wires[1..=r1cs.public() as usize]
+    &wires[1..=r1cs.num_public() as usize]
 }
 
 /// Returns the key that an earlier setup has created for the same circuit and number of proofs.
@@ -107,7 +107,7 @@ fn setup(path: &Path, count: usize, ptau: Option<&Path>, out: &Path) -> Result<R
     let r1cs = read_circuit(path)?;
     // Report a missing compiler before the long work.
     let compiler = contract::compiler()?;
-    let inputs = r1cs.public() as usize;
+    let inputs = r1cs.num_public() as usize;
     ensure!(inputs > 0, "{} has no public inputs", path.display());
 
     let table = blank(&r1cs);
@@ -167,7 +167,7 @@ fn prove_each(
         let compress_selectors = false;
         keygen_pk2(&params, &table, compress_selectors)
     })?;
-    let key = InnerKey::new(&params, proving.get_vk(), r1cs.public() as usize);
+    let key = InnerKey::new(&params, proving.get_vk(), r1cs.num_public() as usize);
 
     let mut proofs: Vec<Proof> = Vec::new();
     for (number, wires) in (1..).zip(witnesses) {

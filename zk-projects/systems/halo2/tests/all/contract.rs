@@ -7,7 +7,7 @@ use alloy_sol_types::SolValue;
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
 use merkle_proof::Membership;
-use merkle_proof::signal::{number_of, scope_of};
+use merkle_proof::signal::{hash_to_field, scope_of};
 use proof::statement::Statement;
 use rand::rngs::OsRng;
 use smart_contracts::abi::Membership::{AlreadySignalled, signalCall};
@@ -106,7 +106,7 @@ fn membership_contract_counts_a_member_once() {
 
         public.scope = scope_of(chain.chain_id(), group.into_array(), topic.0);
         public.nullifier = gadgets::nullifier::scoped(private.secret, public.scope);
-        public.signal = number_of(b"yes");
+        public.signal = hash_to_field(b"yes");
         let prover = PROVED.keys.prover().unwrap();
         let mut call = signalCall {
             proof: prover.prove(&public, &private).unwrap().into(),

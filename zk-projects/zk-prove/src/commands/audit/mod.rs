@@ -17,12 +17,12 @@ use circuit_audit::{
     read_templates,
 };
 use command_line::secrets;
-use program::ProgramError;
 use proof::files::wtns;
 use proof::r1cs::R1cs;
 use ptau::ceremony::Progress;
 use serde::Serialize;
 use zeroize::Zeroizing;
+use zk_program::ProgramError;
 
 use self::compiler::Project;
 use self::review::{Accepted, SourceMap};

@@ -120,7 +120,7 @@ impl<'a> SourceMap<'a> {
             };
             let (members, reviews) = groups.entry(group).or_default();
             for (name, wire) in names.iter().zip(wires) {
-                let is_public = *wire <= self.r1cs.public();
+                let is_public = *wire <= self.r1cs.num_public();
                 members.push(format!("{name} {is_public} {detail}"));
             }
             reviews.push(review);

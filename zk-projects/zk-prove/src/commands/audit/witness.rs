@@ -70,7 +70,7 @@ pub(super) fn program(
     };
 
     // The wires begin with the constant 1, the outputs, the public inputs and the private inputs.
-    let inputs = 1 + circuit.public_outputs..=circuit.public() + circuit.private_inputs;
+    let inputs = 1 + circuit.public_outputs..=circuit.num_public() + circuit.private_inputs;
     let Some(signals) = inputs.map(signal).collect::<Option<Vec<_>>>() else {
         return Ok(None);
     };

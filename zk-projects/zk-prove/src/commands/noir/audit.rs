@@ -103,7 +103,7 @@ fn prove<'a>(program: &'a NoirProgram, answer: &'a SecondAnswer) -> Result<Forge
     let circuit = program.circuit();
     let prover = Prover::new(insecure_setup(&circuit.r1cs, &mut OsRng)?)?;
     let proof = prover.prove(answer.forged.wires(), &mut OsRng)?;
-    let public = answer.forged.public();
+    let public = answer.forged.public_inputs();
     prover.verifier().verify(public, &proof)?;
 
     let input = |index: usize| PublicInput {

@@ -39,7 +39,10 @@ fn damaged_key_does_not_stop_the_expiry_of_other_keys() {
     commands::keyspace::set(&mut batch, b"other", b"value", Some(1));
     server.engine.write(&batch).unwrap();
     // The test server does not remove expired keys itself.
-    assert_eq!(Turn::new(&server.store).expire(Reads::MayWait), Some(false));
+    assert_eq!(
+        LockedStore::new(&server.store).expire(Reads::MayWait),
+        Some(false)
+    );
     assert_eq!(server.store.host.expired_keys.get(), 1);
 }
 

@@ -69,7 +69,7 @@ impl SmallServer {
         loop {
             let _ = self.server.engine.maintain();
             let before = self.server.engine.applied();
-            Turn::new(&self.server.store).expire(Reads::MayWait);
+            LockedStore::new(&self.server.store).expire(Reads::MayWait);
             if self.server.engine.applied() == before {
                 return;
             }

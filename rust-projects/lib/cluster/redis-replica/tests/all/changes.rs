@@ -3,7 +3,7 @@
 
 use raft::{NodeId, Refused};
 use redis_replica::Answer;
-use replica::{Changes, Client, Event, Lead};
+use replica::{Changes, Client, ConfirmedLeader, Event};
 use storage::Batch;
 
 use crate::support::Cluster;
@@ -11,14 +11,14 @@ use crate::support::Cluster;
 const FIRST: Client = 1001;
 const SECOND: Client = 1002;
 
-fn lead(cluster: &mut Cluster) -> Lead {
-    match cluster.ask(Event::Lead) {
+fn lead(cluster: &mut Cluster) -> ConfirmedLeader {
+    match cluster.ask(Event::ConfirmLeadership) {
         Answer::Leads(lead) => lead,
         other => panic!("{other:?}"),
     }
 }
 
-fn changes(cluster: &Cluster, lead: &Lead, key: &'static str) -> Changes {
+fn changes(cluster: &Cluster, lead: &ConfirmedLeader, key: &'static str) -> Changes {
     let mut batch = Batch::new();
     batch.put(key, "v");
     Changes {
@@ -121,14 +121,14 @@ fn leader_is_confirmed_only_if_it_reaches_a_majority() {
     let mut cluster = Cluster::new(|_| {});
     let leader = cluster.leader();
     let follower = cluster.follower();
-    cluster.step(follower, Event::Lead(FIRST));
+    cluster.step(follower, Event::ConfirmLeadership(FIRST));
     assert_eq!(
         cluster.answer(FIRST),
         Some(Answer::Refused(Refused::NotLeader(Some(leader))))
     );
 
     cluster.cut_off.insert(leader);
-    cluster.step(leader, Event::Lead(SECOND));
+    cluster.step(leader, Event::ConfirmLeadership(SECOND));
     assert_eq!(
         cluster.answer(SECOND),
         None,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use raft::{Index, Input, ReadState, Refused, Term, Time};
 
-use crate::event::{Answer, Client, Lead};
+use crate::event::{Answer, Client, ConfirmedLeader};
 use crate::server::Server;
 use crate::state::error::StateMachineError;
 
@@ -27,7 +27,7 @@ pub(crate) enum Question {
     /// Asks for the moment of a linearizable read.
     Read,
     /// Asks whether this server is still the leader in this term.
-    Lead(Term),
+    Leadership(Term),
 }
 
 #[derive(Debug)]
@@ -154,11 +154,11 @@ impl Reads {
         let answers = &mut server.actions.answers;
 
         let mut is_kept = |waiting: &WaitingRead| match waiting.question {
-            Question::Lead(term) if leads != Some(term) => {
+            Question::Leadership(term) if leads != Some(term) => {
                 answers.push((waiting.client, refusal.clone()));
                 false
             }
-            Question::Lead(_) | Question::Read => true,
+            Question::Leadership(_) | Question::Read => true,
         };
         self.waiting.retain(&mut is_kept);
         self.ready.retain(|(_, waiting)| is_kept(waiting));
@@ -179,7 +179,7 @@ impl Reads {
                 Question::Read => Answer::Readable(now),
                 // The server is the leader in this `term`: `refuse_to_lead` has removed the
                 // questions about other terms.
-                Question::Lead(term) => Answer::Leads(Lead {
+                Question::Leadership(term) => Answer::Leads(ConfirmedLeader {
                     term,
                     engine: Arc::clone(server.machine.engine()),
                 }),

@@ -21,19 +21,23 @@ fn finds_a_second_quotient() {
     assert_eq!(answer.hint.function, "divide");
     assert_eq!(answer.hint.location, "divide_loose.nr:8");
     assert_eq!(answer.honest.unwrap(), [1000, 7, 142].map(Fr::from));
-    assert_eq!(answer.forged.public(), [1000, 7, 141].map(Fr::from));
+    assert_eq!(answer.forged.public_inputs(), [1000, 7, 141].map(Fr::from));
 }
 
 #[test]
 fn finds_other_results_for_the_same_inputs() {
     assert_eq!(
-        second_answer("root_loose").forged.public(),
+        second_answer("root_loose").forged.public_inputs(),
         [1764, -42].map(Fr::from)
     );
     for name in ["hint_free", "sorted_loose"] {
         let answer = second_answer(name);
         assert!(answer.changed_inputs.is_empty(), "{name}");
-        assert_ne!(answer.honest.unwrap(), answer.forged.public(), "{name}");
+        assert_ne!(
+            answer.honest.unwrap(),
+            answer.forged.public_inputs(),
+            "{name}"
+        );
     }
 }
 
@@ -41,7 +45,7 @@ fn finds_other_results_for_the_same_inputs() {
 fn finds_a_false_claim_without_a_returned_value() {
     let answer = second_answer("claim_loose");
     assert_eq!(answer.honest, None);
-    let inputs = answer.forged.public();
+    let inputs = answer.forged.public_inputs();
     let inputs = format!(
         "a = {}\nb = {}\nquotient = {}",
         inputs[0], inputs[1], inputs[2]

@@ -245,7 +245,7 @@ fn input_errors_name_the_key_but_not_the_value() {
 #[test]
 fn witness_files_of_noir_js_are_read() {
     let execution = load("oracle").execute(&file("oracle.gz")).unwrap();
-    assert_eq!(execution.public(), [Fr::from(91)]);
+    assert_eq!(execution.public_inputs(), [Fr::from(91)]);
     // This file has three entries, and `main` is the last.
     let (noir, own) = sample("folded");
     assert_eq!(
@@ -289,7 +289,7 @@ fn wrong_witness_files_are_refused() {
     let mut random = ChaCha8Rng::seed_from_u64(5);
     for _ in 0..300 {
         if let Ok(execution) = noir.execute(&damaged(&file("folded.gz"), &mut random)) {
-            assert_eq!(execution.public(), [Fr::from(21_954)]);
+            assert_eq!(execution.public_inputs(), [Fr::from(21_954)]);
         }
     }
 }

@@ -114,7 +114,7 @@ fn assert_no_loose_wire(translation: &Translation, free: usize) {
             is_bound[wire as usize] = a * b != c;
         }
     }
-    let inner = &is_bound[1 + r1cs.public() as usize..];
+    let inner = &is_bound[1 + r1cs.num_public() as usize..];
     assert_eq!(inner.iter().filter(|bound| !**bound).count(), free);
 }
 

@@ -32,7 +32,7 @@ fn public_inputs_are_parameters_and_then_results() {
     let inputs = noir.circuit().public_inputs.iter();
     assert!(inputs.map(|input| &input.name).eq(names.split(' ')));
     assert_eq!(
-        execution.public(),
+        execution.public_inputs(),
         [11, 22, 1, 22, 33, 33, 5, 0].map(Fr::from)
     );
 }
@@ -46,10 +46,10 @@ fn proof_is_bound_to_each_public_input() {
     let proof = prover.prove(execution.wires(), &mut random).unwrap();
     prover
         .verifier()
-        .verify(execution.public(), &proof)
+        .verify(execution.public_inputs(), &proof)
         .unwrap();
-    for index in 0..execution.public().len() {
-        let mut public = execution.public().to_vec();
+    for index in 0..execution.public_inputs().len() {
+        let mut public = execution.public_inputs().to_vec();
         public[index] += Fr::one();
         assert!(
             prover.verifier().verify(&public, &proof).is_err(),
@@ -61,7 +61,7 @@ fn proof_is_bound_to_each_public_input() {
 #[test]
 fn folded_function_is_constrained_in_each_call() {
     let (noir, execution) = sample("folded");
-    assert_eq!(execution.public(), [Fr::from(21_954)]);
+    assert_eq!(execution.public_inputs(), [Fr::from(21_954)]);
     for wire in 1..execution.wires().len() {
         let mut wires = execution.wires().to_vec();
         wires[wire] += Fr::one();

@@ -13,8 +13,8 @@ use alloy_primitives::Address;
 use clap::Args;
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
-use program::CheckedKeyCache;
 use rustix::fs::Mode;
+use zk_program::CheckedKeyCache;
 
 pub use account::AccountArgs;
 pub(crate) use account::DEFAULT_SENDER;

@@ -11,8 +11,8 @@ use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 use chain::{Receipt, Transaction};
 use clap::Args;
-use program::KeyDirectory;
 use serde_json::json;
+use zk_program::KeyDirectory;
 
 use super::plan::{Plan, Source};
 use super::record::FORMAT;

@@ -7,12 +7,12 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use ark_std::rand::rngs::OsRng;
 use chain::Network;
-use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::key::{Origin, VerifyingKey};
 use proof::statement::Statement;
 use smart_contracts::contracts::{Artifact, CREATOR};
+use zk_program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 
 use super::folder::{self, ADVICE, FILES, MAX_FILE_BYTES};
 use super::record::{Record, checked_name};

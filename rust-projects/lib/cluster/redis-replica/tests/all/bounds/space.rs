@@ -140,7 +140,7 @@ fn consumers_need_their_share_on_a_majority() {
 fn full_disks_accept_changes_that_are_marked_as_freeing_space() {
     for frees_space in [false, true] {
         let mut cluster = Cluster::new(|_| {});
-        let Answer::Leads(lead) = cluster.ask(Event::Lead) else {
+        let Answer::Leads(lead) = cluster.ask(Event::ConfirmLeadership) else {
             panic!("there is no leader");
         };
         let term = lead.term;

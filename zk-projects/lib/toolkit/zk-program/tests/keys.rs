@@ -9,10 +9,6 @@ use std::path::Path;
 use ark_bn254::{Fq2, Fr, G2Affine};
 use ark_std::rand::{CryptoRng, RngCore, SeedableRng};
 use gadgets::prelude::*;
-use program::{
-    CheckedKeyCache, Circuit, InvalidFile, KeyDirectory, KeyDirectoryError, Manifest, MappedFile,
-    StatementProgram,
-};
 use proof::circuit::{R1csCircuit, unpack, witness};
 use proof::digest::Digest;
 use proof::files::zkey::{self, KeyFile};
@@ -24,6 +20,10 @@ use proof::statement::{InputError, PublicInput, Range, Statement};
 use proof::verify::{Verifier, VerifierError, VerifyError};
 use rand_chacha::ChaCha20Rng;
 use serde::{Deserialize, Serialize};
+use zk_program::{
+    CheckedKeyCache, Circuit, InvalidFile, KeyDirectory, KeyDirectoryError, Manifest, MappedFile,
+    StatementProgram,
+};
 
 fn seeded(seed: u64) -> ChaCha20Rng {
     ChaCha20Rng::seed_from_u64(seed)
@@ -240,7 +240,7 @@ fn format_of_the_key_manifest_does_not_change() {
 }
 
 /// No constraint uses the input, but the setup adds a row for it. Otherwise a proof would be valid
-/// for any value of the input (bug class Z11 in `docs/security.md`).
+/// for any value of the input (bug class Z11 in `docs/bug-classes.md`).
 #[test]
 fn unused_public_input_of_a_proof_cannot_be_changed() {
     let key = setup::insecure_setup(&circuit::<Ours>().r1cs, &mut seeded(2)).unwrap();

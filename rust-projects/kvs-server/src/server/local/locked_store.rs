@@ -48,15 +48,15 @@ pub(super) enum Reads {
 }
 
 /// The reason why a turn has discarded a request.
-pub(super) enum Obstacle {
+pub(super) enum RetryReason {
     /// It needs data from the disk.
     Disk,
     /// It takes more than [`SHORT_SCRIPT_TIME`].
     Time,
 }
 
-/// The execution of some requests under the lock. All of them see the same time.
-pub(super) struct Turn<'a> {
+/// The store while its lock is held. The requests of one such *turn* all see the same time.
+pub(super) struct LockedStore<'a> {
     store: &'a Store,
     state: MutexGuard<'a, State>,
     now: StoreTime,
@@ -70,7 +70,7 @@ pub(super) struct Turn<'a> {
     pub(super) read_bytes: usize,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> LockedStore<'a> {
     /// Begins a turn on a thread that serves connections.
     pub(super) fn new(store: &'a Store) -> Self {
         let mut state = lock(&store.state);
@@ -103,15 +103,16 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Executes a client's request, and appends its reply to the `replies` for [`Turn::finish`].
-    /// Returns the obstacle instead if the request must be executed again.
+    /// Executes a client's request, and appends its reply to the `replies` for
+    /// [`LockedStore::finish`]. Returns the reason instead if the request must be executed
+    /// again.
     #[inline]
     pub(super) fn execute(
         &mut self,
         request: &Request,
         reads: Reads,
         replies: &mut Vec<Reply>,
-    ) -> Option<Obstacle> {
+    ) -> Option<RetryReason> {
         let engine = &*self.store.host.engine;
         // Also refuse writes that would change nothing. DEL would confirm that a key is absent, but
         // a write with an unknown outcome may create it at the restart.
@@ -137,10 +138,10 @@ impl<'a> Turn<'a> {
                 replies.push(reply);
             }
             Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => {
-                return Some(Obstacle::Disk);
+                return Some(RetryReason::Disk);
             }
             Err(Error::Timeout(time)) if time < self.budget.scripts.time => {
-                return Some(Obstacle::Time);
+                return Some(RetryReason::Time);
             }
             Err(error) => replies.push(error.to_reply()),
         }

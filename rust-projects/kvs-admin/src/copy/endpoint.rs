@@ -37,7 +37,7 @@ const KEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The value of `--from` or `--to`.
 #[derive(Clone, Debug)]
-pub(super) enum Place {
+pub(super) enum Endpoint {
     /// HOST:PORT of a server's port for Redis clients.
     Server(String),
     /// HOST:PORT of a server that uses TLS.
@@ -51,7 +51,7 @@ pub(super) enum Place {
     Rdb(PathBuf),
 }
 
-impl FromStr for Place {
+impl FromStr for Endpoint {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -97,7 +97,7 @@ fn is_address(text: &str) -> bool {
     parts.is_some_and(|(host, port)| !host.contains('/') && port.parse::<u16>().is_ok())
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Server(addr) => write!(f, "redis://{addr}"),
@@ -109,7 +109,7 @@ impl fmt::Display for Place {
     }
 }
 
-impl Place {
+impl Endpoint {
     /// Returns false for a directory that does not exist.
     pub(super) fn exists(&self) -> bool {
         !matches!(self, Self::Store(Location::Directory(dir)) if !dir.exists())
@@ -142,7 +142,7 @@ impl Place {
 }
 
 /// A source or target that is ready to be read or written.
-pub(super) enum OpenPlace {
+pub(super) enum OpenEndpoint {
     Server(Server),
     Rdb(PathBuf),
     Json(JsonReader),
@@ -167,25 +167,25 @@ fn no_data(view: &View) -> Failure {
     ))
 }
 
-impl OpenPlace {
-    pub(super) fn source(place: &Place, credentials: &Credentials) -> Result<Self, Failure> {
-        Ok(match place {
-            Place::Server(addr) | Place::Socket(addr) => {
+impl OpenEndpoint {
+    pub(super) fn source(endpoint: &Endpoint, credentials: &Credentials) -> Result<Self, Failure> {
+        Ok(match endpoint {
+            Endpoint::Server(addr) | Endpoint::Socket(addr) => {
                 let without_tls = Credentials {
                     tls_ca: None,
                     ..credentials.clone()
                 };
                 Self::Server(Server::connect(addr, &without_tls)?)
             }
-            Place::TlsServer(addr) => Self::Server(Server::connect(addr, credentials)?),
-            Place::Rdb(path) => Self::Rdb(path.clone()),
-            Place::Json(path) => Self::Json(JsonReader::open(path)?),
-            Place::Store(Location::Directory(dir)) => {
+            Endpoint::TlsServer(addr) => Self::Server(Server::connect(addr, credentials)?),
+            Endpoint::Rdb(path) => Self::Rdb(path.clone()),
+            Endpoint::Json(path) => Self::Json(JsonReader::open(path)?),
+            Endpoint::Store(Location::Directory(dir)) => {
                 let engine = data_dir::open(dir)?;
                 keyspace::check_format(&engine)?;
                 Self::Directory(engine, LocalState::default(), dir.clone())
             }
-            Place::Store(Location::Cluster(address)) => {
+            Endpoint::Store(Location::Cluster(address)) => {
                 let engine = TikvEngine::connect(address)?;
                 keyspace::check_format(&engine)?;
                 Self::Cluster(engine, LocalState::default(), None)
@@ -193,21 +193,21 @@ impl OpenPlace {
         })
     }
 
-    pub(super) fn target(place: &Place, credentials: &Credentials) -> Result<Self, Failure> {
-        Ok(match place {
-            Place::Store(Location::Directory(dir)) => {
+    pub(super) fn target(endpoint: &Endpoint, credentials: &Credentials) -> Result<Self, Failure> {
+        Ok(match endpoint {
+            Endpoint::Store(Location::Directory(dir)) => {
                 RealFs.create_own_dir(dir)?;
                 data_dir::require_owner_of_data(dir)?;
                 let engine = LogEngine::open(dir, kvs::Options::default())?;
                 let local = LocalState::load(&engine)?;
                 Self::Directory(engine, local, dir.clone())
             }
-            Place::Store(Location::Cluster(address)) => {
+            Endpoint::Store(Location::Cluster(address)) => {
                 let engine = TikvEngine::connect(address)?;
                 let local = LocalState::load(&engine)?;
                 Self::Cluster(engine, local, None)
             }
-            _ => Self::source(place, credentials)?,
+            _ => Self::source(endpoint, credentials)?,
         })
     }
 
@@ -221,7 +221,7 @@ impl OpenPlace {
     }
 
     /// Makes a cluster show its content at `at`, or its current content, from now on. Returns the
-    /// timestamp; `None` for other places.
+    /// timestamp; `None` for other endpoints.
     pub(super) fn freeze(&mut self, at: Option<u64>) -> Result<Option<u64>, Failure> {
         let Self::Cluster(engine, _, frozen) = self else {
             if at.is_some() {
@@ -240,7 +240,7 @@ impl OpenPlace {
         Ok(Some(frozen.insert(view).timestamp().0))
     }
 
-    /// Returns the Unix time by which the keys of this place expire, in milliseconds.
+    /// Returns the Unix time by which the keys of this endpoint expire, in milliseconds.
     pub(super) fn now_ms(&mut self) -> Result<u64, Failure> {
         match self {
             Self::Server(server) => server.now_ms(),
@@ -258,8 +258,8 @@ impl OpenPlace {
         }
     }
 
-    /// Works like [`Self::read`], for the pairs that match `pattern`. Fails if this place contains
-    /// an unfinished copy, even if the marker does not match.
+    /// Works like [`Self::read`], for the pairs that match `pattern`. Fails if this endpoint
+    /// contains an unfinished copy, even if the marker does not match.
     pub(super) fn read_source(&mut self, pattern: &[u8], take: Take<'_>) -> Result<(), Failure> {
         let unfinished = || {
             Failure::Copy("the source contains an unfinished copy: finish that one first".into())
@@ -288,7 +288,7 @@ impl OpenPlace {
     /// Returns whether this source, which has no marker, is `target` under another address. Writes
     /// a short-lived marker to `target`, and looks for it here.
     pub(super) fn is_alias_of(&mut self, target: &mut Self) -> Result<bool, Failure> {
-        let is_remote = |place: &Self| matches!(place, Self::Server(_) | Self::Cluster(..));
+        let is_remote = |endpoint: &Self| matches!(endpoint, Self::Server(_) | Self::Cluster(..));
         if !is_remote(self) || !is_remote(target) {
             return Ok(false);
         }
@@ -473,9 +473,12 @@ mod tests {
 
     #[test]
     fn address_without_scheme_is_not_a_directory() {
-        let error = "localhost:4000".parse::<Place>().unwrap_err();
+        let error = "localhost:4000".parse::<Endpoint>().unwrap_err();
         assert!(error.contains("redis://localhost:4000"), "{error}");
-        let place = "./backup:4000".parse();
-        assert!(matches!(place, Ok(Place::Store(Location::Directory(_)))));
+        let endpoint = "./backup:4000".parse();
+        assert!(matches!(
+            endpoint,
+            Ok(Endpoint::Store(Location::Directory(_)))
+        ));
     }
 }

@@ -44,7 +44,7 @@ impl Circuit {
         };
         Self {
             name: name.into(),
-            public_inputs: (0..r1cs.public()).map(input).collect(),
+            public_inputs: (0..r1cs.num_public()).map(input).collect(),
             r1cs,
         }
     }
@@ -211,7 +211,7 @@ impl KeyDirectory {
         let wires = wires.map_err(ProgramError::Witness)?;
 
         let began = Instant::now();
-        let public = key.public();
+        let public = key.num_public();
         let proof = prove_once(key, &wires, backend).map_err(|error| match (error, circuit) {
             (ProveError::Key(error), _) => ProgramError::Keys(invalid(path)(error)),
             (error, Some(circuit)) => error.with_constraint(&circuit.r1cs, &wires).into(),

@@ -262,7 +262,7 @@ impl KeyDirectory {
         let bytes = read_file(&path, &manifest.verification_key)?;
         let key = json::read_verifying_key(&bytes).map_err(invalid(&path))?;
         let inputs = manifest.public_inputs.len();
-        check_equal(&path, "public inputs", &key.public(), &inputs)?;
+        check_equal(&path, "public inputs", &key.num_public(), &inputs)?;
 
         let verifier = Verifier::new(key).map_err(invalid(&path))?;
         let inputs = manifest.public_inputs.iter();
@@ -339,8 +339,8 @@ impl Circuit {
     pub fn check_key(&self, key: &KeyFile<'_>, path: &Path) -> Result<(), KeyDirectoryError> {
         let r1cs = &self.r1cs;
         check_equal(path, "wires", &key.wires(), &r1cs.wires)?;
-        let inputs = r1cs.public() as usize;
-        check_equal(path, "public inputs", &key.public(), &inputs)?;
+        let inputs = r1cs.num_public() as usize;
+        check_equal(path, "public inputs", &key.num_public(), &inputs)?;
         let constraints = key.constraints().map_err(invalid(path))?;
         check_equal(path, "constraints", &constraints, &r1cs.constraints())?;
 
