@@ -1,4 +1,4 @@
-//! Computes witnesses without the circuit's witness program, as an attacker does.
+//! Computes witnesses without the circuit's witness generator, as an attacker does.
 //!
 //! Each result satisfies all constraints. The search is not complete: it can miss a witness.
 

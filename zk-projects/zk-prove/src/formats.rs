@@ -69,7 +69,7 @@ impl Kind {
         match self {
             Self::Source => "Circom source code",
             Self::Constraints => "constraints (.r1cs)",
-            Self::WitnessProgram => "a witness program (.wasm)",
+            Self::WitnessProgram => "a witness generator (.wasm)",
             Self::Witness => "a witness (.wtns)",
             Self::Powers => "powers of tau (.ptau)",
             Self::ProvingKey => "a proving key (.zkey)",
@@ -191,7 +191,7 @@ pub(crate) fn read_labelled_r1cs(path: &Path) -> Result<(R1cs, r1cs::Labels), Cl
     parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read)
 }
 
-/// Reads the witness program `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if
+/// Reads the witness generator `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if
 /// this file exists. The program prints the output of circom's `log()`.
 pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
     let read = |bytes| Calculator::new(bytes, Limits::default());
@@ -206,7 +206,7 @@ pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
     })
 }
 
-/// Reads the JSON file with the inputs of a witness program.
+/// Reads the JSON file with the inputs of a witness generator.
 pub(crate) fn read_input_signals(path: &Path) -> Result<Inputs, CliError> {
     read_inputs(&Zeroizing::new(paths::read(path)?)).map_err(CliError::file(path))
 }

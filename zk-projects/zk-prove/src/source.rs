@@ -110,7 +110,7 @@ impl Program for Circom {
     }
 }
 
-/// Returns the witness program of `NAME.r1cs`: circom's `NAME_js/NAME.wasm`, or else `NAME.wasm`.
+/// Returns the witness generator of `NAME.r1cs`: circom's `NAME_js/NAME.wasm`, or else `NAME.wasm`.
 pub(crate) fn wasm_path(r1cs: &Path) -> PathBuf {
     let name = r1cs.file_stem().unwrap_or_default().display();
     let usual = r1cs.with_file_name(format!("{name}_js/{name}.wasm"));

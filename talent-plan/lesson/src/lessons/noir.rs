@@ -27,12 +27,12 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
         },
         Stage {
             name: "commitment",
-            title: "other salaries are refused",
+            title: "other salaries are rejected",
             run: commitment,
         },
         Stage {
             name: "minimum",
-            title: "a salary below the minimum is refused",
+            title: "a salary below the minimum is rejected",
             run: minimum,
         },
         Stage {

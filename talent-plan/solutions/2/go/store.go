@@ -1,4 +1,4 @@
-// Milestone 2: a store on disk.
+// Milestone 2: a log-structured store.
 //
 // Each line of the log is one record: a checksum, a space, and [key, value] as JSON.
 

@@ -1,7 +1,7 @@
 //! The two circuits of the mixer's statement.
 //!
 //! Both are part of the program. A public folder only names one of them, so a deployer cannot make
-//! users accept other constraints, or give their notes to another witness program.
+//! users accept other constraints, or give their notes to another witness generator.
 
 use application::{Circuit, Frontend, Result};
 use ark_bn254::Fr;

@@ -50,7 +50,7 @@ pub(super) fn systems(groth16: &System) -> Result<Option<[System; 2]>, CliError>
     Ok(Some([own, other]))
 }
 
-/// Returns the circuit's constraints and its witness program.
+/// Returns the circuit's constraints and its witness generator.
 fn compile(compiler: &Path) -> Result<Files, CliError> {
     let directory = paths::temporary_directory()?;
     for (name, source) in SOURCES {

@@ -133,7 +133,7 @@ fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
     assert!(error.contains("none.json"), "{error}");
     done(at, "wtns calculate my_js/my.wasm deep.json deep.wtns");
     let error = ends_with(2, at, "audit my.r1cs --input endless.json --time-limit 1");
-    assert!(error.contains("stopped the witness program"), "{error}");
+    assert!(error.contains("stopped the witness generator"), "{error}");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::{Hint, Lesson, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "join",
-    title: "Go track: parallel join",
+    title: "Go track: parallel hash join",
     page: "go-join.md",
     series: "join",
     stages: &[

@@ -11,7 +11,7 @@ use crate::{Hint, Lesson, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "mapreduce",
-    title: "Go track: map-reduce",
+    title: "Go track: MapReduce",
     page: "go-mapreduce.md",
     series: "mapreduce",
     stages: &[

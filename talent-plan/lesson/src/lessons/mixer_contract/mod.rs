@@ -26,7 +26,7 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
     stages: &[
         Stage {
             name: "deposit",
-            title: "wrong amounts and commitments are refused",
+            title: "wrong amounts and commitments are rejected",
             run: deposit,
         },
         Stage {
@@ -41,27 +41,27 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
         },
         Stage {
             name: "proof",
-            title: "an invalid proof is refused",
+            title: "an invalid proof is rejected",
             run: proof,
         },
         Stage {
             name: "root",
-            title: "a foreign root is refused, an old one is not",
+            title: "a foreign root is rejected, an old one is not",
             run: root,
         },
         Stage {
             name: "nullifier",
-            title: "a repeated nullifier hash is refused",
+            title: "a repeated nullifier hash is rejected",
             run: nullifier,
         },
         Stage {
             name: "field",
-            title: "a nullifier hash plus the modulus is refused",
+            title: "a nullifier hash plus the modulus is rejected",
             run: field,
         },
         Stage {
             name: "context",
-            title: "a changed recipient, relayer or fee is refused",
+            title: "a changed recipient, relayer or fee is rejected",
             run: context,
         },
         Stage {

@@ -45,7 +45,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "verify",
-            title: "accept true proofs, and refuse false ones",
+            title: "accept true proofs, and reject false ones",
             run: verify,
         },
         Stage {

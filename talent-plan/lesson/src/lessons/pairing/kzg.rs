@@ -39,7 +39,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "verify",
-            title: "accept true openings, and refuse false ones",
+            title: "accept true openings, and reject false ones",
             run: verify,
         },
         Stage {

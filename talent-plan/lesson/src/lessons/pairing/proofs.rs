@@ -12,7 +12,7 @@ use crate::{Hint, Lesson, Rule, Stage, StageResult, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "proofs",
-    title: "Zero knowledge: the proof system",
+    title: "Zero knowledge: zk-SNARKs and R1CS",
     page: "zk-proof.md",
     series: "pairing",
     stages: &[

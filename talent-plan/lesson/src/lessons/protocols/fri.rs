@@ -33,17 +33,17 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "paths",
-            title: "the verifier refuses uncommitted values",
+            title: "the verifier rejects uncommitted values",
             run: paths,
         },
         Stage {
             name: "degree",
-            title: "the verifier refuses a high degree",
+            title: "the verifier rejects a high degree",
             run: degree,
         },
         Stage {
             name: "shape",
-            title: "the verifier refuses an incomplete proof",
+            title: "the verifier rejects an incomplete proof",
             run: shape,
         },
     ],

@@ -37,17 +37,17 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "wiring",
-            title: "the verifier refuses a broken copy",
+            title: "the verifier rejects a broken copy",
             run: wiring,
         },
         Stage {
             name: "zeros",
-            title: "the verifier refuses a product of zeros",
+            title: "the verifier rejects a product of zeros",
             run: zeros,
         },
         Stage {
             name: "model",
-            title: "the verifier refuses errors that cancel out",
+            title: "the verifier rejects errors that cancel out",
             run: model,
         },
     ],

@@ -39,7 +39,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "alias",
-            title: "a number with two lists of bits",
+            title: "a non-canonical bit decomposition",
             run: |trial| audit_rules(trial, STATEMENT, &[&ALIAS]),
         },
     ],

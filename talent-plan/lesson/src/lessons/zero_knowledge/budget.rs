@@ -9,7 +9,7 @@ use crate::{Failure, Hint, Lesson, Stage, StageResult, Stop, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "budget",
-    title: "Zero knowledge: a budget of constraints",
+    title: "Zero knowledge: circuit optimisation",
     page: "zk-budget.md",
     series: "budget",
     stages: &[
@@ -40,7 +40,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "audit",
-            title: "a forged witness is refused",
+            title: "a forged witness is rejected",
             run: |trial| audit(trial, STATEMENT),
         },
     ],

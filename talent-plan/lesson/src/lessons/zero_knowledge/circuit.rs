@@ -1,6 +1,6 @@
 //! Runs the learner's circuit.
 //!
-//! A *witness program* reads one input in each line. It answers `{"refused": "why"}`, or it writes
+//! A *witness generator* reads one input in each line. It answers `{"refused": "why"}`, or it writes
 //! `witness.wtns` and answers `{"accepted": true}`. For Circom, this program is `witness.cjs`. A
 //! circuit in Rust is such a program itself, and first writes the files `circuit.r1cs` and
 //! `circuit.sym`, as Circom does.
@@ -23,7 +23,7 @@ pub(super) const FORGED: &str = "forged.wtns";
 /// One value for each wire.
 pub(super) type Witness = Vec<Element>;
 
-/// The constraints of a circuit, and its running witness program.
+/// The constraints of a circuit, and its running witness generator.
 pub(super) struct Circuit {
     pub(super) system: System,
     /// The wires of the inputs and outputs, by names such as `bits[0]`.
@@ -41,7 +41,7 @@ struct Answer {
 }
 
 impl Circuit {
-    /// Opens the learner's circuit: a `.r1cs` file of Circom, or a witness program.
+    /// Opens the learner's circuit: a `.r1cs` file of Circom, or a witness generator.
     pub(super) fn open(trial: &Trial) -> StageResult<Self> {
         let directory = trial.directory.clone();
         let mut r1cs = PathBuf::from(trial.program.command().get_program());
@@ -116,7 +116,7 @@ impl Circuit {
         format!("head -n {} {sym} | cut -d, -f4", self.wires.len())
     }
 
-    /// Saves an example. Returns shell commands that show it, and give it to the witness program.
+    /// Saves an example. Returns shell commands that show it, and give it to the witness generator.
     pub(super) fn save_input(&self, example: &Example) -> StageResult<Vec<String>> {
         let line = format!("{}\n", example.to_json());
         fs::write(self.directory.join(INPUT), line)?;
@@ -148,7 +148,7 @@ impl Circuit {
     }
 }
 
-/// Writes `witness.cjs` to `directory`, and returns the witness program for the file `r1cs`.
+/// Writes `witness.cjs` to `directory`, and returns the witness generator for the file `r1cs`.
 fn circom_program(r1cs: &Path, directory: &Path) -> StageResult<Program> {
     let name = r1cs.file_stem().unwrap_or_default().to_string_lossy();
     let wasm = r1cs.with_file_name(format!("{name}_js/{name}.wasm"));

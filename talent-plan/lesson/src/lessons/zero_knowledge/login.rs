@@ -10,7 +10,7 @@ use crate::{Lesson, Stage};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "login",
-    title: "Zero knowledge: login with a credential",
+    title: "Zero knowledge: anonymous credentials",
     page: "zk-login.md",
     series: "login",
     stages: &[
@@ -44,7 +44,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "audit",
-            title: "a forged witness is refused",
+            title: "a forged witness is rejected",
             run: |trial| audit(trial, STATEMENT),
         },
     ],

@@ -19,7 +19,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "commitment",
-            title: "a wrong password is refused",
+            title: "a wrong password is rejected",
             run: |trial| enforces(trial, STATEMENT, &[&COMMITMENT]),
         },
         Stage {
@@ -29,7 +29,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "audit",
-            title: "a forged witness is refused",
+            title: "a forged witness is rejected",
             run: |trial| audit(trial, STATEMENT),
         },
     ],

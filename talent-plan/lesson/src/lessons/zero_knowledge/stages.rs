@@ -17,7 +17,7 @@ pub(super) fn inputs(trial: &Trial, statement: Statement) -> StageResult {
     Check::start(trial, statement).map(|_| None)
 }
 
-/// Checks that the witness program accepts the honest examples of `rules`, and refuses those that
+/// Checks that the witness generator accepts the honest examples of `rules`, and refuses those that
 /// break them.
 pub(super) fn enforces(
     trial: &Trial,
@@ -57,7 +57,7 @@ pub(super) fn binds(
     }))
 }
 
-/// Checks that the constraints also stop a prover who does not use the witness program.
+/// Checks that the constraints also stop a prover who does not use the witness generator.
 pub(super) fn audit(trial: &Trial, statement: Statement) -> StageResult {
     audit_rules(trial, statement, &statement.ordinary().rules)
 }

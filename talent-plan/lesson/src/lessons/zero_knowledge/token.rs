@@ -36,7 +36,7 @@ pub(super) const LESSON: Lesson = Lesson {
         },
         Stage {
             name: "audit",
-            title: "a forged witness is refused",
+            title: "a forged witness is rejected",
             run: |trial| audit(trial, STATEMENT),
         },
     ],

@@ -12,7 +12,7 @@ use crate::{Lesson, Stage, StageResult, Status, Trial};
 pub(super) const LESSONS: &[Lesson] = &[
     Lesson {
         name: "1",
-        title: "Milestone 1: a map in memory",
+        title: "Milestone 1: an in-memory key-value store",
         page: "project-1.md",
         series: "store",
         stages: &[
@@ -45,7 +45,7 @@ pub(super) const LESSONS: &[Lesson] = &[
     },
     Lesson {
         name: "2",
-        title: "Milestone 2: a store on disk",
+        title: "Milestone 2: a log-structured store",
         page: "project-2.md",
         series: "store",
         stages: &[

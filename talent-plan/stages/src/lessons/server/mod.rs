@@ -81,7 +81,7 @@ pub(super) const LESSONS: &[Lesson] = &[
     },
     Lesson {
         name: "4",
-        title: "Milestone 4: threads for many clients",
+        title: "Milestone 4: a multithreaded server",
         page: "project-4.md",
         series: "store",
         stages: &[
@@ -124,7 +124,7 @@ pub(super) const LESSONS: &[Lesson] = &[
     },
     Lesson {
         name: "5",
-        title: "Milestone 5: many connections and shared syncs",
+        title: "Milestone 5: group commit and async I/O",
         page: "project-5.md",
         series: "store",
         stages: &[

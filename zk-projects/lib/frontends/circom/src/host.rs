@@ -1,4 +1,4 @@
-//! The functions that a witness program may call: they stop it, or receive its messages.
+//! The functions that a witness generator may call: they stop it, or receive its messages.
 //!
 //! The program's memory limit does not cover the messages, so they have limits of their own.
 //! Messages are shown on a terminal, so control characters are removed.
@@ -15,7 +15,7 @@ const MAX_LINES: usize = 100_000;
 /// circom's exception number for a constraint or an assertion that does not hold.
 const ASSERTION_FAILED: i32 = 4;
 
-/// The exception that the witness program threw, passed through the interpreter.
+/// The exception that the witness generator threw, passed through the interpreter.
 #[derive(Debug)]
 pub(super) struct Thrown(pub(super) Exception);
 
@@ -27,7 +27,7 @@ impl std::fmt::Display for Thrown {
 
 impl HostError for Thrown {}
 
-/// The state of one run outside of the witness program.
+/// The state of one run outside of the witness generator.
 #[derive(Default)]
 pub(super) struct Host {
     pub(super) limits: StoreLimits,
@@ -38,7 +38,7 @@ pub(super) struct Host {
     line: String,
     /// Number of finished lines.
     lines: usize,
-    /// True while the host calls back into the witness program.
+    /// True while the host calls back into the witness generator.
     is_calling: bool,
 }
 
@@ -142,7 +142,7 @@ fn log_number(mut caller: Caller<'_, Host>, has_strings: bool) -> Result<(), was
     Ok(())
 }
 
-/// Reads a message from the witness program, byte by byte up to a zero.
+/// Reads a message from the witness generator, byte by byte up to a zero.
 fn read_message(caller: &mut Caller<'_, Host>) -> Result<String, wasmi::Error> {
     let mut bytes = Vec::new();
     while bytes.len() < MAX_BYTES {
@@ -154,7 +154,7 @@ fn read_message(caller: &mut Caller<'_, Host>) -> Result<String, wasmi::Error> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Calls back into the witness program.
+/// Calls back into the witness generator.
 fn call<Params: WasmParams, Results: WasmResults>(
     caller: &mut Caller<'_, Host>,
     name: &str,

@@ -1,4 +1,4 @@
-//! One run of a witness program: its instance, and the numbers in its shared memory.
+//! One run of a witness generator: its instance, and the numbers in its shared memory.
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
@@ -9,11 +9,11 @@ use zeroize::Zeroize;
 use super::host::{Host, linker};
 use super::{CircomError, Limits, Log, WORDS, native, number_from_words, run_error};
 
-/// Largest size of a witness program's table of functions. circom needs one element for each
+/// Largest size of a witness generator's table of functions. circom needs one element for each
 /// template.
 const MAX_TABLE_ELEMENTS: usize = 1 << 20;
 
-/// A running witness program.
+/// A running witness generator.
 pub(super) struct Run {
     store: Store<Host>,
     instance: Instance,
@@ -21,7 +21,7 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Starts the witness program `module` with new memory and with the given limits.
+    /// Starts the witness generator `module` with new memory and with the given limits.
     pub(super) fn start(
         module: &Module,
         limits: Limits,
@@ -54,7 +54,7 @@ impl Run {
         })
     }
 
-    /// Returns whether the witness program has the function `name`.
+    /// Returns whether the witness generator has the function `name`.
     pub(super) fn exports(&self, name: &str) -> bool {
         self.instance.get_func(&self.store, name).is_some()
     }
@@ -68,7 +68,7 @@ impl Run {
         function.map_err(missing).map_err(CircomError::Program)
     }
 
-    /// Calls the function `name` of the witness program.
+    /// Calls the function `name` of the witness generator.
     pub(super) fn call<Params: WasmParams, Results: WasmResults>(
         &mut self,
         name: &str,
@@ -79,7 +79,7 @@ impl Run {
             .map_err(|error| run_error(error, self.limits, &self.store.data().message))
     }
 
-    /// Returns the number in the witness program's shared memory, through which circom passes field
+    /// Returns the number in the witness generator's shared memory, through which circom passes field
     /// elements.
     pub(super) fn shared_number(&mut self) -> Result<BigInt<4>, CircomError> {
         let mut words = [0; WORDS];
@@ -90,7 +90,7 @@ impl Run {
         Ok(number_from_words(words))
     }
 
-    /// Writes a number to the witness program's shared memory, through which circom passes field
+    /// Writes a number to the witness generator's shared memory, through which circom passes field
     /// elements.
     pub(super) fn set_shared_number(&mut self, number: Fr) -> Result<(), CircomError> {
         let limbs = number.into_bigint().0;
@@ -121,7 +121,7 @@ impl Run {
         Ok(())
     }
 
-    /// Returns the witness program's memory, which is empty if the program does not export it.
+    /// Returns the witness generator's memory, which is empty if the program does not export it.
     pub(super) fn memory(&mut self) -> &mut [u8] {
         match self.instance.get_memory(&self.store, "memory") {
             Some(memory) => memory.data_mut(&mut self.store),
@@ -129,7 +129,7 @@ impl Run {
         }
     }
 
-    /// Wipes the witness program's memory, which can contain secrets.
+    /// Wipes the witness generator's memory, which can contain secrets.
     pub(super) fn wipe(mut self) {
         self.memory().zeroize();
     }

@@ -50,7 +50,7 @@ use self::sizes::{InputSizes, halves_of_hash};
 
 /// Number of 32-bit words in a field element.
 const WORDS: usize = 8;
-/// Largest number of nested calls in a witness program.
+/// Largest number of nested calls in a witness generator.
 const MAX_CALL_DEPTH: usize = 100_000;
 /// Largest size of the local variables of these calls.
 const MAX_STACK_BYTES: usize = 64 << 20;
@@ -58,10 +58,10 @@ const MAX_STACK_BYTES: usize = 64 << 20;
 /// A function that receives each line that a circuit writes with `log()`.
 pub type Log = fn(&str);
 
-/// The limits for memory and time of a witness program.
+/// The limits for memory and time of a witness generator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Maximum size of the witness program's memory, and of the witness, in bytes.
+    /// Maximum size of the witness generator's memory, and of the witness, in bytes.
     pub memory_bytes: usize,
     /// Maximum number of steps of the interpreter, about one for each instruction.
     pub steps: u64,
@@ -80,16 +80,16 @@ impl Default for Limits {
 /// An error from a witness computation.
 #[derive(Debug, thiserror::Error)]
 pub enum CircomError {
-    /// The file is not a witness program of circom 2.
-    #[error("the file is not a witness program of circom 2: {0}")]
+    /// The file is not a witness generator of circom 2.
+    #[error("the file is not a witness generator of circom 2: {0}")]
     Program(#[source] wasmi::Error),
     /// The file is WebAssembly, but it is malformed. Contains the reason.
     #[error(
-        "the witness program is damaged or incomplete: {0}. Copy the file again, or compile the circuit with `circom --wasm`"
+        "the witness generator is damaged or incomplete: {0}. Copy the file again, or compile the circuit with `circom --wasm`"
     )]
     Damaged(String),
-    /// The witness program was written by another version of circom.
-    #[error("the witness program was compiled with circom {0}, but only version 2 is supported")]
+    /// The witness generator was written by another version of circom.
+    #[error("the witness generator was compiled with circom {0}, but only version 2 is supported")]
     Version(i32),
     /// The circuit was compiled for another field than the scalar field of BN254.
     #[error("the circuit was compiled for another curve than BN254")]
@@ -127,26 +127,26 @@ pub enum CircomError {
     /// The circuit refused the input.
     #[error("{exception}{}{message}", if message.is_empty() { "" } else { ": " })]
     Refused {
-        /// The exception with which the witness program stopped.
+        /// The exception with which the witness generator stopped.
         exception: Exception,
         /// The place in the circuit, as circom reports it: template and line.
         message: String,
     },
-    /// The witness program reached the limit of steps. Contains the limit.
-    #[error("the witness program did not end within {0} steps")]
+    /// The witness generator reached the limit of steps. Contains the limit.
+    #[error("the witness generator did not end within {0} steps")]
     TooLong(u64),
-    /// The witness program needs more memory than the limit. Contains the limit in bytes.
-    #[error("the witness program needs more than {0} bytes of memory")]
+    /// The witness generator needs more memory than the limit. Contains the limit in bytes.
+    #[error("the witness generator needs more than {0} bytes of memory")]
     TooLarge(usize),
-    /// The calls of the witness program are nested too deeply.
-    #[error("the witness program has too many nested calls")]
+    /// The calls of the witness generator are nested too deeply.
+    #[error("the witness generator has too many nested calls")]
     TooDeep,
-    /// The witness program crashed, for example because of an invalid instruction.
-    #[error("the witness program failed: {0}")]
+    /// The witness generator crashed, for example because of an invalid instruction.
+    #[error("the witness generator failed: {0}")]
     Failed(#[source] wasmi::Error),
 }
 
-/// The exception with which a witness program of circom stops.
+/// The exception with which a witness generator of circom stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exception {
     /// A constraint or an `assert` of the circuit does not hold for this input.
@@ -159,14 +159,14 @@ impl fmt::Display for Exception {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AssertionFailed => out.write_str("the circuit is not satisfied by this input"),
-            Self::Other(code) => write!(out, "the witness program stopped with exception {code}"),
+            Self::Other(code) => write!(out, "the witness generator stopped with exception {code}"),
         }
     }
 }
 
 impl std::error::Error for Exception {}
 
-/// A witness program of circom, which computes the witnesses of one circuit.
+/// A witness generator of circom, which computes the witnesses of one circuit.
 #[derive(Debug)]
 pub struct Calculator {
     module: Module,

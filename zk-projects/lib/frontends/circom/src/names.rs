@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::native::function_names;
 
 /// Returns the name of each instance of a template, by the number that the third column of the
-/// `.sym` file contains. The result is empty if the witness program `wasm` contains no names.
+/// `.sym` file contains. The result is empty if the witness generator `wasm` contains no names.
 #[must_use]
 pub fn template_names(wasm: &[u8]) -> BTreeMap<u32, String> {
     // The function that computes instance 7 of the template `Num2Bits` is called `Num2Bits_7_run`.

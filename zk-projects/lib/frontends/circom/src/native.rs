@@ -1,4 +1,4 @@
-//! Replaces the field arithmetic of a witness program with native code.
+//! Replaces the field arithmetic of a witness generator with native code.
 //!
 //! Every program of circom 2 contains the same library for numbers of 256 bits. Interpreting it
 //! takes most of the time, mainly for inversions and products. [`patch`] finds these functions by

@@ -1,4 +1,4 @@
-//! Tests of a witness program that circom wrote, whose results are compared with snarkjs, and tests
+//! Tests of a witness generator that circom wrote, whose results are compared with snarkjs, and tests
 //! of hostile programs.
 
 use std::cell::RefCell;

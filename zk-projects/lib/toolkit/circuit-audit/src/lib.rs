@@ -12,7 +12,7 @@
 //! section 4) and [Ecne] (Wang, 2022), without an SMT solver: propagation by rules (`uniqueness`),
 //! then a search for two witnesses (`search`) at the places where the rules stop (`gaps`). The
 //! search solves for inputs that make a divisor zero, and tries the edges of ranges (`goals`). With
-//! a witness program, it also finds inputs on which the program and the constraints disagree.
+//! a witness generator, it also finds inputs on which the program and the constraints disagree.
 //!
 //! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs,
 //! except for hints that are multiplied by zero (`cases`). [`Verdict::Underconstrained`] needs two
@@ -121,7 +121,7 @@ impl AuditOptions {
 /// The tools and the time that an audit may use.
 #[derive(Clone, Copy, Default)]
 pub struct Environment<'a> {
-    /// The circuit's witness program.
+    /// The circuit's witness generator.
     pub program: Option<&'a WitnessProgram<'a>>,
     /// The time at which the audit stops, and reports what it knows.
     pub deadline: Option<Instant>,
@@ -135,7 +135,7 @@ pub type WitnessProgram<'a> = dyn Fn(&[Fr]) -> Answer + 'a;
 /// The type of [`Environment::progress`].
 pub type Progress<'a> = dyn Fn(&'static str, u64, u64) + 'a;
 
-/// The result of a witness program.
+/// The result of a witness generator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// The values of all wires.
@@ -170,7 +170,7 @@ pub enum AuditError {
     },
 }
 
-/// Audits a constraint system, without a witness program or a time limit.
+/// Audits a constraint system, without a witness generator or a time limit.
 ///
 /// The search for faults starts from `witness`, and also from inputs that the audit finds itself. A
 /// witness contains the values of all wires. The first wire is the constant 1.

@@ -53,7 +53,7 @@ With several circuits, 2 takes precedence over 1, and 1 over 4.";
 
 const HOW_TO_ACCEPT: &str = "to accept a result after a review, add the line `ID: REASON` to a file, and pass the file with --accepted";
 
-const PROGRAM_NOT_RUN: &str = "the witness program was not compared with the constraints: that needs the .sym file and the .wasm file of the same compilation, and all inputs as signals";
+const PROGRAM_NOT_RUN: &str = "the witness generator was not compared with the constraints: that needs the .sym file and the .wasm file of the same compilation, and all inputs as signals";
 
 const NO_PRIVATE_INPUTS: &str = "the circuit declares no private inputs, so the audit reports its secrets as faults. In an arkworks circuit, mark them with `private_input` or `mark_private` from `gadgets::inputs`, and repeat the audit";
 
@@ -490,7 +490,7 @@ fn write_witnesses(report: &Report, arguments: &Audit) -> Result<Vec<String>, Cl
     Ok(notes)
 }
 
-/// Returns the template of each wire, or `None` if `sym` or the witness program that circom writes
+/// Returns the template of each wire, or `None` if `sym` or the witness generator that circom writes
 /// beside `r1cs` cannot be read.
 fn templates(r1cs: &Path, sym: &Path) -> Option<BTreeMap<u32, String>> {
     let wasm = paths::map(&source::wasm_path(r1cs)).ok()?;

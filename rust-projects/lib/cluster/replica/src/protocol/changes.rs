@@ -8,7 +8,8 @@
 //! are refused, and the caller computes new changes from the new state.
 //!
 //! ```text
-//!   Event::ConfirmLeadership     -->  Answer::Leads      this server leads in term 7, and has applied everything that was committed before
+//!   Event::ConfirmLeadership
+//!                   -->  Answer::Leads      this server leads in term 7, and has applied everything that was committed before
 //!
 //!   (the caller computes changes from a snapshot of the engine)
 //!

@@ -31,9 +31,9 @@ pub enum FindingKind {
     Underconstrained,
     /// A wire that the remaining inputs do not determine, after the compiler removed inputs.
     RemovedInput,
-    /// Inputs that the constraints accept and the witness program refuses.
+    /// Inputs that the constraints accept and the witness generator refuses.
     ProgramRefuses,
-    /// Inputs for which the witness program computes a witness that the constraints refuse.
+    /// Inputs for which the witness generator computes a witness that the constraints refuse.
     Overconstrained,
     /// Private inputs that are packed into one number although their ranges are not limited, so
     /// that other inputs give the same number (bug class Z9 in `docs/bug-classes.md`).
@@ -376,7 +376,7 @@ pub struct Report {
     /// The result of the search for a second witness.
     #[serde(rename = "kernel")]
     pub local_search: LocalSearch,
-    /// True if the witness program has accepted or refused at least one input.
+    /// True if the witness generator has accepted or refused at least one input.
     pub compared_with_program: bool,
     /// Public inputs that the private inputs alone determine, in other words outputs. If a public
     /// input should be computed but is missing here, the prover can choose its value.

@@ -150,7 +150,7 @@ impl<'a> Search<'a> {
         &wires[inputs.start as usize..inputs.end as usize]
     }
 
-    /// Runs the witness program with the inputs among the wires.
+    /// Runs the witness generator with the inputs among the wires.
     fn run_program(&self, wires: &[Fr]) -> Answer {
         let program = self.program.filter(|_| !self.clock.is_over());
         match program.map(|program| program(self.inputs(wires))) {
@@ -168,12 +168,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns whether the witness program has accepted or refused any inputs.
+    /// Returns whether the witness generator has accepted or refused any inputs.
     pub(crate) fn has_program_answered(&self) -> bool {
         self.has_program_answered.get()
     }
 
-    /// Searches for two witnesses with the same inputs, and for inputs on which the witness program
+    /// Searches for two witnesses with the same inputs, and for inputs on which the witness generator
     /// and the constraints disagree.
     pub(crate) fn findings(
         &mut self,
@@ -398,7 +398,7 @@ impl<'a> Search<'a> {
                 if !known().any(|old| old.explanation.ends_with(&reason)) =>
             {
                 let explanation = format!(
-                    "the constraints accept these inputs, but the witness program refuses them. Either a check is only an `assert`, or an honest prover cannot prove a true statement. The program says: {reason}"
+                    "the constraints accept these inputs, but the witness generator refuses them. Either a check is only an `assert`, or an honest prover cannot prove a true statement. The program says: {reason}"
                 );
                 Finding::new(
                     FindingKind::ProgramRefuses,
@@ -410,7 +410,7 @@ impl<'a> Search<'a> {
             }
             (Answer::Witness(computed), _) => match self.r1cs.first_unsatisfied(&computed) {
                 Some(constraint) => {
-                    let explanation = "the witness program accepts these inputs, but its witness violates a constraint";
+                    let explanation = "the witness generator accepts these inputs, but its witness violates a constraint";
                     let relation = &self.analysis.system.relations[constraint];
                     Finding::new(
                         FindingKind::Overconstrained,

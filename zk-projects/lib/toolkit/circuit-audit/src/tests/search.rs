@@ -1,4 +1,4 @@
-//! Faults that show only for special inputs, the witness program, and the time limit.
+//! Faults that show only for special inputs, the witness generator, and the time limit.
 
 use std::time::Instant;
 
