@@ -1,4 +1,5 @@
-//! Solidity contracts, their compiled form, and a local EVM that runs them.
+//! The applications' Solidity contracts: their bytecode, ABI bindings, and an in-process EVM that
+//! runs them.
 //!
 //! | module | what |
 //! |---|---|

@@ -1,11 +1,11 @@
-//! Compares the engine, the servers, transactions and the prover with similar projects.
+//! Benchmarks the engine, the servers, transactions and the prover against similar projects.
 //!
 //! # What it guarantees
 //!
 //! - Each measurement runs in its own process and an empty directory. The order of the compared
 //!   projects changes from run to run.
 //! - If an engine returns wrong data, or if a proof does not verify, the measurement fails.
-//! - `bench` refuses to measure an unoptimised build or a file system in memory.
+//! - `bench` refuses to measure an unoptimised build or an in-memory file system.
 //!
 //! # Limits
 //!

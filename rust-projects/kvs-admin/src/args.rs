@@ -19,7 +19,7 @@ Examples:
   kvs-admin copy --from /var/lib/kvs --to tikv://127.0.0.1:2379/shop
   kvs-admin cluster status --addr 127.0.0.1:2379 --token-file /var/lib/node-1/TOKEN
 
-Exit codes: 0 done, 1 failed or damage found, 2 wrong command line.
+Exit codes: 0 done, 1 failed or corruption found, 2 wrong command line.
 Only `backup --addr` works on a directory that a server has open.";
 
 /// Maintains the data directory of a stopped server (engine `kvs`), or administers a replicated
@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {
-    /// Check all files for damage; exit code 1 if there is any
+    /// Check all files for corruption; exit code 1 if there is any
     Verify {
         /// Data directory, its backup, or the backup file of a cluster
         path: PathBuf,
@@ -47,14 +47,13 @@ pub(crate) enum Action {
         /// Data directory, or the directory `state` of a node
         dir: PathBuf,
     },
-    /// Recover all intact data of a damaged directory and report what was lost
+    /// Recover all intact data from a corrupt directory and report what was lost
     ///
-    /// Damaged files are kept with the extension `.damaged`. A directory without damage is not
-    /// changed.
+    /// Corrupt files are kept with the extension `.damaged`. An intact directory is not changed.
     Repair {
         /// Data directory
         dir: PathBuf,
-        /// Only show what would be done; exit code 1 if there is damage
+        /// Only show what would be done; exit code 1 if any file is corrupt
         #[arg(long)]
         dry_run: bool,
     },
@@ -86,7 +85,7 @@ pub(crate) enum Action {
     },
     /// Copy keys between directories, servers, TiKV and JSON lines, or from a dump.rdb
     Copy(crate::copy::Options),
-    /// Administer a replicated store: members, leader, backups
+    /// Administer a cluster: membership changes, leadership transfer, backups
     #[command(subcommand)]
     Cluster(Verb),
 }

@@ -1,5 +1,5 @@
-//! `kvs-admin`: maintains the data directory of a stopped server, and administers a replicated
-//! store.
+//! `kvs-admin`: offline verification, repair and backup of a data directory, data migration, and
+//! cluster administration (membership changes, leadership transfer, disaster recovery).
 //!
 //! # What it guarantees
 //!
@@ -8,9 +8,8 @@
 //!
 //! # Limits
 //!
-//! For directories, `kvs-admin` supports only the engine `kvs`.
-//! `stats` and `copy` open the directory like a server, so they recover it first after a
-//! crash.
+//! For directories, `kvs-admin` supports only the engine `kvs`. `stats` and `copy` open the
+//! directory like a server, so they run crash recovery first.
 //!
 //! # How it works
 //!

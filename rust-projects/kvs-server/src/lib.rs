@@ -1,17 +1,16 @@
-//! The key-value store on one machine: the programs `kvs-server` and
-//! `kvs-client`.
+//! The single-node key-value store: the binaries `kvs-server` and `kvs-client`.
 //!
 //! # What it is
 //!
-//! [`server`] speaks the Redis protocol over tokio and works with any engine of [`storage`];
+//! [`server`] speaks RESP, the Redis protocol, on Tokio and works with any engine of [`storage`];
 //! [`client`] is the command-line client. [`commands`] implements the commands, [`resp`] the
 //! protocol.
 //!
 //! # What it guarantees
 //!
 //! A reply is sent only when all data on which it is based is as durable as the sync policy
-//! promises. This also holds for reads. All commands are executed one after another. Malformed,
-//! oversized or slow input affects at most its own connection.
+//! promises. This also holds for reads. Commands execute serially. Malformed, oversized or slow
+//! input affects at most its own connection.
 //!
 //! # Limits
 //!
@@ -28,9 +27,9 @@
 //!   write all replies at once
 //! ```
 //!
-//! Position p is that of the last change on which the replies are based. While the disk is busy
-//! with a commit, other connections continue to execute commands, and the next commit covers all of
-//! them.
+//! Position p is that of the last change on which the replies are based. This is *group commit*:
+//! while one fdatasync is in progress, other connections continue to execute commands, and the next
+//! fdatasync covers all of them.
 
 pub mod client;
 pub mod server;

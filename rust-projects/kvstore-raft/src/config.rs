@@ -16,35 +16,40 @@ use crate::auth::tls::split_address;
 /// The configuration of a node.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Config {
-    /// Number of this node. Never reuse the number of a removed node
+    /// Numeric ID of this node. Never reuse the ID of a removed node
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub id: NodeId,
-    /// Name of the cluster; the node refuses to talk to other clusters [default: the name in the
+    /// Name of the cluster; the node rejects peers from other clusters [default: the name in the
     /// data directory, else keyproof]
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
+    #[arg(help_heading = "Cluster")]
     pub cluster: Option<String>,
     /// Data directory, created if missing
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Address of this node that Sentinel and Cluster clients get, for example behind NAT
-    /// [default: --addr, with the advertised peer host in place of 0.0.0.0]
+    /// Address advertised to Redis Sentinel and Cluster clients, for example behind NAT [default:
+    /// --addr, with the advertised peer host in place of 0.0.0.0]
     #[arg(long, value_name = "HOST:PORT", value_parser = connectable)]
+    #[arg(help_heading = "Network")]
     pub advertise_addr: Option<String>,
-    /// Address to listen on for other nodes and kvs-admin. An address that other machines can
-    /// reach needs --tls-cert, --tls-key and --tls-ca. The node waits until DNS knows a host name
+    /// Address to listen on for other nodes and kvs-admin. An address that other machines can reach
+    /// needs --tls-cert, --tls-key and --tls-ca. The node waits until a host name resolves
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379", value_parser = listening)]
     pub peer_addr: String,
     /// Address to which other nodes and kvs-admin connect [default: this node's entry in --peer,
     /// else --peer-addr]
     #[arg(long, value_name = "HOST:PORT", value_parser = connectable)]
+    #[arg(help_heading = "Network")]
     pub advertise_peer_addr: Option<String>,
     /// Address to listen on for TiKV clients, with the certificates of --peer-addr [default:
     /// --peer-addr if it is a loopback address, else none]
     #[arg(long, value_name = "HOST:PORT", value_parser = listening)]
+    #[arg(help_heading = "Network")]
     pub tikv_addr: Option<String>,
     /// Address to which TiKV clients and other nodes send TiKV requests [default: --tikv-addr,
     /// with the advertised peer host in place of 0.0.0.0]
     #[arg(long, value_name = "HOST:PORT", value_parser = connectable)]
+    #[arg(help_heading = "Network")]
     pub advertise_tikv_addr: Option<String>,
     /// Initial members, repeated or separated by commas; all nodes can get the same list. These
     /// addresses take precedence over those that the members advertise
@@ -54,17 +59,19 @@ pub struct Config {
     /// all nodes, and longer than a round trip plus a disk write
     #[arg(long = "election-timeout-ms", value_name = "MS", default_value = "500",
         value_parser = clap::value_parser!(u64).range(10..=60_000).map(Duration::from_millis))]
+    #[arg(help_heading = "Cluster")]
     pub election_timeout: Duration,
-    /// Size of a file of the log or the store, in MiB. The log is compacted when it reaches this
-    /// size
+    /// Segment size of the Raft log and the storage engine, in MiB. The log is compacted when it
+    /// reaches this size
     // Compaction keeps a quarter of this size in the log, for peers that are slightly behind. While
     // a peer receives a snapshot, compaction keeps up to four times this size.
     #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
+    #[arg(help_heading = "Storage")]
     pub segment_bytes: u64,
-    /// Memory in which the storage engine caches values, in MiB [default: an eighth of the memory
-    /// of the machine or the container]
-    #[arg(long, value_name = "MIB")]
+    /// Size of the storage engine's value cache, in MiB [default: an eighth of the memory of the
+    /// machine or the container]
+    #[arg(long, value_name = "MIB", help_heading = "Storage")]
     pub cache_mib: Option<u32>,
     /// Options for Redis clients.
     #[command(flatten)]
@@ -80,14 +87,16 @@ pub struct Config {
     /// Address for HTTP: a status page at /, /metrics for Prometheus, /healthz and /livez
     /// [default: no metrics]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    #[arg(help_heading = "Monitoring")]
     pub metrics_addr: Option<SocketAddr>,
     /// Allow a --metrics-addr that other machines can reach; metrics have no password
     #[arg(long, requires = "metrics_addr", alias = "metrics-for-anybody")]
+    #[arg(help_heading = "Monitoring")]
     pub metrics_public: bool,
     /// File with the cluster's token in its first line: at least 32 random characters. Needed to
     /// join a cluster, and to create one with certificates [default: TOKEN in the data
     /// directory; for a new cluster, ~/.keyproof-token]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub token_file: Option<PathBuf>,
     /// Options for TiKV clients.
     #[command(flatten)]
@@ -200,16 +209,19 @@ impl CommonSettings {
 /// The options of a node that concern only TiKV clients.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct TikvOptions {
-    /// For tests of TiKV clients: a key at which the node shows a boundary between two regions;
-    /// repeat for more. Write a byte such as zero as %00
+    /// For tests of TiKV clients: a split key, at which the node reports a region boundary; repeat
+    /// for more. Write a byte such as zero as %00
     #[arg(long, value_name = "KEY", value_parser = |text: &str| unescape(text).map(|_| text.to_owned()))]
+    #[arg(help_heading = "Testing TiKV clients")]
     pub split_at: Vec<String>,
     /// Time after which the regions of --split-at split or merge, in milliseconds [default: never]
     #[arg(long, value_name = "MS", requires = "split_at", value_parser = clap::value_parser!(u64).range(10..))]
+    #[arg(help_heading = "Testing TiKV clients")]
     pub split_interval_ms: Option<u64>,
     /// For tests of TiKV clients: drop the protections that TiKV lacks, and inject the faults that
     /// FILE lists (see docs/testing.md). Careless clients can then lose data
     #[arg(long, value_name = "FILE", require_equals = true)]
+    #[arg(help_heading = "Testing TiKV clients")]
     pub imitate_tikv: Option<Option<PathBuf>>,
 }
 

@@ -1,4 +1,5 @@
-//! The replicated store: threads and sockets around [`replica`], which makes all decisions.
+//! A Raft-replicated key-value store for Redis and TiKV clients: the threads, network and disk I/O
+//! around the sans-I/O [`replica`].
 //!
 //! # What it is
 //!
@@ -12,7 +13,7 @@
 //! | `metrics`, `config` | counters and histograms; the options of a node |
 //! | `transport` | addresses, connections and messages of nodes, operators and TiKV clients |
 //! | `data_dir` | the contents of a data directory: identity, log, engines of the state machine |
-//! | `bootstrap` | the start of a cluster by its initial members, and the joining of later nodes |
+//! | `bootstrap` | bootstrapping a new cluster, and joining an existing one |
 //! | `node` | the thread that owns the replica, the queues in front of it, and the connections to other nodes |
 //! | `services` | one module for each kind of client: `redis`, `tikv`, `admin`, `http` |
 //! | `run`, `dev` | start one node, or a cluster for development |
@@ -20,9 +21,10 @@
 //!
 //! # What it guarantees
 //!
-//! An acknowledged write is on the disks of a majority. A read, on any node, sees every write that
-//! was acknowledged before it began. If the outcome of a write is not known, the client gets
-//! `-UNKNOWN`. `-BUSY` and `-CLUSTERDOWN` mean that the request was not executed.
+//! An acknowledged write is durable on a majority of the voters. Reads are linearizable: on any
+//! node, a read sees every write that was acknowledged before it began. If the outcome of a write
+//! is not known, the client gets `-UNKNOWN`. `-BUSY` and `-CLUSTERDOWN` mean that the request was
+//! not executed.
 //!
 //! # Limits
 //!

@@ -31,7 +31,7 @@ Examples:
 
 Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line, 3 disk or data failed, 4 not a member of the cluster, or no longer.";
 
-/// A replicated key-value store for Redis and TiKV clients.
+/// A Raft-replicated key-value store for Redis and TiKV clients.
 #[derive(Parser)]
 #[command(
     name = "kvs-node",
@@ -52,10 +52,10 @@ enum Verb {
     Dev(Dev),
     /// Run one node
     ///
-    /// A new cluster starts once all its initial members run, each with the same list in
-    /// --peer. Use --join to add a node to an existing cluster, then `kvs-admin cluster
-    /// promote` to give it a vote. At later starts a node needs only --id, --data-dir and its
-    /// addresses.
+    /// A new cluster starts once all its initial members run, each with the same list in --peer.
+    /// Use --join to add a node to an existing cluster as a learner, then
+    /// `kvs-admin cluster promote` to make it a voter. On restart, a node needs only --id,
+    /// --data-dir and its addresses.
     #[command(after_help = RUN_HELP, arg = command_line::config_option())]
     Run(Box<RunArguments>),
 }
@@ -66,6 +66,7 @@ struct RunArguments {
     config: Config,
     /// Log format
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = LogFormat::Text)]
+    #[arg(help_heading = "Monitoring")]
     log_format: LogFormat,
     /// Exit at once when the standard input is closed; `kvs-node dev` starts its nodes with this
     /// option

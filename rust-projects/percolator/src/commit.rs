@@ -73,6 +73,10 @@ impl Request for Commit {
         let keys = LazyCell::new(|| self.keys_to_latch());
 
         for key in &self.keys {
+            // The lock must still be there (Figure 6, `Commit`). Another client may have presumed
+            // this one dead and rolled the transaction back, and committing then would break
+            // atomicity. A missing lock is accepted only if the key is already committed, which
+            // makes retries idempotent.
             let Some(lock) = columns.own_lock(key, self.start_ts)? else {
                 reply_ts = earlier_commit_ts(columns, key, self.start_ts)?;
                 continue;
@@ -179,6 +183,8 @@ pub(crate) fn commit_lock(
     lock: &Lock,
     commit_ts: Timestamp,
 ) -> Result<()> {
+    // Both changes go into one atomic batch, which stands in for the paper's Bigtable row
+    // transaction. A reader that found neither the lock nor the record would miss the write.
     record_commit(draft, key, lock, commit_ts)?;
     draft.delete_lock(key);
     Ok(())
@@ -191,6 +197,8 @@ pub(crate) fn record_commit(
     lock: &Lock,
     commit_ts: Timestamp,
 ) -> Result<()> {
+    // Readers below `min_commit_ts` may have bypassed this lock (TiKV's extension). A lower commit
+    // timestamp could add a version to their snapshots: a non-repeatable read.
     if commit_ts < lock.min_commit_ts {
         return Err(Refusal::CommitTsExpired {
             start_ts: lock.start_ts,

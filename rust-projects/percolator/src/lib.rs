@@ -1,5 +1,5 @@
-//! Percolator transactions over a key-value store: versions, locks, two-phase commit, and the
-//! timestamp oracle.
+//! Percolator transactions over a key-value store: multi-version concurrency control (MVCC),
+//! client-coordinated two-phase commit (2PC), and the timestamp oracle (TSO).
 //!
 //! # What it is
 //!
@@ -10,22 +10,25 @@
 //! # The paper
 //!
 //! Daniel Peng and Frank Dabek, *Large-scale Incremental Processing Using Distributed Transactions
-//! and Notifications*, OSDI 2010. "Section" and "Figure" refer to this paper. Extensions (time to
-//! live, minimum commit timestamps, protected rollbacks) follow TiKV, so that TiKV's clients work.
+//! and Notifications*, OSDI 2010. "Section" and "Figure" refer to this paper. Extensions (lock
+//! TTLs, minimum commit timestamps, protected rollbacks, pessimistic locking, async commit and
+//! one-phase commit) follow TiKV, so that TiKV's clients work.
 //!
 //! # What it guarantees
 //!
-//! Snapshot isolation: a transaction reads the data as of its start, and of two concurrent
-//! transactions that write the same key at most one commits. Requests may arrive twice or late. Two
-//! conditions must hold: between reading the data for a request and applying its changes, no other
-//! request changes the same keys ([`Latches`]), and timestamps are unique and increase
-//! ([`Oracle`]). `docs/transactions.md` lists everything that a server must do.
+//! Snapshot isolation (section 2.2): a transaction reads the snapshot at its start timestamp, and
+//! of two concurrent transactions that write the same key at most one commits, which prevents lost
+//! updates. Requests may be duplicated or delayed. Two conditions must hold: between reading the
+//! data for a request and applying its changes, no other request changes the same keys
+//! ([`Latches`]), and timestamps are strictly increasing ([`Oracle`], section 2.3).
+//! `docs/transactions.md` lists everything that a server must do.
 //!
 //! # Limits
 //!
-//! Snapshot isolation allows *write skew*: two transactions that each read what the other one
-//! writes. The crate writes nothing; the caller must write the changes as one batch. Observers and
-//! notifications (section 2.4) are not implemented.
+//! Snapshot isolation is weaker than serializability, because it allows *write skew*: two
+//! concurrent transactions write different keys, each having read the key that the other writes,
+//! and both commit. The crate writes nothing; the caller must write the changes as one atomic
+//! batch. Observers and notifications (section 2.4) are not implemented.
 //!
 //! # How it works
 //!
@@ -38,9 +41,9 @@
 //!   commit b at 15 -->  (may be lost, or done by a client that meets the lock) write 15: put, by 10      write 15: put, by 10
 //! ```
 //!
-//! The write that replaces the primary's lock by a record commits the transaction. A client that
-//! meets a lock of a dead client asks the primary, and then commits or rolls back the key
-//! accordingly.
+//! The *commit point* is the write that replaces the primary's lock by a write record. *Lock
+//! resolution* is lazy: a client that finds a crashed client's lock checks the primary, and then
+//! rolls the key forward or back to match it.
 //!
 //! # Example
 //!
@@ -74,7 +77,7 @@
 //! first.set("joe", "9");
 //! assert!(first.commit().is_committed());
 //!
-//! // The second transaction still reads the data as of its start, so its write is refused.
+//! // The second transaction still reads its snapshot, and aborts on a write-write conflict.
 //! assert_eq!(second.get(b"bob")?, None);
 //! second.set("bob", "100");
 //! assert!(matches!(second.commit(), CommitOutcome::Aborted(_)));
@@ -91,7 +94,7 @@
 //! 2. `layout.rs` and `columns.rs`: how values, locks and commit records are stored.
 //! 3. `read.rs`, `prewrite.rs` and `commit.rs`: the store's part of the paper's Figure 6.
 //! 4. `client/transaction.rs` and `client/commit.rs`: the client's part.
-//! 5. `client/locks.rs`, `status.rs` and `rollback.rs`: the clean-up after a client has died.
+//! 5. `client/locks.rs`, `status.rs` and `rollback.rs`: lock resolution after a client crash.
 //! 6. `oracle.rs` and `local.rs`: timestamps, and the smallest complete server.
 //!
 //! Then read TiKV's extensions: `pessimistic.rs`, `secondaries.rs` and `garbage.rs`.

@@ -205,6 +205,9 @@ fn read(
         check_latest(columns, key, lock, at)?;
     }
 
+    // Locks come first (Figure 6, `Get`). A lock's owner may already have a commit timestamp at or
+    // below `at.ts`, without a write record on this key yet. Returning the older version could then
+    // show only part of that transaction.
     if let Some(lock) = lock {
         match lock_effect(key, lock, at) {
             LockEffect::Ignored => {}
@@ -231,6 +234,8 @@ fn lock_effect(key: &[u8], lock: &Lock, at: &ReadAt) -> LockEffect {
     // lock exists, the transaction is not committed.
     let is_undecided = at.ts == Timestamp::MAX && lock.primary == key && lock.secondaries.is_none();
 
+    // A transaction commits above its `start_ts`, and not below its `min_commit_ts`. If either is
+    // above the read timestamp, the write is outside this snapshot whatever its outcome.
     if changes_nothing
         || lock.start_ts > at.ts
         || lock.min_commit_ts > at.ts

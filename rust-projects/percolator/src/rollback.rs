@@ -113,12 +113,16 @@ pub(crate) fn rollback_key(draft: &mut Draft<'_>, key: &Bytes, start_ts: Timesta
 
     match draft.columns.fate(key, start_ts)? {
         Some(Fate::RolledBack) => Ok(()),
+        // Commit and rollback race for the same lock (section 2.2), and the commit has won. It is
+        // final, because readers may have seen the value.
         Some(Fate::Committed(commit_ts)) => Err(Refusal::Committed {
             start_ts,
             commit_ts,
             key: key.clone(),
         }
         .into()),
+        // There is nothing to undo, but the prewrite may still be in flight. Without a rollback
+        // record it would succeed, and a transaction reported as aborted could still commit.
         None => rollback_unlocked(draft, key, start_ts),
     }
 }

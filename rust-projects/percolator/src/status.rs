@@ -167,6 +167,9 @@ fn check_locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) ->
         });
     }
 
+    // Without a TTL, a crashed client would block its keys forever. Expiry is safe even if the
+    // owner is merely slow: its commit needs this same primary lock, so at most one of commit and
+    // rollback succeeds (section 2.2).
     if lock.is_expired(request.now) {
         if lock.kind == LockKind::Pessimistic && request.about_pessimistic_lock {
             draft.delete_lock(key);

@@ -1,4 +1,4 @@
-//! Milestone 1: a map from strings to strings, in memory.
+//! Milestone 1: an in-memory key-value store for strings.
 //!
 //! # What it is
 //!

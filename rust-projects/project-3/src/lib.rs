@@ -1,4 +1,4 @@
-//! Milestone 3: a server, its client, and an exchangeable engine.
+//! Milestone 3: a client and a server over blocking TCP, with a pluggable storage engine.
 //!
 //! # What it is
 //!
@@ -8,13 +8,13 @@
 //!
 //! # What it guarantees
 //!
-//! A write that was answered is on the disk. No input ends the server, whether it is well-formed or
-//! not, and the memory that a client can make the server use is limited.
+//! An acknowledged write is durable. No input, however malformed, crashes the server, and memory
+//! use per client is bounded.
 //!
 //! # Limits
 //!
 //! The server serves one connection at a time. The next client waits until this connection closes
-//! or has been silent for [`server::IDLE_TIMEOUT`], so a client that sends a byte from time to time
+//! or has been idle for [`server::IDLE_TIMEOUT`], so a client that sends a byte from time to time
 //! blocks all others. Milestone 4 serves many at once. There is no password, so the server listens
 //! on loopback only. It supports the Redis commands PING, SET, GET and DEL.
 //!

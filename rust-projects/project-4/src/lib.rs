@@ -1,5 +1,5 @@
-//! Milestone 4: one engine shared by many threads, three thread pools, and a server that works with
-//! any engine and pool.
+//! Milestone 4: a thread-safe engine, three thread pools, and a server that works with any engine
+//! and pool.
 //!
 //! # What it is
 //!
@@ -9,17 +9,17 @@
 //!
 //! # What it guarantees
 //!
-//! A write that was answered is on the disk, and no input ends the server. Readers take no lock and
-//! never wait for writers or compaction. Writers that wait for the disk at the same time share one
-//! fdatasync. A request that panics ends only its own connection. If several clients remove the
-//! same key at the same time, exactly one of them succeeds.
+//! An acknowledged write is durable, and no input crashes the server. Readers take no lock and
+//! never wait for writers or compaction. Concurrent writers share one fdatasync (*group commit*). A
+//! request that panics ends only its own connection. If several clients remove the same key at the
+//! same time, exactly one of them succeeds.
 //!
 //! # Limits
 //!
-//! A connection uses a thread as long as it is open. With a pool of four threads, the fifth client
-//! waits until one of the first four closes its connection or has been silent for
-//! [`server::IDLE_TIMEOUT`]. Milestone 5 removes this limit. There is no password, so the server
-//! listens on loopback only.
+//! With blocking I/O, a connection occupies a thread as long as it is open. With a pool of four
+//! threads, the fifth client waits until one of the first four closes its connection or has been
+//! idle for [`server::IDLE_TIMEOUT`]. Milestone 5 removes this limit. There is no password, so the
+//! server listens on loopback only.
 //!
 //! # How it works
 //!

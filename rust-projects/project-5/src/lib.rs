@@ -8,18 +8,17 @@
 //!
 //! # What it guarantees
 //!
-//! Each request is atomic for other clients. A write that was answered is on the disk, and a read
-//! returns only what is on the disk. Requests that arrive during a sync share the next sync. An
+//! Each request is atomic for other clients. An acknowledged write is durable, and a read returns
+//! only durable data. Requests that arrive during an fsync share the next one (*group commit*). An
 //! idle or slow client uses no thread, and delays no other client.
 //!
 //! # Limits
 //!
-//! The engine `sled` can lose answered writes in a power failure: see [`storage::sled_engine`].
+//! The engine `sled` can lose acknowledged writes in a power failure: see [`storage::sled_engine`].
 //!
-//! Reads wait in the same queue as writes. A connection has one request in progress, so the writes
-//! of one pipeline do not share a sync. There is no password, so the server listens on loopback
-//! only. It supports the Redis commands PING, SET, GET, DEL and INCR. `kvs-server` removes these
-//! limits.
+//! Reads wait in the same queue as writes. A connection has one request in flight, so its pipelined
+//! writes do not share an fsync. There is no password, so the server listens on loopback only. It
+//! supports the Redis commands PING, SET, GET, DEL and INCR. `kvs-server` removes these limits.
 //!
 //! # How it works
 //!

@@ -56,6 +56,8 @@ impl Core {
         self.role = RoleState::PreCandidate(BTreeMap::from([(self.config.id, true)]));
 
         let last = self.log.last();
+        // Ask about the next term without entering it (thesis, 9.6). Otherwise a partitioned server
+        // would raise its term at every timeout, and depose a healthy leader on rejoining.
         self.ask_electorate(self.hard_state.term + 1, &Message::PreVote { last });
         self.count_votes();
     }
@@ -124,7 +126,13 @@ impl Core {
     /// Answers a candidate's request for this server's vote. `last` is the last entry of the
     /// candidate's log.
     pub(crate) fn handle_vote(&mut self, from: NodeId, term: Term, last: LogId) {
+        // One vote per term (section 5.2): any two majorities overlap, so at most one candidate
+        // wins (Election Safety). The same candidate may ask again, as messages can be duplicated.
         let may_vote = self.hard_state.voted_for.is_none_or(|voted| voted == from);
+
+        // The election restriction (section 5.4.1): every majority includes a server that holds a
+        // given committed entry. Without the log comparison, a candidate that lacks the entry could
+        // win and overwrite it, which violates Leader Completeness.
         let granted = term == self.hard_state.term && may_vote && self.is_up_to_date(last);
         if granted {
             self.set_hard_state(HardState {
@@ -134,6 +142,8 @@ impl Core {
             self.postpone_election();
         }
 
+        // The reply waits until the vote is durable (`write_before`). Otherwise this server could
+        // crash, forget its vote, and vote for a second candidate in the same term.
         self.send(from, Message::VoteReply { granted });
     }
 
@@ -257,13 +267,17 @@ impl Core {
             self.now,
         );
         let mut own = Progress::new(0, last + 1, self.now);
+        // The leader counts towards a quorum only with its durable entries (thesis, 10.2.1),
+        // because a crash would lose the others.
         own.record_match(self.writes.stable(), &self.log);
         leader.progress.insert(self.config.id, own);
 
         self.role = RoleState::Leader(leader);
         self.leader = Some(self.config.id);
 
-        // This entry also announces the new leader to the other servers.
+        // Entries of earlier terms commit only together with one of this term (section 5.4.2), so
+        // without the no-op they, and all reads, would wait for the next proposal. It also
+        // announces the new leader to the other servers.
         self.append(Payload::Noop);
         self.replicate();
     }

@@ -1,33 +1,36 @@
-//! The Raft consensus core.
+//! The Raft consensus algorithm: leader election, log replication, snapshots and membership
+//! changes.
 //!
 //! # What it is
 //!
-//! One server of a Raft group as a state machine: [`Core::step`] takes a time and an input, and
-//! returns the work for the caller. It has no thread, clock, file or socket, and its only
-//! randomness is a seeded generator in its state. So the same inputs give the same outputs, and a
-//! simulator or a model checker runs the same code as a server.
+//! One server of a Raft group as a deterministic, *sans-I/O* state machine: [`Core::step`] takes a
+//! time and an input, and returns the work for the caller. It has no thread, clock, file or socket,
+//! and its only randomness is a seeded generator in its state. So the same inputs give the same
+//! outputs, and a simulator or a model checker runs the same code as a server.
 //!
 //! # The paper
 //!
 //! "Section" and "Figure" refer to Diego Ongaro and John Ousterhout, *In Search of an
 //! Understandable Consensus Algorithm (Extended Version)*, 2014. "Thesis" refers to Diego Ongaro,
-//! *Consensus: Bridging Theory and Practice*, 2014. The core adds to the paper, all from the
-//! thesis: pre-vote, leaders that step down without a majority, linearizable reads without log
-//! entries, and leadership transfer. It also adds learners to joint consensus.
+//! *Consensus: Bridging Theory and Practice*, 2014. From the thesis, the core takes pre-vote (9.6),
+//! check quorum, by which a leader steps down when it loses contact with a majority (6.2),
+//! linearizable reads with `ReadIndex` (6.4), and leadership transfer (3.10). Membership changes
+//! use joint consensus (section 6), with non-voting learners (thesis, 4.2.1).
 //!
 //! # What it guarantees
 //!
-//! The five properties of Figure 3, if the caller follows three rules: writes reach the disk in the
-//! order of their numbers; a message is sent only after the write that it names is durable
+//! The safety properties of Figure 3 (Election Safety, Leader Append-Only, Log Matching, Leader
+//! Completeness and State Machine Safety), if the caller follows three rules: writes reach the disk
+//! in the order of their numbers; a message is sent only after the write that it names is durable
 //! ([`Outgoing::after`]); and [`Core::new`] gets everything that was durable. Messages may be lost,
 //! delayed, duplicated and reordered, and completions of writes may come late. Clocks affect
 //! liveness only, never safety.
 //!
 //! # Limits
 //!
-//! The core does not recognise repeated requests (the crate `replica` does), does not interpret
-//! commands, and trusts the other servers: there is no defence against a server that sends false
-//! messages. There are no leases: each read asks a majority. The part of the log that is not
+//! The core does not deduplicate requests (the crate `replica` does), does not interpret commands,
+//! and trusts the other servers: it tolerates crashes, but not Byzantine faults. There are no
+//! leader leases, so each read waits for a round trip to a quorum. The part of the log that is not
 //! compacted is kept in memory.
 //!
 //! # How it works
@@ -42,9 +45,9 @@
 //!   leader      counts the follower: a majority has entry 12, so the entry is committed
 //! ```
 //!
-//! A leader sends entries before its own write is durable, so that the disks of the leader and the
-//! followers work at the same time. Votes and acknowledgements are sent only after the sender's own
-//! write is durable.
+//! A leader sends entries before its own write is durable, so that it writes to its disk in
+//! parallel with the followers (thesis, 10.2.1). Votes and acknowledgements are sent only after the
+//! sender's own write is durable.
 //!
 //! # Example
 //!
@@ -97,9 +100,9 @@
 //! 1. `types.rs`, `message.rs` and `input.rs`: entries, messages, inputs and outputs.
 //! 2. `core.rs`: the state of a server, and [`Core::step`].
 //! 3. `receive.rs`: the rules on terms that hold for every message.
-//! 4. `election.rs`: how a server becomes the leader.
-//! 5. `replication.rs`: how entries are committed. `log.rs`, `writes.rs` and `progress.rs` hold the
-//!    data.
+//! 4. `election.rs`: leader election.
+//! 5. `replication.rs`: log replication and the commit rule. `log.rs`, `writes.rs` and
+//!    `progress.rs` hold the data.
 //! 6. `reads.rs`, `membership.rs` and `snapshot.rs`: the other parts of the paper, in any order.
 //! 7. `catch_up.rs` and `liveness.rs`: help for slow followers and busy leaders.
 

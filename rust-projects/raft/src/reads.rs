@@ -113,6 +113,10 @@ impl Core {
             return;
         };
 
+        // A partitioned leader may have been deposed without knowing it, and would serve stale
+        // reads. If a majority still answers in this term, no later leader had been elected when
+        // the round started, so the round's index covers every write acknowledged before its reads
+        // began (thesis, 6.4, step 3).
         let round = leader.reads.round;
         let confirmed = configuration.quorum(|node| match leader.progress.get(&node) {
             _ if node == own => round,
@@ -130,6 +134,8 @@ impl Core {
             return;
         };
 
+        // The state machine may lag behind the commit index, so the server that serves the read
+        // must first apply its log up to `index` (step 4).
         for ReadRequest { from, id } in requests {
             if from == own {
                 let index = Some(index);

@@ -104,6 +104,9 @@ impl Core {
     /// Handles a message of the current term, or of a later one.
     fn receive_in_term(&mut self, from: NodeId, term: Term, message: Message) {
         if term > self.hard_state.term {
+            // Terms are a logical clock (section 5.1). A higher one means that another leader may
+            // have been elected, so this server adopts it and steps down before it handles the
+            // message.
             let next = self.hard_state.term.saturating_add(MAX_TERM_STEP);
             self.become_follower(term.min(next), None);
         }

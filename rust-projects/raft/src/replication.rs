@@ -182,6 +182,9 @@ impl Core {
             .iter()
             .filter(|&(&peer, progress)| peer != self.config.id && is_receiver(peer, progress))
             .map(|(&peer, progress)| {
+                // Unlike the paper's empty AppendEntries, a heartbeat has no consistency check.
+                // Beyond its match index, the follower could commit entries that differ from the
+                // leader's.
                 let message = Message::Heartbeat {
                     session: progress.session,
                     committed: self.committed.min(progress.matched),
@@ -239,6 +242,12 @@ impl Core {
             return;
         };
 
+        // The commit rule (Figure 2, "Leaders"). A majority must hold the entry, or the other
+        // servers could elect a leader without it. It must also be from this term, or a candidate
+        // that lacks it could still win with a higher last term (Figure 8). Under joint consensus,
+        // a quorum is a majority of both the old and the new voters (section 6). Committing an
+        // entry also commits all earlier ones, because a log that holds it holds them too (Log
+        // Matching).
         let matched = |node| leader.progress.get(&node).map_or(0, |peer| peer.matched);
         let Some(index) = configuration
             .quorum(matched)
@@ -288,10 +297,17 @@ impl Core {
         entries: Vec<Entry>,
         committed: Index,
     ) {
+        // Step 1, rejecting a stale term, is done in `receive`.
+        //
+        // Step 2, the consistency check: reject the entries unless the log holds `previous`. This
+        // is the induction step of Log Matching (section 5.3); without it, the follower could
+        // append to a prefix that differs from the leader's.
+        //
         // An entry that this follower knows to be committed is also in the leader's log (Leader
-        // Completeness). So the new entries are accepted even if `previous` is already
-        // compacted on this follower.
+        // Completeness). So the new entries are accepted even if `previous` is already compacted on
+        // this follower.
         if previous.index > self.committed && !self.log.holds(previous) {
+            // The hint lets the leader backtrack by whole terms, not by one entry per round trip.
             let limit = (previous.index - 1).min(self.log.last().index);
             let outcome = Appended::Conflict {
                 previous: previous.index,
@@ -301,18 +317,27 @@ impl Core {
             return;
         }
 
+        // Steps 3 and 4: truncate a conflicting suffix, and append the new entries.
         let sent = entries
             .last()
             .map_or(previous.index, |entry| entry.id.index);
         self.append_new_entries(entries);
 
+        // The log now matches the leader's up to `sent`. The committed prefix matches too, and may
+        // reach further if the message is delayed or the leader has backtracked too far. Reporting
+        // the maximum saves the leader from resending that prefix.
         let matched = if previous.index <= self.committed {
             sent.max(self.committed)
         } else {
             sent
         };
+
+        // Step 5: follow the leader's commit index, but only up to `matched`. Later entries may be
+        // left over from a deposed leader, and applying them would violate State Machine Safety.
         self.commit_to(committed.min(matched));
 
+        // The leader counts this reply towards a quorum, so it is sent only once the entries are
+        // durable (`write_before`).
         let outcome = Appended::Matched(matched);
         self.send(from, Message::AppendReply { session, outcome });
     }
@@ -329,11 +354,15 @@ impl Core {
             return;
         };
 
+        // Step 3: truncate only at a real conflict (same index, different term). If every message
+        // truncated the log, a delayed one would delete entries that this follower has since
+        // acknowledged, and that the leader may have committed.
         if first <= self.log.last().index {
             self.log.truncate(first);
             self.writes.overwrite(first);
         }
 
+        // Step 4: append only what is missing, which makes AppendEntries idempotent.
         for entry in &new {
             self.log.push(entry.clone());
         }

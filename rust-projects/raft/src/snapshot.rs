@@ -24,6 +24,8 @@ impl Core {
 
     /// Deletes the log entries up to `index`, but keeps entries that are not applied yet.
     pub(crate) fn compact(&mut self, index: Index) {
+        // A snapshot can replace only applied entries (section 7): the effects of later ones are
+        // not in the state machine yet, and would be lost.
         let index = index.min(self.applied);
         if index <= self.log.start().index {
             return;
@@ -52,9 +54,13 @@ impl Core {
         if last.index > self.committed {
             if self.log.holds(last) {
                 // The log contains all entries of the snapshot, so the state machine can apply
-                // these entries instead.
+                // these entries instead. Those after `last` must stay (Figure 13, step 6): this
+                // follower may have acknowledged them.
                 self.commit_to(last.index);
             } else {
+                // Figure 13, steps 7 and 8: discard the log and reset the state machine. The log
+                // ends before `last` or conflicts with it, so it holds no committed entry that the
+                // snapshot lacks.
                 self.log.reset(&snapshot);
                 self.writes.reset(last.index);
                 self.committed = last.index;
@@ -65,6 +71,9 @@ impl Core {
             }
         }
 
+        // Only the committed prefix is known to match the leader's log. A stale snapshot gets this
+        // reply too, so that the leader resumes replication; installing it could have moved the
+        // state machine backwards.
         let outcome = Appended::Matched(self.committed);
         self.send(from, Message::AppendReply { session, outcome });
     }

@@ -3,9 +3,9 @@
 //! # What it is
 //!
 //! One trait per capability ([`Reader`], [`Engine`], [`Snapshots`], [`Durability`], [`Checkpoint`])
-//! and three engines: [`kvs`], keyproof's log-structured engine; [`MemoryEngine`]; and
-//! `SledEngine`, which needs the feature `sled`. The crates `storage-fjall` and `storage-tikv` add
-//! an LSM tree and a TiKV cluster behind the same traits.
+//! and three engines: [`kvs`], a log-structured engine in the style of Bitcask (Sheehy and Smith,
+//! 2010); [`MemoryEngine`]; and `SledEngine`, which needs the feature `sled`. The crates
+//! `storage-fjall` and `storage-tikv` add an LSM tree and a TiKV cluster behind the same traits.
 //!
 //! # What it guarantees
 //!
@@ -54,11 +54,11 @@
 //!
 //! 1. `batch.rs` and `engine.rs`: the changes, and the traits that all engines share.
 //! 2. `memory.rs`: the simplest engine.
-//! 3. `log/mod.rs` and `kvs/format.rs`: the bytes on the disk.
+//! 3. `log/mod.rs` and `kvs/format.rs`: the on-disk format.
 //! 4. `kvs/mod.rs`: the design of the log-structured engine, and a map of its files.
-//! 5. `kvs/write.rs`, `kvs/apply.rs` and `kvs/read.rs`: the paths of a write and of a read.
-//! 6. `kvs/recovery.rs` and `kvs/compaction.rs`: opening after a crash, and freeing disk space.
-//! 7. `kvs/index/mod.rs`: the index that readers use without a lock. It is the hardest part.
+//! 5. `kvs/write.rs`, `kvs/apply.rs` and `kvs/read.rs`: the write path and the read path.
+//! 6. `kvs/recovery.rs` and `kvs/compaction.rs`: crash recovery and compaction.
+//! 7. `kvs/index/mod.rs`: the in-memory index, with lock-free reads. It is the hardest part.
 
 mod batch;
 pub mod clock;

@@ -1,4 +1,5 @@
-//! Reads the constraints of a learner's circuit, and forges witnesses for them.
+//! Reads the rank-1 constraint system (R1CS) of a learner's circuit, and tries to forge witnesses
+//! that show it to be under-constrained.
 //!
 //! This is the arithmetic of the circuit lessons. It is a crate of its own, so that debug builds
 //! can optimise it.

@@ -1,8 +1,8 @@
 //! Tests the programs that learners write for the course, in any language.
 //!
-//! A [`Lesson`] is a list of [`Stage`]s. A stage starts the learner's [`Program`], and judges only
-//! what it can see from outside. If the program is wrong, the stage returns a [`Failure`] with
-//! commands that show the mistake without this tool.
+//! A [`Lesson`] is a list of [`Stage`]s. A stage starts the learner's [`Program`], and tests it as
+//! a black box. If the program is wrong, the stage returns a [`Failure`] with commands that
+//! reproduce the mistake without this tool.
 //!
 //! This crate has the lessons on the key-value store, whose stages also test our own milestones.
 //! The others are in the crate `lesson`, so that testing a milestone compiles no cryptography.

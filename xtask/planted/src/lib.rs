@@ -1,4 +1,5 @@
-//! A planted bug: a patch with a header that names the tests that must fail.
+//! Mutation testing with hand-written mutants. A *planted bug* is a patch whose header names the
+//! tests that must fail.
 //!
 //! ```text
 //! Row: S1

@@ -1,7 +1,7 @@
-//! The prover as WebAssembly. `cargo xtask generate wasm` compiles it to `package/prover.wasm`, and
-//! `package/instance.js` calls it.
+//! The Groth16 prover as a WebAssembly module, for client-side proving. `cargo xtask generate wasm`
+//! compiles it to `package/prover.wasm`, and `package/instance.js` calls it.
 //!
-//! The program imports nothing, so it cannot reach the network or the page. A call has three steps:
+//! The module has no imports, so it cannot reach the network or the page. A call has three steps:
 //!
 //! 1. The caller gets room for each argument from [`argument`], and fills it. The first two
 //!    arguments are the name of the operation and a random seed of 32 bytes.

@@ -35,17 +35,17 @@ enum Command {
         #[command(flatten)]
         args: ClusterArgs,
     },
-    /// Check a contract that another person has deployed, and use it from now on
+    /// Verify an existing deployment, and use it from now on
     Attach(AttachCommand),
-    /// Let the nodes sign the value of a key, prove this, and store the value in the contract. The
-    /// value becomes public
+    /// Collect a quorum of signatures on a key's value, prove them, and store the value on-chain,
+    /// where it is public
     Import {
         #[command(flatten)]
         args: ClusterArgs,
         /// A key of database 0
         key: String,
     },
-    /// Tell the contract about all changes of the committee; `import` does this too
+    /// Submit all pending committee handovers to the contract; `import` does this too
     Follow(ClusterArgs),
 }
 

@@ -1,9 +1,9 @@
-//! A light client of a `kvs-node` cluster: a contract accepts a value if a proof shows that more
-//! than two thirds of the nodes have signed it.
+//! An on-chain light client of a `kvs-node` cluster: a contract accepts a value if a SNARK shows
+//! that a quorum of more than two thirds of the nodes has signed it with EdDSA.
 //!
 //! [`cluster`] asks the nodes for values and signatures, [`statement`] is the circuit that checks
 //! the signatures, and [`calls`] has the calls of `LightClient.sol`. The contract verifies each
-//! proof, so nobody has to trust this program. The crate [`attestation`] defines the signed
+//! proof, so the prover need not be trusted. The crate [`attestation`] defines the signed
 //! messages.
 
 pub mod calls;

@@ -176,6 +176,8 @@ impl<const SIGNERS: usize> R1csCircuit for QuorumOf<SIGNERS> {
         let mut members = private.members.clone();
         members.resize(Self::MAX_MEMBERS, Fr::ZERO);
         let members = private_inputs(cs, "members", Self::MAX_MEMBERS, || Ok(members))?;
+        // The member list is a private input. Unless it had to open the contract's commitment, the
+        // prover could list their own keys, or omit members to lower the quorum.
         let size = open_committee(committee, &members)?;
 
         let mut signatures = private.signatures.iter().cycle();
@@ -183,9 +185,10 @@ impl<const SIGNERS: usize> R1csCircuit for QuorumOf<SIGNERS> {
         let mut distinct_signers = FpVar::zero();
         for _ in 0..SIGNERS {
             let signer = signer(cs, digest, signatures.next().unwrap_or(&[Fr::ZERO; 5]))?;
-            // The padding admits no signer, because nobody knows a key whose hash is 0.
+            // Without the membership check, signatures by freshly generated keys would count. The
+            // zero padding admits no signer, because that would take a Poseidon preimage of 0.
             contains(&members, &signer)?.enforce_equal(&Boolean::TRUE)?;
-            // Count a signer only at its first signature.
+            // Count each signer once, or one member's repeated signature would make a quorum.
             distinct_signers += FpVar::from(!contains(&signers, &signer)?);
             signers.push(signer);
         }
@@ -223,6 +226,8 @@ fn signer(
 ) -> Result<FpVar<Fr>, SynthesisError> {
     let (key, signature) = key_and_signature(numbers);
     let key = PointVariable::private_input(cs, "key", || Ok(key))?;
+    // The key that verifies the signature is the key that is hashed to the address. Otherwise the
+    // prover could sign with their own key and name a member as the signer.
     SignatureVariables::private_input(cs, "signature", || Ok(signature))?
         .enforce_valid(&key, digest)?;
     hash_variables(&key.coordinates())

@@ -42,24 +42,33 @@ impl R1csCircuit for Credential {
             Ok((private.merkle_path(), private.leaf()))
         })?;
 
-        // Without both ranges, the prover could split the same attributes into another birth and
-        // region.
+        // The leaf commits only to birth + 2^16 region. The two range checks make this packing
+        // injective: otherwise the prover could open it to another birth date and region.
         bits(&birth, DAY_BITS)?;
         let region_bits = bits(&region, REGION_BITS)?;
         let attributes = &birth + region * Fr::from(1 << DAY_BITS);
 
+        // Membership in the issuer's tree certifies the attributes, which the prover could
+        // otherwise invent. Requiring the preimage of `holder` keeps the issuer, who knows the
+        // leaf's three inputs, from using the credential.
         let holder = hash_variables(std::slice::from_ref(&secret))?;
         let leaf = hash_variables(&[holder, attributes, blinding])?;
         path_root(&leaf, &path)?.enforce_equal(root)?;
 
+        // Sybil resistance: with an unconstrained pseudonym, one credential could open any number
+        // of accounts at a service, or log in to another holder's account.
         scoped_variables(&secret, scope)?.enforce_equal(pseudonym)?;
 
-        // After a later birth, the difference would be negative, and not fit into these bits.
+        // The age check, birth <= born_until. For a later birth date, the difference wraps around
+        // to a field element near r, which fails the range check.
         bits(&(born_until - birth), DAY_BITS)?;
 
+        // The region check. Its index bits decompose the same `region` that the leaf contains: with
+        // free bits, the prover could point at any allowed region.
         let is_excluded = FpVar::one() - bit_at(regions, &region_bits)?;
         is_excluded.enforce_equal(&FpVar::zero())?;
 
+        // Binds the proof to one request of one service, which prevents replay in another session.
         context::constrain_unused_input(context)
     }
 }

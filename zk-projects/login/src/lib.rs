@@ -1,5 +1,5 @@
-//! Login with a credential: a service learns "at least 18, in one of these regions", and a
-//! pseudonym that only this service can recognise.
+//! Anonymous credentials with selective disclosure: a service learns only a predicate, such as "at
+//! least 18, in one of these regions", and a pseudonym that is unlinkable across services.
 //!
 //! # How it works
 //!

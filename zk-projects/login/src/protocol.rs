@@ -50,7 +50,8 @@ impl Address {
         &self.0
     }
 
-    /// Returns the number that stands for this service in proofs.
+    /// Returns the scope that identifies this service in proofs:
+    /// `keccak256(keccak256("keyproof login scope"), keccak256(address)) % r`.
     #[must_use]
     pub fn scope(&self) -> Fr {
         context::hash(&[keccak(b"keyproof login scope"), keccak(self.0.as_bytes())])

@@ -101,7 +101,8 @@ impl Private {
     }
 }
 
-/// Returns the leaf of a credential. `holder` is the hash of the holder's secret.
+/// Returns a credential's leaf, `Poseidon(holder, birth + 2^16 region, blinding)`, where `holder`
+/// is `Poseidon(secret)`.
 #[must_use]
 pub fn leaf_of(holder: Fr, birth: u16, region: u8, blinding: Fr) -> Fr {
     let attributes = u32::from(birth) | u32::from(region) << u16::BITS;

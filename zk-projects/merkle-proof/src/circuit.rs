@@ -31,9 +31,16 @@ impl R1csCircuit for Membership {
         let leaf = || Ok(leaf_of(private.secret));
         let path = allocate_path(cs, leaf, private.position, &private.path)?;
 
+        // Proves knowledge of a leaf's preimage. The leaves are public, so a Merkle path alone
+        // would let anyone signal as a member.
         enforce_member(std::slice::from_ref(&secret), &path, root)?;
+
+        // Prevents double signalling: with an unconstrained nullifier, a member could present a new
+        // one for each signal. Hashing in the scope keeps signals in different scopes unlinkable.
         let computed = scoped_variables(&secret, scope)?;
         computed.enforce_equal(nullifier)?;
+
+        // Binds the proof to the message, so that a relayer or front-runner cannot replace it.
         context::constrain_unused_input(signal)
     }
 }
@@ -48,6 +55,8 @@ impl R1csCircuit for PublicMembership {
         let hashed = || leaf.value().map(leaf_of_value);
         let path = allocate_path(cs, hashed, private.position, &private.path)?;
 
+        // Domain separation: without the tag, the leaf P1(value) would also be a member's leaf,
+        // whose secret is the public value.
         let tagged = [FpVar::constant(value_tag()), leaf.clone()];
         enforce_member(&tagged, &path, root)?;
         context::constrain_unused_input(signal)

@@ -1,11 +1,12 @@
-//! Proofs that a leaf is in a Merkle tree, without showing which leaf.
+//! Zero-knowledge set membership: proofs that a leaf is in a Merkle tree, without revealing which.
 //!
 //! # What it is
 //!
-//! [`Membership`]: a member sends a message (*signal*) on a subject (*scope*), such as a poll, without showing which member it is. Each
-//! member can send one message on each subject. The member's leaf commits to a secret.
-//! [`PublicMembership`]: a public value is in the tree; only its position is hidden. [`app`] keeps
-//! the tree and its roots.
+//! [`Membership`] is anonymous signalling in the style of Semaphore. A member, whose leaf is an
+//! *identity commitment* to a secret, sends a message (*signal*) on a subject (*scope*), such as a
+//! poll. A *nullifier* limits each member to one signal per scope. [`PublicMembership`] proves that
+//! a public value is in the tree, and hides only its position. [`app`] keeps the tree and its
+//! roots.
 //!
 //! # What it guarantees
 //!
@@ -13,8 +14,8 @@
 //!
 //! # Limits
 //!
-//! A member is hidden only among the leaves of the tree. The operator who builds the tree decides
-//! who is a member.
+//! The anonymity set is at most the tree's leaves, and the operator who builds the tree decides who
+//! is a member.
 
 pub mod app;
 pub mod circuit;

@@ -133,7 +133,7 @@ pub(crate) fn value_tag() -> Fr {
     Fr::from_be_bytes_mod_order(b"keyproof value")
 }
 
-/// Returns the leaf for a public value: the Poseidon hash of a tag and the value.
+/// Returns the leaf for a public value, `Poseidon("keyproof value", value)`.
 #[must_use]
 pub fn leaf_of_value(value: Fr) -> Fr {
     hash(&[value_tag(), value])

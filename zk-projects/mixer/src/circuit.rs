@@ -24,6 +24,8 @@ impl R1csCircuit for Withdraw {
         public: &[FpVar<Fr>],
         private: &Private,
     ) -> Result<(), SynthesisError> {
+        // The first check below, nullifier_hash = P1(nullifier), prevents double spending: without
+        // it, one note could be withdrawn repeatedly, with a new nullifier hash each time.
         let [root, nullifier_hash, context] = unpack(public);
         let nullifier = private_input(cs, "nullifier", || Ok(private.nullifier))?;
         let secret = private_input(cs, "secret", || Ok(private.secret))?;
@@ -35,9 +37,15 @@ impl R1csCircuit for Withdraw {
         hash.enforce_equal(nullifier_hash)?;
 
         let commitment = hash_variables(&[nullifier, secret])?;
+        // Merkle membership: without it, the prover could withdraw a note that was never deposited.
+        // The commitment contains the same `nullifier` wire, which ties the nullifier hash to this
+        // deposit. Commitment and path stay private, so the withdrawal does not reveal which
+        // deposit that is.
         let computed = path_root(&commitment, &path)?;
         computed.enforce_equal(root)?;
 
+        // Binds the proof to recipient, relayer and fee. A front-runner could copy an unbound proof
+        // from the mempool and substitute their own address.
         context::constrain_unused_input(context)
     }
 }

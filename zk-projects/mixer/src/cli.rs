@@ -44,7 +44,7 @@ A withdrawal in two steps. The second step needs no secret:
 
 Other users of this machine can see arguments. To hide note and recipient, pass them in ZK_PROVE_NOTE and ZK_PROVE_TO.";
 
-/// Deposit, and withdraw without showing which deposit was yours
+/// Deposit ether, and withdraw it unlinkably
 #[derive(Debug, Parser)]
 #[command(name = "mixer", after_help = EXAMPLES)]
 enum Command {
@@ -72,8 +72,8 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
-    /// Print the input of a withdrawal's proof, for `zk-prove prove mixer`. The input contains the
-    /// note's secrets. Later deposits do not hide this withdrawal
+    /// Print a withdrawal's circuit inputs, for `zk-prove prove mixer`. They contain the note's
+    /// secrets. Later deposits are not in this withdrawal's anonymity set
     Input {
         /// File with the note
         #[arg(long, value_name = "FILE")]
@@ -83,7 +83,7 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
-    /// Withdraw a deposit to any address, without showing which deposit it was
+    /// Withdraw a deposit to any address, without revealing which deposit it was
     Withdraw {
         /// File with the note
         #[arg(long, value_name = "FILE", required_unless_present = "proof")]
@@ -107,7 +107,7 @@ struct Payment {
     to: Address,
     #[command(flatten)]
     route: RouteArgs,
-    /// Highest fee that the relayer may ask for. Default: a tenth of the deposit
+    /// Maximum relayer fee. Default: a tenth of the deposit
     #[arg(long, value_name = "ETHER", value_parser = Amount::parse_or_zero)]
     max_fee: Option<Amount>,
     /// Exact fee for the relayer, instead of its current one, which may change between `input` and

@@ -1,12 +1,14 @@
-//! A mixer: withdraw from a pool of equal deposits without showing which was yours.
+//! A fixed-denomination mixer: a zk-SNARK makes withdrawals unlinkable to deposits.
 //!
 //! # What it is
 //!
-//! Each user deposits the same amount with a commitment, which becomes a leaf of a tree. The holder
-//! of the secrets behind a commitment can withdraw once, to any address. [`statement`] describes
-//! what is proved, [`circuit`] the constraints, [`note`] the secrets that a depositor keeps.
-//! [`app`] keeps a copy of the contract's tree, which a proof needs. The design is that of Tornado
-//! Cash, with a hash and a tree that need fewer constraints.
+//! Each user deposits the same amount with a commitment `Poseidon(nullifier, secret)`, which
+//! becomes a leaf of a Merkle tree. A withdrawal, to any address, proves knowledge of some leaf's
+//! opening, and reveals the nullifier hash `Poseidon(nullifier)` to prevent double spending. The
+//! design is that of Tornado Cash, with a hash and a tree that need fewer constraints.
+//!
+//! [`statement`] describes what is proved, [`circuit`] the constraints, and [`note`] the secrets
+//! that a depositor keeps. [`app`] mirrors the contract's tree, to compute Merkle paths.
 //!
 //! # What it guarantees
 //!
@@ -14,7 +16,7 @@
 //!
 //! # Limits
 //!
-//! A withdrawal is hidden only among the deposits before it. Amount, time, gas payer and network
+//! A withdrawal's anonymity set is at most the deposits before it. Amount, time, gas payer and IP
 //! address are visible. A lost note cannot be replaced: its deposit stays in the contract.
 
 pub mod app;

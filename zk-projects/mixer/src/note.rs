@@ -62,7 +62,7 @@ impl Note {
         }
     }
 
-    /// Returns the commitment that a deposit publishes: the Poseidon hash of nullifier and secret.
+    /// Returns the commitment `Poseidon(nullifier, secret)`, which a deposit publishes.
     #[must_use]
     pub fn commitment(&self) -> Fr {
         hash(&[self.nullifier, self.secret])

@@ -20,8 +20,13 @@ impl R1csCircuit for Login {
         let password = private_input(cs, "password", || Ok(private.password))?;
         let key = private_input(cs, "key", || Ok(private.key))?;
 
+        // Proves knowledge of an opening of the registered commitment. Without the equality, any
+        // password would satisfy the circuit.
         let computed = hash_variables(&[identity, password, key])?;
         computed.enforce_equal(commitment)?;
+
+        // Binds the proof to this login's nonce, session and action. An unbound proof would be as
+        // good as the password: anyone who saw it could replay it.
         context::constrain_unused_input(context)
     }
 }

@@ -49,18 +49,18 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
-    /// Check a registry that another person has deployed, and use it from now on
+    /// Verify an existing registry, and use it from now on
     Attach(AttachCommand),
-    /// Register a user. If the command is interrupted, repeat it
+    /// Register a user's password commitment. Safe to retry if interrupted
     Register {
         #[command(flatten)]
         user: User,
-        /// File with a random key, which protects the password against guessing; created if it
-        /// does not exist
+        /// File with a random key, which prevents offline dictionary attacks; created if it does
+        /// not exist
         #[arg(long, value_name = "FILE", required_unless_present = "no_key")]
         key: Option<PathBuf>,
         /// Use no key file; only on the built-in chain. Anyone who reads the chain or records a
-        /// login can then try to guess the password
+        /// login can then run an offline dictionary attack
         #[arg(long, conflicts_with = "key")]
         no_key: bool,
     },
@@ -71,7 +71,7 @@ enum Command {
         /// The user's key file, if there is one
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
-        /// Action that the login allows. The proof is valid only for this action
+        /// Action that the login authorises; the proof is bound to it
         #[arg(long, default_value = "log in")]
         action: String,
     },
@@ -85,7 +85,7 @@ struct User {
     /// The user's name
     #[arg(long = "user", value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
     name: String,
-    /// File whose first line is the user's password; only you may be able to read it. Default: ask
+    /// File whose first line is the user's password; must be readable only by you. Default: prompt
     /// for it
     #[arg(long, value_name = "FILE")]
     user_password_file: Option<PathBuf>,

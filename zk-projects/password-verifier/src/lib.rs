@@ -1,11 +1,12 @@
-//! Logins with a password that the verifier never sees.
+//! Password authentication by a zero-knowledge proof of knowledge: the verifier never sees the
+//! password.
 //!
 //! # What it is
 //!
-//! A contract, the *registry*, stores a commitment for each user. A login proves knowledge of the
-//! committed numbers, for one challenge: [`statement`] describes what is proved, [`circuit`] has
-//! its constraints, [`client`] derives the numbers from password and key file, [`salts`] stores
-//! their salts.
+//! A contract, the *registry*, stores a commitment `Poseidon(identity, password, key)` for each
+//! user. A login proves knowledge of its opening, and is bound to one challenge to prevent replay.
+//! [`statement`] describes what is proved, [`circuit`] has its constraints, [`client`] derives the
+//! witness from password and key file, and [`salts`] stores the salts.
 //!
 //! # What it guarantees
 //!
@@ -13,10 +14,10 @@
 //!
 //! # Limits
 //!
-//! **The password is hashed outside the circuit**: Argon2id needs much memory by design, which a
-//! circuit cannot afford. The proof shows knowledge of the hash. **An attacker who reads the
-//! registry, or records one login, can guess passwords**, at the price of one Argon2id for each
-//! guess, unless the commitment also hides a key file, which is the default.
+//! **The password is hashed outside the circuit**, because Argon2id is memory-hard, which a circuit
+//! cannot afford. The proof shows knowledge of the hash. **An attacker who reads the registry, or
+//! records one login, can run an offline dictionary attack** at one Argon2id evaluation per guess,
+//! unless the commitment also includes a key file, which is the default.
 
 pub mod circuit;
 #[cfg(feature = "cli")]

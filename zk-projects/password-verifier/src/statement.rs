@@ -69,7 +69,7 @@ pub struct Private {
 proof::secret_debug!(Private);
 
 impl Private {
-    /// Returns the commitment to these secrets: the Poseidon hash of identity, password and key.
+    /// Returns the commitment `Poseidon(identity, password, key)`.
     #[must_use]
     pub fn commitment(&self) -> Fr {
         hash(&[self.identity, self.password, self.key])

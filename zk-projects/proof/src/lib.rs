@@ -1,4 +1,5 @@
-//! Groth16 over BN254: statements, snarkjs' files, setup, prove, verify, Solidity.
+//! The Groth16 zk-SNARK over BN254 ([Groth 2016](https://eprint.iacr.org/2016/260), section 3.2):
+//! trusted setup, prover, verifier, Solidity verifier contracts, and snarkjs' file formats.
 //!
 //! # Prove a Circom circuit
 //!
@@ -48,10 +49,10 @@
 //! 1. `examples/prove.rs`: a circuit, its key, a proof and a forgery. Run it with `cargo run
 //!    --example prove-factors`.
 //! 2. [`statement`] and [`circuit`]: the two traits that an application implements.
-//! 3. [`r1cs`]: constraints as three matrices.
-//! 4. [`key`] and `setup/local.rs`: the parts of a key, and how one party computes them.
-//! 5. [`prove`]: the three points of a proof.
-//! 6. [`verify`] and [`solidity`]: the verifier, in Rust and as a contract.
+//! 3. [`r1cs`]: the rank-1 constraint system (R1CS), as three sparse matrices.
+//! 4. [`key`] and `setup/local.rs`: the common reference string, and a single-party setup.
+//! 5. [`prove`]: the prover's FFTs, multi-scalar multiplications and blinding.
+//! 6. [`verify`] and [`solidity`]: the pairing check, in Rust and as a contract.
 
 pub mod arkworks;
 pub mod circuit;

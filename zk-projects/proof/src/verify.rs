@@ -175,9 +175,17 @@ impl Verifier {
     ///
     /// [`VerifyError`]: the proof is not valid.
     pub fn verify(&self, inputs: &[Fr], proof: &Proof) -> Result<(), VerifyError> {
+        // ark-groth16 ignores surplus inputs, so a caller could otherwise trust a value that the
+        // proof does not cover.
         self.check_inputs(inputs)?;
+        // Soundness is proved only for elements of G1 and G2. On other points, the pairing
+        // computation need not be bilinear.
         check_points(proof)?;
 
+        // Vfy of Groth16, section 3.2: the QAP identity A(X) B(X) - C(X) = h(X) t(X), checked in
+        // the exponent at the secret point tau. alpha and beta force all three points to use the
+        // same wire values. gamma and delta separate the public inputs' term from the proof's C,
+        // which could otherwise cancel it.
         if Groth16::<Bn254>::verify_proof(&self.prepared, &(*proof).into(), inputs) == Ok(true) {
             Ok(())
         } else {

@@ -1,11 +1,12 @@
-//! A small rollup: accounts and transfers outside of the chain. The contract keeps one Merkle root,
-//! checks one proof for each batch of operations, and publishes the data of every operation, so
-//! that users can leave without the operator.
+//! A small zk-rollup: an operator, who is both sequencer and prover, executes transfers off-chain.
+//! The contract keeps the state root and verifies one validity proof per batch. It also publishes
+//! every operation (data availability), so that users can exit without the operator (the escape
+//! hatch).
 //!
 //! | module | content |
 //! |---|---|
 //! | [`operation`] | deposits, transfers and exits, and the wallet that signs transfers |
-//! | [`step`] | the rules for one operation, as native code and as a circuit |
+//! | [`step`] | the state transition function, as native code and as a circuit |
 //! | [`statement`] | the statement for a batch |
 //! | [`state`] | all accounts |
 //! | [`ledger`] | the state and the queue, from the contract's events |

@@ -116,7 +116,8 @@ impl Operation {
         }
     }
 
-    /// Returns the number that the sender signs. `domain` stands for the contract.
+    /// Returns the message that the sender signs, `Poseidon(word, nonce, domain)`. `domain`
+    /// identifies the contract.
     #[must_use]
     pub fn message(&self, nonce: u64, domain: Fr) -> Fr {
         hash(&[number(self.word()), nonce.into(), domain])

@@ -179,6 +179,8 @@ impl<const SIZE: usize> R1csCircuit for Batch<SIZE> {
             .map(|step| StepVariables::allocate(cs, step));
         let steps: Vec<StepVariables> = steps.collect::<Result<_, _>>()?;
 
+        // Each step starts from the previous step's root. If all were checked against `old_root`, a
+        // batch could spend the same balance twice.
         let mut root = old_root.clone();
         let mut data = Vec::new();
         for step in steps {
@@ -187,6 +189,8 @@ impl<const SIZE: usize> R1csCircuit for Batch<SIZE> {
             data.extend(applied.words);
         }
 
+        // Binds roots, domain and operations to the contract's values. Without this, the operator
+        // could start from an invented state, or publish other operations than those it applied.
         gadgets::payload::enforce(
             unpack(public),
             &[vec![old_root, domain, root], data].concat(),
@@ -253,6 +257,8 @@ impl R1csCircuit for HiddenTransfer {
     ) -> Result<(), SynthesisError> {
         let [old_root, domain, new_root] = unpack(public);
         let step = StepVariables::allocate(cs, &private.steps[0])?;
+        // The contract never sees this operation, so it can neither authorise a queued one, which
+        // anyone can sign, nor pay out a withdrawal.
         step.enforce_internal()?;
         step.apply(old_root, domain)?.root.enforce_equal(new_root)
     }

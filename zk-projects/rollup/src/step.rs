@@ -68,7 +68,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// Returns the account's leaf.
+    /// Returns the account's leaf, `Poseidon(key.x, key.y, balance + 2^160 nonce)`.
     #[must_use]
     pub fn leaf(&self) -> Fr {
         hash(&[self.key[0], self.key[1], self.funds()])
@@ -264,27 +264,35 @@ impl StepVariables {
     ///
     /// If arkworks' constraint system returns an error.
     pub fn apply(&self, root: &FpVar<Fr>, domain: &FpVar<Fr>) -> Result<Applied, SynthesisError> {
+        // The flags are selectors, and are packed into `word`. If they were not boolean, the
+        // operator could decode one word as a different operation.
         let [queued, opens] = self.flags();
         enforce_bit(&queued)?;
         enforce_bit(&opens)?;
-        // Without this range, a negative amount would take ether from the receiver.
+        // Without this range check, a negative amount would take ether from the receiver.
         bits(&self.amount, u128::BITS as usize)?;
+        // The account indices come from the Merkle paths, so the operator cannot update other
+        // leaves than those that the signed and published word names.
         let word = &self.amount
             + self.sender_path.position() * power_of_two(FROM_SHIFT)
             + self.receiver_path.position() * power_of_two(TO_SHIFT)
             + queued * power_of_two(QUEUED_SHIFT)
             + &opens * power_of_two(OPENS_SHIFT);
 
-        // The circuit checks a signature in every step. A queued operation has none from its
-        // sender, so the publicly known key signs it.
+        // The signature keeps the operator from spending users' funds. It covers the nonce against
+        // replay in this rollup, and the domain against replay in another. A circuit cannot skip
+        // the check, so a queued operation, which the contract authorises, uses a well-known key.
         let [x, y] = queue_key().public_key().map(FpVar::constant);
         let signer = PointVariable::select(&self.queued, &PointVariable { x, y }, &self.sender_key);
         let message = hash_variables(&[word.clone(), self.nonce.clone(), domain.clone()])?;
         self.signature.enforce_valid(&signer, &message)?;
 
+        // The credit starts from the root after the debit, so the new root contains both updates,
+        // even if sender and receiver are the same account.
         let root = self.credit(&self.debit(root)?)?;
 
-        // Publish the receiver's key for a new account, and zeros otherwise.
+        // Data availability: users need each new account's key to rebuild the tree and exit without
+        // the operator. Other operations publish zeros.
         let x = &self.receiver_key.x * &opens;
         let y = &self.receiver_key.y * &opens;
         Ok(Applied {
@@ -313,10 +321,11 @@ impl StepVariables {
         // The leaf fixes only balance + 2^160 nonce. Without the range of the nonce, a sender could
         // claim any balance.
         bits(&self.nonce, u64::BITS as usize)?;
+        // Prevents overdrafts: a negative remainder wraps around modulo r and is out of range.
         let rest = &self.balance - &self.amount;
         bits(&rest, u128::BITS as usize)?;
 
-        // A forced exit must take the whole balance.
+        // A forced exit must take the whole balance, or the operator could serve it with 0 wei.
         let is_outside = is_zero(&self.sender_path.position())?;
         let [queued, _] = self.flags();
         let is_forced_exit = select(&is_outside, &FpVar::zero(), &queued);
@@ -329,6 +338,8 @@ impl StepVariables {
         let old = leaf(&self.sender_key, &self.balance + &self.nonce * shift)?;
         let new = leaf(&self.sender_key, rest + next_nonce * shift)?;
 
+        // Both roots use the same siblings, so no other account changes. Without the comparison
+        // with `root`, the operator could invent the sender's key, balance and nonce.
         let [before, after] = update_roots(&old, &new, &self.sender_path)?;
         before.enforce_equal(root)?;
         Ok(after)
@@ -336,11 +347,14 @@ impl StepVariables {
 
     /// Gives the amount to the receiver, and returns the new root.
     fn credit(&self, root: &FpVar<Fr>) -> Result<FpVar<Fr>, SynthesisError> {
-        // Only the queue can open an account, and a new account begins empty.
+        // Only a queued operation can open an account, so the operator cannot occupy free leaves. A
+        // new account must begin empty: no old leaf fixes its funds, so they would be minted.
         let [queued, opens] = self.flags();
         opens.mul_equals(&queued, &opens)?;
         self.receiver_funds.mul_equals(&opens, &FpVar::zero())?;
 
+        // Opening requires the empty leaf 0, so it cannot overwrite an account. For an existing
+        // account, both leaves contain the same key, so a credit cannot change the account's owner.
         let existing = leaf(&self.receiver_key, self.receiver_funds.clone())?;
         let old = select(&self.opens, &FpVar::zero(), &existing);
         let new = leaf(&self.receiver_key, &self.receiver_funds + &self.amount)?;

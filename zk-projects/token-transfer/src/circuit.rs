@@ -64,9 +64,13 @@ impl InputWires {
 
         let pair = path_root(&commitment, &self.in_pair)?;
         let computed = path_root(&pair, &self.in_tree)?;
-        // The product is 0 only if the roots are equal or the value is 0.
+        // Merkle membership: without it, the prover could spend an invented note. The product is 0
+        // if and only if the roots are equal or the value is 0, which exempts dummy inputs.
         (computed - root).mul_equals(&self.value, &FpVar::zero())?;
 
+        // The position comes from the bits of the path just checked: a free position would give one
+        // note many nullifiers. With no position at all, two identical notes would share a
+        // nullifier, and their recipient could spend only one (Zcash's Faerie Gold attack).
         let position = self.in_pair.position() + self.in_tree.position().double()?;
         for_note_variables(secret_key, &commitment, &position)
     }
@@ -94,17 +98,24 @@ impl R1csCircuit for JoinSplit {
         let amount_in = private_input(cs, "amount_in", || Ok(private.amount_in))?;
         let amount_out = private_input(cs, "amount_out", || Ok(private.amount_out))?;
 
+        // Spend authority: owner = P1(secret_key). If `owner` were a free input, a note's sender,
+        // who knows its opening, could spend it too, and each key would give it a new nullifier.
         let owner = hash_variables(std::slice::from_ref(&secret_key))?;
         let nullifiers = [
             first.nullifier(&secret_key, &owner, root)?,
             second.nullifier(&secret_key, &owner, root)?,
         ];
-        // One note must not be spent as both inputs.
+        // A note that is used as both inputs would count twice in the balance equation.
         nullifiers[0].enforce_not_equal(&nullifiers[1])?;
 
+        // The contract appends `pair` to the tree. Without this equality, that leaf could commit to
+        // notes of higher value than the outputs that are balanced below.
         let commitments = [hash_variables(&outputs[0])?, hash_variables(&outputs[1])?];
         hash_variables(&commitments)?.enforce_equal(pair)?;
 
+        // The contract computes `spend` from the nullifiers it records and the amounts it moves.
+        // Without this equality, the prover could double-spend under made-up nullifiers, or
+        // withdraw more than `amount_out`.
         let [nullifier_0, nullifier_1] = nullifiers;
         let spent = [
             nullifier_0,
@@ -114,10 +125,15 @@ impl R1csCircuit for JoinSplit {
         ];
         hash_variables(&spent)?.enforce_equal(spend)?;
 
+        // The balance equation prevents minting. It holds only modulo r, hence the range checks:
+        // without them, outputs of 100 and r - 100 would balance inputs of 0.
         conserve(
             [&amount_in, &first.value, &second.value],
             [&amount_out, &outputs[0][VALUE], &outputs[1][VALUE]],
         )?;
+
+        // Binds the proof to recipient, relayer, fee and ciphertexts, so that a front-runner can
+        // neither redirect a withdrawal nor make the new notes undecryptable.
         context::constrain_unused_input(context)
     }
 }

@@ -1,12 +1,13 @@
-//! Private transfers of a shielded ERC-20 token.
+//! A shielded pool for an ERC-20 token, in the style of Zerocash (Ben-Sasson et al., 2014).
 //!
 //! # What it is
 //!
-//! Users deposit tokens into a contract, transfer them inside it, and withdraw them. Inside, owners
-//! and amounts are hidden. Deposits, transfers and withdrawals are proved with the same statement:
-//! it spends two notes, creates two notes, and adds or removes a public amount ([`statement`],
-//! [`circuit`]). [`note`] encrypts a note for its recipient. [`wallet`] finds the owner's notes
-//! among the contract's events and prepares transfers.
+//! Users deposit tokens into a contract, transfer them inside it, and withdraw them. The pool
+//! follows the UTXO model: funds are *notes*, whose commitments hide owner and amount, and spending
+//! a note reveals its *nullifier*. All three operations prove the same *join-split* statement,
+//! which spends two notes, creates two notes, and adds or removes a public amount ([`statement`],
+//! [`circuit`]). [`note`] encrypts a note for its recipient. [`wallet`] finds the owner's notes by
+//! trial decryption of the contract's events, and prepares transfers.
 //!
 //! # What it guarantees
 //!

@@ -73,7 +73,8 @@ impl Note {
         }
     }
 
-    /// Returns the commitment to this note. A leaf of the tree is the hash of two commitments.
+    /// Returns the commitment `Poseidon(value, owner, blinding)`. A leaf of the tree is the hash of
+    /// two commitments.
     #[must_use]
     pub fn commitment(&self) -> Fr {
         commitment(amount(self.value), self.owner, self.blinding)

@@ -128,13 +128,13 @@ pub struct Private {
 
 proof::secret_debug!(Private);
 
-/// Returns the public key that belongs to a secret key: the Poseidon hash of the secret key.
+/// Returns the public key `Poseidon(secret_key)`.
 #[must_use]
 pub fn public_key(secret_key: Fr) -> Fr {
     hash(&[secret_key])
 }
 
-/// Returns the commitment to a note: the Poseidon hash of value, owner and blinding.
+/// Returns the note commitment `Poseidon(value, owner, blinding)`.
 #[must_use]
 pub fn commitment(value: Fr, owner: Fr, blinding: Fr) -> Fr {
     hash(&[value, owner, blinding])
@@ -158,14 +158,14 @@ impl Input {
         }
     }
 
-    /// Returns the commitment to this note. `owner` is the owner's public key.
+    /// Returns the commitment `Poseidon(value, owner, blinding)`. `owner` is a public key.
     pub(crate) fn commitment(&self, owner: Fr) -> Fr {
         commitment(self.value, owner, self.blinding)
     }
 }
 
 impl Output {
-    /// Returns the commitment to this note.
+    /// Returns the commitment `Poseidon(value, owner, blinding)`.
     #[must_use]
     pub fn commitment(&self) -> Fr {
         commitment(self.value, self.owner, self.blinding)
@@ -173,7 +173,8 @@ impl Output {
 }
 
 impl Private {
-    /// Returns the nullifiers of the inputs, which the contract publishes.
+    /// Returns each input's nullifier, `Poseidon(tag, secret_key, commitment, position)`, which the
+    /// contract publishes.
     #[must_use]
     pub fn nullifiers(&self) -> [Fr; 2] {
         let owner = public_key(self.secret_key);

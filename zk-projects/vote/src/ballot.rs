@@ -155,7 +155,8 @@ impl Private {
         }
     }
 
-    /// Returns the number by which the contract recognises a second ballot of this voter.
+    /// Returns the nullifier `Poseidon(secret, scope)`, by which the contract detects double
+    /// voting.
     #[must_use]
     pub fn nullifier(&self) -> Fr {
         scoped(self.secret, self.rules.scope)
@@ -280,9 +281,16 @@ impl R1csCircuit for Ballot {
         let chosen = private_inputs(cs, "chosen", DIGITS, || Ok(&private.chosen))?;
         let randomness = private_inputs(cs, "randomness", 2, || Ok(&private.randomness))?;
 
+        // Eligibility: the prover knows the preimage of a leaf in the voter tree. The nullifier
+        // comes from the same secret; otherwise a voter could vote again under a new one.
         let leaf = hash_variables(std::slice::from_ref(&secret))?;
         let root = path_root(&leaf, &path)?;
         let nullifier = scoped_variables(&secret, &scope)?;
+
+        // Ballot validity. Only the homomorphic sum is decrypted, so the tally cannot reject a bad
+        // ballot. Without booleanity, a voter could cast 100 votes for one option and -99 for
+        // another; without the bound on the sum, vote for several options; and without the mask,
+        // vote for a nonexistent one, which can make the total too large to decrypt.
         enforce_one_choice(&chosen, &mask)?;
 
         let multiples = Multiples::new(&key, SCALAR_BITS)?;
@@ -293,11 +301,17 @@ impl R1csCircuit for Ballot {
             for digit in chosen[k..].iter().step_by(2).rev() {
                 message = message * &radix + digit;
             }
+            // Exponential ElGamal, (r G, r Y + m G). Encrypting in the circuit ties the ciphertext
+            // to the validated choice. It also proves knowledge of r, so a voter cannot submit a
+            // copy or a re-randomisation of another voter's ciphertext.
             let message = bits(&message, MESSAGE_BITS)?;
             let randomness = bits(randomness, SCALAR_BITS)?;
             let points = encrypt_variables(&multiples, &message, &randomness)?;
             words.extend(points.into_iter().flat_map(PointVariable::coordinates));
         }
+
+        // The only comparison with public inputs. Without it, the prover could use a tree of their
+        // own, and submit any nullifier and ciphertexts.
         gadgets::payload::enforce(unpack(public), &words)
     }
 }

@@ -147,11 +147,17 @@ impl R1csCircuit for Decryption {
         let secret = private_input(cs, "secret", || Ok(private.secret))?;
         let secret = bits(&secret, SCALAR_BITS)?;
 
+        // Equality of discrete logarithms, the relation of a Chaum-Pedersen proof: all three
+        // products use the same bits of x. Otherwise a trustee could publish a false decryption
+        // share and shift the tally. In key generation, proving knowledge of x prevents a rogue-key
+        // attack, in which the last trustee chooses a point that cancels those of the others.
         let mut points = vec![multiply_base(&secret)?, first.clone(), second.clone()];
         for base in [first, second] {
             points.push(Multiples::new(&base, SCALAR_BITS)?.multiply(&secret)?);
         }
 
+        // Binds the points to the contract's values. The context prevents replay by another
+        // trustee, in another step or in another vote.
         let mut words = vec![context];
         words.extend(points.into_iter().flat_map(PointVariable::coordinates));
         gadgets::payload::enforce(unpack(public), &words)

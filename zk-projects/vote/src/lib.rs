@@ -1,11 +1,12 @@
-//! Private voting: members of a list vote once each. The ballots are added up while they are
-//! encrypted, and any t of n trustees together decrypt the total.
+//! Verifiable secret-ballot voting with a homomorphic tally, after Cramer, Gennaro and Schoenmakers
+//! (1997). Each eligible voter casts one ballot under exponential ElGamal encryption. The
+//! ciphertexts are summed, and any t of n trustees decrypt the total (threshold decryption).
 //!
 //! | step | module | function of `Vote.sol` |
 //! |---|---|---|
-//! | The trustees create a key of which each knows only a share | [`trustee`] | `join`, `confirm` |
+//! | The trustees run Pedersen's distributed key generation (DKG) | [`trustee`] | `join`, `confirm` |
 //! | A voter encrypts one choice, and proves that the ballot is valid | [`ballot`] | `cast` |
-//! | After the end, t trustees apply their shares to the totals, and prove it | [`decryption`] | `close`, `share` |
+//! | After the end, t trustees publish decryption shares of the totals, with proofs | [`decryption`] | `close`, `share` |
 //! | Anyone computes the counts, and checks all proofs again | [`record`] | `tally` |
 //!
 //! The README lists the attacks that this prevents, and those that it does not.

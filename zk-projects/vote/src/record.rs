@@ -108,7 +108,9 @@ pub enum AuditError {
 }
 
 impl Record {
-    /// Returns the number that stands for this vote, as the contract computes it.
+    /// Returns the vote's scope as the contract computes it:
+    /// `keccak256(chain_id, contract, subject) % r`, where `subject` is a hash chain over the
+    /// question and the options.
     #[must_use]
     pub fn scope(&self) -> Fr {
         let texts = self.options.iter().map(|option| keccak(option.as_bytes()));

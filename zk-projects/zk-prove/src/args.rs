@@ -17,10 +17,10 @@ const EXAMPLES: &str = "Examples:
   zk-prove mixer --help
   zk-prove prove --help
 
-Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown. `audit` has its own.
+Exit codes: 0 done or accepted, 1 failed or rejected, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown. `audit` has its own.
 Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, for a witness, or by the commands `groth16` and `wtns`.";
 
-/// Zero-knowledge proofs, from a circuit to a contract (Groth16 over BN254)
+/// zk-SNARKs, from a circuit to a verifier contract (Groth16 over BN254)
 #[derive(Debug, Parser)]
 #[command(name = "zk-prove", version, after_help = EXAMPLES, arg_required_else_help = true)]
 #[command(help_template = help_template(), mut_subcommands = share_examples)]
@@ -82,14 +82,14 @@ pub(crate) enum Command {
     Demo(crate::demo::Demo),
     #[command(flatten)]
     Application(applications::ApplicationCommand),
-    /// Send other users' anonymous calls, and pay their gas
+    /// Run a relayer, which pays the gas for users' anonymous calls
     #[command(after_help = crate::commands::relay::EXAMPLES)]
     Relay(Box<crate::commands::relay::Relay>),
-    /// Create the keys of a circuit
+    /// Create a circuit's proving and verification keys
     ///
-    /// The person who creates a key alone can forge proofs with it, so it is only for development.
-    /// For a secure key, hold a ceremony (see `zk-prove powersoftau --help`), and pass its result
-    /// with --zkey.
+    /// By default this is a single-party trusted setup, for development only: its creator could
+    /// keep the toxic waste and forge proofs. For a secure key, hold a multi-party ceremony (see
+    /// `zk-prove powersoftau --help`), and pass its result with --zkey.
     #[command(after_help = keys::EXAMPLES)]
     Setup(keys::Setup),
     /// Create a proof
@@ -104,7 +104,7 @@ pub(crate) enum Command {
     /// On a node, the default of --dir is a directory in zk-verifiers for the node's chain.
     #[command(after_help = keys::CONTRACT_EXAMPLES)]
     Deploy(Box<keys::Deploy>),
-    /// Search a circuit for faults that let a prover cheat
+    /// Search for underconstrained signals and other soundness bugs
     Audit(crate::commands::audit::Audit),
     /// Describe a circuit or a file, or list the built-in statements
     #[command(after_help = "Examples:\n  zk-prove inspect\n  zk-prove inspect mixer")]
@@ -127,17 +127,17 @@ pub(crate) enum Command {
     /// Compute or check a witness
     #[command(subcommand, after_help = snarkjs::EXAMPLES)]
     Wtns(snarkjs::Wtns),
-    /// Phase 1 of a ceremony: powers of tau, for all circuits
+    /// Trusted setup, phase 1: powers of tau, for all circuits
     #[command(subcommand, name = "powersoftau", alias = "ptau", after_help = ceremony::EXAMPLES)]
     Ptau(ceremony::Ptau),
-    /// Phase 2 of a ceremony: the key of one circuit, and its exports
+    /// Trusted setup, phase 2: one circuit's key, and its exports
     #[command(subcommand, after_help = ceremony::EXAMPLES)]
     Zkey(ceremony::Zkey),
-    /// Halo2: membership, without a ceremony for the circuit
+    /// Halo2: membership and recursion, with a universal setup
     Halo2(crate::external::Forwarded),
-    /// RISC Zero: the result of a Rust program, without any ceremony
+    /// RISC Zero: prove a Rust program's execution; no trusted setup
     Zkvm(crate::external::Forwarded),
-    /// Measure the proof systems, and write a page that compares them
+    /// Benchmark the proof systems, and write a comparison page
     #[command(after_help = crate::compare::EXAMPLES)]
     Compare(crate::compare::Compare),
     /// Create a Rust project with your own arkworks circuit

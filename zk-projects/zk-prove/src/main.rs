@@ -1,18 +1,17 @@
-//! `zk-prove`: proves and verifies statements from a shell, creates keys, and runs the applications
-//! on the built-in chain or on an Ethereum node.
+//! `zk-prove`: the command-line tool for zk-SNARKs. It runs trusted setups, proves and verifies
+//! statements, and runs the applications on the built-in chain or on an Ethereum node.
 //!
 //! # What it guarantees
 //!
-//! A proof is verified before it is written, with a key that was checked. Keys and files of a
-//! ceremony are never overwritten. A file gets its name only when it is complete. Files with
-//! secrets can be read only by their owner (mode 0600), and such a file that other users can
-//! read is refused. The commands `groth16`, `wtns`, `audit` and `--wtns` do not check the
-//! permissions of the files that they read.
+//! A proof is verified before it is written, with a validated key. Keys and ceremony files are
+//! never overwritten, and a file appears atomically once it is complete. Files with secrets are
+//! created with mode 0600, and are rejected if other users can read them. The commands `groth16`,
+//! `wtns`, `audit` and `--wtns` do not check the permissions of the files that they read.
 //!
 //! # Limits
 //!
-//! `setup` creates insecure keys for development, and marks them as such. `powersoftau` and `zkey`
-//! create secure ones.
+//! `setup` runs a single-party setup for development, and marks its keys as insecure. Secure keys
+//! come from a multi-party ceremony: `powersoftau` (phase 1) and `zkey` (phase 2).
 //!
 //! # How it works
 //!

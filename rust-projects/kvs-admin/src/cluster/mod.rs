@@ -23,7 +23,7 @@ Examples:
   kvs-admin cluster status --addr 127.0.0.1:2380 --token-file /var/lib/node-2/TOKEN --json
   kvs-admin cluster status --addr 10.0.0.1:2379 --token-file TOKEN --tls-cert admin.crt --tls-key admin.key --tls-ca ca.crt";
 const ADD_EXAMPLES: &str = "\
-A node that starts with --join adds itself. This command reserves the number for it in advance.
+A node that starts with --join adds itself. This command reserves its ID in advance.
 
 Example:
   kvs-admin cluster add 4 --peer-addr 127.0.0.1:2382 --token-file /var/lib/node-1/TOKEN";
@@ -31,7 +31,7 @@ const PROMOTE_EXAMPLES: &str = "\
 Example:
   kvs-admin cluster promote 4 --token-file /var/lib/node-1/TOKEN";
 const REMOVE_EXAMPLES: &str = "\
-Never use the number again: a replacement gets a new number. A majority of the remaining voting nodes must be running.
+Never reuse the ID: a replacement gets a new one. A majority of the remaining voting nodes must be running.
 
 Example:
   kvs-admin cluster remove 2 --token-file /var/lib/node-1/TOKEN";
@@ -57,7 +57,7 @@ Example:
 const RECOVER_EXAMPLES: &str = "\
 Use this only if a majority of the voting nodes is lost permanently. Acknowledged writes that this node did not receive are lost, and writes that
 were never acknowledged may become visible. `status` shows the last entry of each node: choose the node whose last entry has the highest term, and
-among these the one with the highest number. Stop it, and delete the directories of the others.
+among these the one with the highest log index. Stop it, and delete the directories of the others.
 
 Example:
   kvs-admin cluster unsafe-recover --data-dir /var/lib/node-1 --acknowledged-writes-may-be-lost
@@ -78,16 +78,16 @@ pub(crate) struct Target {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Show the members, the leader, and the progress of each member's log
+    /// Show the members, the leader, and each member's replication progress
     #[command(after_help = STATUS_EXAMPLES)]
     Status {
         #[command(flatten)]
         target: Target,
     },
-    /// Add a new node, which receives the log but has no vote yet
+    /// Add a node as a learner, which replicates the log but does not vote
     #[command(after_help = ADD_EXAMPLES)]
     Add {
-        /// Number of the new node; must never have been used
+        /// ID of the new node; must never have been used
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         node: u64,
         /// Peer address of the new node (its --peer-addr)
@@ -96,10 +96,10 @@ pub(crate) enum Verb {
         #[command(flatten)]
         target: Target,
     },
-    /// Give a vote to a node that has caught up
+    /// Promote a learner that has caught up to a voter
     #[command(after_help = PROMOTE_EXAMPLES)]
     Promote {
-        /// Number of the node
+        /// Node ID
         node: u64,
         #[command(flatten)]
         target: Target,
@@ -107,7 +107,7 @@ pub(crate) enum Verb {
     /// Remove a node permanently, whether it is running or not
     #[command(after_help = REMOVE_EXAMPLES)]
     Remove {
-        /// Number of the node
+        /// Node ID
         node: u64,
         #[command(flatten)]
         target: Target,
@@ -115,7 +115,7 @@ pub(crate) enum Verb {
     /// Transfer leadership to another node
     #[command(after_help = TRANSFER_EXAMPLES)]
     Transfer {
-        /// Number of the new leader [default: the node with the most complete log]
+        /// ID of the new leader [default: the node with the most up-to-date log]
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         to: Option<u64>,
         #[command(flatten)]
@@ -128,7 +128,7 @@ pub(crate) enum Verb {
         /// previous prefix
         #[arg(long, required_unless_present = "off")]
         prefix: Option<String>,
-        /// Sign nothing any more
+        /// Stop signing
         #[arg(long, conflicts_with = "prefix")]
         off: bool,
         #[command(flatten)]
@@ -147,7 +147,7 @@ pub(crate) enum Verb {
     Restore {
         /// File with the backup
         file: PathBuf,
-        /// Number of the new cluster's only node
+        /// ID of the new cluster's only node
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         id: u64,
         /// Data directory of that node; must be empty or not exist
@@ -157,7 +157,7 @@ pub(crate) enum Verb {
         #[arg(long, value_parser = kvstore_raft::cluster_name)]
         cluster: Option<String>,
     },
-    /// Continue with a single node after the majority was lost permanently
+    /// Force a single-node cluster after a permanent loss of quorum
     #[command(after_help = RECOVER_EXAMPLES)]
     UnsafeRecover {
         /// Data directory of the node, which must not be running

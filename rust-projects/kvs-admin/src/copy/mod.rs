@@ -74,15 +74,15 @@ pub(crate) struct Options {
     /// of a set
     #[arg(long = "match", value_name = "PATTERN")]
     pattern: Option<OsString>,
-    /// Timestamp at which a tikv:// source is read [default: the start of the copy]
+    /// Snapshot timestamp for a tikv:// source [default: the start of the copy]
     #[arg(long, value_name = "TS")]
     at: Option<u64>,
     #[command(flatten)]
     credentials: Credentials,
-    /// User of the target, if it has another one
+    /// User for the target, if it differs from the source's
     #[arg(long, value_name = "NAME")]
     to_user: Option<String>,
-    /// File with the password of the target, if it has another one
+    /// File with the target's password, if it differs from the source's
     #[arg(long, value_name = "FILE")]
     to_password_file: Option<PathBuf>,
 }

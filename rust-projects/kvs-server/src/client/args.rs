@@ -36,7 +36,7 @@ pub struct Args {
     #[command(flatten)]
     pub credentials: Credentials,
 
-    /// Time to wait for a reply, in seconds
+    /// Reply timeout, in seconds
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     pub timeout_s: u64,
 }
@@ -82,7 +82,7 @@ If the key does not exist, `Key not found` goes to standard error, and the exit 
   kvs-client scan
   kvs-client scan 'user:*' --limit 10")]
     Scan {
-        /// Print only matching keys: * any bytes, ? one byte, [a-z] one byte of a set
+        /// Glob pattern for the keys: * any bytes, ? one byte, [a-z] one byte of a set
         #[arg(value_name = "MATCH")]
         pattern: Option<OsString>,
         /// Maximum number of keys to print

@@ -49,18 +49,21 @@ pub struct Args {
     /// kvs-node, never with a real TiKV. Needs the build of `cargo xtask install`
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
         conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "cache_mib"])]
+    #[arg(help_heading = "External store (experimental)")]
     pub store: Option<StoreAddress>,
 
-    /// Let the cluster of --store remove versions that were replaced ten minutes ago. Affects all
-    /// its applications; do not use it with TiDB
+    /// Let the --store cluster garbage-collect MVCC versions superseded over ten minutes ago.
+    /// Affects all its applications; do not use it with TiDB
     #[arg(long, requires = "store")]
+    #[arg(help_heading = "External store (experimental)")]
     pub store_gc: bool,
 
-    /// How long to wait for the cluster of --store, for example during an election
+    /// Timeout for requests to the --store cluster, for example during a leader election
     #[arg(long, value_name = "SECONDS", requires = "store", default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(help_heading = "External store (experimental)")]
     pub store_timeout: u64,
 
-    /// When writes are flushed to the disk
+    /// When to fsync writes
     #[arg(long, alias = "appendfsync", value_enum, default_value_t = Sync::Always)]
     pub sync: Sync,
 
@@ -68,26 +71,29 @@ pub struct Args {
     #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     pub sync_interval_ms: u64,
 
-    /// Memory in which the engine kvs caches values, in MiB [default: an eighth of the memory of
-    /// the machine or the container]
-    #[arg(long, value_name = "MIB")]
+    /// Size of the kvs engine's value cache, in MiB [default: an eighth of the memory of the
+    /// machine or the container]
+    #[arg(long, value_name = "MIB", help_heading = "Storage")]
     pub cache_mib: Option<u32>,
 
     /// Maximum length of a value, in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 512 << 20, value_parser = clap::value_parser!(u64).range(1..=512 << 20))]
+    #[arg(help_heading = "Storage")]
     pub max_value_bytes: u64,
 
-    /// Number of threads that serve connections [default: half the processors, at least 1]
+    /// Number of threads that serve connections [default: half the CPUs, at least 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(help_heading = "Connections")]
     pub threads: Option<u16>,
 
     /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez
     /// [default: no metrics]
     #[arg(long, value_name = "HOST:PORT", value_parser = command_line::address)]
+    #[arg(help_heading = "Monitoring")]
     pub metrics_addr: Option<SocketAddr>,
 
     /// Allow a --metrics-addr that other machines can reach; metrics have no password
-    #[arg(long, requires = "metrics_addr")]
+    #[arg(long, requires = "metrics_addr", help_heading = "Monitoring")]
     pub metrics_public: bool,
 
     /// Log level: error, warn, info, debug or trace; or a filter such as `warn,kvs_server=debug`

@@ -8,13 +8,14 @@ use super::tls::{AddressError, TlsError, TlsFiles};
 /// only.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Access {
-    /// Serve TiKV clients although Redis clients must authenticate and there is no --tls-ca. Every
-    /// program on this machine can then use the TiKV keys
-    #[arg(long)]
+    /// Serve TiKV clients although Redis clients must authenticate and there is no --tls-ca. Any
+    /// local process can then access the TiKV keys
+    #[arg(long, help_heading = "Security")]
     pub tikv_without_password: bool,
-    /// File with the token that --token-file replaces; needed while other nodes still use that
-    /// token
+    /// File with the token that --token-file replaces; needed during token rotation, while other
+    /// nodes still use it
     #[arg(long, value_name = "FILE", requires = "token_file")]
+    #[arg(help_heading = "Security")]
     pub previous_token_file: Option<PathBuf>,
     /// Certificates for connections with other nodes and operators.
     #[command(flatten)]

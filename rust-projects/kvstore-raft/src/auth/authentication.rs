@@ -17,9 +17,9 @@
 //!
 //! # What it guarantees
 //!
-//! The token is never sent. A proof is valid only in its own TLS session, so a program in the
-//! middle cannot replay or forward it. TLS protects all later messages. A program that has taken
-//! over the port of a node receives no messages.
+//! The token is never sent. A proof is valid only in its own TLS session (channel binding), so a
+//! man-in-the-middle attacker cannot replay or forward it. TLS protects all later messages. A
+//! program that has taken over the port of a node receives no messages.
 //!
 //! # Limits
 //!

@@ -29,16 +29,16 @@ use super::tls_config::{HTTP2, MEMBER_PROTOCOL, client_builder, member_connector
 /// Files for connections between nodes, in PEM format.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct TlsFiles {
-    /// Certificate chain to show to other nodes and operators, in PEM; needs --tls-key and
+    /// Certificate chain to present to other nodes and operators, in PEM; needs --tls-key and
     /// --tls-ca
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub tls_cert: Option<PathBuf>,
     /// Private key of --tls-cert in PEM; must be accessible to its owner only
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub tls_key: Option<PathBuf>,
-    /// CA certificates in PEM; nodes and operators must show a certificate of this CA, which only
-    /// this cluster may use
-    #[arg(long, value_name = "FILE")]
+    /// CA certificates for mutual TLS, in PEM; nodes and operators must present a certificate
+    /// issued by this CA, which only this cluster may use
+    #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub tls_ca: Option<PathBuf>,
 }
 

@@ -25,7 +25,7 @@ pub(super) struct Action {
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum, Serialize, Deserialize)]
 pub(super) enum Verb {
-    /// Stop the node; a leader hands over leadership first
+    /// Stop the node; a leader transfers leadership first
     Stop,
     /// Kill the node, as in a crash
     Kill,

@@ -42,7 +42,7 @@ pub struct Dev {
     /// Action on a node of the cluster that runs in --data-dir [default: start a cluster]
     #[arg(requires = "node")]
     action: Option<Verb>,
-    /// Id of the node, or `leader`
+    /// Node ID, or `leader`
     node: Option<String>,
     /// Number of nodes, 1 to 9
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]

@@ -2,22 +2,22 @@
 //!
 //! # What it is
 //!
-//! An established log-structured merge tree, for key sets larger than memory. It keeps its files in
-//! the subdirectory `fjall` of the data directory.
+//! An established log-structured merge tree (LSM tree), for key sets larger than memory. It keeps
+//! its files in the subdirectory `fjall` of the data directory.
 //!
 //! # What it guarantees
 //!
 //! The contracts of [`Engine`], [`Snapshots`], [`Durability`] and [`Checkpoint`]. Under
-//! [`SyncPolicy::Always`] concurrent writers share one fdatasync of the journal, and all readers
-//! except [`Durability::latest`] see the state at the last fdatasync. A failed write or flush
-//! poisons the engine.
+//! [`SyncPolicy::Always`] concurrent writers share one fdatasync of the journal, fjall's
+//! write-ahead log (group commit), and all readers except [`Durability::latest`] see the state at
+//! the last fdatasync. A failed write or flush poisons the engine.
 //!
 //! # Limits
 //!
-//! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is
+//! - Puts are rejected while the disk is nearly full. If it fills up nevertheless, the engine is
 //!   poisoned; reads still work.
-//! - fjall may take damage in its journal for the end of the journal, and then drops all later
-//!   batches. If they were flushed, opening fails with [`Error::LostWrites`].
+//! - fjall may mistake corruption in its journal for the end of the journal, and then drops all
+//!   later batches. If they were flushed, opening fails with [`Error::LostWrites`].
 //! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole
 //!   range.
 //! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`]

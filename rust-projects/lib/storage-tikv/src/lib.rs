@@ -3,9 +3,9 @@
 //!
 //! # What it is
 //!
-//! A small client for optimistic transactions, behind the traits of the crate `storage`. All keys
-//! of an application have the prefix of a namespace, so applications that share a cluster do not
-//! see each other's data.
+//! A small client for optimistic Percolator transactions, behind the traits of the crate `storage`.
+//! All keys of an application have the prefix of a namespace, so applications that share a cluster
+//! do not see each other's data.
 //!
 //! A [`Location`] is the text with which a user chooses between a directory and a cluster. An
 //! application moves from one to the other by changing this text.
@@ -14,9 +14,9 @@
 //!
 //! The contracts of [`Engine`](storage::Engine) and [`Snapshots`](storage::Snapshots). A batch is
 //! one transaction, acknowledged once a majority of nodes has it on disk. Each read, including a
-//! whole scan, shows the state at one timestamp, taken at the call. Writes of one engine and its
-//! clones behave as if they were made one after the other. Calls block and can be made from any
-//! thread, also from one of an async runtime, because the client runs on its own thread.
+//! whole scan, sees an MVCC snapshot at one timestamp, taken at the call. Writes of one engine and
+//! its clones behave as if they ran serially. Calls block and can be made from any thread, also
+//! from one of an async runtime, because the client runs on its own thread.
 //!
 //! # Limits
 //!
@@ -26,9 +26,10 @@
 //!   including those that range deletions find.
 //! - A range deletion reads the range and deletes the keys that exist at the start of its
 //!   transaction. Keys that *another process* adds to the range meanwhile may remain.
-//! - Snapshots do not hold back the cluster's garbage collector, and become invalid when it passes
-//!   their timestamp. Reads then fail. TiKV itself would answer them, so the client compares the
-//!   timestamp with the safe point after each read, except in the first second of a snapshot.
+//! - Snapshots do not hold back the cluster's garbage collector, and become invalid when the GC
+//!   safe point passes their timestamp. Reads then fail. TiKV itself would answer them, so the
+//!   client compares the timestamp with the safe point after each read, except in the first second
+//!   of a snapshot.
 //! - There is no [`Durability`](storage::Durability) and no [`Checkpoint`](storage::Checkpoint),
 //!   because there is no local disk to wait for or to copy.
 //! - [`approximate_size`](storage::Reader::approximate_size) reads the range, up to its first
@@ -39,9 +40,9 @@
 //! # How it works
 //!
 //! `engine` and `view` implement the traits, and run each operation on the thread of `client`.
-//! `read` reads, `write` commits, `locks` resolves the locks of other transactions, and `gc`
-//! moves the safe point. Below them, `routes` sends requests to the leaders of regions, `cluster`
-//! and `timestamps` talk to the placement driver, and `retry` decides what follows a failure.
+//! `read` reads, `write` commits, `locks` resolves the locks of other transactions, and `gc` moves
+//! the safe point. Below them, `routes` sends requests to region leaders, `cluster` and
+//! `timestamps` talk to the placement driver (PD), and `retry` decides what follows a failure.
 
 mod address;
 mod client;

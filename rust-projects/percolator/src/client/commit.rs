@@ -40,7 +40,10 @@ impl<S: Store> Transaction<'_, S> {
             return CommitOutcome::Committed(start_ts);
         };
 
-        // The first phase, and the step that decides the outcome.
+        // The first phase, and then the commit point (Figure 6, `Commit`). Every key must be
+        // prewritten before the primary commits: from then on the transaction cannot abort, and
+        // only a prewritten key can be rolled forward. In async and one-phase commit, the prewrites
+        // are themselves the commit point, so a lost reply does not imply an abort.
         let client = self.client;
         let mode = client.commit_mode(secondaries);
         let outcome = match (self.prewrite_all(&mutations, &mode), &mode) {
@@ -50,7 +53,8 @@ impl<S: Store> Transaction<'_, S> {
             (Err(error), _) => client.recover_outcome(&keys, start_ts, error),
         };
 
-        // Remove the locks. After an unknown outcome, other clients must resolve them.
+        // Release the locks. After an undetermined outcome, leave them to lock resolution:
+        // committing or rolling back a secondary could contradict the primary.
         match (&outcome, &mode) {
             (CommitOutcome::Committed(_), Mode::OnePhase { .. })
             | (CommitOutcome::Undetermined, _) => {}
@@ -166,7 +170,8 @@ impl<S: Store> Client<S> {
         let mut was_lost = false;
         loop {
             // Take the timestamp after the prewrites, so that every reader with a higher timestamp
-            // meets the locks.
+            // finds either the locks or their write records (section 2.3). Otherwise such a reader
+            // could read a key before it is locked, and miss a write that belongs to its snapshot.
             let commit_ts = match self.timestamp() {
                 Ok(commit_ts) => commit_ts,
                 Err(_) if was_lost => return CommitOutcome::Undetermined,

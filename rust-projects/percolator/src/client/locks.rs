@@ -65,6 +65,8 @@ impl<S: Store> Client<S> {
         lock: &LockInfo,
         start_ts: Timestamp,
     ) -> Result<LockResolution, ClientError> {
+        // Even an expired lock cannot simply be removed: its owner may have crashed after the
+        // commit point, and part of a committed transaction would be lost.
         let now = self.timestamp()?;
         let request = CheckStatus {
             primary: lock.primary.clone(),
@@ -99,7 +101,9 @@ impl<S: Store> Client<S> {
             Err(error) => return Err(error),
         };
 
-        // The transaction has ended, so the key gets the same outcome as its primary.
+        // The transaction has ended, so roll the key forward or back to match its primary. Rolling
+        // forward uses the primary's commit timestamp, so that a snapshot contains all of the
+        // transaction's writes or none.
         self.send_with_retries(&Resolve {
             keys: vec![lock.key.clone()],
             start_ts: lock.start_ts,

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use project_1::KvStore;
 
-/// A key-value store in memory. It forgets everything when it exits; `kvs-2` does not.
+/// An in-memory key-value store. Its data is lost on exit; `kvs-2` is persistent.
 #[derive(Parser)]
 #[command(name = "kvs-1", version)]
 struct Arguments {

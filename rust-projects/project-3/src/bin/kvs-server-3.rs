@@ -14,7 +14,7 @@ use tracing::info;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
-/// A key-value server over the data in the current directory, one connection at a time.
+/// A blocking key-value server for the data in the current directory, one connection at a time.
 #[derive(Parser)]
 #[command(name = "kvs-server-3", version)]
 struct Arguments {

@@ -18,7 +18,8 @@ use tracing::info;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
-/// A key-value server over the data in the current directory, one thread per open connection.
+/// A multithreaded key-value server for the data in the current directory, one thread per open
+/// connection.
 #[derive(Parser)]
 #[command(name = "kvs-server-4", version)]
 struct Arguments {

@@ -16,7 +16,7 @@ use tracing::info;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
-/// A key-value server over the data in the current directory, one task per connection.
+/// An asynchronous key-value server for the data in the current directory, one task per connection.
 #[derive(Parser)]
 #[command(name = "kvs-server-5", version)]
 #[command(after_help = "Example:\n  kvs-server-5 --addr 127.0.0.1:6379")]

@@ -1,24 +1,24 @@
-//! A seeded simulation of replicas, and two more tests of the Raft core.
+//! Deterministic simulation testing of replicas, and model checking of the Raft core.
 //!
 //! # What it is
 //!
 //! [`Cluster`] runs the real `replica` of several servers on virtual time. Clocks, disks and
 //! network are simulated, with faults that can occur in reality. [`run`] drives a cluster from a
-//! seed, with clients, faults and changes of the members. At the end all faults stop, and the
-//! cluster must work again.
+//! seed, with clients, fault injection and membership changes. At the end all faults stop, and the
+//! cluster must make progress again (liveness).
 //!
 //! | program | what it does |
 //! |---|---|
 //! | `raft-sim` | Runs this simulation with many seeds. |
-//! | `raft-model` | Visits all states of a small cluster. It needs the feature `model`. |
+//! | `raft-model` | Model-checks a small cluster exhaustively. It needs the feature `model`. |
 //! | `raft-lesson` | Connects the Raft core to the stages of the course's labs. |
 //!
 //! # The papers
 //!
 //! The invariants are those of *In Search of an Understandable Consensus Algorithm (Extended
-//! Version)*, 2014, and of Ongaro's thesis; the check for linearizability follows Jeannette Wing
-//! and Chun Gong, *Testing and Verifying Concurrent Objects*, 1993, with the cache from Gavin Lowe,
-//! *Testing for Linearizability*, 2017. Simulation as a way of testing: Zhou and others,
+//! Version)*, 2014, and of Ongaro's thesis; the linearizability checker follows Jeannette Wing and
+//! Chun Gong, *Testing and Verifying Concurrent Objects*, 1993, with the cache from Gavin Lowe,
+//! *Testing for Linearizability*, 2017. For deterministic simulation, see Zhou and others,
 //! *FoundationDB*, SIGMOD 2021, section 4.
 //!
 //! # What it guarantees
@@ -29,9 +29,8 @@
 //! # Limits
 //!
 //! The simulation only tests events that happen, and the counts of [`Sometimes`] show which ones
-//! did. Servers never send false messages, and disks never return damaged data. The simulated
-//! engine loses only whole batches. The tests of `storage` also cover batches that are cut off at
-//! any byte.
+//! did. There are no Byzantine faults, and disks never return corrupt data. The simulated engine
+//! loses only whole batches. The tests of `storage` also cover writes that are torn at any byte.
 //!
 //! # How it works
 //!

@@ -1,8 +1,8 @@
 //! Runs seeds of the Raft simulation, in parallel on all cores.
 //!
 //! After a violation, it shrinks the run, writes its trace as JSON, and prints the command that
-//! reproduces it. A run of many seeds also fails if it does not contain all events that must happen
-//! sometimes, because it has not tested them.
+//! reproduces it. A run of many seeds also fails if an event that must happen sometimes never did,
+//! because that is a gap in its coverage.
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
@@ -26,7 +26,8 @@ Examples:
   cargo run --release --bin raft-sim -- --start 366 --seeds 1     repeats one seed, event by event
   cargo run --release --bin raft-sim -- --without crash,members";
 
-/// Simulates Raft clusters with faults, and checks what clients saw.
+/// Deterministic simulation of Raft clusters: injects faults, and checks invariants and
+/// linearizability.
 #[derive(Parser)]
 #[command(name = "raft-sim", after_help = EXAMPLES)]
 struct Arguments {
@@ -39,7 +40,7 @@ struct Arguments {
     /// Number of events that servers process in each run before the faults stop
     #[arg(long, default_value_t = 10_000)]
     events: u64,
-    /// Kinds of faults to leave out, separated by commas
+    /// Fault types to disable, separated by commas
     #[arg(long, value_delimiter = ',')]
     without: Vec<Fault>,
     /// Directory for the trace of a violation

@@ -1,11 +1,12 @@
-//! The parts of a seeded simulation that do not depend on what is simulated.
+//! Building blocks for deterministic discrete-event simulation, independent of the system under
+//! test.
 //!
 //! A simulation takes the next event from a [`Queue`], handles it, and adds the events that follow
 //! from it. The [`Network`] decides when a message arrives. All random numbers come from
 //! [`Random`], so the same seed gives the same run.
 //!
-//! Afterwards, [`history`] checks the replies that the clients got, for linearizability or snapshot
-//! isolation. It also checks runs with real processes.
+//! Afterwards, [`history`] checks the clients' history for linearizability or snapshot isolation,
+//! in the style of Jepsen. It also checks runs with real processes.
 
 mod clock;
 pub mod history;

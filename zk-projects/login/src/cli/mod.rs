@@ -38,7 +38,7 @@ Examples, with the node's URL in ETH_RPC_URL:
   zk-prove login export --dir olga --out credentials.list
   zk-prove login attach login-deployment --dir ann";
 
-/// Prove your age and region to a web site, under a pseudonym
+/// Prove your age and region with an anonymous credential
 #[derive(Debug, Parser)]
 #[command(name = "login", after_help = EXAMPLES)]
 enum Command {
@@ -68,7 +68,8 @@ enum Command {
         #[command(flatten)]
         attributes: Attributes,
     },
-    /// As the issuer: add a person whose date of birth and region you have checked to the list
+    /// As the issuer: issue a credential to a person whose date of birth and region you have
+    /// checked
     Issue {
         #[command(flatten)]
         place: ProfileArgs,
@@ -82,8 +83,8 @@ enum Command {
         #[command(flatten)]
         attributes: Attributes,
     },
-    /// As the issuer: remove a holder from the list. New logins fail after at most ten minutes; a
-    /// session lasts up to eight hours
+    /// As the issuer: revoke a credential. New logins fail after at most ten minutes; a session
+    /// lasts up to eight hours
     Revoke {
         #[command(flatten)]
         place: ProfileArgs,
@@ -140,12 +141,11 @@ enum Command {
         /// File with the wallet
         #[arg(long, value_name = "FILE")]
         wallet: Option<PathBuf>,
-        /// Answer although the service asks for other conditions than last time, and so learns
-        /// more about you
+        /// Answer even if the service's conditions have changed, which discloses more about you
         #[arg(long)]
         accept_new_conditions: bool,
-        /// The issuer's list from `export`, which is compared with the root on the chain. Not
-        /// needed in the issuer's --dir
+        /// The issuer's list from `export`, which is checked against the on-chain root. Not needed
+        /// in the issuer's --dir
         #[arg(long, value_name = "FILE_OR_URL")]
         list: Option<ListSource>,
         #[command(flatten)]

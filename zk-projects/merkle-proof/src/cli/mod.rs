@@ -37,7 +37,7 @@ Examples, with the node's URL in ETH_RPC_URL:
   zk-prove merkle export --dir olga --out members.txt
   zk-prove merkle attach merkle-deployment --dir ann";
 
-/// Send a message as one of the members of a group
+/// Signal anonymously in a group, with a Merkle membership proof
 #[derive(Debug, Parser)]
 #[command(name = "merkle", after_help = EXAMPLES)]
 enum Command {
@@ -52,20 +52,20 @@ enum Command {
     /// Check the administrator's public folder against the chain, and use its contracts
     #[command(after_help = NODE_EXAMPLES)]
     Attach(AttachCommand),
-    /// Create an identity: save its secret in a new file, and print its leaf for the group
+    /// Create an identity: save its secret in a new file, and print its commitment (the leaf)
     #[command(alias = "member")]
     NewIdentity {
         /// File to create for the secret; only you can read it
         #[arg(long, value_name = "FILE")]
         secret: PathBuf,
     },
-    /// Add leaves to the group, and publish the new root in the contract. Leaves that the group
-    /// contains already are skipped
+    /// Add leaves to the group's Merkle tree, and publish the new root on-chain. Existing leaves
+    /// are skipped
     #[command(alias = "build")]
     Add {
         #[command(flatten)]
         place: ProfileArgs,
-        /// File with one number on each line
+        /// File with one field element per line
         #[arg(long, value_name = "FILE")]
         leaves: PathBuf,
         /// Add the numbers as public values, not as leaves printed by `new-identity`
@@ -84,7 +84,7 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
-    /// Prove membership, and send a message to the contract as a member of the group
+    /// Prove membership, and send an anonymous message (a signal) to the contract
     #[command(alias = "prove")]
     Signal {
         #[command(flatten)]
@@ -96,22 +96,23 @@ enum Command {
         /// position of the value is hidden
         #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>, conflicts_with = "secret")]
         value: Option<Fr>,
-        /// Subject of the message. A member can send only one message on each subject
+        /// Scope of the message, such as a poll. The nullifier limits each member to one message
+        /// per scope
         #[arg(long, alias = "topic", required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
         scope: Option<String>,
-        /// The message. The proof is valid only for this message
+        /// Message to which the proof is bound
         #[arg(long, required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
         message: Option<String>,
-        /// The administrator's list from `export`. It is compared with the root on the chain, and
+        /// The administrator's list from `export`. It is checked against the on-chain root, and
         /// stored; pass it again when the group has changed
         #[arg(long, value_name = "FILE_OR_URL")]
         list: Option<ListSource>,
         #[command(flatten)]
         route: RouteArgs,
     },
-    /// Print the messages that members have sent on a subject
+    /// Print the messages that members have sent in a scope
     Messages {
-        /// Subject of the messages
+        /// Scope of the messages
         #[arg(long, alias = "topic")]
         scope: String,
         #[command(flatten)]

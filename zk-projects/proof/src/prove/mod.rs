@@ -275,7 +275,10 @@ fn checked_proof(
 fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
     let verifying = key.verifying;
 
-    // Returns A0, and B0 in G1 if the proof needs it.
+    // A0, B0 and C0 are the A, B and C of Prove in Groth16, section 3.2, for r = s = 0. The paper
+    // writes a_i for the wires, x for tau, and u_i, v_i, w_i for the QAP polynomials.
+    //
+    // A0 = alpha + sum of a_i u_i(x). Also returns B0 in G1 if `blind` needs it.
     let compute_a0 = || -> Result<(G1Projective, G1Projective), ReadError> {
         let a0 = msm(key.a_g1, wires)? + verifying.alpha_g1;
         if a0.is_zero() {
@@ -289,8 +292,11 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
         Ok((a0, G1Projective::zero()))
     };
 
+    // B0 = beta + sum of a_i v_i(x), in G2 so that the verifier can pair it with A.
     let compute_b0 = || msm(key.b_g2, wires).map(|sum| sum + verifying.beta_g2);
 
+    // C0 = (sum of a_i (beta u_i(x) + alpha v_i(x) + w_i(x)) + h(x) t(x)) / delta, over the private
+    // wires only. The verifier adds the public wires' terms, which binds the proof to its inputs.
     let compute_c0 = || {
         let quotient = quotient(key.coefficients, key.domain_size, wires)?;
         let private = &wires[verifying.num_public() + 1..];
@@ -327,6 +333,9 @@ impl Unblinded {
             self.c += self.b_g1;
         }
 
+        // Zero knowledge: A0, B0 and C0 are deterministic, so anyone with the proving key could
+        // test a guessed witness against them. The blinded proof still verifies: r cancels in
+        // e(A, B) = e(A0, B0) e(s A0, delta), and adding s A0 to C supplies the second factor.
         Proof {
             a: (self.a * (Fr::one() / r)).into_affine(),
             b: ((self.b_g2 + delta_g2 * s) * r).into_affine(),
@@ -385,12 +394,19 @@ fn quotient(
     let mut c: Zeroizing<Vec<Fr>> =
         Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());
 
+    // A(X) B(X) - C(X) is the paper's h(X) t(X). Its degree is at most 2n - 2, so its n zeros on
+    // the domain do not determine it. An inverse FFT and a coset FFT of A, B and C give n more
+    // values.
     let coset = CosetDomain::for_domain(domain_size);
     rayon::join(
         || coset.extend(&mut a),
         || rayon::join(|| coset.extend(&mut b), || coset.extend(&mut c)),
     );
 
+    // There is no division by the vanishing polynomial t(X): the proof needs only
+    // h(tau) t(tau) / delta, which the key's H points interpolate from these values. An invalid
+    // witness goes unnoticed here, but its C(X) differs from the one that the key's L and IC points
+    // yield, so the proof fails verification.
     for ((a, b), c) in a.iter_mut().zip(b.iter()).zip(c.iter()) {
         *a = a.times(b).minus(c);
     }

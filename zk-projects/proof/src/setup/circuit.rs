@@ -184,11 +184,16 @@ where
     assert_eq!(basis.tau_g1.len(), domain, "the basis is for the domain");
     assert_eq!(basis.odd_g1.len(), domain, "the basis is for the domain");
 
+    // R1CS to QAP: column i of the three matrices holds the paper's u_i, v_i and w_i in the
+    // Lagrange basis. The extra rows of A keep the public wires' polynomials linearly independent.
+    // Without them, a proof would verify for any value of an input that no constraint uses.
     let [a, b, c] = columns(r1cs);
     let wires = r1cs.wires as usize;
     let inputs = r1cs.num_public() as usize + 1;
 
-    // K = beta A + alpha B + C, which is divided by delta for private wires.
+    // K_i = beta u_i(tau) + alpha v_i(tau) + w_i(tau), from Setup in Groth16, section 3.2. Only
+    // private wires are divided by delta: given K_i / delta for a public wire, a prover could
+    // adjust C to make a proof verify for another value of that input.
     let k_g1: Vec<G1Affine> = sums(wires, |wire| {
         let factor = if wire < inputs {
             Fr::one()
@@ -207,6 +212,8 @@ where
         verifying: VerifyingKey {
             alpha_g1: single_g1(basis.alpha_g1),
             beta_g2: points_of::<G2Affine, E2>(&[basis.beta_g2])[0],
+            // While gamma = delta, the forgery A = alpha, B = beta, C = -(sum of x_i IC_i) verifies
+            // for any public inputs x. Phase 2 contributions make delta secret.
             gamma_g2: G2Affine::generator(),
             delta_g2: G2Affine::generator(),
             ic: ic.to_vec(),

@@ -104,6 +104,9 @@ pub(super) fn record(
     g1_s: G1Affine,
     source: Source,
 ) -> [u8; 64] {
+    // The proof of knowledge of BGM17: (s, s x) in G1 and (p, p x) in G2. p is hashed to the curve,
+    // so its discrete logarithm is unknown, and computing p x takes x itself. The hash covers the
+    // transcript, so the proof cannot be replayed for another circuit or after other contributions.
     let g1_sx = (g1_s * secret).into_affine();
     let mut transcript = Transcript::new(&key.ceremony.circuit_hash);
     for contribution in &key.ceremony.contributions {
@@ -112,6 +115,8 @@ pub(super) fn record(
     let transcript = transcript.for_next(g1_s, g1_sx);
     let g2_sp = random::hash_to_g2(&transcript);
 
+    // delta becomes the product of all contributors' secrets, so it stays unknown if just one of
+    // them is deleted. Dividing L and H by the same secret leaves e(C, delta) unchanged.
     key.delta_g1 = (key.delta_g1 * secret).into_affine();
     key.verifying.delta_g2 = (key.verifying.delta_g2 * secret).into_affine();
     let contribution = Contribution {

@@ -39,6 +39,8 @@ pub fn insecure_setup(
     random: &mut dyn CryptoRngCore,
 ) -> Result<ProvingKey, SetupError> {
     let domain = 1 << domain_log2(r1cs)?;
+    // The toxic waste: with gamma = 1, this is the simulation trapdoor of Groth16, section 3.2. The
+    // paper's Sim uses it to prove any statement without a witness.
     let [tau, alpha, beta, delta] = [(); 4].map(|()| secret(random));
     let basis = Zeroizing::new(basis(domain, &tau, &alpha, &beta, &delta));
     let mut key = initial_key(r1cs, &basis)?;

@@ -132,6 +132,8 @@ pub fn verify(
         return Err(InvalidKey::DeltaG1);
     }
 
+    // The records cover only delta in G1, but proofs are verified against delta in G2. Without this
+    // check, the last contributor could put a value that they know there, and forge proofs.
     let delta_g2 = key.verifying.delta_g2;
     let one_g1 = G1Affine::generator();
     let one_g2 = G2Affine::generator();
@@ -139,6 +141,8 @@ pub fn verify(
         return Err(InvalidKey::DeltaG2);
     }
 
+    // Valid contributions say nothing about the rest of the key. Without this comparison, a
+    // contributor could substitute the points of a circuit that lacks a constraint.
     let step = "comparing the key with its circuit";
     progress.report(step, 0, 3);
     let initial = circuit::initial_zkey(r1cs, ptau)?;
@@ -148,6 +152,9 @@ pub fn verify(
     }
     progress.report(step, 2, 3);
 
+    // L and H change with delta, so they are compared by a pairing: e(L_i, delta) must equal
+    // e(initial L_i, 1). A contributor could otherwise tamper with one wire's point, and learn
+    // about that wire's value from whether proving succeeds.
     for (part, points, initial_points) in [
         ("L", &key.l_g1, &initial.l_g1),
         ("H", &key.h_g1, &initial.h_g1),
@@ -158,6 +165,7 @@ pub fn verify(
     }
     progress.report(step, 3, 3);
 
+    // A beacon's secret is public, so beacons alone leave delta known to everyone.
     let contributions = &key.ceremony.contributions;
     if contributions.iter().all(|record| record.source.is_beacon()) {
         return Err(InvalidKey::OnlyBeacons);
@@ -188,6 +196,7 @@ fn verify_contribution(
     progress: &dyn Progress,
 ) -> Result<(), Problem> {
     let Contribution { g1_s, g1_sx, .. } = *contribution;
+    // Recompute the challenge, or a proof of knowledge could be replayed from another ceremony.
     if contribution.transcript != before.for_next(g1_s, g1_sx) {
         return Err(Problem::Transcript);
     }
@@ -195,7 +204,7 @@ fn verify_contribution(
         return Err(Problem::Subgroup);
     }
 
-    // The ratio of these two points is the contributor's secret.
+    // The proof of knowledge, e(s, p x) = e(s x, p): both pairs have the secret x as their ratio.
     let ratio_g2 = (
         random::hash_to_g2(&contribution.transcript),
         contribution.g2_spx,
@@ -203,6 +212,8 @@ fn verify_contribution(
     if !same_ratio((g1_s, g1_sx), ratio_g2) {
         return Err(Problem::Proof);
     }
+    // The new delta must be x times the previous one. Otherwise a contributor could discard all
+    // earlier contributions, and set delta to a value that they know.
     if !same_ratio((delta_before, contribution.delta_after), ratio_g2) {
         return Err(Problem::Delta);
     }
@@ -262,6 +273,8 @@ fn is_divided_by_delta(
     delta_g2: G2Affine,
     random: &mut dyn CryptoRngCore,
 ) -> bool {
+    // The weights must be unpredictable: with known weights, errors in two points could be chosen
+    // to cancel.
     let weights = weights(points.len(), random);
     let sum = |points| msm(points, &weights).into_affine();
     let divided = sum(points);

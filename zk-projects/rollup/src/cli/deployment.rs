@@ -25,7 +25,7 @@ const MAX_EXIT_DELAY: u32 = 30 * 86_400;
 
 #[derive(Debug, Args)]
 pub(super) struct Deploy {
-    /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
+    /// Number of operations per batch. The proving key takes 320 MB for 16, and 40 MB for 2
     #[arg(long, value_name = "N", default_value = "16", value_parser = PossibleValuesParser::new(["2", "16"]).try_map(|text| text.parse::<usize>()))]
     batch_size: usize,
     /// Submit up to N batches of 2 operations with one recursive Halo2 proof, which takes minutes;
@@ -36,8 +36,8 @@ pub(super) struct Deploy {
     /// Default: insecure ones
     #[arg(long, value_name = "FILE", requires = "aggregate", conflicts_with_all = ["batch_size", "keys"])]
     ptau: Option<PathBuf>,
-    /// Time that the operator has for a request, at most 30d. After it, users can freeze the
-    /// rollup and leave
+    /// Operator's deadline for a queued request, at most 30d. After it, users can freeze the rollup
+    /// and exit (the escape hatch)
     #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_duration)]
     exit_delay: u32,
     #[command(flatten)]

@@ -40,7 +40,7 @@ const EXAMPLES: &str = "Examples:
 /// Name of the deployment, of its contract, and of the operator's store.
 const NAME: &str = "rollup";
 
-/// Pay outside of the chain, with one proof for each batch
+/// Pay off-chain, with one validity proof per batch
 #[derive(Debug, Parser)]
 #[command(name = "rollup", after_help = EXAMPLES)]
 enum Command {
@@ -84,7 +84,7 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
-    /// Show your ether, from the chain's latest block
+    /// Show your balance as of the latest block
     #[command(after_help = "Example:\n  zk-prove rollup balance --wallet ann.wallet --wait")]
     Balance {
         /// File with the user's seed
@@ -100,15 +100,16 @@ enum Command {
     /// Collect the ether that you have sent with `--to outside`
     #[command(after_help = "Example:\n  zk-prove rollup withdraw --wallet ann.wallet")]
     Withdraw(OwnerArgs),
-    /// Be the operator: accept transfers, and prove and submit a batch whenever there is work
+    /// Run the operator (sequencer and prover): accept transfers, and prove and submit batches
     #[command(
         after_help = "Examples:\n  zk-prove rollup run --once\n  zk-prove rollup run --account olga --listen 127.0.0.1:8007"
     )]
     Run(run::Run),
-    /// Take all your ether out. Each call takes the next step, and says what to wait for
+    /// Force an exit of your whole balance. Each call takes the next step, and says what to wait
+    /// for
     #[command(after_help = "Example:\n  zk-prove rollup exit --wallet ann.wallet")]
     Exit(OwnerArgs),
-    /// Show all accounts and batches. The operator also sees the waiting transfers
+    /// Show all accounts and batches. The operator also sees pending transfers
     #[command(after_help = "Example:\n  zk-prove rollup show")]
     Show(ProfileArgs),
 }

@@ -1,10 +1,11 @@
-//! The statement `merkle` in Halo2, with KZG commitments over BN254, and proofs of proofs.
+//! The statement `merkle` in Halo2 (Plonkish arithmetization, KZG commitments over BN254), with
+//! proof aggregation and recursion.
 //!
 //! | module | content |
 //! |---|---|
-//! | [`layout`] | which row of the table computes what, and the values of the cells |
+//! | [`layout`] | the row layout and the witness assignment |
 //! | [`circuit`] | the columns, gates and copy constraints |
-//! | [`keys`] | keys from powers of tau; prover and verifier |
+//! | [`keys`] | keys from a universal setup (powers of tau); prover and verifier |
 //! | [`contract`] | the verifier in Solidity, and its call in a local EVM |
 //! | [`picture`] | the table as an image |
 //! | [`aggregation`], [`recursion`] | the two circuits that verify proofs |

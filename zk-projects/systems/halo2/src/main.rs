@@ -31,9 +31,9 @@ Examples:
   zk-prove halo2 verify --keys keys \\
     --proof proof/proof.json --public proof/public.json
 
-Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
+Exit codes: 0 done or accepted, 1 failed or rejected, 2 wrong command line.";
 
-/// Proves and verifies the statement merkle-proof with Halo2 (KZG over BN254).
+/// Prove and verify Merkle membership with Halo2 (KZG commitments over BN254)
 #[derive(Parser)]
 #[command(version, bin_name = "zk-prove halo2", after_help = EXAMPLES, arg_required_else_help = true)]
 struct Arguments {
@@ -50,8 +50,8 @@ enum Command {
     /// Create the keys. Without --ptau they are insecure and for development only
     #[command(after_help = "Example:\n  zk-prove halo2 setup --ptau final.ptau --out keys")]
     Setup {
-        /// Powers of tau of size 2^11 or more, from any ceremony. The whole file is verified, so a
-        /// small one is faster
+        /// Universal reference string: powers of tau of size 2^11 or more, from any ceremony. The
+        /// whole file is verified, so a small one is faster
         #[arg(long, value_name = "FILE")]
         ptau: Option<PathBuf>,
         /// Directory for the keys; must not contain keys yet
@@ -94,21 +94,21 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Draw the columns of the circuit as an SVG image
+    /// Draw the circuit layout as an SVG image
     #[command(after_help = "Example:\n  zk-prove halo2 draw --levels 2 --out columns.svg")]
     Draw {
-        /// Number of levels of the tree, 1 to 16
+        /// Depth of the Merkle tree, 1 to 16
         #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u8).range(1..=16))]
         levels: u8,
         /// File to write
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Prove a random input, verify the proof in another process and in the contract, and try
-    /// changed proofs
+    /// Prove a random input, verify the proof in another process and in the contract, and check
+    /// that tampered proofs are rejected
     #[command(after_help = "Example:\n  zk-prove halo2 demo")]
     Demo,
-    /// Combine the proofs of several members into one proof, which a contract verifies
+    /// Aggregate several membership proofs into one, which a contract verifies
     #[command(subcommand, after_help = "Example:\n  zk-prove halo2 aggregation demo")]
     Aggregation(cli::aggregation::Command),
     /// Aggregate proofs of your own circuit, as the rollup does
@@ -117,7 +117,7 @@ enum Command {
         after_help = "Example:\n  zk-prove halo2 r1cs setup my.r1cs --proofs 2 --out keys"
     )]
     R1cs(cli::r1cs::Command),
-    /// Prove a chain of steps, in which each proof verifies the previous one
+    /// Incrementally verifiable computation (IVC): each step's proof verifies the previous one
     #[command(subcommand, after_help = "Example:\n  zk-prove halo2 recursion demo")]
     Recursion(cli::recursion::Command),
 }

@@ -1,5 +1,5 @@
-//! Proves that a Rust program ran with a certain result, with the zkVM RISC Zero. The programs are
-//! in the directory `guest`.
+//! Proves the execution of a Rust program with RISC Zero, a STARK-based zkVM for RISC-V. The guest
+//! programs are in the directory `guest`.
 
 pub mod claim;
 pub mod receipt;

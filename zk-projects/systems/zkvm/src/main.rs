@@ -23,7 +23,7 @@ Examples:
   zk-prove zkvm prove preimage --input input.txt --out proof
   zk-prove zkvm verify preimage --proof proof/proof.json --public proof/public.json
 
-Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
+Exit codes: 0 done or accepted, 1 failed or rejected, 2 wrong command line.";
 
 const NOT_HIDING: &str =
     "WARNING: this proof does not hide the input. Do not publish it if the input is secret.";

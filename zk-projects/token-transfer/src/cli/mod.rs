@@ -43,7 +43,7 @@ Other users of this machine can see arguments, but not environment variables. Th
 #[derive(Debug, Parser)]
 #[command(name = "token", after_help = EXAMPLES)]
 enum Command {
-    /// Deploy a pool. The built-in chain does this at first use
+    /// Deploy a shielded pool. The built-in chain does this at first use
     Deploy {
         /// ERC-20 token that the pool holds. Default: a new demo token, which everyone can mint
         #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
@@ -53,18 +53,19 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
-    /// Check a pool that another person has deployed, and use it from now on
+    /// Verify an existing pool, and use it from now on
     Attach(AttachCommand),
     /// Mint demo tokens, and deposit them into a wallet, which is created if it does not exist
     Mint(DepositArgs),
-    /// Deposit tokens of your account into a wallet, which is created if it does not exist
+    /// Shield tokens: deposit them from your account into a wallet, which is created if it does not
+    /// exist
     Deposit(DepositArgs),
-    /// Send tokens to a wallet, or withdraw them to an account of the chain
+    /// Send tokens to a shielded address, or withdraw (unshield) them to a public account
     Send(SendArgs),
-    /// Search all transfers for the wallet's notes again
+    /// Rescan all transfers for the wallet's notes, by trial decryption
     #[command(after_help = "Example:\n  zk-prove token scan --wallet ann.seed")]
     Scan(WalletFile),
-    /// Show the address to which others can send tokens. The wallet is created if it does not exist
+    /// Show the wallet's shielded address. The wallet is created if it does not exist
     Address(WalletFile),
     /// Show the wallet's balance and history. The wallet is created if it does not exist
     Balance(WalletFile),
@@ -134,7 +135,7 @@ struct SendArgs {
     amount: Tokens,
     #[command(flatten)]
     route: RouteArgs,
-    /// Highest fee that the relayer may ask for; the wallet pays it on top of the amount
+    /// Maximum relayer fee, which the wallet pays on top of the amount
     #[arg(long, value_name = "TOKENS", default_value = "0")]
     max_fee: Tokens,
 }

@@ -40,7 +40,7 @@ pub(super) struct TermsArgs {
     /// File with the lines of 1 to 16 trustees from `new-trustee`
     #[arg(long, value_name = "FILE")]
     trustee_list: Option<PathBuf>,
-    /// Number of trustees that can decrypt together. Default: more than half of them
+    /// Number of trustees needed to decrypt. Default: a majority
     #[arg(long, value_name = "T", value_parser = value_parser!(u8).range(1..=16))]
     threshold: Option<u8>,
 }

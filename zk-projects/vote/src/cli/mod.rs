@@ -53,15 +53,15 @@ const ATTACH_EXAMPLES: &str = r"Examples:
   zk-prove vote cast --dir ann --member ann.secret \
     --relayer http://127.0.0.1:8004";
 
-/// Hold a secret vote whose result anyone can check
+/// Hold a secret ballot with a publicly verifiable tally
 #[derive(Debug, Parser)]
 #[command(name = "vote", after_help = EXAMPLES)]
 enum Command {
     /// Hold a whole vote on a web page: share the link, and voters register and vote in their
     /// browsers. If the command is interrupted, repeat it
     Serve(Box<Serve>),
-    /// As a trustee: create your key, and print its public part for the organiser. For a vote on a
-    /// node, pass the --account with which you will sign
+    /// As a trustee: create your key pair, and print the public key for the organiser. For a vote
+    /// on a node, pass the --account with which you will sign
     #[command(after_help = TRUSTEE_EXAMPLES)]
     NewTrustee {
         /// File to create for the key; only you can read it
@@ -70,14 +70,13 @@ enum Command {
         #[command(flatten)]
         account: AccountArgs,
     },
-    /// Create a vote. It opens when all trustees have joined. If the command is interrupted, repeat
-    /// it
+    /// Create a vote, which opens when all trustees have joined. Safe to retry if interrupted
     Deploy(Box<Deploy>),
     /// Check an organiser's public folder against the chain, and use its vote in your directory
     #[command(after_help = ATTACH_EXAMPLES)]
     Attach(AttachCommand),
-    /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have
-    /// run it once
+    /// As a trustee: take part in the distributed key generation (DKG). Run it again when all
+    /// trustees have run it once
     #[command(after_help = TRUSTEE_EXAMPLES)]
     Join {
         #[command(flatten)]
@@ -86,8 +85,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         trustee: PathBuf,
     },
-    /// Encrypt your choice, and send it with a proof. The choice is read from ZK_PROVE_CHOICE, or
-    /// from the terminal
+    /// Cast an encrypted ballot with a proof of its validity. The choice is read from
+    /// ZK_PROVE_CHOICE, or from the terminal
     Cast {
         #[command(flatten)]
         vote: VoteArgs,
@@ -97,10 +96,10 @@ enum Command {
         #[command(flatten)]
         route: RouteArgs,
     },
-    /// Close a vote whose time is over, or in which all voters have voted
+    /// Close a vote whose deadline has passed, or in which all voters have voted
     Close(VoteArgs),
-    /// As a trustee: wait until the ballots are final, and publish your share of the decryption.
-    /// The last share that is needed also publishes the result
+    /// As a trustee: wait until the ballots are final, and publish your decryption share. The share
+    /// that reaches the threshold also publishes the result
     Tally {
         #[command(flatten)]
         vote: VoteArgs,
@@ -113,8 +112,7 @@ enum Command {
     Audit {
         #[command(flatten)]
         vote: VoteArgs,
-        /// File to create: a page with the result, which can repeat the audit in a browser without
-        /// a network
+        /// File to create: a result page that can repeat the audit offline, in a browser
         #[arg(long, value_name = "FILE")]
         page: Option<PathBuf>,
         /// File with the voters' leaves. Check that exactly these people could vote

@@ -30,7 +30,7 @@ pub(crate) enum Ptau {
         /// File to write. Default: `powersOfTauPOWER_0000.ptau`
         out: Option<PathBuf>,
     },
-    /// Add your random contribution. The random values are wiped from memory
+    /// Contribute randomness. Your secrets (the toxic waste) are wiped from memory
     Contribute {
         /// Current powers-of-tau file
         from: PathBuf,
@@ -39,7 +39,7 @@ pub(crate) enum Ptau {
         #[command(flatten)]
         contributor: ContributorArgs,
     },
-    /// Add a public random value that was unpredictable before, as the last contribution
+    /// Apply a random beacon, an unpredictable public value, as the last contribution
     Beacon {
         /// Current powers-of-tau file
         from: PathBuf,
@@ -67,7 +67,7 @@ pub(crate) enum Curve {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Prepare {
-    /// Compute the Lagrange points that `groth16 setup` needs
+    /// Convert the powers to the Lagrange basis, which `groth16 setup` needs
     Phase2 {
         /// Powers-of-tau file
         from: PathBuf,
@@ -79,7 +79,7 @@ pub(crate) enum Prepare {
 /// The commands of phase 2: the key of one circuit.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Zkey {
-    /// Add your random contribution. The random value is wiped from memory
+    /// Contribute randomness. Your secret (the toxic waste) is wiped from memory
     Contribute {
         /// Current key
         from: PathBuf,
@@ -88,7 +88,7 @@ pub(crate) enum Zkey {
         #[command(flatten)]
         contributor: ContributorArgs,
     },
-    /// Add a public random value that was unpredictable before, as the last contribution
+    /// Apply a random beacon, an unpredictable public value, as the last contribution
     Beacon {
         /// Current key
         from: PathBuf,
@@ -109,7 +109,7 @@ pub(crate) enum Zkey {
         #[arg(default_value = "circuit_final.zkey")]
         zkey: PathBuf,
     },
-    /// Export a verification key, a verifier contract, or the contract's arguments
+    /// Export a verification key, a verifier contract, or calldata
     #[command(subcommand, after_help = EXPORT_EXAMPLES)]
     Export(ZkeyExport),
 }
@@ -130,7 +130,7 @@ pub(crate) struct ContributorArgs {
 pub(crate) struct BeaconValue {
     /// Value in hexadecimal, such as the hash of a block that was announced in advance
     pub(crate) value: String,
-    /// log2 of the number of times that the value is hashed, 10 to 40
+    /// log2 of the number of hash iterations, 10 to 40
     #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(10..=40), default_value_t = 10)]
     pub(crate) iterations_log2: u32,
     /// Name of the contribution, recorded in the file

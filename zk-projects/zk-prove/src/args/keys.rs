@@ -105,7 +105,7 @@ pub(crate) struct Deploy {
     /// Directory that `setup` wrote
     #[arg(long, value_name = "DIR", default_value = "keys")]
     pub(crate) keys: PathBuf,
-    /// Send the transaction to the node. Default: only show its cost
+    /// Broadcast the transaction. Default: a dry run that estimates its cost
     #[arg(long)]
     pub(crate) broadcast: bool,
     /// Accept a development key, whose creator can forge proofs. Not needed on chain 31337

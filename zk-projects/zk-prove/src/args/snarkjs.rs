@@ -115,7 +115,7 @@ pub(crate) enum Groth16 {
         /// Values of the input signals, in JSON; - for standard input
         #[arg(default_value = "input.json")]
         input: PathBuf,
-        /// Witness program that `circom --wasm` wrote
+        /// Witness generator from `circom --wasm`
         #[arg(default_value = "circuit.wasm")]
         wasm: PathBuf,
         /// Proving key
@@ -152,7 +152,7 @@ pub(crate) struct ProofTargets {
 pub(crate) enum Wtns {
     /// Compute the witness of a Circom circuit; does not need Node.js
     Calculate {
-        /// Witness program that `circom --wasm` wrote
+        /// Witness generator from `circom --wasm`
         #[arg(default_value = "circuit.wasm")]
         wasm: PathBuf,
         /// Values of the input signals, in JSON; - for standard input

@@ -20,7 +20,7 @@ const GITIGNORE: &str = "/target\n/zk-profile\n*.secret\n*.wtns\n";
 /// The arguments of `new`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// Name of the project and of its directory: small letters, digits and hyphens
+    /// Name of the project and its directory: lowercase letters, digits and hyphens
     #[arg(value_parser = parse_name)]
     name: String,
     /// Directory with the sources of keyproof, whose crates the project uses. Default: the sources

@@ -26,8 +26,8 @@ pub(crate) struct Relay {
     /// Public folders of a mixer, a token, a group (merkle) or votes
     #[arg(required = true, value_name = "FOLDER")]
     folders: Vec<PathBuf>,
-    /// Total that the relayer may spend on gas that no fee in ether pays back, including its
-    /// earlier runs for these deployments
+    /// Maximum spending on gas that is not reimbursed by fees in ether, including earlier runs for
+    /// these deployments
     #[arg(long, value_name = "ETHER", default_value = "0.1")]
     budget: Amount,
     /// Fee for a withdrawal from the mixer. Default: about 1.5 times the current cost of its gas

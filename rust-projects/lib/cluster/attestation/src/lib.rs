@@ -1,9 +1,9 @@
-//! The messages that the nodes of a cluster sign for light clients. A contract computes the
-//! messages, and a circuit checks the signatures.
+//! Attestations: the messages that a cluster's nodes sign for light clients. A contract computes
+//! the messages, and a circuit checks the signatures.
 //!
 //! A *committee* is the set of nodes whose signatures count. Its members sign two kinds of
 //! messages: a [`Claim`] about the value of a key, and a [`Handover`] to the next committee. In
-//! these formulas, each argument of Keccak-256 has 32 bytes:
+//! these formulas, each argument of Keccak-256 has 32 bytes, and the strings are domain separators:
 //!
 //! ```text
 //!   address   = poseidon(public key)

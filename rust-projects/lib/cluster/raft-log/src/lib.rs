@@ -1,20 +1,20 @@
-//! The Raft log on disk.
+//! Raft's persistent state, in a segmented write-ahead log (WAL).
 //!
 //! # What it is
 //!
-//! The data that a Raft node must not lose: its hard state, the entries of its log,
-//! and the index at which the log begins (Raft paper, figure 2 and section 7). [`RaftLog`] stores
-//! it in a directory of segments, with the layer [`storage::log`];
-//! `docs/format-raft-log.md` shows the encoding.
+//! The data that a Raft node must not lose: its hard state (current term and vote), its log
+//! entries, and the index at which the log begins (Raft paper, Figure 2 and section 7). [`RaftLog`]
+//! stores it in a directory of segments, with the layer [`storage::log`]; `docs/format-raft-log.md`
+//! shows the encoding.
 //!
 //! # What it guarantees
 //!
 //! - A batch of [`RaftLog::append`] survives power loss once a later [`RaftLog::sync`] has
-//!   returned. A batch survives as a whole or not at all. Without the sync it may survive or not,
-//!   but never without all earlier batches.
-//! - Damage to data that the log has recorded as durable is reported. If the node may have lost its
-//!   vote or an acknowledged entry, the log does not open ([`Error::Damaged`]), and its segments
-//!   stay as they are.
+//!   returned. Batches are atomic. Without the sync it may survive or not, but never without all
+//!   earlier batches.
+//! - Corruption of data that the log has recorded as durable is reported. If the node may have lost
+//!   its vote or an acknowledged entry, the log does not open ([`Error::Damaged`]), and its
+//!   segments stay as they are.
 //! - A failed write or sync poisons the log; it is never retried (S1 in `docs/bug-classes.md`).
 //! - A full disk is detected before a frame is written. There is still room for purges, which free
 //!   space.
@@ -23,9 +23,10 @@
 //!
 //! The log knows nothing of leaders and commits, and does not decide when to purge. After opening,
 //! it reads entries only for a follower that catches up ([`RaftLog::keep_purged`]); the core has
-//! all others in memory. Damage to the data that was synced last before a crash looks like a torn
-//! tail, since no later frame records this data as durable (*Protocol-Aware Recovery*, FAST 2018,
-//! section 3.3.3); it is cut off and reported.
+//! all others in memory. Corruption of the data that was synced last before a crash is
+//! indistinguishable from a torn write, since no later frame records this data as durable
+//! (*Protocol-Aware Recovery*, FAST 2018, section 3.3.3); the log truncates this tail and reports
+//! it.
 //!
 //! # How it works
 //!

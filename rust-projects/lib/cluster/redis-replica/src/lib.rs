@@ -2,20 +2,19 @@
 //!
 //! # What it is
 //!
-//! [`RedisReplica`] joins two crates that do not know each other: `executor` turns a request into
-//! effects, and `replica` commits effects. Like them, it has no thread and no socket, so `kvs-node`
-//! and the simulator run the same code.
+//! [`RedisReplica`] joins two independent crates: `executor` turns a request into effects, and
+//! `replica` commits effects. Like them, it is sans-I/O, so `kvs-node` and the simulator run the
+//! same code.
 //!
 //! # What it guarantees
 //!
-//! A request takes effect as a whole or not at all, and at most once. Reads are linearizable unless
-//! the client accepts stale data. Scripts and other long requests never run on the thread that runs
-//! Raft.
+//! A request takes effect atomically and at most once. Reads are linearizable unless the client
+//! accepts stale reads. Scripts and other long requests never run on the thread that runs Raft.
 //!
 //! # Limits
 //!
 //! A request can write at most [`MAX_EFFECT_BYTES`]. A slow script delays all writes. Only the
-//! leader knows the watched keys, so a change of the leader aborts watched transactions.
+//! leader knows the watched keys, so a leader change aborts watched transactions.
 //!
 //! # How it works
 //!

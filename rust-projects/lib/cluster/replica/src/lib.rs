@@ -1,10 +1,10 @@
-//! One replica of the replicated key-value store. This crate makes all decisions, and the caller
-//! does the input and output.
+//! The key-value store as a replicated state machine. The crate is *sans-I/O*: it makes all of a
+//! replica's decisions, and the caller performs the I/O.
 //!
 //! # What it is
 //!
 //! [`Replica`] joins the consensus core ([`raft`]), a state machine over a storage engine, sessions
-//! and the queue of reads. It knows no commands: the leader lets an [`Application`] execute each
+//! and the read queue. It knows no commands: the leader lets an [`Application`] execute each
 //! request once, and the log contains the [`Effects`].
 //!
 //! [`Replica::step`] takes an event and returns the actions to carry out. It is synchronous and has
@@ -13,21 +13,22 @@
 //!
 //! # The papers
 //!
-//! Raft, section 8, and Ongaro's thesis, chapter 6, for clients: each request is applied once,
-//! reads are linearizable.
+//! Raft, section 8, and Ongaro's thesis, chapter 6, describe client interaction: sessions
+//! deduplicate retried requests (thesis, 6.3), and `ReadIndex` makes reads linearizable
+//! (thesis, 6.4).
 //!
 //! # What it guarantees
 //!
-//! A request that was answered is in the logs of a majority and is applied exactly once. A read
-//! sees every request answered before it began. Two replicas that applied the same entries hold the
-//! same bytes, and regularly compare hashes to check it. If this server cannot know whether a
-//! request was applied, it tells the client so.
+//! An acknowledged request is replicated on a majority and is applied exactly once. A read sees
+//! every request acknowledged before it began. Two replicas that applied the same entries hold the
+//! same bytes, and regularly compare hashes to detect divergence. If this server cannot know
+//! whether a request was applied, it tells the client so.
 //!
 //! # Limits
 //!
 //! A client that lost its connection to a server does not learn whether its last request was
 //! applied. If it sends the request again, it may be applied twice: only retries by servers are
-//! recognised, not those by clients.
+//! deduplicated, not those by clients.
 //!
 //! # How it works
 //!

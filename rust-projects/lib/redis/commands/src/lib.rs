@@ -1,15 +1,15 @@
-//! The commands of Redis, as pure functions over a [`storage::Reader`] and a given time.
+//! Redis commands as pure functions over a [`storage::Reader`] and a given time.
 //!
 //! # What it is
 //!
 //! [`execute`] takes a command, the stored data and the time, and returns the reply and the changes
 //! as a [`storage::Batch`]. The crate `executor` combines commands into requests. The crate
-//! `resp-server` executes the commands about a connection, such as AUTH and MULTI.
+//! `resp-server` executes connection-level commands, such as AUTH and MULTI.
 //!
 //! # What it guarantees
 //!
-//! A command reads no clock, and has no effect besides its batch, so the caller may discard the
-//! batch and execute the command again. Pseudo-random numbers come from the [`LocalState`].
+//! A command reads no clock and has no side effects besides its batch, so the caller may discard
+//! the batch and execute the command again. Pseudo-random numbers come from the [`LocalState`].
 //! Commands never see expired keys, even if these are still stored. If a command fails, the batch
 //! is unchanged.
 //!
@@ -28,7 +28,7 @@
 //! Each layer uses only the layers below it:
 //!
 //! ```text
-//!   table      the list of all commands, and the permissions that each one needs
+//!   table      the command table, with the permissions that each command needs
 //!   families   one function for each command: strings, hashes, lists ...
 //!   parse      arguments and options
 //!   types      the data structures

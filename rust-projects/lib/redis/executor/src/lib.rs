@@ -8,13 +8,13 @@
 //!
 //! # What it guarantees
 //!
-//! A request takes effect as a whole or not at all. If it exceeds its [`Budget`], it changes
-//! nothing. [`execute`] never writes, so a backend may discard the effects and execute the request
-//! again. It uses no thread, and only the clock of the budget, so a simulator can run it.
+//! A request is atomic. If it exceeds its [`Budget`], it changes nothing. [`execute`] never writes,
+//! so a backend may discard the effects and execute the request again. It uses no thread, and only
+//! the clock of the budget, so a simulator can run it.
 //!
 //! # Limits
 //!
-//! Isolation and durability are the tasks of the caller, the *backend*. The crate
+//! Isolation and durability are the responsibility of the caller, the *backend*. The crate
 //! `resp-server` connects clients to a backend.
 //!
 //! # How it works

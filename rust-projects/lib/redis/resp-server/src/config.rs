@@ -29,63 +29,77 @@ pub struct ClientOptions {
 
     /// Permissions of a Unix socket, in octal
     #[arg(long, alias = "unixsocketperm", value_name = "MODE", default_value = "600", value_parser = mode)]
+    #[arg(help_heading = "Security")]
     pub socket_mode: u32,
 
     /// File with the password of the user `default` in its first line; reloaded when it changes
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub password_file: Option<PathBuf>,
 
-    /// Certificate chain to show to clients, in PEM; reloaded when it changes. Clients must then
+    /// Certificate chain to present to clients, in PEM; reloaded when it changes. Clients must then
     /// use TLS, except on Unix sockets
     #[arg(long, alias = "tls-cert-file", value_name = "FILE")]
+    #[arg(help_heading = "Security")]
     pub client_tls_cert: Option<PathBuf>,
 
     /// Private key of --client-tls-cert, in PEM
     #[arg(long, alias = "tls-key-file", value_name = "FILE")]
+    #[arg(help_heading = "Security")]
     pub client_tls_key: Option<PathBuf>,
 
-    /// CA certificates in PEM; clients must then show a certificate of this CA
+    /// CA certificates in PEM; clients must then present a certificate issued by this CA (mutual
+    /// TLS)
     #[arg(long, alias = "tls-ca-cert-file", value_name = "FILE")]
+    #[arg(help_heading = "Security")]
     pub client_tls_ca: Option<PathBuf>,
 
     /// Maximum number of Redis clients; further clients get an error
     #[arg(long, alias = "maxclients", value_name = "N", default_value_t = Self::default().max_connections, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(help_heading = "Connections")]
     pub max_connections: u32,
 
-    /// Time without traffic after which a connection is closed, in seconds; 0 for never
+    /// Idle timeout for connections, in seconds; 0 for none
     #[arg(long, alias = "timeout", value_name = "SECONDS", default_value_t = 0)]
+    #[arg(help_heading = "Connections")]
     pub idle_timeout_s: u32,
 
     /// Memory for the requests, replies and transactions of all clients together, in MiB; above
     /// it, the largest connections are closed
     #[arg(long, value_name = "MIB", default_value_t = Self::default().max_client_memory_mib, value_parser = clap::value_parser!(u32).range(16..))]
+    #[arg(help_heading = "Connections")]
     pub max_client_memory_mib: u32,
 
     /// Minimum duration of the commands that SLOWLOG shows, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = Self::default().slowlog_ms)]
+    #[arg(help_heading = "Monitoring")]
     pub slowlog_ms: u32,
 
     /// Maximum size of all Redis keys and values, in bytes or with the unit kb, mb or gb; 0 for no
     /// limit
     #[arg(long, alias = "maxmemory", value_name = "SIZE", default_value_t = 0, value_parser = size)]
+    #[arg(help_heading = "Eviction")]
     pub max_memory: u64,
 
-    /// Keys to remove above --max-memory: none (writes fail), the least recently used, or those
-    /// that expire first
+    /// Eviction policy above --max-memory: evict nothing (writes fail), the least recently used
+    /// keys (LRU), or those that expire first
     #[arg(long, alias = "maxmemory-policy", value_name = "POLICY", default_value = Policy::default().name(), value_parser = policy())]
+    #[arg(help_heading = "Eviction")]
     pub max_memory_policy: Policy,
 
     /// Maximum length of a script, in bytes or with the unit kb, mb or gb
     #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_size, value_parser = size)]
+    #[arg(help_heading = "Scripts")]
     pub max_script_size: u64,
 
     /// Maximum memory for the variables of a script, and as much for its changes, in bytes or with
     /// the unit kb, mb or gb
     #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_memory, value_parser = size)]
+    #[arg(help_heading = "Scripts")]
     pub max_script_memory: u64,
 
-    /// Time after which a script or a transaction is stopped and changes nothing, in milliseconds
+    /// Timeout after which a script or a transaction is aborted without effect, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = Self::default().max_script_time_ms, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(help_heading = "Scripts")]
     pub max_script_time_ms: u32,
 }
 

@@ -1,11 +1,12 @@
-//! Accepts connections of Redis clients and passes their requests to a [`Backend`].
+//! The RESP front end: accepts Redis connections and passes their requests to a [`Backend`].
 //!
 //! # What it is
 //!
 //! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the
-//! execution of a request. This includes TLS, logins, MULTI, the options and CONFIG SET, the
-//! commands about all connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers, of
-//! blocked clients and of tracked keys, and the common fields of INFO and `/metrics`.
+//! execution of a request. This includes TLS, authentication, MULTI, the options and CONFIG SET,
+//! the commands about all connections (CLIENT LIST, MONITOR, SLOWLOG), Pub/Sub subscriptions,
+//! blocked clients, key tracking for client-side caching, and the common fields of INFO and
+//! `/metrics`.
 //!
 //! # What it guarantees
 //!
@@ -14,12 +15,12 @@
 //! - Clients that write a whole pipeline before they read the first reply make progress.
 //! - All connections share one memory budget, [`ClientOptions::client_memory_bytes`]. If they
 //!   exceed it, the server closes the largest ones.
-//! - Unsent replies never keep growing: a connection executes no further request until the replies
-//!   to the previous ones are sent.
-//! - Clients without the password cannot use up all connections: if there are too many, the server
+//! - Backpressure bounds the output buffers: a connection executes no further request until the
+//!   replies to the previous ones are sent.
+//! - Unauthenticated clients cannot exhaust the connection limit: if there are too many, the server
 //!   closes an old connection that has not authenticated.
-//! - An idle connection holds at most 4 KiB of buffers, and a client that vanished is noticed after
-//!   a few minutes.
+//! - An idle connection holds at most 4 KiB of buffers, and a dead peer is detected after a few
+//!   minutes.
 //!
 //! # How it works
 //!

@@ -4,8 +4,8 @@
 //! cargo run --release -p raft-sim -F model --bin raft-model -- [SCENARIO [SECONDS]]
 //! ```
 //!
-//! With `SCENARIO nearest TRANSITIONS`, it searches for the shortest sequence of steps that
-//! violates a rule.
+//! With `SCENARIO nearest TRANSITIONS`, it searches for the shortest counterexample: a sequence of
+//! steps that violates an invariant.
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;

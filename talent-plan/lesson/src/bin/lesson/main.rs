@@ -39,15 +39,15 @@ Exit codes: 0 all stages passed, 1 a stage failed, 2 a stage could not run or an
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a repository with a program to start from
+    /// Create a repository with starter code
     New(new::Arguments),
     /// Add the next program to your portfolio, or return to an earlier one
     Start(new::StartArguments),
     /// Show a hint for the last failure: first a question, then the idea, then the solution
     Hint(hint::Arguments),
-    /// Measure your store and the project's under the same load
+    /// Benchmark your store against the project's under the same workload
     Compare(compare::Arguments),
-    /// Print what happens in one simulated run of Raft or Percolator
+    /// Print the trace of one simulated run of Raft or Percolator
     Story(story::Arguments),
     /// Run the stages of all finished lessons, and print a page about the results
     #[command(after_help = "Example:\n  lesson report > REPORT.md")]

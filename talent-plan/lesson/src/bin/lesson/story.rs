@@ -11,7 +11,7 @@ pub(crate) struct Arguments {
     /// A Raft lab from 2a to 3b, or percolator
     #[arg(value_parser = lessons::find)]
     lesson: &'static Lesson,
-    /// Number that determines the delays and the faults of the run
+    /// Random seed, which determines the run's delays and faults
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Run the program in the current repository instead of the course's Python solution

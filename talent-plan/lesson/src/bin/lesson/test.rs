@@ -23,7 +23,7 @@ pub(crate) struct Arguments {
     /// Run all stages from the first one, also after a failure
     #[arg(long)]
     all: bool,
-    /// Minimum number of runs of each stage with random inputs, for a longer search
+    /// Minimum number of seeds for each randomised stage, for a longer search
     #[arg(long, value_name = "N")]
     seeds: Option<u64>,
     /// Run again whenever a file of the repository changes

@@ -1,4 +1,5 @@
-//! BN254: encodings of points and numbers, subgroup checks, and fast products and sums of points.
+//! Arithmetic on the pairing-friendly curve BN254: point and field encodings, subgroup checks, GLV
+//! scalar multiplication, and multi-scalar multiplication (MSM) by Pippenger's bucket method.
 
 #[cfg(target_arch = "x86_64")]
 mod avx512;

@@ -30,8 +30,7 @@ impl Identity {
         }
     }
 
-    /// Returns the leaf that makes this identity a member of a tree: the Poseidon hash of the
-    /// secret.
+    /// Returns the identity commitment `Poseidon(secret)`, which is the member's leaf.
     #[must_use]
     pub fn leaf(&self) -> Fr {
         hash(&[self.secret])

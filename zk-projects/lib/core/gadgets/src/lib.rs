@@ -1,22 +1,22 @@
-//! Building blocks for the statements of zero-knowledge proofs: each exists as native code and as a
-//! circuit, with the same results. The circuits take and return the types of `ark-r1cs-std`, so any
-//! arkworks circuit over BN254 can use them.
+//! R1CS gadgets for zk-SNARK circuits, each with a native implementation that gives the same
+//! results. The gadgets take and return the types of `ark-r1cs-std`, so any arkworks circuit over
+//! BN254 can use them. [`poseidon`], [`merkle`] and [`range`] each have an example.
 //!
 //! # What it is
 //!
 //! | module | what | constraints |
 //! |---|---|---|
-//! | [`circuit`] | selection, and tests for 0 and for a bit | 1 to 3 |
+//! | [`circuit`] | conditional selection, zero test, booleanity constraint | 1 to 3 |
 //! | [`inputs`] | marks private inputs for the audit | 0 |
-//! | [`poseidon`] | a hash made for circuits, with circomlib's parameters | 213, 240, 261, 297 for 1 to 4 inputs |
-//! | [`merkle`] | trees of arity 2 and 4, a path in them, and the change of a leaf | for each level those of a hash, and 2 (arity 2) or 5 (arity 4) |
-//! | [`nullifier`] | numbers that mark a secret as used without showing it | those of the hash |
-//! | [`range`] | splits a number into bits: into n bits, which shows that the number is below 2^n, or into all 254 bits | n + 1, or 354 |
+//! | [`poseidon`] | a SNARK-friendly hash, with circomlib's parameters | 213, 240, 261, 297 for 1 to 4 inputs |
+//! | [`merkle`] | Merkle trees of arity 2 and 4: membership proofs and leaf updates | for each level those of a hash, and 2 (arity 2) or 5 (arity 4) |
+//! | [`nullifier`] | nullifiers, which mark a secret as used without revealing it | those of the hash |
+//! | [`range`] | bit decomposition: an n-bit range check, or the canonical 254 bits | n + 1, or 354 |
 //! | [`sha256`] | only the constants of SHA-256 | |
 //! | [`context`] | the arguments of a contract call, bound by one public input | 1 |
 //! | [`payload`] | any number of public values, bound by three public inputs | 42 for each value |
-//! | [`babyjubjub`] | an elliptic curve with EdDSA signatures and ElGamal encryption, as in circomlib | 3,909 for a signature |
-//! | [`identity`], [`encoding`] | a member's secret; numbers as bytes, and secrets as text | |
+//! | [`babyjubjub`] | an embedded twisted Edwards curve with EdDSA signatures and ElGamal encryption, as in circomlib | 3,909 for a signature |
+//! | [`identity`], [`encoding`] | identity commitments; field elements as bytes, and secrets as text | |
 //!
 //! # What it guarantees
 //!
@@ -26,7 +26,8 @@
 //!
 //! # Limits
 //!
-//! Native code does not run in constant time: run it only on the prover's own machine.
+//! Native code is not constant-time, so it has timing side channels: run it only on the prover's
+//! own machine.
 //!
 //! `ark-r1cs-std` records secret values in `tracing` spans with the target `gr1cs`. A program that
 //! logs must disable this target.

@@ -1,5 +1,6 @@
-//! Powers of tau, the first phase of a setup: file format, ceremony, verification. Also contains
-//! what both phases share.
+//! Powers of tau, the circuit-independent phase 1 of a trusted setup: snarkjs' `.ptau` format, the
+//! multi-party ceremony of [BGM17](https://eprint.iacr.org/2017/1050), and its verification. Also
+//! contains what phase 2 shares with it, such as random beacons and same-ratio pairing checks.
 
 pub mod binary;
 mod blake2b;

@@ -1,18 +1,16 @@
-//! Computes witnesses of circom's circuits without Node: runs the WebAssembly program that circom 2
-//! writes beside the constraints.
+//! Witness generation for Circom circuits without Node.js: runs the WebAssembly witness generator
+//! that circom 2 emits with the R1CS.
 //!
-//! An interpreter (`wasmi`) runs the program with circom's calling convention. There is no paper;
-//! the convention is that of the JavaScript that circom writes next to the program. Native code
-//! replaces the program's field arithmetic.
+//! An interpreter (`wasmi`) runs the generator with the calling convention of the JavaScript
+//! wrapper that circom emits. Native code replaces the generator's field arithmetic.
 //!
-//! Before the circuit runs, the crate checks that each input is present once and has as many values
-//! as the circuit declares. A hostile program cannot run forever, because its steps and its memory
-//! are limited. It has no access to files or the network. The output of circom's `log()` may be
-//! secret, so it is dropped unless the caller asks for it. The program's memory is wiped
-//! afterwards.
+//! Before the generator runs, the crate checks that each input signal is present once and has as
+//! many values as the circuit declares. The generator is sandboxed: its steps and memory are
+//! limited, and it has no access to files or the network. The output of circom's `log()` may be
+//! secret, so it is dropped unless the caller asks for it. The memory is zeroised afterwards.
 //!
 //! The crate does not check that the witness satisfies the constraints: the prover does that by
-//! verifying its own proof. It accepts the programs of circom 2.0.0 to 2.2.3, and refuses those of
+//! verifying its own proof. It accepts generators from circom 2.0.0 to 2.2.3, and rejects those of
 //! circom 1.
 //!
 //! The calls for an input `{"a": "3"}`:

@@ -14,10 +14,10 @@
 //!
 //! # What it guarantees
 //!
-//! Values of the public inputs satisfy the R1CS only if they satisfy the ACIR program. The tests
-//! compare the R1CS with the validator of Noir's crate `acvm`. The translation checks the range of
-//! each operand itself, because the compiler removes range checks that other opcodes imply. It
-//! refuses each opcode that it cannot translate.
+//! The translation is sound: public inputs satisfy the R1CS only if they satisfy the ACIR program.
+//! Differential tests compare the R1CS with the validator of Noir's crate `acvm`. The translation
+//! range-checks each operand itself, because the compiler removes range checks that other opcodes
+//! imply. It rejects any opcode that it cannot translate.
 //!
 //! # Limits
 //!

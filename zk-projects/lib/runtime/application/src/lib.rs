@@ -1,5 +1,5 @@
-//! What applications share: a directory with keys and stores, deployments, and the options for node
-//! and account.
+//! The applications' shared runtime: a profile directory with keys and stores, contract
+//! deployments, and the node and account options.
 //!
 //! # What it is
 //!
@@ -12,7 +12,7 @@
 //! The parts of a directory belong together: it stays on one chain, a key is compared with the
 //! deployment before it is used, and no transaction goes to an address without code. If a command
 //! fails after [`Profile::submit`], its error says that the transaction took effect. A command
-//! never writes through a link in the directory, and refuses a path that another user could
+//! never writes through a symlink in the directory, and rejects a path that another user could
 //! redirect.
 //!
 //! # Limits

@@ -4,12 +4,12 @@
 //! |---|---|
 //! | [`Chain`] | the interface; all methods block |
 //! | [`BuiltIn`] | an EVM whose state is a file |
-//! | [`Node`] | any JSON-RPC node, with a journal of transactions and a cache of events |
+//! | [`Node`] | any JSON-RPC node, with a transaction journal and an event cache |
 //! | [`Snapshot`] | reads the chain at one block |
 //! | [`Signer`] | an account that sends transactions |
 //!
-//! A node may lag or lack old data. No method turns that into "absent": it asks again, and in the
-//! end fails with [`Error::NotKnown`].
+//! A node may lag or have pruned old data. No method reports that as "absent": it retries, and
+//! eventually fails with [`Error::NotKnown`].
 //!
 //! A command that pays takes these steps. It may be killed between any two of them.
 //!

@@ -1,6 +1,6 @@
-//! A blocking client for HTTP and HTTPS, which never shows the secret parts of a URL.
+//! A blocking HTTP and HTTPS client that redacts the secret parts of URLs.
 //!
-//! It trusts the system's certificates, or those of `SSL_CERT_FILE`. It reaches other computers
+//! It trusts the system's certificates, or those of `SSL_CERT_FILE`. It reaches remote hosts
 //! through the proxy of `HTTPS_PROXY`, `HTTP_PROXY` or `ALL_PROXY`, if one is set.
 
 use std::fmt;

@@ -1,10 +1,10 @@
-//! Storage of the zero-knowledge applications: Merkle trees with their roots, and sets of numbers.
+//! Persistent incremental Merkle trees with their root history, and sets of field elements.
 //!
 //! # What it is
 //!
 //! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NumberSet`]
 //! stores a set of field elements. A [`Transaction`] collects changes and reads its own
-//! writes, so that related changes are stored together or not at all.
+//! writes, so that related changes are committed atomically.
 //!
 //! # What it guarantees
 //!

@@ -1,7 +1,8 @@
 //! A relayer that sends the anonymous calls of the applications, and its client.
 //!
-//! The account that pays for a transaction is public. So a user passes a call with its proof to a
-//! [`Relayer`], which pays the gas. A command chooses the relayer with [`RouteArgs`].
+//! The account that pays for a transaction is public, and would deanonymise the user. So the user
+//! passes the call and its proof to a [`Relayer`], which pays the gas. A command chooses the
+//! relayer with [`RouteArgs`].
 //!
 //! # What it guarantees
 //!
@@ -15,8 +16,8 @@
 //!
 //! # Limits
 //!
-//! The relayer sees the user's network address, and can drop or delay a call. A user who sends the
-//! same call first makes the relayer pay for a failed transaction.
+//! The relayer sees the user's IP address, and can censor or delay a call. A user who front-runs
+//! the relayer with the same call makes it pay for a reverted transaction (griefing).
 //!
 //! # How it works
 //!
@@ -25,8 +26,8 @@
 //! POST /relay {"to": "0x…", "data": "0x…"}      {"transaction": "0x…"}, as soon as it is broadcast
 //! ```
 //!
-//! A request may be repeated. An error is a status other than 200 with one line of text. After
-//! status 425, a repetition one block later may succeed.
+//! Requests are safe to retry. An error is a status other than 200 with one line of text. After
+//! status 425, a retry one block later may succeed.
 
 mod call;
 mod journal;

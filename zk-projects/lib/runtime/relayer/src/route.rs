@@ -24,8 +24,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(3);
 /// The options that choose the sender of an anonymous call. A node needs one of them.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RouteArgs {
-    /// Relayer that sends the call and pays its gas, so that the chain does not show your account.
-    /// The relayer sees your network address
+    /// Relayer that submits the call and pays its gas, so that your account does not appear
+    /// on-chain. The relayer sees your IP address
     #[arg(long, value_name = "URL", value_parser = Unechoed(Url::from_str))]
     relayer: Option<Url>,
     /// Send the call from your own account, which everyone can then link to it

@@ -1,12 +1,12 @@
-//! A small web server for the pages of the applications, and their style.
-//! [`Url`] is the client for the services of the applications.
+//! A small web server and a stylesheet for the applications' pages. [`Url`] is the client for their
+//! services.
 //!
 //! # What it guarantees
 //!
-//! A [`Site`] listens only on loopback, unless it has a TLS certificate. Its pages cannot load
-//! anything from another site, and cannot be shown in a frame. [`Origin::admits`] refuses requests
-//! that another site makes in the user's browser, also after DNS rebinding. The size of a request,
-//! its duration and the number of connections are limited.
+//! A [`Site`] listens only on loopback, unless it has a TLS certificate. Its Content Security
+//! Policy forbids cross-origin resources and framing (clickjacking). [`Origin::admits`] rejects
+//! cross-site request forgery (CSRF) and DNS rebinding. Request size, request duration and the
+//! number of connections are limited.
 //!
 //! # Limits
 //!

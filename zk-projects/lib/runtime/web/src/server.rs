@@ -58,19 +58,23 @@ pub struct ListenArgs {
     /// Address to listen on; port 0 chooses a free port. An address that other machines can reach
     /// needs --tls-cert
     #[arg(long, value_name = "HOST:PORT", value_parser = command_line::address)]
+    #[arg(help_heading = "Web server")]
     listen: Option<SocketAddr>,
-    /// Address at which browsers reach the site, such as `https://example.com`. Default: a name that ends with .localhost
-    #[arg(long)]
+    /// Public URL of the site, such as `https://example.com`. Default: a subdomain of localhost
+    #[arg(long, help_heading = "Web server")]
     url: Option<String>,
     /// First part of the host name, such as `shop` for shop.localhost. Give each site its own:
     /// browsers send the cookies of a host to all its ports
     #[arg(long, value_name = "NAME", conflicts_with = "url", value_parser = parse_subdomain)]
+    #[arg(help_heading = "Web server")]
     subdomain: Option<String>,
     /// File with the site's certificate chain (PEM)
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "url"])]
+    #[arg(help_heading = "Web server")]
     tls_cert: Option<PathBuf>,
     /// File with the certificate's private key (PEM); only its owner may read it
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(help_heading = "Web server")]
     tls_key: Option<PathBuf>,
 }
 

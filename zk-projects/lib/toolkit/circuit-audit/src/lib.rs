@@ -1,18 +1,18 @@
-//! Audit of a constraint system: if all public and private inputs are fixed, is every other wire
-//! *unique*, that is, does it have only one possible value?
+//! Detects underconstrained circuits: if all public and private inputs of an R1CS are fixed, is
+//! every other wire *unique*, that is, does it have only one possible value?
 //!
 //! If not, the prover can choose a value that the circuit's author wanted to determine: a signal
 //! that is assigned but not constrained, a division whose hint is not checked, a bit decomposition
 //! with two solutions (bug classes Z8 and Z9 in `docs/bug-classes.md`). In addition, `lints` search
-//! for faults that uniqueness cannot show: selectors that are not bits (Z7), public inputs that no
-//! constraint uses (Z11), ranges that are not enforced, comparisons that are misused, amounts
-//! that wrap around, hashes that nothing checks, and two secrets for one key.
+//! for soundness bugs that uniqueness cannot show: non-boolean selectors (Z7), public inputs that
+//! no constraint uses (Z11), missing range checks, misused comparisons, amounts that wrap around,
+//! hashes that nothing checks, and two secrets for one key.
 //!
 //! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023,
 //! section 4) and [Ecne] (Wang, 2022), without an SMT solver: propagation by rules (`uniqueness`),
 //! then a search for two witnesses (`search`) at the places where the rules stop (`gaps`). The
 //! search solves for inputs that make a divisor zero, and tries the edges of ranges (`goals`). With
-//! a witness generator, it also finds inputs on which the program and the constraints disagree.
+//! a witness generator, it also finds inputs on which generator and constraints disagree.
 //!
 //! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs,
 //! except for hints that are multiplied by zero (`cases`). [`Verdict::Underconstrained`] needs two

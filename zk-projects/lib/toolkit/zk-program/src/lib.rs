@@ -1,4 +1,5 @@
-//! Programs and their keys: one way to create keys, prove and verify for circuits in any language.
+//! One interface to Groth16 key generation, proving and verification, for circuits from any
+//! frontend. A *program* is a circuit with its witness generator.
 //!
 //! ```text
 //! Circuit   name, public inputs, constraints   ->  KeyDirectory::create_insecure, or write with a ceremony's key

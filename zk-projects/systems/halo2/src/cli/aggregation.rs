@@ -50,7 +50,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
-    /// Create one member's proof, in the form that can be aggregated
+    /// Create one member's inner proof, for aggregation
     #[command(
         after_help = "Example:\n  zk-prove halo2 aggregation member --keys keys --input input.json --out alice"
     )]
@@ -65,7 +65,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
-    /// Combine the members' proofs into one; needs none of their secrets
+    /// Aggregate the members' proofs into one; needs none of their witnesses
     #[command(
         after_help = "Example:\n  zk-prove halo2 aggregation prove --keys keys --out all alice bob"
     )]

@@ -38,7 +38,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
-    /// Prove each witness, and combine the proofs into one for `aggregation verify`
+    /// Prove each witness, and aggregate the proofs for `aggregation verify`
     #[command(
         after_help = "Example:\n  zk-prove halo2 r1cs prove --keys keys --out all 1.wtns 2.wtns"
     )]

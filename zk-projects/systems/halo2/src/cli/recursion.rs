@@ -33,7 +33,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
-    /// Add amounts to a ledger, with one proof for each
+    /// Add amounts to a ledger, with one recursive proof per amount
     #[command(
         after_help = "Example:\n  zk-prove halo2 recursion prove --keys keys --out ledger 5 7 30"
     )]
@@ -47,11 +47,11 @@ pub(crate) enum Command {
         /// The proof of step N is written to DIR/step-N
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
-        /// Whole numbers below 2^64
+        /// Unsigned 64-bit integers
         #[arg(required = true, value_name = "AMOUNT")]
         amounts: Vec<u64>,
     },
-    /// Verify all steps by the last proof; exit code 1 if it is invalid
+    /// Verify the last proof, which covers all steps; exit code 1 if it is invalid
     #[command(
         after_help = "Example:\n  zk-prove halo2 recursion verify --keys keys \\\n    --proof ledger/step-3/proof.json --public ledger/step-3/public.json"
     )]

@@ -81,7 +81,7 @@ pub(crate) struct Audit {
     /// Valid witness of a .r1cs file, instead of --input
     #[arg(long, value_name = "FILE", group = "witness")]
     wtns: Option<PathBuf>,
-    /// Names of the signals, from `circom --sym`. Default: the .sym file beside the .r1cs file
+    /// Symbol file from `circom --sym`. Default: the .sym file beside the .r1cs file
     #[arg(long, value_name = "FILE")]
     sym: Option<PathBuf>,
     /// Write the first witness of the first finding that has one to this new file
@@ -90,19 +90,18 @@ pub(crate) struct Audit {
     /// Write the second witness of that finding to this new file
     #[arg(long, value_name = "FILE")]
     second_wtns: Option<PathBuf>,
-    /// Also write the report to this file, in the format SARIF for code scanning
+    /// Also write the report to this file as SARIF, for code scanning
     #[arg(long, value_name = "FILE")]
     sarif: Option<PathBuf>,
-    /// Time after which the audit of a circuit stops and reports what it knows. It includes the
-    /// compilation
+    /// Time limit per circuit, including compilation. After it, the audit reports partial results
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     time_limit: u32,
-    /// Directory with files that the .circom file includes; repeat for each one. Each
-    /// `node_modules` above the file is used too
+    /// Include path for the .circom file; may be repeated. Each `node_modules` above the file is
+    /// searched too
     #[arg(short, long, value_name = "DIRECTORY")]
     library: Vec<PathBuf>,
-    /// Directory that keeps the files compiled from the .circom file. They replace earlier ones,
-    /// and do not fit keys for another compilation
+    /// Directory for circom's output files. They replace earlier ones, and do not match keys from
+    /// another compilation
     #[arg(long, value_name = "DIRECTORY")]
     out: Option<PathBuf>,
 }

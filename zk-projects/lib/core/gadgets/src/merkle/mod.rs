@@ -7,6 +7,34 @@
 //! which siblings a path has. The caller stores the nodes; [`Tree`] keeps them in
 //! memory. [`path_root`] proves a leaf in a circuit, and [`update_roots`] its change.
 //!
+//! # Example
+//!
+//! A membership proof for the leaf `Poseidon(secret)`, in which only the root is public:
+//!
+//! ```
+//! use ark_bn254::Fr;
+//! use ark_relations::gr1cs::ConstraintSystem;
+//! use gadgets::merkle::{Binary, PathVariables, Tree, path_root};
+//! use gadgets::poseidon::{hash, hash_variables};
+//! use gadgets::prelude::*;
+//!
+//! let secrets = [11_u64, 22, 33].map(Fr::from);
+//! let leaves = secrets.map(|secret| hash(&[secret]));
+//! let mut tree = Tree::new(Binary::new(2));
+//! tree.append(&leaves).expect("depth 2 has room for four leaves");
+//! let path = tree.path(1).expect("leaf 1 exists");
+//!
+//! let cs = ConstraintSystem::<Fr>::new_ref();
+//! let root = FpVar::<Fr>::new_input(cs.clone(), || Ok(tree.root()))?;
+//! let secret = private_input(&cs, "secret", || Ok(secrets[1]))?;
+//! let path = PathVariables::private_input(&cs, "path", 2, || Ok((path, leaves[1])))?;
+//! let leaf = hash_variables(&[secret])?;
+//! // `path_root` only computes a root. Without the equality, any tree would do.
+//! path_root(&leaf, &path)?.enforce_equal(&root)?;
+//! assert!(cs.is_satisfied()?);
+//! # Ok::<(), SynthesisError>(())
+//! ```
+//!
 //! # What it guarantees
 //!
 //! All paths have the same length, so an inner node is never accepted as a leaf. In addition, a

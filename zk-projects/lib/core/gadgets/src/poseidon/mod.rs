@@ -7,6 +7,26 @@
 //! inputs. The first number of the final state is the result. The paper is [Poseidon]; this
 //! module generates the constants with the Grain register that the paper prescribes.
 //!
+//! # Example
+//!
+//! A circuit for knowledge of a preimage:
+//!
+//! ```
+//! use ark_bn254::Fr;
+//! use ark_relations::gr1cs::ConstraintSystem;
+//! use gadgets::poseidon::{hash, hash_variables};
+//! use gadgets::prelude::*;
+//!
+//! let secret = Fr::from(42);
+//!
+//! let cs = ConstraintSystem::<Fr>::new_ref();
+//! let digest = FpVar::<Fr>::new_input(cs.clone(), || Ok(hash(&[secret])))?;
+//! let preimage = private_input(&cs, "preimage", || Ok(secret))?;
+//! hash_variables(&[preimage])?.enforce_equal(&digest)?;
+//! assert!(cs.is_satisfied()?);
+//! # Ok::<(), SynthesisError>(())
+//! ```
+//!
 //! # What it guarantees
 //!
 //! The hashes equal those of circomlib and light-poseidon. Hashes of different numbers of inputs

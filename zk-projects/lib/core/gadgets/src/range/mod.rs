@@ -5,6 +5,26 @@
 //! [`bits`] shows that a number is below 2^n, for n up to 253, and gives its bits, lowest first.
 //! [`strict_bits`] gives all 254 bits of any number. [`to_bits`] is the native counterpart.
 //!
+//! # Example
+//!
+//! An 8-bit range check. A value out of range causes no error, but leaves a constraint unsatisfied:
+//!
+//! ```
+//! use ark_bn254::Fr;
+//! use ark_relations::gr1cs::ConstraintSystem;
+//! use gadgets::prelude::*;
+//! use gadgets::range::bits;
+//!
+//! // In the field, -1 is r - 1.
+//! for (value, in_range) in [(255_i64, true), (256, false), (-1, false)] {
+//!     let cs = ConstraintSystem::<Fr>::new_ref();
+//!     let amount = private_input(&cs, "amount", || Ok(Fr::from(value)))?;
+//!     bits(&amount, 8)?;
+//!     assert_eq!(cs.is_satisfied()?, in_range);
+//! }
+//! # Ok::<(), SynthesisError>(())
+//! ```
+//!
 //! # What it guarantees
 //!
 //! A number has only one list of bits. With 254 bits that needs an extra constraint: 2^254 is

@@ -29,7 +29,7 @@ pub struct AccountArgs {
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     #[arg(env = "ETH_KEYSTORE", hide_env_values = true)]
     keystore: Option<Setting>,
-    /// Password of the keystore. Default: ask
+    /// File with the keystore's password. Default: prompt for it
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     #[arg(env = "ETH_PASSWORD", hide_env_values = true)]
     password_file: Option<Setting>,

@@ -78,14 +78,14 @@ impl NodeArgs {
 #[derive(Debug, Clone, Default, Args)]
 #[group(skip)]
 pub(crate) struct TransactionArgs {
-    /// Blocks to wait for. Default: 1
+    /// Number of block confirmations to wait for. Default: 1
     #[arg(long, value_name = "N", help_heading = HEADING, hide_env = true)]
     confirmations: Option<NonZeroU32>,
     /// Time to wait for a transaction. Default: 120
     #[arg(long, value_name = "SECONDS", help_heading = HEADING)]
     #[arg(env = "ETH_TIMEOUT", hide_env_values = true)]
     timeout: Option<Setting>,
-    /// Maximum gas of a transaction
+    /// Gas limit per transaction
     #[arg(long, value_name = "GAS", help_heading = HEADING)]
     #[arg(env = "ETH_GAS_LIMIT", hide_env_values = true)]
     gas_limit: Option<Setting>,

@@ -27,17 +27,17 @@ const MAX_ATTEMPTS: u32 = 10;
 #[derive(Debug, Clone, Default, Args)]
 #[group(skip)]
 pub struct DeployArgs {
-    /// Send the transaction to the node. Default: only show its cost
-    #[arg(long)]
+    /// Broadcast the transaction. Default: a dry run that estimates its cost
+    #[arg(long, help_heading = "Deployment")]
     pub broadcast: bool,
     /// Public folder to write, which others attach to. Default on a node: NAME-deployment
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = "Deployment")]
     pub out: Option<PathBuf>,
     /// Keys from `zk-prove setup`; repeat for each statement. Default: new development keys
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = "Deployment")]
     pub keys: Vec<PathBuf>,
     /// Accept development keys, whose creator can forge proofs. Not needed on chain 31337
-    #[arg(long)]
+    #[arg(long, help_heading = "Deployment")]
     pub allow_insecure_keys: bool,
 }
 
