@@ -32,8 +32,9 @@ pub struct Config {
     #[arg(long, value_name = "HOST:PORT", value_parser = connectable)]
     #[arg(help_heading = "Network")]
     pub advertise_addr: Option<String>,
-    /// Address to listen on for other nodes and kvs-admin. An address that other machines can reach
-    /// needs --tls-cert, --tls-key and --tls-ca. The node waits until a host name resolves
+    /// Address to listen on for other nodes and kvs-admin. An address that other machines can
+    /// reach needs --tls-cert, --tls-key and --tls-ca. The node waits until a host name
+    /// resolves
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379", value_parser = listening)]
     pub peer_addr: String,
     /// Address to which other nodes and kvs-admin connect [default: this node's entry in --peer,

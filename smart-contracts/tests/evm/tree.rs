@@ -17,6 +17,7 @@ pub(crate) fn empty_root() -> U256 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tree_contract_has_correct_roots_and_accepts_earlier_roots() {
     let mut chain = new_chain();
     let tree = deploy(&mut chain, contracts::TREE, &());

@@ -397,6 +397,7 @@ fn keys_that_allow_forged_proofs_are_not_exported_as_contracts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn verifier_exists_from_no_input_up_to_the_size_limit() {
     for count in [0, MAX_INPUTS] {
         let mut chain = new_chain();

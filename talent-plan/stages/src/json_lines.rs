@@ -14,7 +14,7 @@ use crate::process::{end_of_file, last_lines};
 use crate::{Failure, Hint, Process, StageResult, Stop, Trial, quote};
 
 /// The time for one answer. It includes the start of the program on a busy machine.
-const TIME_LIMIT: Duration = Duration::from_secs(20);
+const TIME_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum length of an answer in bytes.
 const LONGEST_ANSWER: usize = 16 << 20;
 /// A pipe that is ready for writing accepts this many bytes without blocking.

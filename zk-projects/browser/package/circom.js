@@ -1,4 +1,4 @@
-// Runs the witness programs of circom 2.0.0 to 2.2.3. The crate `circom` describes their calling convention.
+// Runs the witness generators of circom 2.0.0 to 2.2.3. The crate `circom` describes their calling convention.
 import { PRIME, SCALAR_BYTES, concat, toBigInt, unusable } from "./files.js";
 
 /** Number of 32-bit words of a field element. */
@@ -26,7 +26,7 @@ export async function computeWitness(wasm, signals, log) {
     return witnessFile(circuit);
   } catch (error) {
     // Errors of a subclass come from the engine: a trap, a missing function, or too little memory.
-    throw error.name === "Error" ? error : new Error(`the witness program has failed: ${error.message}`);
+    throw error.name === "Error" ? error : new Error(`the witness generator has failed: ${error.message}`);
   }
 }
 
@@ -35,7 +35,7 @@ async function start(wasm, log) {
     throw unusable("wasm", "it is damaged, or not WebAssembly. Check its address, and the order of the arguments");
   });
   if (!WebAssembly.Module.exports(module).some(({ name }) => name === "getFieldNumLen32")) {
-    throw unusable("wasm", "it is not a witness program of circom 2");
+    throw unusable("wasm", "it is not a witness generator of circom 2");
   }
 
   const runtime = hostFunctions(module, () => circuit, log);
@@ -58,7 +58,7 @@ function hostFunctions(module, circuit, log) {
 
   return {
     exceptionHandler(code) {
-      if (code !== ASSERTION_FAILED) throw new Error(`the witness program has stopped with exception ${code}`);
+      if (code !== ASSERTION_FAILED) throw new Error(`the witness generator has stopped with exception ${code}`);
       if (places.length === 0) places.push(readMessage(circuit()));
       // The tests of many circuits search for the words "Assert Failed".
       throw new Error(`the input does not satisfy the circuit. Error: Assert Failed. ${places.join("\n")}`);

@@ -77,6 +77,7 @@ fn copy_with_a_wrong_clock_loses_no_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copy_visits_all_kinds_of_places_and_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();

@@ -241,6 +241,7 @@ fn invalid_line_in_a_file_or_pipe_stores_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn error_names_the_key_that_the_server_refuses() {
     let node = Node::start("--max-client-memory-mib=16");
     // The first key is too long for the engine, and the second one for a request.

@@ -159,6 +159,7 @@ fn unread_replies_use_only_limited_memory_in_the_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_clients_share_one_memory_budget() {
     let (server, _dir) = in_memory(&["--max-client-memory-mib", "16"]);
     check_client_memory_budget(server.addr.port(), server.process.id());

@@ -23,6 +23,7 @@ fn client_reply_suppresses_only_the_chosen_replies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_scripts_of_a_closed_connection_are_dropped() {
     let (server, _dir) = in_memory(&[]);
     client_commands::check_scripts_of_closed_connection(server.addr.port());

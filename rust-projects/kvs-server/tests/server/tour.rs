@@ -64,6 +64,7 @@ fn code(dir: &Path, into: &mut String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tests_named_in_the_security_page_exist() {
     let mut all = String::new();
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

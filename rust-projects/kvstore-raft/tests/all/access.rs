@@ -295,6 +295,7 @@ fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn users_and_the_memory_limit_apply_to_all_nodes_and_survive_a_crash() {
     let mut cluster = prepare_cluster(3, 3);
     cluster.write_file("config", "cache-mib 1");

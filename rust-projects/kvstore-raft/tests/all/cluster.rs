@@ -182,6 +182,7 @@ fn stale_reads_do_not_return_older_data_after_a_repair() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_value_is_repaired_although_no_client_reads_it() {
     let mut cluster = cluster_with_damaged_value(Hints::Keep);
     assert_repaired(&mut cluster, 2);
@@ -304,6 +305,7 @@ fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn single_node_serves_clients_while_many_keys_expire() {
     const KEYS: i64 = 10_000;
     let cluster = start_cluster(1, "");

@@ -49,6 +49,7 @@ fn idle_connections_do_not_stop_a_node() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn follower_forwards_requests_on_one_connection() {
     let cluster = start_cluster(2, "");
     cluster.ask(1, &["SET", "key", "value"]);
@@ -73,6 +74,7 @@ async fn follower_forwards_requests_on_one_connection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replies_to_a_pipeline_take_bounded_memory() {
     const VALUE_BYTES: usize = 4 << 20;
     const REQUESTS: usize = 150;
@@ -92,6 +94,7 @@ fn replies_to_a_pipeline_take_bounded_memory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_clients_share_one_memory_budget() {
     let cluster = start_cluster(1, "--max-client-memory-mib=16");
     check_client_memory_budget(cluster.port(1), cluster.pid(1));

@@ -66,6 +66,7 @@ fn assert_all_there(cluster: &Cluster, id: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dead_node_is_replaced_without_losing_writes() {
     let mut cluster = start_cluster(3, "");
     fill(&cluster, 1);

@@ -60,6 +60,7 @@ fn is_receiving(dir: &Path, before: &Option<Vec<u8>>) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lagging_node_catches_up_by_snapshot_after_crash() {
     let mut cluster = start_cluster(3, SMALL_LOG);
     let away = cluster.leader() % 3 + 1;

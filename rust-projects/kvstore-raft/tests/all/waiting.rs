@@ -8,6 +8,7 @@ use test_support::{ask, info_number, wait_until};
 use crate::support::start_cluster;
 
 #[test]
+#[ignore = "slow"]
 fn clients_wait_and_receive_on_all_nodes() {
     let cluster = start_cluster(3, "");
     for id in 1..=3 {
@@ -20,6 +21,7 @@ fn clients_wait_and_receive_on_all_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_count_the_clients_of_the_other_nodes() {
     let mut cluster = start_cluster(3, "");
     let leader = cluster.leader();

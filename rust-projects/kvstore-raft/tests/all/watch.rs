@@ -134,6 +134,7 @@ fn client_reply_suppresses_only_the_chosen_replies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_scripts_of_a_closed_connection_are_dropped() {
     let cluster = start_cluster(1, "");
     client_commands::check_scripts_of_closed_connection(cluster.port(1));

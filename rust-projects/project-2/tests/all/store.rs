@@ -139,7 +139,7 @@ fn size_bytes(directory: &Path) -> u64 {
 }
 
 fn open_engine(directory: &TempDir) -> LogEngine {
-    LogEngine::open(directory.path(), Options::small()).unwrap()
+    LogEngine::open(directory.path(), storage::kvs::Options::small()).unwrap()
 }
 
 #[test]

@@ -244,7 +244,7 @@ fn truncated_log_contains_the_first_batches_without_gaps() {
     let engine = open_with(big(&disk)).unwrap();
     let mut random = SplitMix64::new(3);
     let mut states = vec![Map::new()];
-    for step in 1..=25 {
+    for step in 1..=test_support::size(8, 25) {
         let batch = random_batch(&mut random, step);
         let mut state = states[states.len() - 1].clone();
         apply(&mut state, batch.ops());

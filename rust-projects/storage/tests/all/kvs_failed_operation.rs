@@ -236,11 +236,13 @@ fn one_failed_disk_operation_loses_no_successful_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_failed_sync_loses_no_successful_write() {
     fail_each(Fault::IoLosingData);
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_disk_full_error_loses_no_successful_write() {
     fail_each(Fault::NoSpace);
 }

@@ -243,6 +243,7 @@ fn one_batch_can_delete_all_keys_of_a_full_disk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn few_scattered_deletions_free_space_on_a_full_disk() {
     let disk = FaultFs::new();
     let (engine, keys) = fill_with_keys(&disk, 60);

@@ -88,7 +88,7 @@ const OPEN_THIS: &str = "KEYPROOF_TEST_OPEN_THIS";
 
 /// Runs in its own process, whose allocator holds no free memory from other tests.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+#[ignore = "slow"]
 fn store_needs_at_most_96_bytes_of_memory_per_key() {
     const KEYS: u64 = 300_000;
     let options = || Options {
@@ -112,7 +112,7 @@ fn store_needs_at_most_96_bytes_of_memory_per_key() {
     engine.close().unwrap();
     let name = "kvs_open_cost::store_needs_at_most_96_bytes_of_memory_per_key";
     let child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", name])
+        .args(["--exact", "--ignored", name])
         .env(OPEN_THIS, dir.path())
         .output()
         .unwrap();

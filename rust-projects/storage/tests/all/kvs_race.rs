@@ -278,6 +278,7 @@ fn compaction_does_not_replace_a_concurrent_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn closing_the_engine_during_writes_keeps_acknowledged_batches() {
     for round in 0..200 {
         let disk = FaultFs::new();

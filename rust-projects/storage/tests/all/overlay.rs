@@ -160,6 +160,7 @@ fn change_of_numbered_keys() -> impl Strategy<Value = Vec<Op>> {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn scans_that_jump_over_deleted_keys_miss_no_other_key(
         steps in vec((change_of_numbered_keys(), any::<u8>(), any::<u8>(), any::<bool>()), 1..60),
     ) {

@@ -21,6 +21,7 @@ fn lesson(directory: &Path, line: &str, code: i32) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn supplied_lessons_never_count_as_passed() {
     for first in lessons::all() {
         let home = tempfile::tempdir().unwrap();

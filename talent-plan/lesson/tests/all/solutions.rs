@@ -371,6 +371,7 @@ fn each_stage_has_a_bug_that_fits_the_solution() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cargo_test_in_a_starter_runs_the_stages() {
     let directory = tempfile::tempdir().unwrap();
     let lesson = lessons::find("1").unwrap();

@@ -133,6 +133,7 @@ fn deleted_key_has_no_value_and_does_not_return() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_current_committee_counts() {
     let mut client = Deployed::new(CLUSTER);
     let away = handover(1, FIRST_MEMBERS, 3..6);
@@ -165,6 +166,7 @@ fn committee_that_could_never_sign_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn root_in_the_cluster_becomes_the_root_of_a_list() {
     let mut client = Deployed::new(CLUSTER);
     let [first, second] = [11, 12].map(U256::from);

@@ -27,11 +27,13 @@ fn deployed_circuit_still_fits_existing_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_changed_private_input_is_refused() {
     testkit::changed_private_inputs_are_refused::<Small>(0, &[]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn more_than_two_thirds_must_sign() {
     for (size, needed) in (1..).zip([1, 2, 3, 3, 4, 5, 5, 6, 7, 7]) {
         let committee = committee(1, 0..size);

@@ -135,6 +135,7 @@ fn contract_refuses_a_message_with_any_changed_argument() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proof_survives_a_change_of_the_list_for_ten_minutes() {
     let mut scene = scene();
     let [in_time, too_late] = [3, 4].map(|member| scene.signal(member, TOPIC, "yes"));

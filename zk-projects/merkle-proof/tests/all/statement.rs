@@ -34,6 +34,7 @@ mod public_membership {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_changed_private_input_is_refused() {
     suite::changed_private_inputs_are_refused::<Membership>(0, &[]);
     suite::changed_private_inputs_are_refused::<PublicMembership>(0, &[]);

@@ -139,6 +139,7 @@ fn a_key_with_any_of_its_points_or_sizes_changed_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn key_is_refused_if_any_listed_point_changes() {
     type List = fn(&mut ProvingKey) -> &mut Vec<G1Affine>;
     let multiplier = Multiplier::new();

@@ -36,8 +36,8 @@ pub(super) struct Deploy {
     /// Default: insecure ones
     #[arg(long, value_name = "FILE", requires = "aggregate", conflicts_with_all = ["batch_size", "keys"])]
     ptau: Option<PathBuf>,
-    /// Operator's deadline for a queued request, at most 30d. After it, users can freeze the rollup
-    /// and exit (the escape hatch)
+    /// Operator's deadline for a queued request, at most 30d. After it, users can freeze the
+    /// rollup and exit (the escape hatch)
     #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_duration)]
     exit_delay: u32,
     #[command(flatten)]

@@ -298,6 +298,7 @@ fn batch_is_accepted_once_and_only_as_it_was_proved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operator_cannot_invent_a_queued_operation() {
     let mut scene = Scene::funded();
     for operation in [

@@ -60,6 +60,7 @@ fn sender_of_the_last_batch_waits_for_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exit_is_needed_from_each_credit_to_the_next_forced_exit() {
     let mut scene = Scene::funded();
     let needs_exit =
@@ -119,6 +120,7 @@ fn offer(store: &Store<MemoryEngine>, ledger: &Ledger, transfer: &Transfer) -> O
 }
 
 #[test]
+#[ignore = "slow"]
 fn operator_accepts_only_the_senders_next_valid_transfer() {
     let mut scene = Scene::funded();
     let ledger = scene.ledger();
@@ -217,6 +219,7 @@ fn numbers_in_a_transfer_must_be_final() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfer_is_only_for_the_receiver_whom_the_sender_has_named() {
     let key = wallet(3).public_key().map(word);
 

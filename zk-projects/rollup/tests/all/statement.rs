@@ -309,3 +309,9 @@ fn full_batch_has_the_documented_size() {
         "37f7445d0780a5cd169241c354dc0c2d2bdcb166c8cbb0746468d866a07bd2c1",
     );
 }
+
+/// The contract tests use a smaller stand-in circuit.
+#[test]
+fn real_batch_is_proved_and_verified() {
+    testkit::proof_verifies_only_with_its_own_public_inputs::<rollup::Batch<2>>();
+}

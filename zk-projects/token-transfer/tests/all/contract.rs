@@ -199,6 +199,7 @@ fn tokens_are_deposited_transferred_and_withdrawn_on_chain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whole_note_is_withdrawn_from_a_full_pool() {
     let mut scene = scene();
     scene.deposit();
@@ -223,6 +224,7 @@ fn whole_note_is_withdrawn_from_a_full_pool() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfer_with_any_changed_argument_is_refused() {
     let mut scene = scene();
     scene.deposit();

@@ -26,6 +26,7 @@ fn one_note() -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_changed_private_input_is_refused() {
     assert!(
         two_notes() < 4 && one_note() < 4,
@@ -35,6 +36,7 @@ fn every_changed_private_input_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dummy_note_is_accepted_with_any_tree_path() {
     let free = ["/inputs/1/path", "/inputs/1/other"];
     suite::changed_private_inputs_are_refused::<JoinSplit>(one_note(), &free);

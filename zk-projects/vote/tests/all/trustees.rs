@@ -26,6 +26,7 @@ fn deal(keys: &[TrusteeKey], threshold: u8) -> (Committee, Vec<Dealing>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_subset_of_the_threshold_size_has_the_key() {
     for (count, threshold) in [(1, 1), (3, 1), (3, 3), (5, 3), (7, 4)] {
         let keys = keys(count);

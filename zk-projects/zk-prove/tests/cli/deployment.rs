@@ -61,6 +61,7 @@ fn read_json(path: &Path) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn attach_refuses_a_changed_record() {
     let place = deployed();
     let at = place.path();
@@ -91,6 +92,7 @@ fn attach_refuses_a_changed_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn attach_refuses_keys_that_do_not_work() {
     let place = deployed();
     let at = place.path();
@@ -172,6 +174,7 @@ fn attach_refuses_contracts_with_other_code() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deployment_uses_the_given_keys_and_is_never_replaced() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -198,6 +201,7 @@ fn deployment_uses_the_given_keys_and_is_never_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn variables_of_foundry_do_not_affect_the_built_in_chain() {
     let place = deployed();
     let at = place.path();

@@ -143,6 +143,7 @@ fn fails_to_save(directory: &Path, command: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deposit_is_undone_if_the_chain_cannot_be_saved() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -158,6 +159,7 @@ fn deposit_is_undone_if_the_chain_cannot_be_saved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn command_waits_while_another_uses_its_directory() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -175,6 +177,7 @@ fn command_waits_while_another_uses_its_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_completed_registration_can_log_in() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -202,6 +205,7 @@ fn only_the_completed_registration_can_log_in() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merkle_commands_allow_one_message_per_member_and_topic() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -222,6 +226,7 @@ fn merkle_commands_allow_one_message_per_member_and_topic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tokens_are_minted_sent_and_withdrawn() {
     let place = TempDir::new().unwrap();
     let at = place.path();

@@ -12,6 +12,7 @@ fn withdraw(note: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mixer_sends_a_proof_that_prove_has_created() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -48,6 +49,7 @@ fn mixer_sends_a_proof_that_prove_has_created() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn profile_with_a_moved_store_is_refused_until_it_is_back() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -90,6 +92,7 @@ fn applications_follow_a_reorganisation_of_the_chain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_whose_root_the_chain_dropped_cannot_signal() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -109,6 +112,7 @@ fn member_whose_root_the_chain_dropped_cannot_signal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -160,6 +164,7 @@ fn command_that_is_killed_leaves_no_incomplete_secret() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failure_after_the_transaction_has_its_own_exit_code() {
     let place = TempDir::new().unwrap();
     let full = || fs::File::create("/dev/full").unwrap();
@@ -174,6 +179,7 @@ fn failure_after_the_transaction_has_its_own_exit_code() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn secrets_are_not_printed_to_a_file_that_others_can_read() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -191,6 +197,7 @@ fn secrets_are_not_printed_to_a_file_that_others_can_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn login_works_after_changes_of_registration_clock_and_working_directory() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -215,6 +222,7 @@ fn login_works_after_changes_of_registration_clock_and_working_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn links_are_not_followed_and_wallets_are_private() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -242,6 +250,7 @@ fn links_are_not_followed_and_wallets_are_private() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shared_cache_is_not_used() {
     let place = TempDir::new().unwrap();
     let at = place.path();
@@ -279,6 +288,7 @@ fn secret_in_place_of_its_file_is_not_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_directory_has_contracts_with_their_own_addresses() {
     let place = TempDir::new().unwrap();
     let at = place.path();

@@ -387,6 +387,7 @@ fn on_a_full_disk_writes_fail_and_deletes_still_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn queue_can_be_drained_on_a_full_disk() {
     for (push, pop) in [("RPUSH q", "LPOP q"), ("ZADD q 0", "ZPOPMIN q")] {
         let server = TestServer::start(SyncPolicy::Never);

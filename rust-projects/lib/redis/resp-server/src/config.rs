@@ -36,8 +36,8 @@ pub struct ClientOptions {
     #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub password_file: Option<PathBuf>,
 
-    /// Certificate chain to present to clients, in PEM; reloaded when it changes. Clients must then
-    /// use TLS, except on Unix sockets
+    /// Certificate chain to present to clients, in PEM; reloaded when it changes. Clients must
+    /// then use TLS, except on Unix sockets
     #[arg(long, alias = "tls-cert-file", value_name = "FILE")]
     #[arg(help_heading = "Security")]
     pub client_tls_cert: Option<PathBuf>,

@@ -123,7 +123,7 @@ pub(crate) fn range_deletion_affects_only_earlier_puts_of_its_batch<S: Subject>(
 
 pub(crate) fn range_deletion_supports_every_kind_of_bound<S: Subject>() {
     let (_dir, engine) = fresh::<S>();
-    for range in ranges() {
+    for range in ranges().into_iter().step_by(test_support::size(7, 1)) {
         engine.write(&stored()).unwrap();
         engine
             .write(Batch::new().delete_range(range.clone()))
@@ -311,7 +311,7 @@ pub(crate) fn readers_never_see_a_part_of_a_batch<S: Subject>() {
                 }
             });
         }
-        (1..=300).for_each(write);
+        (1..=test_support::size(30, 300)).for_each(write);
         done.store(true, Ordering::Relaxed);
     });
 }

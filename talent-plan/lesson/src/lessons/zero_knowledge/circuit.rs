@@ -1,9 +1,9 @@
 //! Runs the learner's circuit.
 //!
-//! A *witness generator* reads one input in each line. It answers `{"refused": "why"}`, or it writes
-//! `witness.wtns` and answers `{"accepted": true}`. For Circom, this program is `witness.cjs`. A
-//! circuit in Rust is such a program itself, and first writes the files `circuit.r1cs` and
-//! `circuit.sym`, as Circom does.
+//! A *witness generator* reads one input in each line. It answers `{"refused": "why"}`, or it
+//! writes `witness.wtns` and answers `{"accepted": true}`. For Circom, this program is
+//! `witness.cjs`. A circuit in Rust is such a program itself, and first writes the files
+//! `circuit.r1cs` and `circuit.sym`, as Circom does.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,4 @@
-// Runs the witness program of a Circom circuit: node witness.cjs circuit.wasm < input.json
+// Runs the witness generator of a Circom circuit: node witness.cjs circuit.wasm < input.json
 // For each line of input, it writes the file witness.wtns, and prints one line.
 
 const fs = require("fs");

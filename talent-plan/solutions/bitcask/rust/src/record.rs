@@ -96,7 +96,10 @@ mod tests {
 
     fn encoded(value: Option<&str>) -> Vec<u8> {
         let mut bytes = Vec::new();
-        Record { key: "café", value }.encode(&mut bytes);
+        Record {
+            key: "café", value
+        }
+        .encode(&mut bytes);
         bytes
     }
 

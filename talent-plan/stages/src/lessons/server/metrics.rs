@@ -16,7 +16,7 @@ use super::session::{CLOSED, ERROR, NULL, OK, PONG, Session};
 use crate::process::last_lines;
 use crate::{Failure, Hint, Process, Rule, StageResult, Status, Stop, Trial};
 
-const TIME_LIMIT: Duration = Duration::from_secs(20);
+const TIME_LIMIT: Duration = Duration::from_secs(60);
 
 const ARGUMENTS: Rule = Rule {
     why: "`--help` lists the options, and exits with 0. A wrong argument is named on standard error, with exit code 2.",

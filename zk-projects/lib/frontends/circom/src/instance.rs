@@ -79,8 +79,8 @@ impl Run {
             .map_err(|error| run_error(error, self.limits, &self.store.data().message))
     }
 
-    /// Returns the number in the witness generator's shared memory, through which circom passes field
-    /// elements.
+    /// Returns the number in the witness generator's shared memory, through which circom passes
+    /// field elements.
     pub(super) fn shared_number(&mut self) -> Result<BigInt<4>, CircomError> {
         let mut words = [0; WORDS];
         for (index, word) in (0_i32..).zip(&mut words) {

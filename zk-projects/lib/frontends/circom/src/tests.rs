@@ -1,5 +1,5 @@
-//! Tests of a witness generator that circom wrote, whose results are compared with snarkjs, and tests
-//! of hostile programs.
+//! Tests of a witness generator that circom wrote, whose results are compared with snarkjs, and
+//! tests of hostile programs.
 
 use std::cell::RefCell;
 use std::fs;

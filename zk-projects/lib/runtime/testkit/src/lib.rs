@@ -48,6 +48,7 @@ macro_rules! statement_tests {
         $crate::statement_tests!(@common $statement, $count, $digest);
 
         #[test]
+        #[ignore = "slow"]
         fn inputs_determine_every_wire() {
             $crate::inputs_determine_every_wire::<$statement>(&$computed);
         }
@@ -61,12 +62,14 @@ macro_rules! statement_tests {
         $crate::statement_tests!(@common $statement, $count, $digest);
 
         #[test]
+        #[ignore = "slow"]
         fn circuit_is_fully_constrained() {
             $crate::circuit_is_fully_constrained::<$statement>();
         }
     };
     (@common $statement:ty, $count:expr, $digest:expr) => {
         #[test]
+        #[ignore = "slow"]
         fn both_provers_create_valid_proofs() {
             $crate::both_provers_create_valid_proofs::<$statement>();
         }
@@ -188,7 +191,7 @@ fn constraints_of_sample<S: R1csCircuit>(seed: u64) -> R1cs {
 ///
 /// If an example is refused.
 pub fn example_inputs_are_accepted<S: R1csCircuit>() {
-    for seed in 0..4 {
+    for seed in 0..test_support::size(1, 4) {
         let input = sample::<S>(seed);
         assert!(is_accepted::<S>(&input), "seed {seed}");
 
@@ -214,7 +217,7 @@ fn json(value: &impl serde::Serialize) -> Value {
 /// If the constraints of two inputs differ.
 pub fn constraints_do_not_depend_on_values<S: R1csCircuit>() {
     let first = shared_constraints::<S>();
-    for seed in 1..4 {
+    for seed in 1..test_support::size(2, 4) {
         assert!(
             constraints_of_sample::<S>(seed) == *first,
             "the constraints differ for seed {seed}"

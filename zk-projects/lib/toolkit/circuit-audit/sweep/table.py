@@ -2,7 +2,7 @@
 
 Usage: python3 table.py OLD_ZK_PROVE NEW_ZK_PROVE WORK_DIRECTORY > results.md
 
-Build both programs with the same profile. Both get the constraints and a witness of each template of circomlib, and no witness program.
+Build both programs with the same profile. Both get the constraints and a witness of each template of circomlib, and no witness generator.
 """
 
 import json

@@ -36,8 +36,9 @@ impl Project {
         }
     }
 
-    /// Writes the constraints, the names and the witness generator into `directory`. Returns the path
-    /// of the constraints. `component` declares the main component of a file that has none.
+    /// Writes the constraints, the names and the witness generator into `directory`. Returns the
+    /// path of the constraints. `component` declares the main component of a file that has
+    /// none.
     pub(super) fn compile(
         &self,
         component: Option<&str>,

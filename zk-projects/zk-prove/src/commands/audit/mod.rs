@@ -489,8 +489,8 @@ fn write_witnesses(report: &Report, arguments: &Audit) -> Result<Vec<String>, Cl
     Ok(notes)
 }
 
-/// Returns the template of each wire, or `None` if `sym` or the witness generator that circom writes
-/// beside `r1cs` cannot be read.
+/// Returns the template of each wire, or `None` if `sym` or the witness generator that circom
+/// writes beside `r1cs` cannot be read.
 fn templates(r1cs: &Path, sym: &Path) -> Option<BTreeMap<u32, String>> {
     let wasm = paths::map(&source::wasm_path(r1cs)).ok()?;
     let sym = paths::map(sym).ok()?;

@@ -18,8 +18,8 @@ use crate::formats::{read_calculator, read_input_signals};
 use crate::progress::Bar;
 use crate::{paths, source};
 
-/// Number of steps of the witness generator for one input that the audit tries: a fixed number, and a
-/// number for each wire. Unusual inputs can make a program run forever.
+/// Number of steps of the witness generator for one input that the audit tries: a fixed number, and
+/// a number for each wire. Unusual inputs can make a program run forever.
 const BASE_STEPS: u64 = 200_000_000;
 const STEPS_PER_WIRE: u64 = 20_000;
 
@@ -33,7 +33,8 @@ pub(super) fn for_input(
     let inputs = read_input_signals(input)?;
 
     let _spinner = Bar::spinner("computing the witness");
-    let too_late = || Error::new("the time limit stopped the witness generator: raise --time-limit");
+    let too_late =
+        || Error::new("the time limit stopped the witness generator: raise --time-limit");
     let result = run_until(deadline, calculator, inputs).ok_or_else(too_late)?;
     result.map_err(CliError::file(input))
 }

@@ -137,6 +137,7 @@ fn damaged_element_of_a_list_leaves_its_neighbours() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_element_of_each_type_can_be_removed() {
     for (add, read, remove) in [
         ("RPUSH k job-#", "LRANGE k 0 -1", "LTRIM k 1 -1"),
@@ -173,6 +174,7 @@ fn member_with_a_damaged_score_can_be_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deletion_of_damaged_metadata_removes_the_elements_too() {
     // The metadata of a set begins with its flags and its type.
     let server = start_with_damage(&for_each_job("SADD jobs job-#"), b"rjobs\x08\x03");

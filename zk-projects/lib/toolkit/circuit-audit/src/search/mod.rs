@@ -173,8 +173,8 @@ impl<'a> Search<'a> {
         self.has_program_answered.get()
     }
 
-    /// Searches for two witnesses with the same inputs, and for inputs on which the witness generator
-    /// and the constraints disagree.
+    /// Searches for two witnesses with the same inputs, and for inputs on which the witness
+    /// generator and the constraints disagree.
     pub(crate) fn findings(
         &mut self,
         templates: &BTreeMap<u32, String>,
