@@ -35,14 +35,15 @@
 //!
 //! An acknowledged write survives a power cut, and an interrupted write is atomic. All I/O goes
 //! through [`storage::file`], so the tests can cut the power at every file operation. Checksums
-//! turn corruption into an error, except at the very end of the log, where recovery cannot tell it
-//! from a torn write.
+//! turn corruption into an error, with two exceptions: corruption that extends to the end of the
+//! log looks like a torn write, and a segment that is cut at a record boundary looks complete.
 //!
 //! # Limits
 //!
 //! All keys must fit in memory, opening reads the whole log, and compaction blocks the write that
-//! triggers it. The full engine, [`storage::kvs`], adds hint files, background compaction, group
-//! commit, range scans and snapshots.
+//! triggers it. It needs free space for two segments, without which writes fail. The full engine,
+//! [`storage::kvs`], adds hint files, background compaction, group commit, range scans and
+//! snapshots.
 
 mod error;
 mod record;

@@ -149,20 +149,18 @@ impl KvStore {
     fn recover(&mut self) -> Result<()> {
         let files = Arc::clone(&self.options.files);
         let ids = Segment::list(&*files, &self.directory)?;
-        let Some(&active_id) = ids.last() else {
+        let (Some(&oldest_id), Some(&active_id)) = (ids.first(), ids.last()) else {
             return self.create();
         };
 
-        for id in ids {
+        // IDs have no gaps, so a lost segment is an error instead of a silent loss of writes.
+        for id in oldest_id..=active_id {
             let file = files.open(&Segment::path(&self.directory, id))?;
-            if id == active_id {
-                // After a failed fsync, the page cache can hold records that the disk never got.
-                file.drop_cache();
-            }
-
             let file_len = file.len()?;
             let mut segment = Segment::new(&self.directory, id, file);
+            let mut last = None;
             while let Some((record, location)) = segment.replay_next(file_len)? {
+                last = Some(location);
                 self.index(record, location);
             }
 
@@ -172,6 +170,12 @@ impl KvStore {
                     return Err(segment.corrupt(segment.len));
                 }
                 segment.file.set_len(segment.len)?;
+            }
+
+            // After a failed fsync, the page cache can hold a record that the disk never got, and
+            // consider it clean. Only writing it again makes the sync below cover it.
+            if let Some(last) = last.filter(|_| id == active_id) {
+                segment.rewrite(last)?;
             }
             self.segments.insert(id, segment);
         }
@@ -210,7 +214,10 @@ impl KvStore {
         self.index(record, location);
 
         if self.is_compaction_due() {
-            self.compact()?;
+            // A partial output may be what fills the disk. If this fails, recovery tries again.
+            self.compact().inspect_err(|_| {
+                let _ = self.options.files.remove(&self.directory.join(MERGE_FILE));
+            })?;
         }
         Ok(())
     }
@@ -227,7 +234,8 @@ impl KvStore {
     }
 
     /// Returns true once half of the log is garbage. A compaction then copies at most one byte for
-    /// each byte that it frees, which bounds both write and space amplification by about 2.
+    /// each byte that it frees, so write amplification is at most 2, as is space amplification
+    /// between compactions.
     fn is_compaction_due(&self) -> bool {
         let log_bytes: u64 = self.segments.values().map(|segment| segment.len).sum();
         let garbage = log_bytes - self.live_bytes;

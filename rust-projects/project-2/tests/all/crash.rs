@@ -148,3 +148,17 @@ fn flipped_bit_before_the_last_record_is_reported() {
         }
     }
 }
+
+#[test]
+fn missing_segment_is_reported() {
+    let disk = FaultFs::new();
+    let mut store = open(&disk).unwrap();
+    for key in KEYS {
+        store.set(key.into(), "x".repeat(1024)).unwrap();
+    }
+    drop(store);
+
+    let name = "0000000002.v1.bitcask";
+    disk.remove(&Path::new(DIRECTORY).join(name)).unwrap();
+    assert!(open(&disk).err().unwrap().to_string().contains(name));
+}
