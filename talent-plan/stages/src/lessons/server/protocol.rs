@@ -189,35 +189,37 @@ const SURVIVES_COMPACTION: Rule = Rule {
 };
 
 pub(super) fn compaction(trial: &Trial) -> StageResult {
-    const SIZE_LIMIT: u64 = 5_000_000;
-    const OVERWRITES: usize = 100;
-    /// Further overwrites give a background compaction time to catch up.
-    const MAX_OVERWRITES: usize = 500;
+    const VALUE_BYTES: usize = 500_000;
+    /// Enough for an engine that compacts large segments in the background.
+    const MAX_OVERWRITES: usize = 600;
 
     let (mut session, client) = Session::start(trial, &COMPACTS)?;
     session.call(client, &["SET", "before", "1"], OK)?;
     session.call(client, &["SET", "removed", "1"], OK)?;
 
     let mut value = String::new();
+    let mut previous_size = 0;
     for count in 1..=MAX_OVERWRITES {
-        value = format!("{count}{}", "x".repeat(100_000));
+        value = format!("{count}{}", "x".repeat(VALUE_BYTES));
         session.call(client, &["SET", "large", &value], OK)?;
-        if count < OVERWRITES {
-            continue;
-        }
-
         session.settle();
+
+        // The directory shrinks, unless the store frees each old value at once.
         let size = disk_usage(&trial.directory.join("data"));
-        if size <= SIZE_LIMIT {
+        let has_shrunk = size + VALUE_BYTES as u64 / 2 < previous_size;
+        let stays_small = size < (count * VALUE_BYTES / 10) as u64;
+        if has_shrunk || stays_small {
             break;
         }
+        previous_size = size;
+
         if count == MAX_OVERWRITES {
             session.add_command("du --bytes --summarize");
             let got = format!(
                 "{} MB after {count} overwrites of one key",
                 size / 1_000_000
             );
-            return Err(session.fail("at most 5 MB in the directory", &got));
+            return Err(session.fail("a directory that shrinks", &got));
         }
     }
 
