@@ -41,7 +41,10 @@
 //! # Limits
 //!
 //! All keys must fit in memory, opening reads the whole log, and compaction blocks the write that
-//! triggers it. It needs free space for two segments, without which writes fail. The full engine,
+//! triggers it. It needs free space for two segments, without which writes fail. Recovery after a
+//! failed fsync relies on Linux dropping the cached pages when asked.
+//!
+//! The full engine,
 //! [`storage::kvs`], adds hint files, background compaction, group commit, range scans and
 //! snapshots.
 

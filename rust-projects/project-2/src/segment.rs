@@ -104,12 +104,6 @@ impl Segment {
         })
     }
 
-    /// Overwrites a record with its own bytes.
-    pub(crate) fn rewrite(&self, location: Location) -> Result<()> {
-        let bytes = self.read_bytes(location.offset, location.len)?;
-        Ok(self.file.write_all_at(&bytes, location.offset)?)
-    }
-
     pub(crate) fn corrupt(&self, offset: u64) -> KvsError {
         let path = self.path.clone();
         KvsError::Corrupt { path, offset }

@@ -156,11 +156,14 @@ impl KvStore {
         // IDs have no gaps, so a lost segment is an error instead of a silent loss of writes.
         for id in oldest_id..=active_id {
             let file = files.open(&Segment::path(&self.directory, id))?;
+            if id == active_id {
+                // After a failed fsync, the page cache can hold records that the disk never got.
+                file.drop_cache();
+            }
+
             let file_len = file.len()?;
             let mut segment = Segment::new(&self.directory, id, file);
-            let mut last = None;
             while let Some((record, location)) = segment.replay_next(file_len)? {
-                last = Some(location);
                 self.index(record, location);
             }
 
@@ -170,12 +173,6 @@ impl KvStore {
                     return Err(segment.corrupt(segment.len));
                 }
                 segment.file.set_len(segment.len)?;
-            }
-
-            // After a failed fsync, the page cache can hold a record that the disk never got, and
-            // consider it clean. Only writing it again makes the sync below cover it.
-            if let Some(last) = last.filter(|_| id == active_id) {
-                segment.rewrite(last)?;
             }
             self.segments.insert(id, segment);
         }
