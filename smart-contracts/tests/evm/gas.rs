@@ -27,7 +27,6 @@ impl Table {
 }
 
 #[test]
-#[ignore = "slow"]
 fn contract_gas_costs_match_the_recorded_costs() {
     let mut table = Table(String::new());
     table.row("entry point", "gas", "execution");

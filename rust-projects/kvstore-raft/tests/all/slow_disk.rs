@@ -34,7 +34,17 @@ fn delay(pid: u32, system_call: &str, by: Duration) -> Process {
     strace.arg("--inject=preadv2:error=EAGAIN");
     let micros = by.as_micros();
     strace.arg(format!("--inject={system_call}:delay_exit={micros}"));
-    Process::start(strace).unwrap()
+    let strace = Process::start(strace).unwrap();
+
+    // Reads that overtake strace would fill the node's cache, and then never reach the disk again.
+    until("strace has attached to all threads", || {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
+        threads
+            .filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("status")).ok())
+            .all(|status| !status.contains("TracerPid:\t0\n"))
+            .then_some(())
+    });
+    strace
 }
 
 /// Delays a system call of the leader `by` a time, and sends `command` with a key and one more
@@ -158,8 +168,7 @@ async fn read_that_hangs_does_not_delay_other_tikv_requests() {
     };
 
     let _strace = delay(cluster.pid(1), "pread64", 2 * DEADLINE);
-    // Reads succeed until strace has attached. Each value is read only once, so that no cache hides
-    // the disk.
+    // Each value is read only once, so that no cache hides the disk.
     for number in 0.. {
         let stored = tikv.raw_put(put(number)).await.unwrap().into_inner();
         assert_eq!(stored.region_error, None);

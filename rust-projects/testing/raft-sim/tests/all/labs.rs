@@ -42,7 +42,6 @@ fn lab_3a_key_value_service() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn lab_3b_key_value_service_with_snapshots() {
     assert_passes_cluster_stages("3b");
 }
