@@ -44,9 +44,8 @@
 //! triggers it. It needs free space for two segments, without which writes fail. Recovery after a
 //! failed fsync relies on Linux dropping the cached pages when asked.
 //!
-//! The full engine,
-//! [`storage::kvs`], adds hint files, background compaction, group commit, range scans and
-//! snapshots.
+//! The full engine, [`storage::kvs`], adds hint files, background compaction, group commit, range
+//! scans and snapshots.
 
 mod error;
 mod record;

@@ -3,7 +3,7 @@
 
 use proto::tikv::kvrpcpb::Assertion;
 use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
-use tikv_client::TransactionClient;
+use tikv_client::{Config, TransactionClient};
 
 use crate::support::requests::{ManualTransaction, now};
 use crate::support::{TikvCluster, until};
@@ -78,7 +78,9 @@ async fn resolving_expired_locks_keeps_a_committed_transaction() {
 async fn too_long_keys_and_values_are_refused() {
     let mut cluster = TikvCluster::start(3);
     let client = cluster.transactions().await;
-    let raw = cluster.raw().await;
+    // The default timeout of two seconds is within reach of these large values.
+    let config = Config::default().with_timeout(test_support::DEADLINE);
+    let raw = cluster.raw_with(config.with_default_keyspace()).await;
     for key_len in [9 << 10, 70 << 10] {
         let long = "k".repeat(key_len);
         let error = raw.put(long.clone(), "v").await.unwrap_err();

@@ -84,6 +84,12 @@ async fn every_node_returns_the_region_of_a_key_and_all_stores() {
     let leader_id = leader(&cluster, 1).await as u64;
     for id in 1..=3 {
         let mut driver = driver(&cluster, id).await;
+        until("all three nodes have registered", async || {
+            let reply = driver.get_all_stores(GetAllStoresRequest::default()).await;
+            (reply.unwrap().into_inner().stores.len() == 3).then_some(())
+        })
+        .await;
+
         let by_key = driver.get_region(GetRegionRequest {
             region_key: "x".into(),
             ..GetRegionRequest::default()
