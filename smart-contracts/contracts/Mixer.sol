@@ -27,9 +27,10 @@ contract Mixer is MerkleTree, EventChecksum {
     event Deposited(uint256 indexed commitment, uint256 index, uint256 root, address sender);
     event Withdrawn(uint256 indexed nullifierHash, address recipient, address relayer, uint256 fee);
 
-    /// Gas that the code of a recipient or relayer may use. Without a limit, a recipient could use up all the gas of its relayer.
-    uint256 private constant PAYMENT_GAS = 100_000;
-    /// Upper bound for the gas that a payment needs besides `PAYMENT_GAS`: a new account, and the share that the caller keeps (EIP-150).
+    /// Gas that the code of a recipient or relayer may use, on top of the current price of two new storage slots. Without a limit, a
+    /// recipient could use up all the gas of its relayer.
+    uint256 private constant PAYMENT_GAS = 60_000;
+    /// Upper bound for the gas that a payment needs besides that allowance: the call itself, and the share that the caller keeps (EIP-150).
     uint256 private constant CALL_GAS = 40_000;
 
     IVerifier public immutable verifier;
@@ -66,7 +67,7 @@ contract Mixer is MerkleTree, EventChecksum {
         if (fee > denomination) revert FeeTooHigh();
         if (!isKnownRoot[root]) revert UnknownRoot();
         if (isSpent[nullifierHash]) revert AlreadySpent();
-        isSpent[nullifierHash] = true;
+        uint256 allowance = PAYMENT_GAS + 2 * markSpent(nullifierHash);
         emit Withdrawn(nullifierHash, recipient, relayer, fee);
         recordEvent(abi.encode(nullifierHash, recipient, relayer, fee));
         // Refuses a nullifier that is not below r: it would be another key of the same note.
@@ -75,8 +76,8 @@ contract Mixer is MerkleTree, EventChecksum {
         inputs[1] = nullifierHash;
         inputs[2] = contextOf(recipient, relayer, fee);
         verifier.verify(proof, inputs);
-        pay(recipient, denomination - fee);
-        pay(relayer, fee);
+        pay(recipient, denomination - fee, allowance);
+        pay(relayer, fee, allowance);
     }
 
     /// The third public input of a withdrawal.
@@ -84,15 +85,22 @@ contract Mixer is MerkleTree, EventChecksum {
         return uint256(keccak256(abi.encode(block.chainid, address(this), recipient, relayer, fee))) % R;
     }
 
-    function pay(address to, uint256 amount) private {
+    /// Returns the gas that the new storage slot has cost. Hard forks change it (EIP-8037).
+    function markSpent(uint256 nullifierHash) private returns (uint256) {
+        uint256 before = gasleft();
+        isSpent[nullifierHash] = true;
+        return before - gasleft();
+    }
+
+    function pay(address to, uint256 amount, uint256 allowance) private {
         if (amount == 0) return;
         if (to == address(0)) revert PaymentFailed(to);
         // The sender of a copied proof chooses the gas limit, and could otherwise make a recipient fail halfway.
-        if (to.code.length != 0 && gasleft() < PAYMENT_GAS + CALL_GAS) revert TooLittleGas();
+        if (to.code.length != 0 && gasleft() < allowance + CALL_GAS) revert TooLittleGas();
         bool success;
         // Solidity's `call` would copy the returned data, at the caller's cost and beyond the gas limit.
         assembly ("memory-safe") {
-            success := call(PAYMENT_GAS, to, amount, 0, 0, 0, 0)
+            success := call(allowance, to, amount, 0, 0, 0, 0)
         }
         if (!success) revert PaymentFailed(to);
     }

@@ -82,9 +82,9 @@ contract Rollup is EventChecksum {
     uint256 public immutable exitDelay;
 
     /// Index of the oldest waiting request.
-    uint64 public processed;
-    uint64 private queued;
-    uint32 private accounts = 1;
+    uint48 public processed;
+    uint48 private queued;
+    uint24 private accounts = 1;
     bool public frozen;
     uint256 public root;
     mapping(uint256 index => bytes32 hash) private requests;

@@ -10,7 +10,10 @@ use alloy_sol_types::sol;
 
 sol! {
     interface EventChecksum {
-        function eventChecksum() external view returns (bytes11);
+        event EventLinked(bytes16 previous);
+
+        function deploymentBlock() external view returns (uint64);
+        function eventChecksum() external view returns (bytes16);
     }
 }
 sol! { #[sol(all_derives)] Mixer, "artifacts/Mixer.json" }

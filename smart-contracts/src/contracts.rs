@@ -97,6 +97,7 @@ artifacts! {
     LIGHT_CLIENT = "LightClient": "Values from a cluster, signed by its nodes.";
     ROOT_IMPORTER = "RootImporter": "The root of a list that a cluster stores.";
     CREATOR = "Creator": "A contract that creates another one at an address which anyone can check.";
+    GAS_PROBE = "GasProbe": "Work of a known size, for gas estimates.";
     VERIFIER_1 = "Verifier1": "The template of a verifier with one public input.";
     VERIFIER_2 = "Verifier2": "The template of a verifier with two public inputs.";
     VERIFIER_3 = "Verifier3": "The template of a verifier with three public inputs.";

@@ -15,6 +15,7 @@ interface Vm {
     function expectPartialRevert(bytes4 selector) external;
     function getCode(string calldata name) external view returns (bytes memory);
     function getRecordedLogs() external returns (Log[] memory);
+    function mockCall(address callee, bytes calldata data, bytes calldata returned) external;
     function parseJsonBytes(string calldata json, string calldata key) external pure returns (bytes memory);
     function parseJsonKeys(string calldata json, string calldata key) external pure returns (string[] memory);
     function parseJsonString(string calldata json, string calldata key) external pure returns (string memory);

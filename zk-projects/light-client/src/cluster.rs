@@ -133,6 +133,16 @@ impl Cluster {
     ) -> Result<T> {
         let failed =
             |problem: &dyn std::fmt::Display| Error::new(format_args!("{addr}: {problem}"));
+
+        let url = format!("http://{addr}")
+            .parse()
+            .map_err(|_| failed(&"expected HOST:PORT"))?;
+        if http_client::proxy_setting(&url).is_some() {
+            return Err(failed(
+                &"a proxy is configured, but connections to a kvs-node cannot use it: add the host to NO_PROXY to connect directly",
+            ));
+        }
+
         let mut client = Client::connect(addr, TIMEOUT).map_err(|error| {
             if addr == self.node {
                 failed(&format_args!("{error}; start a cluster with `kvs-node dev`, or pass the address of a running kvs-node with --node"))

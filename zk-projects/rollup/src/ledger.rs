@@ -120,7 +120,7 @@ impl Ledger {
                 .view(address, &Rollup::exitDelayCall {})?
                 .saturating_to(),
             frozen: chain.view(address, &Rollup::frozenCall {})?,
-            processed: chain.view(address, &Rollup::processedCall {})? as usize,
+            processed: chain.view(address, &Rollup::processedCall {})?.to(),
             final_block,
             ..Self::default()
         };

@@ -1,6 +1,6 @@
 //! The command `cast`.
 
-use application::{Error, Report, Result, ask_secret, json};
+use application::{Error, ErrorKind, Report, Result, ask_secret, json};
 use command_line::print_to_stderr;
 use gadgets::identity::Identity;
 use gadgets::nullifier;
@@ -36,7 +36,15 @@ pub(super) fn run(vote: &VoteArgs, voter: &Identity, route_args: &RouteArgs) -> 
 
         let ballot = election.ballot(voter, choice)?;
         let (call, _) = election.prove(&ballot)?;
-        let included = election.cast(&route, &call)?;
+        let included = match election.cast(&route, &call) {
+            // The ballot of an interrupted attempt may have arrived first.
+            Err(error) if matches!(error.kind(), ErrorKind::Replaced | ErrorKind::Rejected) => {
+                election.refresh()?;
+                check_has_not_voted(&election, voter)?;
+                return Err(error);
+            }
+            included => included?,
+        };
 
         let ballot = receipt(ballot.nullifier());
         Ok(Report::from_parts(
@@ -48,11 +56,8 @@ pub(super) fn run(vote: &VoteArgs, voter: &Identity, route_args: &RouteArgs) -> 
     })
 }
 
-/// Checks that the voter can vote now, and shows the question.
-fn check_can_vote(election: &Election<'_>, voter: &Identity) -> Result<()> {
+fn check_has_not_voted(election: &Election<'_>, voter: &Identity) -> Result<()> {
     let record = &election.published.record;
-    let status = Status::new(election);
-
     let nullifier = nullifier::scoped(voter.secret(), record.scope());
     let mut ballots = record.ballots.iter();
     if ballots.any(|ballot| ballot.values.nullifier == nullifier) {
@@ -61,7 +66,14 @@ fn check_can_vote(election: &Election<'_>, voter: &Identity) -> Result<()> {
             receipt(nullifier)
         )));
     }
+    Ok(())
+}
 
+/// Checks that the voter can vote now, and shows the question.
+fn check_can_vote(election: &Election<'_>, voter: &Identity) -> Result<()> {
+    check_has_not_voted(election, voter)?;
+
+    let status = Status::new(election);
     if election.published.open_for(election.now).is_none() {
         return Err(Error::new(format_args!(
             "the vote is not open, so nothing was sent.\n{status}"

@@ -310,7 +310,7 @@ impl<'d> Election<'d> {
         }
     }
 
-    fn refresh(&mut self) -> Result<()> {
+    pub(super) fn refresh(&mut self) -> Result<()> {
         let latest = self.profile.latest()?;
         self.published = read(&latest, self.contract)?;
         self.now = latest.now();

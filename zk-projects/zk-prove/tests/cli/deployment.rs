@@ -346,3 +346,17 @@ fn deployment_is_planned_again_if_its_nonce_is_taken() {
         assert_eq!(anvil.nonce(&olga), before + 2);
     }
 }
+
+#[test]
+#[ignore = "needs anvil"]
+fn fork_and_original_chain_never_share_a_directory() {
+    let script = "
+        zk-prove password deploy --account olga --broadcast
+        fork=127.0.0.1:8010
+        anvil --quiet --fork-url $ETH_RPC_URL --no-storage-caching --port ${fork#*:} &
+        wait_for_port ${fork#*:}
+        refused 'is a fork' zk-prove password attach password-deployment --rpc-url $fork
+        zk-prove password attach password-deployment --rpc-url $fork --dir rehearsal
+        refused 'belongs to a fork' zk-prove password attach password-deployment --dir rehearsal";
+    crate::shell::run_script_on_node(&[], script);
+}

@@ -1,6 +1,8 @@
 //! Tests that an anonymous payment does not show its deposit to the provider.
 
 use std::collections::HashSet;
+use std::io::{Read, Write};
+use std::net::TcpListener;
 
 use serde_json::json;
 use test_support::{Anvil, Fault, Process, RpcProxy, free_ports, until};
@@ -121,4 +123,61 @@ fn user_is_warned_before_linking_a_withdrawal() {
     ] {
         assert!(printed.contains(warning), "{printed}");
     }
+}
+
+#[test]
+fn unusable_proxy_is_never_bypassed() {
+    let node = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = node.local_addr().unwrap().port();
+    let closed = format!("127.0.0.1:{}", free_ports(1).start);
+
+    // 0.0.0.0 reaches this computer, but does not count as loopback.
+    let printed = Shell::new().run(&format!(
+        "for proxy in {{socks5,socks5h,socks4,http,https,sock5,'not a URL'}}://ann:secret@{closed}; do
+            for variable in ALL_PROXY https_proxy; do
+                env \"$variable=$proxy\" zk-prove mixer deploy --rpc-url http://0.0.0.0:{port} --timeout 1 || true
+            done
+        done"
+    ));
+
+    assert_eq!(
+        printed.matches("through the proxy").count(),
+        14,
+        "{printed}"
+    );
+    assert!(!printed.contains("secret"));
+    node.set_nonblocking(true).unwrap();
+    node.accept().unwrap_err();
+}
+
+/// The messages are those of RFC 1928.
+#[test]
+fn socks_proxy_resolves_the_name_and_carries_the_request() {
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    proxy.set_nonblocking(true).unwrap();
+
+    let shell = Shell::new();
+    let mut command = shell.command("zk-prove");
+    command.args(["mixer", "deploy", "--rpc-url", "http://node.invalid"]);
+    command.env(
+        "ALL_PROXY",
+        format!("socks5://{}", proxy.local_addr().unwrap()),
+    );
+    let _command = Process::start(command).unwrap();
+
+    let (mut stream, _) = until("the command connects", || proxy.accept().ok());
+    stream.set_nonblocking(false).unwrap();
+    let mut exchange = |expected: &[u8], reply: &[u8]| {
+        let mut received = vec![0; expected.len()];
+        stream.read_exact(&mut received).unwrap();
+        assert_eq!(received, expected);
+        stream.write_all(reply).unwrap();
+    };
+
+    exchange(&[5, 1, 0], &[5, 0]);
+    exchange(
+        b"\x05\x01\0\x03\x0cnode.invalid\0\x50",
+        &[5, 0, 0, 1, 0, 0, 0, 0, 0, 0],
+    );
+    exchange(b"POST / HTTP/1.1", &[]);
 }

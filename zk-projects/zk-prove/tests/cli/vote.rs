@@ -8,7 +8,7 @@ use serde_json::json;
 use tempfile::TempDir;
 use test_support::{Anvil, Process, free_ports, until};
 
-use crate::shell::run_on_node;
+use crate::shell::{run_on_node, run_script_on_node};
 use crate::{command_in, done, ends_with};
 
 const CHAIN: &str = "zk-profile/chain.json";
@@ -26,6 +26,22 @@ fn walkthrough_on_a_node_works() {
         zk-prove vote audit --dir ben --json | tr -d ' \\n' | grep -F '\"counts\":[1,1]'
     ";
     run_on_node("zk-projects/vote/README.md", more);
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn voter_learns_that_the_ballot_of_an_earlier_attempt_counts() {
+    let script = "
+        zk-prove vote deploy --question q --option a --option b --voters 1 --trustees 1 --account olga --broadcast
+        zk-prove relay vote-deployment --dir rex --account rex --listen 127.0.0.1:8004 &
+        cast rpc evm_setAutomine false
+        vote() { ZK_PROVE_CHOICE=a zk-prove vote cast --member voter-1.secret --relayer http://127.0.0.1:8004 $@ 2>&1 || true; }
+        vote --timeout 1 | grep 'is unknown'
+        vote | while read -r line; do
+            if [[ $line = 'Waiting for the relayer'* ]]; then cast rpc evm_mine; fi
+            echo $line
+        done | grep 'already voted'";
+    run_script_on_node(&[], script);
 }
 
 /// While the trustee waits, the chain loses the only ballot and `close`. A share for the old totals

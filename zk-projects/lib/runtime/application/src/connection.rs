@@ -24,6 +24,8 @@ pub(crate) struct KnownNode {
     chain_id: u64,
     /// Hash of the first block of a local chain, which changes when its node starts again.
     genesis: B256,
+    /// Hash of the block at which the node has forked another chain.
+    fork_block: Option<B256>,
 }
 
 #[derive(Debug, Clone)]
@@ -87,6 +89,7 @@ impl Connection {
             url,
             chain_id: node.network().0,
             genesis: node.genesis(),
+            fork_block: node.fork_block(),
         };
         Ok(Self::Node {
             node,
@@ -105,6 +108,18 @@ impl Connection {
         let found = connection.network();
         if found != expected {
             return Err(chain::Error::WrongChain { expected, found }.into());
+        }
+
+        if matches!(&connection, Self::Node { known, .. } if known.fork_block != earlier.fork_block)
+        {
+            return Err(Error::file(directory)(match earlier.fork_block {
+                None => {
+                    "the node is a fork, but the directory belongs to the original chain: rehearse in a new directory, with `attach` and another --dir"
+                }
+                Some(_) => {
+                    "the directory belongs to a fork, but the node does not: pass the fork's --rpc-url, or use another --dir"
+                }
+            }));
         }
 
         if matches!(&connection, Self::Node { known, .. } if known.genesis != earlier.genesis) {

@@ -24,7 +24,8 @@ pub enum ErrorKind {
     Failed,
     /// A contract reverted the transaction.
     Rejected,
-    /// Another transaction of the account has used the nonce for good. The command can be repeated.
+    /// Another transaction has used the nonce, or a nullifier of a relayed call. The command can be
+    /// repeated.
     Replaced,
     /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the
     /// command could pay twice.

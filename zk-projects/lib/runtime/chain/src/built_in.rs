@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use alloy_primitives::{Address, Bytes, U256};
 use smart_contracts::abi::EventChecksum::eventChecksumCall;
-use smart_contracts::events::event_checksum;
+use smart_contracts::events::{Checksum, without_links};
 use smart_contracts::evm::{ChainFileError, Evm, GAS_LIMIT};
 
 use crate::files::Locked;
 use crate::snapshot::{State, clock};
 use crate::{
     Block, Chain, Contract, Error, Estimate, Event, Finality, Network, PendingTransaction,
-    Prepared, Receipt, Result, Signer, Snapshot, Transaction,
+    Prepared, Receipt, Result, Signer, Snapshot, Transaction, Workload,
 };
 
 /// The inode, the length, and the time of the last change of a file.
@@ -126,7 +126,7 @@ impl BuiltIn {
             block: evm.block().number,
             gas: executed.gas,
             gas_price: 0,
-            events: executed.events,
+            events: without_links(executed.events),
             created: transaction.to.is_none().then_some(executed.created),
         };
         Ok((evm, receipt))
@@ -217,12 +217,12 @@ impl State for Evm {
 
     fn events(&self, contract: Contract) -> Result<Arc<Vec<Event>>> {
         let is_own = |event: &&Event| event.log.address == contract.address;
-        let events = Vec::from_iter(self.events().iter().filter(is_own).cloned());
+        let events = without_links(self.events().iter().filter(is_own).cloned());
 
         // Nothing can be missing here, but the same contract would be unreadable on a node.
         if !events.is_empty()
             && self.view(Address::ZERO, contract.address, &eventChecksumCall {})?
-                != event_checksum(&events)
+                != Checksum::of(&events).0
         {
             return Err(Error::Other(format!(
                 "the contract at {} has an event without a matching call of `recordEvent`",
@@ -234,6 +234,13 @@ impl State for Evm {
 
     fn gas_of(&self, event: &Event) -> Result<Option<u64>> {
         Ok(self.gas_of(event.transaction))
+    }
+
+    fn estimate_gas(&self, workload: Workload) -> Result<u64> {
+        Ok(self
+            .clone()
+            .deploy(Address::ZERO, &workload.probe(), &[])?
+            .gas)
     }
 
     fn gas_price(&self) -> Result<u128> {

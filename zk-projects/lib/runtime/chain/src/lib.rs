@@ -45,7 +45,9 @@ pub use node::{Node, NodeOptions};
 pub use signer::Signer;
 pub use smart_contracts::evm::{Block, Event};
 pub use snapshot::{Contract, Finality, Snapshot};
-pub use transaction::{Estimate, PendingTransaction, Prepared, Receipt, Stage, Transaction};
+pub use transaction::{
+    Estimate, PendingTransaction, Prepared, Receipt, Stage, Transaction, Workload,
+};
 
 /// A chain that runs contracts.
 pub trait Chain: std::fmt::Debug + Send + Sync {
@@ -84,7 +86,7 @@ pub trait Chain: std::fmt::Debug + Send + Sync {
     fn estimate(&self, sender: Address, transaction: &Transaction) -> Result<Estimate>;
 
     /// Checks everything that can be checked before a transaction is sent. A transaction with ether
-    /// waits until its contract is in a final block.
+    /// waits until its contract, which must inherit `EventChecksum.sol`, is in a final block.
     ///
     /// # Errors
     ///

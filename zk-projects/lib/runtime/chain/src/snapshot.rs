@@ -7,7 +7,7 @@ use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use serde::{Deserialize, Serialize};
 
-use crate::{Block, Error, Event, Result};
+use crate::{Block, Error, Event, Result, Workload};
 
 /// The block at which a chain is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum Finality {
 pub struct Contract {
     /// The contract's address.
     pub address: Address,
-    /// The block at which the search for events starts. The contract did not exist before it.
+    /// A block before which the contract did not exist. No query for events reaches further back.
     pub first_block: u64,
 }
 
@@ -46,6 +46,7 @@ pub(crate) trait State: std::fmt::Debug + Send + Sync {
     fn code(&self, account: Address) -> Result<Bytes>;
     fn events(&self, contract: Contract) -> Result<Arc<Vec<Event>>>;
     fn gas_of(&self, event: &Event) -> Result<Option<u64>>;
+    fn estimate_gas(&self, workload: Workload) -> Result<u64>;
     fn gas_price(&self) -> Result<u128>;
 }
 
@@ -124,6 +125,11 @@ impl Snapshot {
     /// block if it supports that, so that it does not learn which transaction is the user's.
     pub fn gas_of(&self, event: &Event) -> Result<u64> {
         self.0.gas_of(event)?.ok_or(Error::Reorganised)
+    }
+
+    /// Returns the gas that a workload needs under the chain's current rules.
+    pub fn estimate_gas(&self, workload: Workload) -> Result<u64> {
+        self.0.estimate_gas(workload)
     }
 
     /// Returns the current price of gas in wei.

@@ -1,13 +1,14 @@
 //! A transaction in each of its stages.
 
 use alloy_primitives::{Address, B256, Bytes, U256};
-use alloy_sol_types::SolCall;
+use alloy_sol_types::{SolCall, SolValue};
 use serde::{Deserialize, Serialize};
+use smart_contracts::contracts::GAS_PROBE;
 
 use crate::{Event, Result, Signer};
 
 /// A transaction that an application wants to send.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {
     /// A description for messages, such as "the deposit of 1 ether". It must be the same when the
     /// user repeats a command, and must not contain a secret.
@@ -58,6 +59,26 @@ impl Transaction {
             is_repeatable: true,
             ..self
         }
+    }
+}
+
+/// The work of a call that cannot be simulated yet, usually because its proof does not exist. It
+/// always includes one transaction and one new account.
+#[derive(Debug, Clone, Copy)]
+pub struct Workload {
+    /// Number of Groth16 proofs to verify.
+    pub proofs: u32,
+    /// Number of storage slots that change from zero to another value.
+    pub new_slots: u32,
+    /// All other work, as the number of cold storage reads that cost as much.
+    pub storage_accesses: u32,
+}
+
+impl Workload {
+    /// Returns the creation code that does this work.
+    pub(crate) fn probe(self) -> Bytes {
+        let arguments = (self.proofs, self.new_slots, self.storage_accesses).abi_encode();
+        [GAS_PROBE.creation_code(), arguments].concat().into()
     }
 }
 
@@ -138,6 +159,8 @@ pub enum Stage {
     },
     /// Another transaction has the nonce for good.
     Replaced,
+    /// The transaction may have been meant for another chain, so it is not broadcast here.
+    Withheld,
 }
 
 /// The result of a successful transaction.

@@ -1,7 +1,10 @@
 //! A blocking HTTP and HTTPS client that redacts the secret parts of URLs.
 //!
 //! It trusts the system's certificates, or those of `SSL_CERT_FILE`. It reaches remote hosts
-//! through the proxy of `HTTPS_PROXY`, `HTTP_PROXY` or `ALL_PROXY`, if one is set.
+//! through the HTTP or SOCKS proxy of `ALL_PROXY`, `HTTPS_PROXY` or `HTTP_PROXY`, if one is set,
+//! and never falls back to a direct connection.
+
+mod proxy;
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -12,10 +15,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use ureq::http::Uri;
+use ureq::http::uri::Authority;
 use ureq::tls::{Certificate, TlsConfig};
 use ureq::{Agent, Body, RequestBuilder, Timeout};
 
+pub use self::proxy::proxy_setting;
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Tor may have to build a circuit first.
+const PROXY_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_REDIRECTS: u32 = 5;
 /// Maximum number of characters of a server's text that a message shows.
 const MAX_SHOWN: usize = 300;
@@ -89,14 +97,17 @@ impl FromStr for Url {
         };
 
         let has_scheme = matches!(url.parsed.scheme_str(), Some("http" | "https"));
-        // The parser ignores an invalid port.
         let authority = url.parsed.authority().ok_or(INVALID)?;
-        let is_port_valid = authority.port().is_some() || authority.as_str().ends_with(url.host());
-        if !has_scheme || !is_port_valid || url.host().is_empty() {
+        if !has_scheme || !has_valid_port(authority) || url.host().is_empty() {
             return Err(INVALID);
         }
         Ok(url)
     }
+}
+
+/// Returns false for a port that the parser ignores, such as 99999.
+fn has_valid_port(authority: &Authority) -> bool {
+    authority.port().is_some() || authority.as_str().ends_with(authority.host())
 }
 
 impl fmt::Display for Url {
@@ -142,9 +153,10 @@ pub struct Response {
 
 /// A request that got no complete reply.
 #[derive(Debug, thiserror::Error)]
-#[error("{} {url}: {cause}", if *.may_have_arrived { "no valid reply from" } else { "cannot connect to" })]
+#[error("{} {url}{route}: {cause}", if *.may_have_arrived { "no valid reply from" } else { "cannot connect to" })]
 pub struct Error {
     url: Url,
+    route: &'static str,
     cause: String,
     may_have_arrived: bool,
 }
@@ -152,11 +164,16 @@ pub struct Error {
 impl Error {
     fn new(url: &Url, error: &ureq::Error) -> Self {
         use ureq::Error::{
-            BodyExceedsLimit, ConnectProxyFailed, ConnectionFailed, HostNotFound, Io,
+            BodyExceedsLimit, ConnectProxyFailed, ConnectionFailed, HostNotFound, InvalidProxyUrl,
+            Io,
         };
 
         let (cause, may_have_arrived) = match error {
             HostNotFound => ("unknown host".into(), false),
+            InvalidProxyUrl => (
+                "expected an address such as socks5://127.0.0.1:9050".into(),
+                false,
+            ),
             ConnectionFailed => ("connection failed".into(), false),
             ConnectProxyFailed(_) => ("the proxy refused the connection".into(), false),
             ureq::Error::Timeout(step) => (
@@ -189,8 +206,13 @@ impl Error {
             _ => ("the server does not follow the protocol".into(), true),
         };
 
+        let route = match proxy_setting(url) {
+            Some(_) => " through the proxy in ALL_PROXY, HTTPS_PROXY or HTTP_PROXY",
+            None => "",
+        };
         Self {
             url: url.clone(),
+            route,
             cause: printable(&cause),
             may_have_arrived,
         }
@@ -233,7 +255,7 @@ impl Client {
     pub fn get(&self, url: &Url) -> Result<Response, Error> {
         let request = self.agent(url).get(&*url.parsed);
         let redirects = if url.is_https() { MAX_REDIRECTS } else { 0 };
-        self.read(url, configure(request, url, redirects).call())
+        self.read(url, configure(request, url, redirects)?.call())
     }
 
     /// Sends a POST request with a JSON body. Does not follow redirects.
@@ -247,7 +269,7 @@ impl Client {
             .post(&*url.parsed)
             .content_type("application/json");
         let redirects = 0;
-        self.read(url, configure(request, url, redirects).send(json))
+        self.read(url, configure(request, url, redirects)?.send(json))
     }
 
     fn agent(&self, url: &Url) -> &Agent {
@@ -261,6 +283,10 @@ impl Client {
         if url.is_https() {
             self.with_tls
                 .get_or_init(|| config().https_only(true).tls_config(tls()).build().into())
+        } else if proxy::configured().is_some() {
+            // The proxy itself may need TLS.
+            self.plain
+                .get_or_init(|| config().tls_config(tls()).build().into())
         } else {
             self.plain.get_or_init(|| config().build().into())
         }
@@ -289,13 +315,25 @@ impl Client {
     }
 }
 
-fn configure<B>(request: RequestBuilder<B>, url: &Url, redirects: u32) -> RequestBuilder<B> {
-    let config = request.config().max_redirects(redirects);
-    if url.is_loopback() {
-        config.proxy(None).build()
-    } else {
-        config.build()
-    }
+fn configure<B>(
+    request: RequestBuilder<B>,
+    url: &Url,
+    redirects: u32,
+) -> Result<RequestBuilder<B>, Error> {
+    let config = request.config().max_redirects(redirects).proxy(None);
+
+    let config = match proxy_setting(url) {
+        Some(address) => {
+            let proxy = proxy::parse(&address).map_err(|error| Error::new(url, &error))?;
+            config
+                .proxy(Some(proxy))
+                .timeout_connect(Some(PROXY_CONNECT_TIMEOUT))
+        }
+        // An exempt host could redirect to one that is not.
+        None if proxy::configured().is_some() => config.max_redirects(0),
+        None => config,
+    };
+    Ok(config.build())
 }
 
 fn tls() -> TlsConfig {

@@ -344,9 +344,12 @@ impl Relayed<'_> {
         let saved = journal::write(profile, &entries);
         let Some(event) = included else {
             let name = first_line(self.what);
-            return Err(Error::new(format_args!(
-                "{name} did not take effect: another call with the same note or secret came first"
-            )));
+            return Err(Error::of_kind(
+                ErrorKind::Replaced,
+                format!(
+                    "{name} did not take effect: another call with the same note or secret came first"
+                ),
+            ));
         };
 
         profile.take_effect(|| saved)?;

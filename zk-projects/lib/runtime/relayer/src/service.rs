@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256, U128};
 use application::{Amount, Error, ErrorKind, Profile, Sender, json, notice};
-use chain::{Estimate, Event, Finality, Network, Prepared, Snapshot, Stage};
+use chain::{Estimate, Event, Finality, Network, Prepared, Snapshot, Stage, Workload};
 use web::{JSON, Method, Request, Response, StatusCode};
 
 use crate::call::{Call, CallState, Kind};
@@ -17,9 +17,15 @@ use crate::offer::{Doubt, Offer, require_field_elements};
 use crate::recent::Recent;
 use crate::{EncodedCall, FOLDER, Quote};
 
-/// The gas that the default fee of a withdrawal pays for. A withdrawal needs about 300,000; the
-/// rest covers a rising price, or a recipient that is a contract.
-const QUOTED_GAS: u128 = 450_000;
+/// A withdrawal from a mixer to a new account.
+const WITHDRAWAL: Workload = Workload {
+    proofs: 1,
+    new_slots: 1,
+    storage_accesses: 10,
+};
+/// The default fee, in percent of its cost. The surplus covers a rising gas price, or a recipient
+/// that is a contract.
+const FEE_PERCENT: u128 = 150;
 /// The user chooses the length of messages and ciphertexts, and each byte costs gas.
 const MAX_CALL_BYTES: usize = 4096;
 const MAX_PENDING_CALLS: usize = 64;
@@ -32,7 +38,8 @@ pub struct Relayer {
     sender: Sender,
     network: Network,
     contracts: Vec<Served>,
-    gas_price: Recent<u128>,
+    /// The fee for a withdrawal in wei, unless its offer has a fixed one.
+    default_fee: Recent<u128>,
     /// The valid calls that were refused during the last block.
     refused: Mutex<Vec<RefusedCall>>,
     budget: Amount,
@@ -124,7 +131,7 @@ impl Relayer {
             sender: profile.sender_handle()?,
             network: profile.reader().network(),
             contracts,
-            gas_price: Recent::new(profile.latest()?.gas_price()?),
+            default_fee: Recent::new(default_fee(&profile.latest()?)?),
             refused: Mutex::default(),
             budget,
             folder,
@@ -184,10 +191,10 @@ impl Relayer {
     }
 
     fn quote(&self) -> Result<serde_json::Value, Refusal> {
-        let read_price = || self.latest()?.gas_price();
-        self.gas_price
-            .refresh(self.network.block_time(), read_price)?;
-        let cost = round_up_to_two_digits(self.gas_price.get().saturating_mul(QUOTED_GAS));
+        let estimate = || default_fee(&self.latest()?);
+        self.default_fee
+            .refresh(self.network.block_time(), estimate)?;
+        let cost = self.default_fee.get();
 
         let offers = self.contracts.iter().map(|served| &served.offer);
         let fees = offers.map(|offer| (offer.contract.address, U128::from(offer.fee(cost))));
@@ -232,7 +239,7 @@ impl Relayer {
         }
 
         // Even the cheapest gas costs 1 wei, except on the built-in chain.
-        self.check_fee(served, call, self.gas_price.get().min(1))?;
+        self.check_fee(served, call, self.default_fee.get().min(1))?;
 
         // A refused call is simulated again only after a block, unless it has another fee.
         let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
@@ -521,6 +528,8 @@ impl Relayer {
                 }
                 cost
             }
+            // Its user may have been rehearsing, and can repeat the call otherwise.
+            (Some(Stage::Withheld), _) => return ledger.record_loss(call, 0),
             (_, CallState::Open) => return self.send_again(ledger, call),
             // Another transaction has taken the nonce, so this one has cost nothing.
             (Some(_), _) => 0,
@@ -551,6 +560,13 @@ fn respond(result: Result<serde_json::Value, Refusal>) -> Response {
         Ok(json) => web::respond(JSON, json.to_string()),
         Err(Refusal { status, text }) => web::error(status, text),
     }
+}
+
+fn default_fee(chain: &Snapshot) -> chain::Result<u128> {
+    let gas = u128::from(chain.estimate_gas(WITHDRAWAL)?) * FEE_PERCENT / 100;
+    Ok(round_up_to_two_digits(
+        chain.gas_price()?.saturating_mul(gas),
+    ))
 }
 
 /// Rounds up to two significant digits. An exact fee would show on the chain in which block the

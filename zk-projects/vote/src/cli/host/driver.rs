@@ -44,6 +44,10 @@ pub(super) struct Driver {
     shared: Arc<Shared>,
     /// The organiser's key, if the organiser is the only trustee.
     own_key: Option<TrusteeKey>,
+    /// The estimate for the deployment; 0 if it may already be paid for.
+    deployment_gas: u64,
+    /// The estimate for all later calls. It is kept, because other trustees may take days.
+    voting_gas: Option<u64>,
     last_message: String,
 }
 
@@ -54,6 +58,7 @@ impl Driver {
         account: Address,
         shared: Arc<Shared>,
         own_key: Option<TrusteeKey>,
+        deployment_gas: u64,
     ) -> Self {
         Self {
             arguments,
@@ -61,6 +66,8 @@ impl Driver {
             account,
             shared,
             own_key,
+            deployment_gas,
+            voting_gas: None,
             last_message: String::new(),
         }
     }
@@ -128,8 +135,9 @@ impl Driver {
         let roll = self.shared.roll().clone();
         let name = vote.deployment();
         if !self.reader.has_deployment(&name) {
-            let gas = funds::DEPLOYMENT_GAS + funds::voting_gas(roll.voters.len());
-            funds::require(&self.reader.latest()?, self.account, gas)?;
+            let latest = self.reader.latest()?;
+            let gas = self.deployment_gas + funds::voting_gas(&latest, roll.voters.len())?;
+            funds::require(&latest, self.account, gas)?;
         }
 
         let report = vote.place.run(|profile| {
@@ -157,8 +165,13 @@ impl Driver {
     }
 
     fn open(&mut self, latest: &Snapshot) -> Result<Next> {
+        let voters = self.shared.roll().voters.len();
+        let gas = match self.voting_gas {
+            Some(gas) => gas,
+            None => *self.voting_gas.insert(funds::voting_gas(latest, voters)?),
+        };
+
         // Other trustees open the vote without this server, so with them, this is only a warning.
-        let gas = funds::voting_gas(self.shared.roll().voters.len());
         funds::require(latest, self.account, gas)?;
 
         let Some(key) = &self.own_key else {

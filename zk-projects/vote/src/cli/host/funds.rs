@@ -2,24 +2,39 @@
 //! must be able to pay for all ballots before it opens.
 
 use alloy_primitives::Address;
-use application::{Amount, Error, Result, Snapshot};
+use application::{Amount, Error, Report, Result, Snapshot};
+use chain::Workload;
 
-/// Rounded gas of the deployment.
-pub(super) const DEPLOYMENT_GAS: u128 = 5_000_000;
-/// Rounded gas of one trustee's calls, of closing the vote, and of the tally.
-const TRUSTEE_GAS: u128 = 1_400_000;
-const BALLOT_GAS: u128 = 330_000;
+/// One trustee's calls, closing the vote, and the tally.
+const TRUSTEE: Workload = Workload {
+    proofs: 2,
+    new_slots: 16,
+    storage_accesses: 260,
+};
+const BALLOT: Workload = Workload {
+    proofs: 1,
+    new_slots: 1,
+    storage_accesses: 20,
+};
 /// Factor by which the price of gas may rise during the vote.
 const PRICE_MARGIN: u128 = 2;
 
+/// Returns the gas in the report of a simulated deployment.
+pub(super) fn deployment_gas(dry_run: &Report) -> Result<u64> {
+    let mut fields: serde_json::Value = serde_json::from_str(&dry_run.json)?;
+    Ok(serde_json::from_value(fields["gas"].take())?)
+}
+
 /// Returns the gas that a deployed vote needs up to its result.
-pub(super) fn voting_gas(voters: usize) -> u128 {
-    TRUSTEE_GAS + BALLOT_GAS * voters as u128
+pub(super) fn voting_gas(chain: &Snapshot, voters: usize) -> Result<u64> {
+    Ok(chain.estimate_gas(TRUSTEE)? + chain.estimate_gas(BALLOT)? * voters as u64)
 }
 
 /// Checks that an account can pay for `gas`, even if its price doubles.
-pub(super) fn require(chain: &Snapshot, account: Address, gas: u128) -> Result<()> {
-    let needed = chain.gas_price()?.saturating_mul(PRICE_MARGIN * gas);
+pub(super) fn require(chain: &Snapshot, account: Address, gas: u64) -> Result<()> {
+    let needed = chain
+        .gas_price()?
+        .saturating_mul(PRICE_MARGIN * u128::from(gas));
     if chain.balance(account)?.saturating_to::<u128>() >= needed {
         return Ok(());
     }

@@ -15,7 +15,7 @@ use crate::{Error, Result, files};
 
 /// The folder of a profile that contains the records.
 pub(crate) const DEPLOYMENTS: &str = "deployments";
-pub(super) const FORMAT: u32 = 2;
+pub(super) const FORMAT: u32 = 3;
 const MAX_NAME_BYTES: usize = 128;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ impl Record {
         let problem = match serde_json::from_slice::<Self>(bytes) {
             Ok(record) if record.format < FORMAT => {
                 return Err(Error::file(path)(
-                    "an earlier version has deployed these contracts, whose events cannot be checked: take any money out with that version, and deploy again with a new --dir",
+                    "an earlier version has deployed these contracts, whose events this one cannot read: take any money out with that version, and deploy again with a new --dir",
                 ));
             }
             Ok(record) if record.format != FORMAT => format!("unknown format {}", record.format),

@@ -8,12 +8,16 @@ use smart_contracts::evm::GAS_LIMIT;
 use super::types::Header;
 use super::{Node, head};
 use crate::snapshot::clock;
-use crate::{Error, Estimate, Finality, Result, Transaction};
+use crate::{Error, Estimate, Finality, Result, Transaction, Workload};
 
 /// The margin on the node's estimate. If other transactions come first, a deposit lands at another
 /// place in its tree and needs up to 23 % more gas, and a small call may fill new storage slots.
 const MARGIN_PERCENT: u64 = 30;
-const MARGIN_GAS: u64 = 50_000;
+const MARGIN_WORK: Workload = Workload {
+    proofs: 0,
+    new_slots: 1,
+    storage_accesses: 0,
+};
 /// A random part of the margin is below this. Without it, equal calls of one account from two
 /// directories would be one transaction, and both commands would report it as theirs.
 const RANDOM_GAS: u64 = 4096;
@@ -106,7 +110,7 @@ pub(super) fn estimate(
             )));
         }
         Some(limit) => limit.min(max_gas(gas, head.gas_limit)),
-        None => with_margin(gas, head.gas_limit),
+        None => with_margin(gas, workload_gas(node, MARGIN_WORK)?, head.gas_limit),
     };
 
     let market = Market::read(node)?;
@@ -128,6 +132,11 @@ pub(super) fn estimate(
     })
 }
 
+pub(super) fn workload_gas(node: &Node, workload: Workload) -> Result<u64> {
+    let params = json!([{"data": workload.probe()}, "latest"]);
+    node.rpc.number("eth_estimateGas", &params)
+}
+
 /// Returns the gas that a transaction needs after the block `head`.
 fn simulate(node: &Node, sender: Address, transaction: &Transaction, head: &Header) -> Result<u64> {
     node.rpc.require_contract(transaction.to, head.id())?;
@@ -137,6 +146,15 @@ fn simulate(node: &Node, sender: Address, transaction: &Transaction, head: &Head
         // Hardhat 2.29 tries three times the used gas, and then fails at the limit of EIP-7825.
         Err(error) if error.refusal_contains(&["greater than the cap"]) => {
             search_gas(node, call.clone(), &block)
+        }
+        // Since Amsterdam, new state may cost more than that limit (EIP-8037), but some nodes
+        // simulate with more only on request.
+        Err(error) if error.refusal_contains(&["out of gas", "gas required"]) => {
+            let mut call = call.clone();
+            call["gas"] = json!(U64::from(head.gas_limit));
+            node.rpc
+                .number("eth_estimateGas", &json!([call, block]))
+                .or(Err(error))
         }
         gas => gas,
     };
@@ -212,9 +230,9 @@ fn max_gas(gas: u64, block_limit: u64) -> u64 {
 }
 
 /// Returns the gas limit for an estimate. The chain's limit cuts only the margin, never `gas`.
-fn with_margin(gas: u64, block_limit: u64) -> u64 {
+fn with_margin(gas: u64, fixed_margin: u64, block_limit: u64) -> u64 {
     let limit = max_gas(gas, block_limit);
-    let margin = gas / 100 * MARGIN_PERCENT + MARGIN_GAS + fastrand::u64(..RANDOM_GAS);
+    let margin = gas / 100 * MARGIN_PERCENT + fixed_margin + fastrand::u64(..RANDOM_GAS);
     gas.saturating_add(margin).min(limit).max(gas)
 }
 
@@ -236,14 +254,14 @@ mod tests {
         let all: Vec<u64> = deposits.filter_map(gas).collect();
         // The cheapest deposit, which reuses a storage slot, is not in the table.
         let cheapest = all.iter().min().unwrap() - 20_000;
-        assert!(with_margin(cheapest, u64::MAX) > all.iter().max().unwrap() + 20_000);
+        assert!(with_margin(cheapest, 50_000, u64::MAX) > all.iter().max().unwrap() + 20_000);
     }
 
     #[test]
     fn margin_stays_within_the_limits_of_the_chain() {
-        assert_eq!(with_margin(16_000_000, 60_000_000), GAS_LIMIT);
-        assert_eq!(with_margin(7_000_000, 8_000_000), 8_000_000);
-        assert!(with_margin(32_000_000, 60_000_000) > 40_000_000);
+        assert_eq!(with_margin(16_000_000, 0, 60_000_000), GAS_LIMIT);
+        assert_eq!(with_margin(7_000_000, 0, 8_000_000), 8_000_000);
+        assert!(with_margin(32_000_000, 0, 60_000_000) > 40_000_000);
     }
 
     #[test]

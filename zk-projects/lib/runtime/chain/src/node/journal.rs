@@ -17,6 +17,7 @@ use command_line::secrets;
 use serde::{Deserialize, Serialize};
 
 use super::fees::Fees;
+use super::origin::Origin;
 use super::types::BlockId;
 use crate::files::{Locked, create_directory};
 use crate::{Error, Result, Stage, Transaction};
@@ -33,6 +34,11 @@ pub(super) struct Record {
     /// A final block up to which no transaction has the nonce. A search for it begins after this.
     #[serde(default)]
     pub absent_until: u64,
+    /// `None` counts as another chain.
+    pub origin: Option<Origin>,
+    /// True if it was not broadcast again because of its origin. Its nonce is then free.
+    #[serde(default)]
+    pub is_withheld: bool,
     /// The attempt that is broadcast.
     pub attempt: Attempt,
     /// Hashes of the attempts with other fees.
@@ -213,7 +219,7 @@ impl Journal {
         let mut nonce = first;
         for path in self.paths()? {
             let record = Record::read(&path)?;
-            let is_needed = !record.is_refused && !record.is_given_up();
+            let is_needed = !record.is_refused && !record.is_withheld && !record.is_given_up();
             if is_needed && record.sender == sender && record.nonce == nonce {
                 nonce += 1;
             }
@@ -223,13 +229,21 @@ impl Journal {
 
     /// Returns the stage of the last transaction that makes the same call as `wanted`.
     pub(super) fn stage_of(&self, wanted: &Transaction) -> Result<Option<Stage>> {
+        let mut stage = None;
         for path in self.paths()?.iter().rev() {
             let record = Record::read(path)?;
-            if record.transaction.to == wanted.to && record.transaction.data == wanted.data {
-                return Ok(Some(record.reported.map_or(Stage::Open, Verdict::stage)));
+            if record.transaction.to != wanted.to || record.transaction.data != wanted.data {
+                continue;
+            }
+
+            match record.reported {
+                Some(verdict) => return Ok(Some(verdict.stage())),
+                // A repetition of the call may have the same or a lower nonce.
+                None if record.is_withheld => stage = Some(Stage::Withheld),
+                None => return Ok(Some(Stage::Open)),
             }
         }
-        Ok(None)
+        Ok(stage)
     }
 
     /// Returns the paths of this chain's records, in the order of their nonces.

@@ -8,6 +8,7 @@
 //! | `reading`, `events` | snapshots, and the checked events of a contract |
 //! | `fees` | the gas limit and the price of gas |
 //! | `journal` | the transactions that are not final yet |
+//! | `origin` | the chain for which a transaction was meant |
 //! | `send` | signing, broadcasting and waiting |
 //! | `status` | the search for a transaction's outcome |
 //! | `settle` | the transactions of earlier commands |
@@ -17,6 +18,7 @@ mod events;
 mod fees;
 mod head;
 mod journal;
+mod origin;
 mod progress;
 mod reading;
 mod rpc;
@@ -79,6 +81,7 @@ pub struct Node {
     rpc: Arc<Rpc>,
     network: Network,
     genesis: B256,
+    fork_block: Option<B256>,
     directory: Option<PathBuf>,
     options: NodeOptions,
     seen: Arc<head::HighestSeen>,
@@ -107,6 +110,7 @@ impl Node {
             B256::ZERO
         };
         Ok(Self {
+            fork_block: rpc.fork_block(),
             rpc: Arc::new(rpc),
             network: found,
             genesis,
@@ -131,6 +135,13 @@ impl Node {
         self.genesis
     }
 
+    /// Returns the hash of the block at which this node has forked another chain, if it says so.
+    /// Such a fork usually has the id and the contracts of the original.
+    #[must_use]
+    pub fn fork_block(&self) -> Option<B256> {
+        self.fork_block
+    }
+
     /// Locks the journal.
     fn journal(&self) -> Result<Journal> {
         let missing = || Error::Other("a transaction needs a directory for its journal".into());
@@ -144,7 +155,8 @@ impl Node {
 
     /// Returns the part of file names that tells this chain from others.
     fn chain_name(&self) -> String {
-        format!("{}-{}", self.network.0, hex::encode(&self.genesis[..4]))
+        let start = self.fork_block.unwrap_or(self.genesis);
+        format!("{}-{}", self.network.0, hex::encode(&start[..4]))
     }
 
     fn cache_path(&self, name: &str) -> Option<PathBuf> {
@@ -196,7 +208,7 @@ impl Chain for Node {
 
     fn prepare(&self, signer: &Signer, transaction: Transaction) -> Result<Prepared> {
         if !transaction.is_repeatable {
-            self.refuse_repetition(signer, &transaction.what)?;
+            settle::refuse_repetition(self, signer, &transaction.what, Some(&transaction))?;
         }
 
         // A local chain has no competing blocks, and may never make one final.
@@ -236,7 +248,7 @@ impl Chain for Node {
     }
 
     fn refuse_repetition(&self, signer: &Signer, description: &str) -> Result<()> {
-        settle::refuse_repetition(self, signer, description)
+        settle::refuse_repetition(self, signer, description, None)
     }
 
     fn mark_reported(&self) {

@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use alloy_primitives::{Address, B256, Bytes, U128, U256, address};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use smart_contracts::abi::EventChecksum::deploymentBlockCall;
 
 use super::answer::Answer;
 use super::progress::{self, notice};
 use super::types::Header;
-use super::{Node, events};
+use super::{Node, events, fees};
 use crate::snapshot::{State, clock};
-use crate::{Block, Contract, Error, Event, Finality, Result, Snapshot};
+use crate::{Block, Contract, Error, Event, Finality, Result, Snapshot, Workload};
 
 /// Time without a new block after which a local node seems to mine only on demand.
 const LOCAL_PATIENCE: Duration = Duration::from_secs(15);
@@ -30,6 +31,7 @@ pub(super) fn snapshot(node: &Node, finality: Finality) -> Result<Snapshot> {
 
     Ok(Snapshot(Arc::new(NodeAtBlock {
         header,
+        finality,
         node: node.clone(),
         events: Mutex::default(),
     })))
@@ -73,6 +75,7 @@ fn shows_later_state(node: &Node, block: &Header) -> Result<bool> {
 struct NodeAtBlock {
     node: Node,
     header: Header,
+    finality: Finality,
     events: Mutex<HashMap<Address, Arc<Vec<Event>>>>,
 }
 
@@ -125,7 +128,15 @@ impl State for NodeAtBlock {
             return Ok(Arc::clone(events));
         }
 
-        let events = Arc::new(events::read(&self.node, contract, self.header.id())?);
+        // The state of a final block may be pruned, but its events are a prefix of the latest ones.
+        let until = match self.finality {
+            Finality::Latest => self.header,
+            Finality::Finalized => self.node.head(Finality::Latest)?,
+        };
+        let mut events = events::read(&self.node, contract, until.id())?;
+        events.retain(|event| event.block <= self.header.number);
+
+        let events = Arc::new(events);
         known.insert(contract.address, Arc::clone(&events));
         Ok(events)
     }
@@ -134,6 +145,10 @@ impl State for NodeAtBlock {
         let rpc = &self.node.rpc;
         let receipt = rpc.until_known(|| rpc.receipt_in(event.block, event.transaction))?;
         Ok(Some(receipt.gas_used))
+    }
+
+    fn estimate_gas(&self, workload: Workload) -> Result<u64> {
+        fees::workload_gas(&self.node, workload)
     }
 
     fn gas_price(&self) -> Result<u128> {
@@ -193,34 +208,17 @@ pub(super) fn wait_until_final(node: &Node, block: u64) -> Result<()> {
 /// Waits until a final block has the contract at `address`. Before that, a reorganisation could put
 /// a payment before the deployment, where its ether would be lost.
 pub(super) fn wait_for_final_contract(node: &Node, address: Address) -> Result<()> {
-    let is_final = || {
-        node.rpc
-            .has_code(address, node.head(Finality::Finalized)?.id())
-    };
-
-    while !is_final()? {
+    loop {
+        // Ask first: a block that is final afterwards may have been replaced meanwhile.
+        let finalized = node.head(Finality::Finalized)?.number;
         let latest = node.head(Finality::Latest)?.id();
-        node.rpc.require_contract(Some(address), latest)?;
+        let deployed = node.rpc.view(address, &deploymentBlockCall {}, latest)?;
+        let deployed = deployed.ok_or(Error::NoContract(address))?;
+        if deployed <= finalized {
+            return Ok(());
+        }
 
         notice("Nothing is paid so far, because a reorganisation could still undo the deployment.");
-        wait_until_final(node, first_block_with_code(node, address, latest.number)?)?;
+        wait_until_final(node, deployed)?;
     }
-    Ok(())
-}
-
-/// Finds the block that has created a contract which is not final, by a binary search.
-fn first_block_with_code(node: &Node, address: Address, latest: u64) -> Result<u64> {
-    let mut last_without_code = node.head(Finality::Finalized)?.number;
-    let mut first_with_code = latest;
-
-    while last_without_code + 1 < first_with_code {
-        let probe = last_without_code.midpoint(first_with_code);
-        let params = json!([address, format!("{probe:#x}")]);
-        if node.rpc.read::<Bytes>("eth_getCode", &params)?.is_empty() {
-            last_without_code = probe;
-        } else {
-            first_with_code = probe;
-        }
-    }
-    Ok(first_with_code)
 }

@@ -4,7 +4,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use alloy_json_rpc::{ErrorPayload, Id, Request, Response, ResponsePayload};
-use alloy_primitives::{Address, B256, Bytes, U64};
+use alloy_primitives::{Address, B256, Bytes, U64, keccak256};
+use alloy_sol_types::SolCall;
 use http_client::{Client, Url, printable};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -78,10 +79,25 @@ impl Rpc {
         }
     }
 
+    /// Returns a hash of the URL, which may contain an API key.
+    pub(super) fn endpoint_digest(&self) -> B256 {
+        keccak256(json!(self.url).to_string())
+    }
+
+    /// Returns a hash of the URL and the proxy, by which the provider can recognise a user.
+    pub(super) fn route_digest(&self) -> B256 {
+        keccak256(json!([self.url, http_client::proxy_setting(&self.url)]).to_string())
+    }
+
+    /// Returns the time for which a lagging node is awaited.
+    pub(super) fn patience(&self) -> Duration {
+        self.timeout.min(self.network.max_lag())
+    }
+
     /// Repeats a question until its answer is known. Fails with [`Error::NotKnown`] when a lagging
     /// node has had time to catch up.
     pub(super) fn until_known<T>(&self, mut ask: impl FnMut() -> Result<Answer<T>>) -> Result<T> {
-        let mut patience = self.timeout.min(self.network.max_lag());
+        let mut patience = self.patience();
         let mut pause = FIRST_PAUSE;
 
         loop {
@@ -249,6 +265,25 @@ impl Rpc {
         })
     }
 
+    /// Calls a contract at a block. Returns `None` if the contract does not exist there.
+    pub(super) fn view<C: SolCall>(
+        &self,
+        contract: Address,
+        call: &C,
+        block: BlockId,
+    ) -> Result<Option<C::Return>> {
+        let call = json!({"to": contract, "data": Bytes::from(call.abi_encode())});
+
+        self.until_known(|| {
+            let returned: Bytes = self.state("eth_call", &call, block)?;
+            Ok(match C::abi_decode_returns(&returned) {
+                Ok(value) => Answer::Known(Some(value)),
+                Err(_) if !self.has_code(contract, block)? => Answer::Known(None),
+                Err(_) => Answer::not_yet(format_args!("it has no {} of {contract}", C::SIGNATURE)),
+            })
+        })
+    }
+
     /// Returns the number of an account's transactions up to a block.
     pub(super) fn nonce(&self, account: Address, block: BlockId) -> Result<u64> {
         let nonce: U64 = self.state("eth_getTransactionCount", &json!(account), block)?;
@@ -297,6 +332,20 @@ impl Rpc {
             Answer::Known(first) => Ok(Answer::Known(first.parent_hash)),
             Answer::NotYet(_) => Ok(self.header(U64::ZERO)?.map(|block| block.hash)),
         })
+    }
+
+    /// Returns the hash of the block at which anvil or Hardhat has forked another chain. Providers
+    /// reject the method in many ways, so any failure means that no fork is known.
+    pub(super) fn fork_block(&self) -> Option<B256> {
+        let repetitions = 0;
+        let reply = self
+            .request("hardhat_metadata", json!([]), repetitions)
+            .ok()?;
+        let metadata: Value = serde_json::from_str(reply.get()).ok()?;
+        metadata["forkedNetwork"]["forkBlockHash"]
+            .as_str()?
+            .parse()
+            .ok()
     }
 
     /// Asks whether a block is still part of the chain.

@@ -16,8 +16,10 @@ use serde_json::json;
 use super::answer::Answer;
 use super::fees::{Fees, Market, call_object};
 use super::journal::{Attempt, Entry, Record};
+use super::origin::Origin;
 use super::progress::{self, notice};
 use super::status::{Status, TransactionOutcome, require_no_gap, status};
+use super::types::BlockId;
 use super::{Node, settle};
 use crate::{Error, Finality, Prepared, Receipt, Result, Signer};
 
@@ -48,7 +50,7 @@ pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
     let sender = prepared.signer.address();
     let what = &prepared.transaction.what;
 
-    let finalized = node.head(Finality::Finalized)?.number;
+    let finalized = node.head(Finality::Finalized)?.id();
     // The journal stays locked until the end, so no other command in this directory picks the same
     // nonce.
     let journal = node.journal()?;
@@ -83,13 +85,15 @@ pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
     Ok(entry)
 }
 
-fn new_record(node: &Node, prepared: &Prepared, nonce: u64, finalized: u64) -> Record {
+fn new_record(node: &Node, prepared: &Prepared, nonce: u64, finalized: BlockId) -> Record {
     let mut record = Record {
         transaction: prepared.transaction.clone(),
         sender: prepared.signer.address(),
         nonce,
         gas_limit: prepared.estimate.gas_limit,
-        absent_until: finalized,
+        absent_until: finalized.number,
+        origin: Some(Origin::new(&node.rpc, finalized)),
+        is_withheld: false,
         attempt: Attempt::default(),
         earlier: Vec::new(),
         is_refused: false,
@@ -152,12 +156,28 @@ fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
     }
 }
 
+fn is_known_to_node(node: &Node, record: &Record) -> Result<bool> {
+    let Some(hash) = record.hash() else {
+        return Ok(false);
+    };
+
+    let found = node.rpc.ask("eth_getTransactionByHash", json!([hash]))?;
+    Ok(matches!(found, Answer::Known(IgnoredAny)))
+}
+
+/// Returns whether the transaction of an earlier command was certainly meant for this chain.
+pub(super) fn belongs_here(node: &Node, record: &Record) -> Result<bool> {
+    match record.origin {
+        // Each local chain has its own journal.
+        _ if node.network.is_local() => Ok(true),
+        Some(origin) if origin.matches(&node.rpc)? => Ok(true),
+        _ => is_known_to_node(node, record),
+    }
+}
+
 /// Broadcasts an open transaction again, unless the node has it.
 pub(super) fn resend(node: &Node, entry: &mut Entry) -> Result<()> {
-    if let Some(hash) = entry.record.hash()
-        && let Answer::Known(IgnoredAny) =
-            node.rpc.ask("eth_getTransactionByHash", json!([hash]))?
-    {
+    if is_known_to_node(node, &entry.record)? {
         return Ok(());
     }
 
@@ -222,6 +242,7 @@ fn speed_up_queue(node: &Node, signer: &Signer, entry: &mut Entry, next_nonce: u
         if record.sender == entry.record.sender
             && earlier_nonces.contains(&record.nonce)
             && !record.is_given_up()
+            && belongs_here(node, record)?
         {
             // Its failure is reported when it is settled.
             let _ = speed_up(node, signer, &mut other);

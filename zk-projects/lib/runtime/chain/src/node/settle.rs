@@ -15,12 +15,13 @@ use alloy_primitives::B256;
 
 use super::answer::Answer;
 use super::journal::{Entry, Journal, Record, Verdict};
+use super::origin::Origin;
 use super::progress::{self, notice};
-use super::send::{follow, resend, speed_up};
+use super::send::{belongs_here, follow, resend, speed_up};
 use super::status::{Status, TransactionOutcome, require_no_gap, status};
 use super::types::BlockId;
 use super::{Node, reading};
-use crate::{Error, Finality, Receipt, Result, Signer};
+use crate::{Error, Finality, Receipt, Result, Signer, Transaction};
 
 /// Number of block times for which a command waits for the open transactions of earlier ones.
 const PATIENCE_BLOCKS: u32 = 3;
@@ -72,11 +73,24 @@ pub(super) fn mark_reported(node: &Node) -> Result<()> {
 }
 
 /// Follows each interrupted transaction with this description to its outcome. Succeeds only if all
-/// of them have failed.
-pub(super) fn refuse_repetition(node: &Node, signer: &Signer, description: &str) -> Result<()> {
-    let mut failed = BTreeSet::new();
+/// of them have failed. `new` is the transaction that this command would send, if it is known.
+pub(super) fn refuse_repetition(
+    node: &Node,
+    signer: &Signer,
+    description: &str,
+    new: Option<&Transaction>,
+) -> Result<()> {
+    let mut done = BTreeSet::new();
 
-    while let Some(mut entry) = take_interrupted(node, description, &failed)? {
+    while let Some(mut entry) = take_interrupted(node, description, &done)? {
+        // A rehearsal may have the same description, but a secret that the user has since deleted.
+        let record = &entry.record;
+        let is_identical = record.sender == signer.address() && new == Some(&record.transaction);
+        if !is_identical && !belongs_here(node, record)? {
+            done.insert(entry.path);
+            continue;
+        }
+
         let outcome = follow_to_certainty(node, signer, &mut entry)?;
         unreported(node).printed.remove(&entry.path);
 
@@ -84,7 +98,7 @@ pub(super) fn refuse_repetition(node: &Node, signer: &Signer, description: &str)
         let Ok(receipt) = outcome.result else {
             // Record the failure first, so that both transactions are never sent.
             entry.report(verdict)?;
-            failed.insert(entry.path);
+            done.insert(entry.path);
             continue;
         };
 
@@ -104,9 +118,13 @@ fn follow_to_certainty(
     entry: &mut Entry,
 ) -> Result<TransactionOutcome> {
     // Waiting may send a failed transaction again, so it no longer counts as given up.
-    if entry.record.reported.take().is_some() {
-        entry.save()?;
-    }
+    entry.record.reported = None;
+
+    // By repeating the command, the user asks for the transaction on this chain.
+    let finalized = node.head(Finality::Finalized)?.id();
+    entry.record.origin = Some(Origin::new(&node.rpc, finalized));
+    entry.record.is_withheld = false;
+    entry.save()?;
 
     loop {
         // Ask first: a block that is final afterwards may have been replaced meanwhile.
@@ -197,7 +215,7 @@ impl Unsettled {
         Self {
             what: format!("{} (nonce {nonce} of {sender})", record.transaction.what),
             cause: cause.to_string(),
-            delays_others: record.reported.is_none() && !record.is_refused,
+            delays_others: record.reported.is_none() && !record.is_refused && !record.is_withheld,
         }
     }
 }
@@ -292,6 +310,7 @@ impl<'a> Settling<'a> {
                 Ok(None)
             }
             _ if entry.record.is_given_up() => Ok(None),
+            Status::Undecided(_) if entry.record.is_withheld => Ok(None),
             Status::Undecided(cause) => Ok(Some(Unsettled {
                 delays_others: false,
                 ..Unsettled::new(&entry.record, &cause)
@@ -299,6 +318,10 @@ impl<'a> Settling<'a> {
             Status::Open { next_nonce } => {
                 // A user who sees that a payment has vanished is also likely to repeat it.
                 entry.reopen()?;
+                if self.withhold_if_foreign(entry)? {
+                    return Ok(None);
+                }
+
                 match self.signer {
                     Some(signer) => speed_up(self.node, signer, entry)?,
                     None => resend(self.node, entry)?,
@@ -314,6 +337,25 @@ impl<'a> Settling<'a> {
                 }))
             }
         }
+    }
+
+    /// Returns whether an open transaction may have been meant for another chain, and tells the
+    /// user.
+    fn withhold_if_foreign(&self, entry: &mut Entry) -> Result<bool> {
+        let is_foreign = !belongs_here(self.node, &entry.record)?;
+        let has_changed = mem::replace(&mut entry.record.is_withheld, is_foreign) != is_foreign;
+        if has_changed {
+            entry.save()?;
+        }
+
+        // A server settles its account at each poll, and must not repeat the warning.
+        if is_foreign && (has_changed || self.signer.is_none()) {
+            notice(format_args!(
+                "warning: this node does not know {}, which went to another RPC endpoint, possibly a fork. It was not broadcast again. If you want it on this chain, repeat its command.",
+                entry.record.transaction.what
+            ));
+        }
+        Ok(is_foreign)
     }
 
     fn safe_block(&mut self) -> Result<u64> {

@@ -4,7 +4,7 @@
 //! has no receipt under the transaction's hash, the search looks for the block that has used the
 //! nonce.
 
-use alloy_primitives::{Bytes, U64};
+use alloy_primitives::{Address, Bytes, U64};
 use serde_json::json;
 
 use super::Node;
@@ -16,10 +16,6 @@ use crate::{Error, Finality, Receipt, Result, Transaction};
 
 /// Number of whole blocks that one step of the search downloads at most.
 const SCAN_BLOCKS: u64 = 128;
-/// The least gas of any transaction, and of each byte of its data (EIP-7623).
-const BASE_GAS: u64 = 21_000;
-const ZERO_BYTE_GAS: u64 = 10;
-const NONZERO_BYTE_GAS: u64 = 40;
 
 /// The state of a transaction on the chain.
 pub(super) enum Status {
@@ -227,13 +223,13 @@ fn has_run_no_code(
     transaction: &Transaction,
     receipt: &Receipt,
 ) -> Result<Answer<bool>> {
-    let byte_gas = |byte: &u8| match byte {
-        0 => ZERO_BYTE_GAS,
-        _ => NONZERO_BYTE_GAS,
-    };
-    let minimum = BASE_GAS + transaction.data.iter().map(byte_gas).sum::<u64>();
-    let is_suspect =
-        transaction.to.is_some() && receipt.events.is_empty() && receipt.gas <= minimum;
+    if transaction.to.is_none() || !receipt.events.is_empty() {
+        return Ok(Answer::Known(false));
+    }
+
+    let params = json!([{"to": Address::ZERO, "data": transaction.data}, "latest"]);
+    let minimum: U64 = known!(node.rpc.ask("eth_estimateGas", params)?);
+    let is_suspect = U64::from(receipt.gas) <= minimum;
 
     // Each call that must not happen twice emits an event.
     if !is_suspect || !transaction.is_repeatable {

@@ -2,6 +2,7 @@
 
 use alloy_primitives::{Address, B256, Bytes, Log, U64, U128, U256};
 use serde::{Deserialize, Deserializer, Serialize};
+use smart_contracts::events::without_links;
 
 use crate::{Event, Receipt};
 
@@ -130,7 +131,7 @@ impl From<MinedReceipt> for Receipt {
             block: receipt.block_number,
             gas: receipt.gas_used,
             gas_price: receipt.effective_gas_price.to(),
-            events: receipt.logs.into_iter().map(Event::from).collect(),
+            events: without_links(receipt.logs.into_iter().map(Event::from)),
             created: receipt.contract_address,
         }
     }

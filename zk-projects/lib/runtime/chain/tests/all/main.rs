@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod forks;
 mod missing_answers;
 mod reading;
 mod sending;

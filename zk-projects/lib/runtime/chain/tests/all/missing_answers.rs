@@ -10,7 +10,7 @@ use test_support::{Fault, until};
 use crate::{FINALITY_DEPTH, Scene, mint, submit};
 
 /// A public test network with short blocks.
-const PUBLIC: &[&str] = &["--chain-id", "84532"];
+pub(crate) const PUBLIC: &[&str] = &["--chain-id", "84532"];
 
 impl Scene {
     fn payment(&self) -> Transaction {
@@ -60,23 +60,20 @@ fn incomplete_events_are_neither_returned_nor_cached() {
 fn events_are_found_although_no_attempt_sees_all() {
     let scene = Scene::start(PUBLIC);
     let mut expected = Vec::new();
-    for amount in 1..=30 {
+    for amount in 1..=5 {
         expected.extend(scene.mint(amount).unwrap().events);
     }
     scene.anvil.mine(130);
 
-    // Each query for the whole history shows only one of the events, in turns.
+    // Each query shows only one of the events and its link, in turns.
     let logs = scene
         .anvil
         .rpc("eth_getLogs", json!([{"fromBlock": "0x0"}]));
-    let mut turns = (0..30).cycle();
+    let mut turns = (0..10).step_by(2).cycle();
     scene.proxy.inject(move |request| {
-        Some(Fault::Result(
-            match request["params"][0]["fromBlock"].as_str()? {
-                "0x0" => json!([logs[turns.next()?]]),
-                _ => json!([]),
-            },
-        ))
+        request["params"][0].get("fromBlock")?;
+        let event = turns.next()?;
+        Some(Fault::Result(json!([logs[event], logs[event + 1]])))
     });
     assert_eq!(scene.events().unwrap(), expected);
 }
@@ -269,4 +266,17 @@ fn call_before_its_contract_is_not_a_success() {
         .set_balance(&scene.anvil.account("ann"), 10_u128.pow(18));
     let error = node.send(prepared).unwrap().wait().unwrap_err();
     assert!(error.to_string().contains("had no effect"), "{error}");
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn state_of_the_final_block_is_not_needed() {
+    let scene = Scene::start(&[PUBLIC, &["--prune-history", "8"]].concat());
+    let expected = scene.mint(1).unwrap().events;
+    scene.anvil.mine(FINALITY_DEPTH);
+
+    submit(&scene.node(), &scene.signer, scene.payment()).unwrap();
+    let finalized = scene.node().snapshot(Finality::Finalized).unwrap();
+    finalized.code(scene.token.address).unwrap_err();
+    assert_eq!(finalized.events(scene.token).unwrap(), expected);
 }

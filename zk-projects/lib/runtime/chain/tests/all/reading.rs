@@ -1,8 +1,10 @@
 //! Events, their cache, and finality.
 
 use std::fs;
+use std::time::Duration;
 
 use chain::{Chain, Error, Event, Finality};
+use serde_json::json;
 use smart_contracts::abi::Mint::totalCall;
 use test_support::{Fault, until};
 
@@ -15,6 +17,16 @@ impl Scene {
     pub(crate) fn events(&self) -> chain::Result<Vec<Event>> {
         let node = self.node_in("reader", NodeOptions::default());
         node.snapshot(Finality::Latest)?.events(self.token)
+    }
+
+    /// Mints `count` times, each followed by `gap` empty blocks, and returns the events.
+    fn mint_with_gaps(&self, count: usize, gap: u64) -> Vec<Event> {
+        let mut events = Vec::new();
+        for _ in 0..count {
+            events.extend(self.mint(1).unwrap().events);
+            self.anvil.mine(gap);
+        }
+        events
     }
 
     /// Returns the first block of each query for logs.
@@ -48,9 +60,9 @@ fn only_new_and_unfinalised_blocks_are_read_again() {
 
 #[test]
 #[ignore = "needs anvil"]
-fn anonymous_reader_begins_at_a_block_that_all_users_share() {
+fn anonymous_reader_stops_at_a_block_that_all_users_share() {
     let scene = Scene::start(&["--slots-in-an-epoch", "1", "--prune-history", "8"]);
-    let first_query = |directory, is_anonymous| {
+    let queries = |directory, is_anonymous| {
         scene.proxy.inject(|_| None);
         let node = scene.node_in(
             directory,
@@ -63,18 +75,80 @@ fn anonymous_reader_begins_at_a_block_that_all_users_share() {
             .unwrap()
             .events(scene.token)
             .unwrap();
-        scene.queries()[0].clone()
+        scene.queries()
     };
 
     for directory in ["old", "recent", "newest"] {
         scene.mint(1).unwrap();
         scene.anvil.mine(700);
-        first_query(directory, false);
+        queries(directory, false);
     }
 
-    assert_eq!(first_query("old", true), first_query("new user", true));
-    assert_eq!(first_query("recent", true), "0x400");
-    assert_eq!(first_query("newest", true), "0x400");
+    assert_eq!(queries("old", true), queries("new user", true));
+    let since_checkpoint = queries("recent", true);
+    assert_eq!(since_checkpoint.len(), 1);
+    assert_eq!(queries("newest", true), since_checkpoint);
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn queries_follow_the_events_and_not_their_age() {
+    let queries = |gap| {
+        let scene = Scene::start(FAST);
+        scene.anvil.mine(128);
+        let expected = scene.mint_with_gaps(4, gap);
+
+        scene.proxy.limit_logs(10);
+        assert_eq!(scene.events().unwrap(), expected);
+        scene.queries().len()
+    };
+
+    assert_eq!(queries(10), queries(100));
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn interrupted_read_resumes_unless_that_would_identify_the_user() {
+    let scene = Scene::start(FAST);
+    let expected = scene.mint_with_gaps(4, 10);
+    let block = |index: usize| json!(format!("{:#x}", expected[index].block));
+
+    for (was_anonymous, is_anonymous) in
+        [(false, false), (true, true), (false, true), (true, false)]
+    {
+        let directory = format!("{was_anonymous}-{is_anonymous}");
+        let read = |is_anonymous| {
+            let options = NodeOptions {
+                is_anonymous,
+                timeout: Duration::ZERO,
+                ..NodeOptions::default()
+            };
+            scene
+                .node_in(&directory, options)
+                .snapshot(Finality::Latest)?
+                .events(scene.token)
+        };
+
+        // The provider answers for single blocks, and fails before the two oldest events.
+        let unavailable = block(1);
+        scene.proxy.inject(move |request| {
+            let filter = &request["params"][0];
+            let fails =
+                filter["fromBlock"] != filter["toBlock"] || filter["toBlock"] == unavailable;
+            fails.then(|| Fault::Error("unavailable".into()))
+        });
+        read(was_anonymous).unwrap_err();
+
+        scene.proxy.inject(|_| None);
+        assert_eq!(read(is_anonymous).unwrap(), expected);
+
+        let requests = scene.proxy.requests();
+        let first = requests
+            .iter()
+            .find(|request| request["method"] == "eth_getLogs");
+        let resumed_at = if was_anonymous == is_anonymous { 1 } else { 3 };
+        assert_eq!(first.unwrap()["params"][0]["toBlock"], block(resumed_at));
+    }
 }
 
 #[test]

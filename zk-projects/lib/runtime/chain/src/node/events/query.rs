@@ -4,12 +4,13 @@
 //! many blocks", unless a query of this size has worked before.
 
 use std::ops::RangeInclusive;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, U64};
 use serde_json::json;
 
 use crate::node::answer::Answer;
-use crate::node::progress;
 use crate::node::rpc::Rpc;
 use crate::node::types::MinedLog;
 use crate::{Error, Event, Result};
@@ -22,6 +23,7 @@ const MANY_LOGS: usize = 2000;
 const RETRY_SPAN_AFTER: u32 = 64;
 /// Number of failures in a row after which a span that has worked counts as too large.
 const MAX_FAILURES: u32 = 4;
+const OUTAGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// A reader of logs that learns the provider's limit. A *span* is the number of blocks in a query.
 #[derive(Debug)]
@@ -48,37 +50,33 @@ impl Default for LogReader {
 }
 
 impl LogReader {
-    /// Returns the events that the provider shows for these blocks, in order. Some may be missing.
-    pub(super) fn read(
+    /// Returns the logs that the provider shows for the last of these blocks, and for as many
+    /// before it as one query allows. They are in order, but some may be missing.
+    pub(super) fn read_newest(
         &mut self,
         rpc: &Rpc,
         contract: Address,
         blocks: RangeInclusive<u64>,
     ) -> Result<Vec<Event>> {
-        let (start, end) = blocks.into_inner();
-        let bar = progress::bar("reading events", end.saturating_sub(start));
-        let mut events = Vec::new();
+        let (oldest, last) = blocks.into_inner();
+        let started = Instant::now();
 
-        let mut first = start;
-        while first <= end {
-            let span = self.next_span.min(end - first + 1);
-            // Show no bar if a single query is enough.
-            if first + span <= end {
-                bar.set_position(first - start);
+        loop {
+            let span = self.next_span.min(last - oldest + 1);
+            match ask(rpc, contract, last + 1 - span, span) {
+                Ok(Answer::Known(mut logs)) => {
+                    self.note_reply(span, logs.len());
+                    logs.sort_by_key(|log| (log.block_number, log.log_index));
+                    return Ok(logs.into_iter().map(Event::from).collect());
+                }
+                Ok(Answer::NotYet(_)) => self.note_failure(span),
+                // A short outage should not end a long read.
+                Err(Error::Unreachable(_)) if started.elapsed() < rpc.patience() => {
+                    sleep(OUTAGE_PAUSE)
+                }
+                Err(error) => return Err(error),
             }
-
-            let Answer::Known(mut logs) = ask(rpc, contract, first, span)? else {
-                self.note_failure(span);
-                continue;
-            };
-            self.note_reply(span, logs.len());
-
-            logs.sort_by_key(|log| (log.block_number, log.log_index));
-            events.extend(logs.into_iter().map(Event::from));
-            first += span;
         }
-
-        Ok(events)
     }
 
     fn note_failure(&mut self, span: u64) {
