@@ -243,14 +243,18 @@ fn recipient_cannot_use_up_the_gas_of_the_relayer() {
     }
 }
 
-/// Amsterdam (EIP-8037) makes a new account or storage slot cost more than the mixer's
-/// `PAYMENT_GAS`.
+/// Amsterdam (EIP-8037) makes a new account or storage slot several times as expensive.
 #[test]
 fn note_can_be_withdrawn_after_the_next_hard_fork() {
     let writes_a_log: &[u8] = &[0x5f, 0x5f, 0xa0];
     let fills_a_slot: &[u8] = &[0x34, 0x5f, 0x55];
+    let loops_forever: &[u8] = &[0x5b, 0x5f, 0x56];
     let [contract, new_account, new_relayer] = [0x97, 0x98, 0x99].map(Address::repeat_byte);
-    for (code, is_paid) in [(writes_a_log, true), (fills_a_slot, false)] {
+    for (code, is_paid) in [
+        (writes_a_log, true),
+        (fills_a_slot, true),
+        (loops_forever, false),
+    ] {
         let mut scene = scene();
         scene.chain.set_hard_fork(SpecId::AMSTERDAM);
         scene.chain.put_code(contract, Bytes::from_static(code));

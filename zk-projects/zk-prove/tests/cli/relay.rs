@@ -10,10 +10,10 @@ use alloy_sol_types::SolCall;
 use clap::{Args, FromArgMatches};
 use serde_json::{Value, json};
 use smart_contracts::abi::Mixer::{depositCall, withdrawCall};
-use test_support::{Anvil, Process, RpcProxy, free_ports, stderr, stdout, until};
+use test_support::{Anvil, Fault, Process, RpcProxy, free_ports, stderr, stdout, until};
 use web::{ListenArgs, Request, Url};
 
-use crate::shell::run_on_node;
+use crate::shell::{Shell, run_on_node};
 
 const RECIPIENT: &str = "0x00000000000000000000000000000000000000b0";
 const ETHER: u128 = 10_u128.pow(18);
@@ -374,4 +374,22 @@ fn restarted_relayer_finishes_a_stuck_call_that_pays_for_itself() {
         (world.anvil.nonce(&world.rex) == 1).then_some(())
     });
     assert_eq!(world.anvil.balance(RECIPIENT), ETHER / 10 * 9);
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn quote_follows_the_gas_rules_of_the_chain() {
+    let anvil = Anvil::start(&[]);
+    let repriced = RpcProxy::start(&anvil.url());
+    repriced.inject(|request| {
+        (request["method"] == "eth_estimateGas").then(|| Fault::Result(json!("0x100000")))
+    });
+
+    Shell::on_node(anvil.url()).run(&format!(
+        "zk-prove mixer deploy --account olga --broadcast
+        zk-prove mixer deposit --note note --account olga
+        zk-prove relay mixer-deployment --dir rex --account rex --rpc-url {} --listen 127.0.0.1:8004 &
+        zk-prove mixer withdraw --note note --to {RECIPIENT} --relayer http://127.0.0.1:8004",
+        repriced.url()
+    ));
 }

@@ -133,8 +133,7 @@ pub(super) fn estimate(
 }
 
 pub(super) fn workload_gas(node: &Node, workload: Workload) -> Result<u64> {
-    let params = json!([{"data": workload.probe()}, "latest"]);
-    node.rpc.number("eth_estimateGas", &params)
+    estimate_call(node, json!({"data": workload.probe()}), &json!("latest"))
 }
 
 /// Returns the gas that a transaction needs after the block `head`.
@@ -142,19 +141,13 @@ fn simulate(node: &Node, sender: Address, transaction: &Transaction, head: &Head
     node.rpc.require_contract(transaction.to, head.id())?;
 
     let call = call_object(sender, transaction);
-    let gas_at = |block: Value| match node.rpc.number("eth_estimateGas", &json!([call, block])) {
-        // Hardhat 2.29 tries three times the used gas, and then fails at the limit of EIP-7825.
-        Err(error) if error.refusal_contains(&["greater than the cap"]) => {
-            search_gas(node, call.clone(), &block)
-        }
+    let gas_at = |block: Value| match estimate_call(node, call.clone(), &block) {
         // Since Amsterdam, new state may cost more than that limit (EIP-8037), but some nodes
         // simulate with more only on request.
         Err(error) if error.refusal_contains(&["out of gas", "gas required"]) => {
             let mut call = call.clone();
             call["gas"] = json!(U64::from(head.gas_limit));
-            node.rpc
-                .number("eth_estimateGas", &json!([call, block]))
-                .or(Err(error))
+            estimate_call(node, call, &block).or(Err(error))
         }
         gas => gas,
     };
@@ -165,6 +158,16 @@ fn simulate(node: &Node, sender: Address, transaction: &Transaction, head: &Head
 
     match gas_at(json!(U64::from(head.number))) {
         Err(Error::Reverted { .. }) if may_stand_still => gas_at(json!("pending")),
+        gas => gas,
+    }
+}
+
+fn estimate_call(node: &Node, call: Value, block: &Value) -> Result<u64> {
+    match node.rpc.number("eth_estimateGas", &json!([call, block])) {
+        // Hardhat 2.29 tries three times the used gas, and then fails at the limit of EIP-7825.
+        Err(error) if error.refusal_contains(&["greater than the cap"]) => {
+            search_gas(node, call, block)
+        }
         gas => gas,
     }
 }
