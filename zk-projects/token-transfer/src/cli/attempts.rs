@@ -19,7 +19,7 @@ use alloy_sol_types::SolValue;
 use application::{Error, Profile, Report, Result, write_private};
 use ark_bn254::Fr;
 use proof::verify::Proof;
-use smart_contracts::abi::ShieldedToken::Transaction;
+use smart_contracts::abi::ShieldedToken::{Transaction, transactCall};
 use smart_contracts::words::{number, proof_argument, word};
 
 use super::pool::{ChainPosition, Transfers};
@@ -64,6 +64,13 @@ impl Attempt {
                 ciphertexts: call.ciphertexts.clone().map(Bytes::from),
             },
             leaves,
+        }
+    }
+
+    pub(super) fn into_call(self) -> transactCall {
+        transactCall {
+            proof: self.proof,
+            t: self.transaction,
         }
     }
 
@@ -153,6 +160,14 @@ impl Attempts {
         self.list
             .iter()
             .all(|attempt| attempt.state(transfers) == AttemptState::Invalid)
+    }
+
+    /// Returns whether an attempt took effect, or the contract would accept one now.
+    pub(super) fn any_is_live(&self, transfers: &Transfers) -> bool {
+        self.list
+            .iter()
+            .map(|attempt| attempt.state(transfers))
+            .any(|state| matches!(state, AttemptState::Included(_) | AttemptState::Valid))
     }
 
     /// Returns the value for [`TransferRequest::replaces`].

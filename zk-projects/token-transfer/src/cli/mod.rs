@@ -135,7 +135,8 @@ struct SendArgs {
     amount: Tokens,
     #[command(flatten)]
     route: RouteArgs,
-    /// Maximum relayer fee, which the wallet pays on top of the amount
+    /// Maximum total of the relayer's fees, which the wallet pays on top of the amount. A payment
+    /// that needs more than two notes first merges them, at one fee per extra note
     #[arg(long, value_name = "TOKENS", default_value = "0")]
     max_fee: Tokens,
 }

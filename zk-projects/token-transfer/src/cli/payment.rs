@@ -5,13 +5,15 @@ use application::{
     Error, ErrorKind, Profile, Report, Result, SMALL_ANONYMITY_SET, TimedProof, json, notice,
 };
 use ark_std::rand::rngs::OsRng;
-use relayer::{Included, RouteArgs};
-use smart_contracts::abi::ShieldedToken::{depositCall, transactCall};
+use relayer::{Included, Route, RouteArgs};
+use smart_contracts::abi::ShieldedToken::depositCall;
 
 use super::account::Account;
 use super::attempts::{Attempt, Attempts};
 use super::pool::{Transfers, position};
 use crate::{JoinSplit, PreparedTransfer, TransferRequest, WalletError};
+
+const NOTES_CHANGED: &str = "the wallet's notes have changed meanwhile: repeat the command";
 
 /// The recipient of a transfer.
 #[derive(Debug, Clone)]
@@ -33,6 +35,8 @@ pub(super) enum Source {
 pub(super) struct Payment {
     attempts: Attempts,
     transfers: Transfers,
+    /// Number of merges that this command has completed.
+    merges: usize,
     /// The proof, if this command has created one.
     pub(super) timed: Option<TimedProof>,
     /// The transaction, if this command has sent it.
@@ -83,7 +87,8 @@ impl Payment {
         })
     }
 
-    /// Pays `units` to a wallet or an account. The relayer's fee comes on top.
+    /// Pays `units` to a wallet or an account. The relayer's fees come on top, and their sum is at
+    /// most `max_fee`.
     pub(super) fn transfer(
         account: &mut Account<'_>,
         to: &Recipient,
@@ -118,13 +123,8 @@ impl Payment {
             let with_fee = request.amount_out.checked_add(request.fee);
             request.amount_out = with_fee.ok_or(WalletError::TooLarge)?;
 
-            let Attempt {
-                proof, transaction, ..
-            } = payment.attempt(account, request)?;
-            let call = transactCall {
-                proof,
-                t: transaction,
-            };
+            payment.merge_notes(account, &route, &request, max_fee)?;
+            let call = payment.attempt(account, request)?.into_call();
             route.submit(account.profile, &description, account.pool, &call)
         })
     }
@@ -140,6 +140,7 @@ impl Payment {
         let mut payment = Self {
             attempts,
             transfers,
+            merges: 0,
             timed: None,
             included: None,
         };
@@ -168,6 +169,73 @@ impl Payment {
             Err(error) => return Err(error),
         }
         Ok(payment)
+    }
+
+    /// Merges notes until two of them cover `request`.
+    ///
+    /// Merges need no record, because their tokens stay in the wallet. A repeated command selects
+    /// the same notes as an interrupted merge, so only one of the two pays a fee.
+    fn merge_notes(
+        &mut self,
+        account: &mut Account<'_>,
+        route: &Route,
+        request: &TransferRequest,
+        max_fee: u128,
+    ) -> Result<()> {
+        let planned = self.remaining_merges(account, request)?.len();
+        if planned == 0 {
+            return Ok(());
+        }
+
+        check_total_fee(account, planned + 1, request.fee, max_fee)?;
+        let prover = account.profile.load_prover::<JoinSplit>()?;
+
+        while let Some(merge) = self.remaining_merges(account, request)?.first() {
+            // A further merge could exceed `max_fee`.
+            if self.merges == planned {
+                return Err(Error::new(NOTES_CHANGED));
+            }
+
+            let step = self.merges + 1;
+            notice(format_args!("Merging notes: step {step} of {planned}."));
+            let prepared = account.wallet.prepare(merge, &mut OsRng)?;
+            let proof = prover.prove(&prepared.public, &prepared.private)?.proof;
+            let call = Attempt::new(&prepared, &proof, &self.transfers).into_call();
+            let sent = route.submit_repeatable(
+                account.profile,
+                "the merge of two notes",
+                account.pool,
+                &call,
+            );
+
+            // An error does not matter if the merge of an interrupted command came first.
+            self.transfers = account.follow()?;
+            if !self.transfers.spend_any(prepared.event.nullifiers) {
+                sent?;
+            }
+            self.merges = step;
+        }
+        Ok(())
+    }
+
+    /// Returns the merges that `request` needs now. There are none while the notes of an earlier
+    /// attempt can pay, because the next attempt must spend the same notes.
+    fn remaining_merges(
+        &self,
+        Account { wallet, .. }: &Account<'_>,
+        request: &TransferRequest,
+    ) -> Result<Vec<TransferRequest>> {
+        let next_attempt = TransferRequest {
+            replaces: self.attempts.last_nullifiers(),
+            ..request.clone()
+        };
+        if self.attempts.any_is_live(&self.transfers)
+            || wallet.prepare(&next_attempt, &mut OsRng).is_ok()
+        {
+            return Ok(Vec::new());
+        }
+
+        Ok(wallet.merges(request, &mut OsRng)?)
     }
 
     /// Returns the call to send, after saving it. Creates a proof unless an earlier one fits.
@@ -201,16 +269,24 @@ impl Payment {
         let prepared = account.wallet.prepare(&request, &mut OsRng);
         if prepared.is_ok()
             || self.attempts.is_empty()
-            || !self.attempts.have_failed(&self.transfers)
+            || self.attempts.any_is_live(&self.transfers)
         {
             return Ok(prepared?);
+        }
+        if !self.attempts.have_failed(&self.transfers) {
+            return Err(Error::new(
+                "the earlier attempt needs transfers that a reorganisation has dropped, and can still take effect if they return: do not pay in another way, and repeat the command when the pool has new transfers",
+            ));
         }
 
         self.wait_for_final_failure(account)?;
         self.attempts.clear();
         self.transfers = account.follow()?;
         request.replaces = None;
-        Ok(account.wallet.prepare(&request, &mut OsRng)?)
+        match account.wallet.prepare(&request, &mut OsRng) {
+            Err(WalletError::Scattered { .. }) => Err(Error::new(NOTES_CHANGED)),
+            prepared => Ok(prepared?),
+        }
     }
 
     fn wait_for_final_failure(&self, Account { profile, pool, .. }: &Account<'_>) -> Result<()> {
@@ -237,7 +313,10 @@ impl Payment {
             None => "An earlier attempt at this payment took effect, so it was not paid again. To pay a second time, run the command once more.".to_owned(),
         };
         let gas = self.included.as_ref().and_then(|included| included.gas);
-        let json = json!({ "what": summary, "gas": gas, "already_done": self.included.is_none() });
+        let json = json!({
+            "what": summary, "gas": gas, "merges": self.merges,
+            "already_done": self.included.is_none(),
+        });
         let report = match &self.timed {
             Some(timed) => Report::proved(&text, json, timed),
             None => Report::from_parts(text, &json),
@@ -261,6 +340,25 @@ fn empty_request(account: &Account<'_>) -> TransferRequest {
         token: account.token.address.into_array(),
         ..TransferRequest::default()
     }
+}
+
+/// Checks the sum of the relayer's fees for a payment that takes several transfers, and prints it.
+fn check_total_fee(account: &Account<'_>, transfers: usize, fee: u128, limit: u128) -> Result<()> {
+    let units = fee.saturating_mul(transfers as u128);
+    let total = account.token.decimals.show(units);
+    let allowed = account.token.decimals.show(limit);
+    if units > limit {
+        return Err(Error::new(format_args!(
+            "merging notes and paying takes {transfers} transfers with a total fee of {total} tokens, but the limit is {allowed} tokens: choose another relayer, or raise --max-fee"
+        )));
+    }
+
+    if units > 0 {
+        notice(format_args!(
+            "The total fee for {transfers} transfers is {total} tokens."
+        ));
+    }
+    Ok(())
 }
 
 /// Warns if the public parts of a withdrawal point to a deposit. That is no reason to refuse it:

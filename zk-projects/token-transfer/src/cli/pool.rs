@@ -130,6 +130,12 @@ impl Transfers {
         })
     }
 
+    /// Returns whether a transfer has used one of the nullifiers.
+    pub(super) fn spend_any(&self, nullifiers: [Fr; 2]) -> bool {
+        let mut spent = self.events.iter().flat_map(|event| event.nullifiers);
+        spent.any(|nullifier| nullifiers.contains(&nullifier))
+    }
+
     pub(super) fn root(&self) -> Fr {
         self.roots[self.roots.len() - 1]
     }

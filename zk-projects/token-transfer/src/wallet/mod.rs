@@ -21,7 +21,7 @@
 //!
 //! The directory holds no keys, but values and blindings of notes: an attacker who reads it learns
 //! the history, recognises when these notes are spent, and cannot spend anything. A transfer spends
-//! at most two notes; smaller notes must first be merged by transfers to the wallet's own address.
+//! at most two notes; [`Wallet::merges`] plans the transfers that a larger payment needs first.
 //!
 //! # How it works
 //!
@@ -127,9 +127,10 @@ pub enum WalletError {
         /// The wallet's balance.
         balance: u128,
     },
-    /// The balance is large enough, but the two largest notes together are not.
+    /// The balance is large enough, but the two largest notes together are not. See
+    /// [`Wallet::merges`].
     #[error(
-        "a transfer can spend only two notes, and the two largest are not enough: first merge them, by sending exactly their sum to yourself"
+        "a transfer can spend only two notes, and the two largest are not enough: merge them first"
     )]
     Scattered {
         /// Amount that the transfer needs.
@@ -137,6 +138,11 @@ pub enum WalletError {
         /// Sum of the two largest notes.
         largest: u128,
     },
+    /// The balance is large enough for the transfer, but not for the fees of its merges.
+    #[error(
+        "the balance does not cover the fees for merging its notes: send less, or choose a relayer with a lower fee"
+    )]
+    MergesTooExpensive,
     /// The sum of the amounts does not fit in 128 bits.
     #[error("the sum of the amounts does not fit in 128 bits")]
     TooLarge,

@@ -117,6 +117,51 @@ impl<E: Engine> Wallet<E> {
         self.assemble(request, private, ciphertexts)
     }
 
+    /// Returns the fewest transfers to the wallet's own address after which two notes cover
+    /// `request`. Each one merges the two largest notes, pays the fee of `request`, and must be
+    /// scanned before the next one is prepared. The list is empty unless [`Self::prepare`] fails
+    /// with [`WalletError::Scattered`].
+    ///
+    /// # Errors
+    ///
+    /// [`WalletError::MergesTooExpensive`], or as [`Self::notes`].
+    pub fn merges<R: RngCore + CryptoRng>(
+        &self,
+        request: &TransferRequest,
+        random: &mut R,
+    ) -> Result<Vec<TransferRequest>, WalletError> {
+        let Err(WalletError::Scattered {
+            needed,
+            mut largest,
+        }) = self.prepare(request, random)
+        else {
+            return Ok(Vec::new());
+        };
+
+        let mut values = Vec::from_iter(self.notes()?.iter().map(|own| own.note.value));
+        values.sort_unstable();
+        let others = values.into_iter().rev().skip(2);
+
+        let mut merges = Vec::new();
+        // A note that is not worth its fee adds nothing.
+        for next in others.take_while(|value| *value > request.fee) {
+            let merged = largest - request.fee;
+            merges.push(TransferRequest {
+                pay: Some((self.keys.address(), merged)),
+                amount_in: 0,
+                amount_out: request.fee,
+                recipient: [0; 20],
+                ..request.clone()
+            });
+
+            largest = merged.checked_add(next).ok_or(WalletError::TooLarge)?;
+            if largest >= needed {
+                return Ok(merges);
+            }
+        }
+        Err(WalletError::MergesTooExpensive)
+    }
+
     /// Returns the notes that a transfer may spend: all unspent ones, or only those of the transfer
     /// that it replaces.
     fn spendable(&self, request: &TransferRequest) -> Result<Vec<OwnNote>, WalletError> {

@@ -286,6 +286,46 @@ fn wallet_withdraws_only_whole_notes_from_a_full_pool() {
 }
 
 #[test]
+fn merges_are_as_few_as_possible_and_pay_their_fees() {
+    let random = &mut StdRng::seed_from_u64(2);
+    // Each transfer costs 2, so the notes of 1 and 2 are not worth spending.
+    for (amount, expected) in [
+        (14, Some(0)),
+        (15, Some(1)),
+        (19, Some(1)),
+        (20, Some(2)),
+        (23, Some(3)),
+        (24, None),
+    ] {
+        let mut ann = wallet(1);
+        let mut ben = wallet(2);
+        for amount_in in [5, 1, 7, 9, 2, 7, 3] {
+            execute(&mut ann, &mut ben, &deposit(amount_in), random);
+        }
+
+        let withdrawal = TransferRequest {
+            amount_out: amount + 2,
+            recipient: [3; 20],
+            relayer: [4; 20],
+            fee: 2,
+            ..empty_request()
+        };
+        let merges = ann.merges(&withdrawal, random);
+        let Some(count) = expected else {
+            assert!(matches!(merges, Err(WalletError::MergesTooExpensive)));
+            continue;
+        };
+
+        for merge in merges.unwrap() {
+            let prepared = execute(&mut ann, &mut ben, &merge, random);
+            assert_eq!(prepared.call.recipient, [0; 20]);
+        }
+        execute(&mut ann, &mut ben, &withdrawal, random);
+        assert_eq!(ann.balance().unwrap(), 34 - amount - 2 * (count + 1));
+    }
+}
+
+#[test]
 fn a_transfer_spends_at_most_two_notes() {
     let random = &mut StdRng::seed_from_u64(2);
     let mut ann = wallet(1);

@@ -168,6 +168,52 @@ fn relayed_payment_that_is_repeated_after_a_reorganisation_is_paid_once() {
 
 #[test]
 #[ignore = "needs anvil"]
+fn payment_that_is_killed_at_each_merge_is_paid_once() {
+    let (anvil, proxy, shell) = start();
+    shell.run(&format!(
+        "{DEPLOY}; for note in 1 2 3 4; do {MINT} 10; done"
+    ));
+    let send = format!("{} --pay-gas-myself 35", send_to_ben(&shell));
+
+    // Each run gets one transaction further: two merges, and the payment.
+    for _ in 0..3 {
+        shell.kill_while_sending(&proxy, Fault::HoldReply, &send);
+    }
+    anvil.reorg(3);
+
+    let printed = shell.run(&send);
+    assert!(printed.contains(NOT_AGAIN), "{printed}");
+    assert_eq!(
+        [balance(&shell, "ann"), balance(&shell, "ben")],
+        ["5", "35"]
+    );
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn relayed_merge_counts_towards_the_fee_and_can_be_redone() {
+    let anvil = Anvil::start(&["--slots-in-an-epoch", "1"]);
+    let shell = Shell::on_node(anvil.url());
+    shell.run(&format!(
+        "{DEPLOY}; for note in 1 2 3; do {MINT} 10; done
+        zk-prove relay token-deployment --dir rex --account rex --token-fee 1 --budget 1 --listen 127.0.0.1:8004 &
+        send='zk-prove token send --wallet ann --to {ACCOUNT}'
+        relayed=\"$send --relayer http://127.0.0.1:8004\"
+        refused 'total fee of 2 tokens' $relayed --max-fee 1.9 25
+        refused 'fees for merging' $relayed --max-fee 2 29
+        $relayed --max-fee 2 25 --json | grep '\"merges\": *1'
+        zk-prove token balance --wallet ann | grep 'Balance: 3 '
+
+        # The merge and the payment vanish, and the relayer does not send them again.
+        kill -9 $!; wait $! || true
+        cast rpc anvil_reorg 2 []; cast rpc evm_setIntervalMining 1
+        $send --account ann --pay-gas-myself 25"
+    ));
+    assert_eq!(balance(&shell, "ann"), "5");
+}
+
+#[test]
+#[ignore = "needs anvil"]
 fn wallet_survives_a_reorganisation_that_moves_its_note() {
     let (anvil, _proxy, shell) = start();
     let other = "zk-prove token mint --dir cy --account cy --wallet cy.seed";

@@ -171,6 +171,22 @@ impl Profile {
         Ok(())
     }
 
+    /// Runs a preparatory step, after which the command can still be repeated. A later error then
+    /// does not say that the command took effect.
+    ///
+    /// # Errors
+    ///
+    /// If `step` fails.
+    pub fn repeatable<T>(&mut self, step: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let has_sent = self.has_sent;
+        let took_effect = self.took_effect;
+        let value = step(self)?;
+
+        self.has_sent = has_sent;
+        self.took_effect = took_effect;
+        Ok(value)
+    }
+
     /// Returns whether a transaction that must not happen twice may have left this program. Even a
     /// failed one can succeed after a reorganisation.
     #[must_use]

@@ -205,6 +205,25 @@ impl Route {
         };
         profile.submit(&what, to, U256::ZERO, call)?.try_into()
     }
+
+    /// Like [`Self::submit`], for a preparatory call, after which the command can still be
+    /// repeated.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::submit`].
+    pub fn submit_repeatable(
+        &self,
+        profile: &mut Profile,
+        what: &str,
+        contract: Contract,
+        call: &impl SolCall,
+    ) -> Result<Included> {
+        match self.url {
+            Some(_) => profile.repeatable(|profile| self.submit(profile, what, contract, call)),
+            None => profile.call(contract.address, call)?.try_into(),
+        }
+    }
 }
 
 /// A call on its way through a relayer.

@@ -175,13 +175,7 @@ impl Profile {
     ) -> Result<Deployment<B>> {
         if self.is_built_in() && !self.has_deployment(name) {
             let parameters = default(self)?;
-
-            // The command can still be repeated after this step.
-            let has_sent = self.has_sent;
-            let took_effect = self.took_effect;
-            self.deploy(name, &parameters, &DeployArgs::default())?;
-            self.has_sent = has_sent;
-            self.took_effect = took_effect;
+            self.repeatable(|profile| profile.deploy(name, &parameters, &DeployArgs::default()))?;
         }
 
         self.deployment(name)
