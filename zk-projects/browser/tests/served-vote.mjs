@@ -114,8 +114,14 @@ export async function voteOnNode(newPage) {
   }
 
   await register(ben, links.Ben);
+  await sees(olga, "Invited: 4. Registered: 2.");
+
+  // Olga cancels the confirmation, so Cy can still register.
+  olga.once("dialog", (dialog) => dialog.dismiss());
+  await click(olga, "Open the vote");
   await register(cy, links.Cy);
   await sees(olga, "Invited: 4. Registered: 3.");
+  olga.once("dialog", (dialog) => dialog.accept());
   await click(olga, "Open the vote");
   await sees(eve, "You cannot vote here");
   assert.match(await postRegistration(eve, links.Dan, "7"), /has ended/);

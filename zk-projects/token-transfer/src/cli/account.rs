@@ -20,10 +20,10 @@ use crate::{Keys, Pool, Wallet};
 
 const SEED_PREFIX: &str = "keyproof-wallet-1-";
 
-/// The action for a seed file that does not exist.
+/// The action for a seed file, or a pool on the built-in chain, that does not exist.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum IfMissing {
-    /// Create the file with a random seed.
+    /// Create the file with a random seed, and deploy the pool.
     Create,
     Fail,
 }
@@ -44,7 +44,7 @@ impl<'p> Account<'p> {
         seed_file: &Path,
         if_missing: IfMissing,
     ) -> Result<Self> {
-        let (pool, token) = pool::open(profile)?;
+        let (pool, token) = pool::open(profile, if_missing)?;
         let first_chain_id = profile.latest()?.view(pool.address, &firstChainIdCall {})?;
         let chain_id = first_chain_id.saturating_to();
         let contract = pool.address.into_array();
@@ -112,7 +112,13 @@ pub(super) struct Seed(Zeroizing<[u8; 32]>);
 impl Seed {
     /// Reads a seed file of mode 0600.
     fn read(path: &Path, if_missing: IfMissing) -> Result<Self> {
-        if if_missing == IfMissing::Create && !path.exists() {
+        if !path.try_exists().map_err(Error::file(path))? {
+            if if_missing == IfMissing::Fail {
+                return Err(Error::file(path)(
+                    "the wallet does not exist: check --wallet, or create one with `token address`",
+                ));
+            }
+
             let seed = Keys::random_seed(&mut OsRng);
             application::write_secret(path, &encode_checksummed(SEED_PREFIX, &*seed))?;
         }

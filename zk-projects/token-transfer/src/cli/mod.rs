@@ -67,7 +67,7 @@ enum Command {
     Scan(WalletFile),
     /// Show the wallet's shielded address. The wallet is created if it does not exist
     Address(WalletFile),
-    /// Show the wallet's balance and history. The wallet is created if it does not exist
+    /// Show the wallet's balance and history
     Balance(WalletFile),
 }
 
@@ -201,7 +201,7 @@ impl Application for App {
             Command::Address(file) => file.run(IfMissing::Create, |account| {
                 Ok(Report::value("address", account.wallet.keys().address()))
             }),
-            Command::Balance(file) => file.run(IfMissing::Create, |account| {
+            Command::Balance(file) => file.run(IfMissing::Fail, |account| {
                 relayer::settle(account.profile, account.pool)?;
                 account.balance()
             }),

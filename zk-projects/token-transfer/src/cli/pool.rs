@@ -12,6 +12,7 @@ use smart_contracts::abi::ShieldedToken::{NotesCreated, Spent, TokensMoved};
 use smart_contracts::contracts::{DEMO_TOKEN, SHIELDED_TOKEN};
 use smart_contracts::words::number;
 
+use super::account::IfMissing;
 use super::erc20::Token;
 use crate::statement::TREE;
 use crate::{Event, JoinSplit, Note};
@@ -53,9 +54,12 @@ impl fmt::Display for Parameters {
     }
 }
 
-/// Returns the profile's pool and its token. On the built-in chain, the first call deploys them.
-pub(super) fn open(profile: &mut Profile) -> Result<(Contract, Token)> {
-    let deployment = profile.deployment_or(NAME, |_| Ok(Parameters { token: None }))?;
+/// Returns the profile's pool and its token.
+pub(super) fn open(profile: &mut Profile, if_missing: IfMissing) -> Result<(Contract, Token)> {
+    let deployment = match if_missing {
+        IfMissing::Create => profile.deployment_or(NAME, |_| Ok(Parameters { token: None }))?,
+        IfMissing::Fail => profile.deployment(NAME)?,
+    };
     let token = match deployment.parameters.token {
         Some(address) => Token::read(&profile.latest()?, address)?,
         None => Token::demo(deployment.contract(DEMO).address),

@@ -8,7 +8,7 @@ use relayer::{Doubt, Kind, Offer, require_proof, require_root};
 use smart_contracts::abi::ShieldedToken::{NotesCreated, transactCall};
 use smart_contracts::words::{number, word};
 
-use super::{Tokens, pool};
+use super::{IfMissing, Tokens, pool};
 use crate::statement::{ExtData, JoinSplit, Public, TREE};
 
 /// Returns a relayer's offer for the profile's pool.
@@ -17,7 +17,7 @@ use crate::statement::{ExtData, JoinSplit, Public, TREE};
 ///
 /// If the profile has no pool, its key is damaged, or the fee has too many digits.
 pub fn offer(profile: &mut Profile, fee: &Tokens) -> Result<Offer> {
-    let (contract, token) = pool::open(profile)?;
+    let (contract, token) = pool::open(profile, IfMissing::Create)?;
     let chain_id = profile.reader().network().0;
     let verifier = profile.reader().verifier::<JoinSplit>()?;
     let empty_root = word(Tree::new(TREE).root());

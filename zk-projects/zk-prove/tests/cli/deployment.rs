@@ -206,13 +206,14 @@ fn variables_of_foundry_do_not_affect_the_built_in_chain() {
     let place = deployed();
     let at = place.path();
     let names = "ETH_RPC_URL CHAIN ETH_KEYSTORE ETH_KEYSTORE_ACCOUNT ETH_PASSWORD ETH_FROM ETH_GAS_PRICE ETH_TIMEOUT";
-    for command in [
-        "mixer deposit --note note",
-        "demo password",
-        "mixer deploy --help",
+    for (command, expected) in [
+        ("mixer deposit --note note", "ETH_RPC_URL is ignored"),
+        ("demo password", ""),
+        ("mixer deploy --help", ""),
     ] {
         let variables = names.split(' ').map(|name| (name, "hunter2"));
-        assert!(!assert_output(command_in(at, command).envs(variables), 0, "").contains("hunter2"));
+        let printed = assert_output(command_in(at, command).envs(variables), 0, expected);
+        assert!(!printed.contains("hunter2"));
     }
     for (options, code, expected) in [
         ("--rpc-url http://127.0.0.1:1/hunter2", 1, "built-in chain"),

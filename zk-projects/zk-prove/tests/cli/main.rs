@@ -262,6 +262,11 @@ fn tokens_are_minted_sent_and_withdrawn() {
     assert_eq!(balance("bob")["balance"], "200");
     let rescanned = json(&done(at, "token scan --wallet bob --json"));
     assert_eq!(rescanned["balance"], "200");
+
+    // A mistyped name must not look like an empty wallet.
+    assert!(ends_with(1, at, "token balance --wallet bbo").contains("check --wallet"));
+    assert!(!at.join("bbo").exists());
+    assert!(ends_with(1, at, "token balance --wallet bob --dir other").contains("--dir"));
 }
 
 #[test]

@@ -232,13 +232,13 @@ fn links_are_not_followed_and_wallets_are_private() {
     for name in ["chain.json", "chain.json.new"] {
         symlink("../thesis", directory.join(name)).unwrap();
     }
-    let balance = "token balance --wallet ann";
-    assert!(ends_with(1, at, balance).contains("links are not followed"));
+    let address = "token address --wallet ann";
+    assert!(ends_with(1, at, address).contains("links are not followed"));
     fs::remove_file(directory.join("chain.json")).unwrap();
     fs::set_permissions(&directory, fs::Permissions::from_mode(0o777)).unwrap();
-    assert!(ends_with(1, at, balance).contains("a directory of your own"));
+    assert!(ends_with(1, at, address).contains("a directory of your own"));
     fs::set_permissions(&directory, fs::Permissions::from_mode(0o755)).unwrap();
-    done(at, balance);
+    done(at, address);
     assert_eq!(fs::read(at.join("thesis")).unwrap(), b"years of work");
     for name in ["chain.json", "deployments/token.json"] {
         assert_eq!(mode(&directory.join(name)), 0o600);

@@ -40,6 +40,9 @@ impl ProfileReader {
             opened: Arc::new(File::open(directory).map_err(Error::file(directory))?),
             connection: Connection::open(arguments)?,
         };
+        if reader.is_built_in() {
+            arguments.node.warn_if_ignored(directory);
+        }
         if !arguments.is_anonymous {
             reader.connection.chain().settle()?;
         }

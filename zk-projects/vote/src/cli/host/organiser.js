@@ -29,6 +29,14 @@ async function invite() {
   element("invite").reset();
 }
 
+async function openVote() {
+  const invited = element("invitations").children.length;
+  const registered = state.voters.length;
+  const question = `Invited: ${invited}. Registered: ${registered}. Anyone who has not registered will be unable to vote, and you cannot undo this. Open the vote?`;
+
+  if (confirm(question)) await command("open", state.revision);
+}
+
 function drawCode(svg, rows) {
   const size = rows.length + 2 * QUIET_ZONE;
   svg.setAttribute("viewBox", `${-QUIET_ZONE} ${-QUIET_ZONE} ${size} ${size}`);
@@ -97,5 +105,5 @@ addEventListener("afterprint", () => unfold(false));
 element("print").onclick = () => print();
 element("login").onsubmit = handler(() => command("login", null, element("password").value.trim()));
 element("invite").onsubmit = handler(invite);
-element("open").onsubmit = handler(() => command("open", state.revision));
+element("open").onsubmit = handler(openVote);
 follow(render);

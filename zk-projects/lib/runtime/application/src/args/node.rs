@@ -2,6 +2,7 @@
 
 use std::num::{NonZeroU32, NonZeroU64};
 use std::path::Path;
+use std::sync::Once;
 use std::time::Duration;
 
 use chain::{Chain, Finality, Network, Node, NodeOptions, Snapshot};
@@ -10,7 +11,7 @@ use http_client::Url;
 
 use super::setting::{Setting, parse};
 use super::{DEFAULT_DIRECTORY, ProfileArgs};
-use crate::{Amount, Error, Result};
+use crate::{Amount, Error, Result, notice};
 
 const HEADING: &str = "Ethereum node";
 
@@ -71,6 +72,21 @@ impl NodeArgs {
     pub fn is_explicit(&self) -> bool {
         let mut settings = self.rpc_url.iter().chain(&self.chain);
         settings.any(Setting::is_explicit)
+    }
+
+    /// Warns once if a variable asks for a node, although `directory` has the built-in chain.
+    pub(crate) fn warn_if_ignored(&self, directory: &Path) {
+        static WARNING: Once = Once::new();
+
+        let mut settings = self.rpc_url.iter().chain(&self.chain);
+        if let Some(Setting { source, .. }) = settings.find(|setting| setting.is_set()) {
+            let directory = directory.display();
+            WARNING.call_once(|| {
+                notice(format_args!(
+                    "WARNING: {directory} uses the built-in chain, so {source} is ignored. To use a node, pass --rpc-url and another --dir."
+                ));
+            });
+        }
     }
 }
 
