@@ -374,7 +374,12 @@ impl<'a> Patterns<'a> {
             findings.extend(challenges::chosen(self.flow, clock));
         }
 
-        findings.extend(self.comparisons.ignored());
+        let mut ignored = self.comparisons.ignored();
+        let results = ignored.iter().map(|finding| finding.wires[0]).collect();
+        let spare = lints::windows::spare(self.flow, &options.names, &results);
+        ignored.retain(|finding| !spare.contains(&finding.wires[0]));
+        findings.extend(ignored);
+
         let reported: BTreeSet<u32> = found
             .iter()
             .filter(|finding| {

@@ -10,6 +10,7 @@ pub(crate) mod flow;
 pub(crate) mod hashes;
 pub(crate) mod keys;
 pub(crate) mod packing;
+pub(crate) mod windows;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 

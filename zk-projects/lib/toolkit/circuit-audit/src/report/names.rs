@@ -1,7 +1,7 @@
 //! Names of signals from circom's `.sym` file. Each line is `label,wire,template,name`; the wire of
 //! a removed signal is -1.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proof::files::r1cs::Labels;
 
@@ -75,6 +75,32 @@ pub(crate) fn component(name: &str) -> String {
 pub(crate) fn array(name: &str) -> (&str, &str) {
     let (component, signal) = name.rsplit_once('.').unwrap_or(("", name));
     (component, signal.split('[').next().unwrap_or(signal))
+}
+
+/// Returns the arrays that contain one of `wires`, each in the order of its indexes. The names of
+/// an array's wires differ only in their last index, as in `main.equal[3].out` and
+/// `main.equal[4].out`.
+pub(crate) fn arrays_with(names: &BTreeMap<u32, String>, wires: &BTreeSet<u32>) -> Vec<Vec<u32>> {
+    let element = |wire: &u32| {
+        let (prefix, rest) = names.get(wire)?.rsplit_once('[')?;
+        let (index, suffix) = rest.split_once(']')?;
+        Some(((prefix, suffix), index.parse::<usize>().ok()?))
+    };
+
+    let wanted = wires.iter().filter_map(element);
+    let mut arrays: BTreeMap<_, _> = wanted.map(|(array, _)| (array, BTreeMap::new())).collect();
+    for wire in names.keys() {
+        if let Some((array, index)) = element(wire)
+            && let Some(elements) = arrays.get_mut(&array)
+        {
+            elements.insert(index, *wire);
+        }
+    }
+
+    arrays
+        .into_values()
+        .map(|elements| elements.into_values().collect())
+        .collect()
 }
 
 /// Returns a name with empty brackets: `main.adders[].out[]` for `main.adders[3].out[0]`.

@@ -11,6 +11,7 @@ mod reports;
 mod search;
 mod uniqueness;
 mod whole;
+mod windows;
 
 use ark_ff::{Field, One, PrimeField, Zero};
 use ark_std::rand::{Rng, SeedableRng};
