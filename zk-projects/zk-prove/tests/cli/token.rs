@@ -1,7 +1,7 @@
 //! Tests of the shielded token on an Ethereum node.
 
 use smart_contracts::contracts::HOSTILE_TOKEN;
-use test_support::{Anvil, Fault, RpcProxy};
+use test_support::{Anvil, Fault, RpcProxy, until};
 
 use crate::shell::{Shell, run_on_node};
 use crate::{ACCOUNT, json};
@@ -179,6 +179,9 @@ fn payment_that_is_killed_at_each_merge_is_paid_once() {
     for _ in 0..3 {
         shell.kill_while_sending(&proxy, Fault::HoldReply, &send);
     }
+    until("the payment is mined", || {
+        (balance(&shell, "ben") == "35").then_some(())
+    });
     anvil.reorg(3);
 
     let printed = shell.run(&send);
