@@ -67,7 +67,7 @@ enum Command {
     Scan(WalletFile),
     /// Show the wallet's shielded address. The wallet is created if it does not exist
     Address(WalletFile),
-    /// Show the wallet's balance and history. The wallet is created if it does not exist
+    /// Show the wallet's balance and history
     Balance(WalletFile),
 }
 
@@ -135,7 +135,8 @@ struct SendArgs {
     amount: Tokens,
     #[command(flatten)]
     route: RouteArgs,
-    /// Maximum relayer fee, which the wallet pays on top of the amount
+    /// Maximum total of the relayer's fees, which the wallet pays on top of the amount. A payment
+    /// that needs more than two notes first merges them, at one fee per extra note
     #[arg(long, value_name = "TOKENS", default_value = "0")]
     max_fee: Tokens,
 }
@@ -200,7 +201,7 @@ impl Application for App {
             Command::Address(file) => file.run(IfMissing::Create, |account| {
                 Ok(Report::value("address", account.wallet.keys().address()))
             }),
-            Command::Balance(file) => file.run(IfMissing::Create, |account| {
+            Command::Balance(file) => file.run(IfMissing::Fail, |account| {
                 relayer::settle(account.profile, account.pool)?;
                 account.balance()
             }),
