@@ -3,6 +3,7 @@ import { PRIME, SCALAR_BYTES, builtin, findSections, openFile, readFile, toBigIn
 import { readSignals, toInteger } from "./input.js";
 import { ProvingKey } from "./key.js";
 import { Lender, thisThread, workers } from "./pool.js";
+import { delegate } from "./snarkjs.js";
 
 const WITNESS_HEADER = 1;
 const WITNESS_VALUES = 2;
@@ -62,9 +63,21 @@ export async function calculateWitness(input, wasm, target) {
   }
 }
 
-export async function exportVerificationKey(zkey) {
-  const key = await ProvingKey.open(zkey, workers);
-  return key.verificationKey();
+export async function exportWitness(witness) {
+  const wires = await readWires(witness);
+  const wire = (_, index) => toBigInt(wires.subarray(index * SCALAR_BYTES, (index + 1) * SCALAR_BYTES));
+  return Array.from({ length: wires.length / SCALAR_BYTES }, wire);
+}
+
+export async function exportVerificationKey(zkey, logger) {
+  try {
+    const key = await ProvingKey.open(zkey, workers);
+    return await key.verificationKey();
+  } catch (error) {
+    // In snarkjs, this function also serves PLONK and FFLONK.
+    if (!error.message.includes("not for Groth16")) throw error;
+    return delegate("zKey", "exportVerificationKey", zkey, logger);
+  }
 }
 
 export async function verify(verificationKey, publicSignals, proof) {

@@ -45,6 +45,9 @@ export interface ProverOptions {
   singleThread?: boolean;
 }
 
+/** A function that runs in snarkjs. It rejects unless the project has installed `snarkjs-original`. */
+export type Delegated = (...values: any[]) => Promise<any>;
+
 export namespace groth16 {
   /**
    * Computes the witness with circom's program, creates a proof, and verifies it.
@@ -83,12 +86,42 @@ export namespace groth16 {
 export namespace wtns {
   /** Computes a witness, and writes it to a path in Node.js, or to the `data` of `{ type: "mem" }`. */
   function calculate(input: CircuitSignals, wasm: ZKArtifact, witness: string | MemoryFile | { type: "file"; fileName: string }): Promise<void>;
+
+  /** Returns the values of a `.wtns` file. */
+  function exportJson(witness: ZKArtifact): Promise<bigint[]>;
+
+  const check: Delegated, debug: Delegated;
 }
 
 export namespace zKey {
   /** Returns the parsed `verification_key.json` of a proving key. */
   function exportVerificationKey(zkey: ZKArtifact, logger?: Logger | null): Promise<any>;
+
+  const newZKey: Delegated, contribute: Delegated, beacon: Delegated, verifyFromR1cs: Delegated, verifyFromInit: Delegated;
+  const exportSolidityVerifier: Delegated, exportJson: Delegated;
+  const exportBellman: Delegated, bellmanContribute: Delegated, importBellman: Delegated;
 }
 
-declare const all: { groth16: typeof groth16; wtns: typeof wtns; zKey: typeof zKey };
+export namespace curves {
+  /** Returns the curve of snarkjs. Without `snarkjs-original`, the result has only `terminate()`, which does nothing. */
+  function getCurveFromName(name: string, options?: ProverOptions): Promise<any>;
+
+  const getCurveFromQ: Delegated, getCurveFromR: Delegated;
+}
+
+export const powersOfTau: Record<string, Delegated>;
+export const r1cs: Record<string, Delegated>;
+export const plonk: Record<string, Delegated>;
+export const fflonk: Record<string, Delegated>;
+
+declare const all: {
+  groth16: typeof groth16;
+  wtns: typeof wtns;
+  curves: typeof curves;
+  zKey: typeof zKey;
+  powersOfTau: typeof powersOfTau;
+  r1cs: typeof r1cs;
+  plonk: typeof plonk;
+  fflonk: typeof fflonk;
+};
 export default all;

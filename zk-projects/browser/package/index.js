@@ -1,8 +1,22 @@
-// The functions of snarkjs that this package replaces. index.d.ts describes them.
-import { calculateWitness, exportSolidityCallData, exportVerificationKey, fullProve, prove, verify } from "./groth16.js";
+// The API of snarkjs: our functions, and the names of those that are delegated. index.d.ts describes them.
+import { calculateWitness, exportSolidityCallData, exportVerificationKey, exportWitness, fullProve, prove, verify } from "./groth16.js";
+import { getCurveFromName, namespace } from "./snarkjs.js";
 
-export const groth16 = { fullProve, prove, verify, exportSolidityCallData };
-export const wtns = { calculate: calculateWitness };
-export const zKey = { exportVerificationKey };
+const PROOF_SYSTEM = ["setup", "fullProve", "prove", "verify", "exportSolidityCallData"];
+const CEREMONY = ["contribute", "beacon", "exportJson"];
 
-export default { groth16, wtns, zKey };
+export const groth16 = namespace("groth16", { fullProve, prove, verify, exportSolidityCallData });
+export const wtns = namespace("wtns", { calculate: calculateWitness, exportJson: exportWitness }, ["check", "debug"]);
+export const curves = namespace("curves", { getCurveFromName }, ["getCurveFromQ", "getCurveFromR"]);
+export const zKey = namespace("zKey", { exportVerificationKey }, [
+  ...CEREMONY, "newZKey", "verifyFromR1cs", "verifyFromInit", "exportSolidityVerifier", "exportBellman", "bellmanContribute", "importBellman",
+]);
+
+export const powersOfTau = namespace("powersOfTau", {}, [
+  ...CEREMONY, "newAccumulator", "preparePhase2", "verify", "convert", "truncate", "exportChallenge", "challengeContribute", "importResponse",
+]);
+export const r1cs = namespace("r1cs", {}, ["info", "print", "exportJson"]);
+export const plonk = namespace("plonk", {}, PROOF_SYSTEM);
+export const fflonk = namespace("fflonk", {}, [...PROOF_SYSTEM, "exportSolidityVerifier"]);
+
+export default { groth16, wtns, curves, zKey, powersOfTau, r1cs, plonk, fflonk };

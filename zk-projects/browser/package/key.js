@@ -67,7 +67,7 @@ export class ProvingKey {
       this.#sums(A, wires),
     ]);
 
-    const finish = (bInG1) => this.pool.run("json", ["finish", this.summary, publicWires, a, bInG1, b, concat([l, h])]);
+    const finish = (bInG1) => this.pool.run("json", ["finish", this.summary, publicWires, a, bInG1, b, concat([l, h])]).catch(explainRejection);
     return (await finish(new Uint8Array())) ?? finish(await this.#sums(B_G1, wires));
   }
 
@@ -94,4 +94,10 @@ export class ProvingKey {
     }
     return concat(await Promise.all(sums));
   }
+}
+
+/** Blames the key for an invalid B: no witness can combine points of the subgroup to a point outside it. */
+function explainRejection(error) {
+  if (!error.message.includes("point B of the proof")) throw error;
+  throw unusable("zkey", "a point in G2 is outside the subgroup, so the key is damaged or malicious. Get it from a source that you trust");
 }

@@ -61,7 +61,7 @@ class Thread {
   #startInBrowser() {
     const worker =
       typeof workerScript === "string"
-        ? new WebWorker(URL.createObjectURL(new Blob([workerScript], { type: "text/javascript" })))
+        ? new WebWorker(URL.createObjectURL(new Blob([workerScript], { type: "text/javascript" })), { name: "keyproof-prover" })
         : new WebWorker(workerScript, { type: "module" });
     worker.onmessage = ({ data }) => this.#receive(data);
     worker.onerror = (event) => this.#fail(event.message ?? "check that the page's Content Security Policy allows `worker-src blob:`");

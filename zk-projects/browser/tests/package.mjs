@@ -1,14 +1,15 @@
 // Uses the result of `npm pack` as another project would, and compares it with snarkjs.
 // `cargo test -p zk-prove --test cli packed -- --ignored` runs this file.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { cpSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import * as snarkjs from "snarkjs";
 import * as vite from "vite";
+import { findSections, openFile } from "../package/files.js";
 import { installPackage, launch, place, run, serveFiles } from "./support.mjs";
 
 const PRIME = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;
@@ -20,7 +21,8 @@ const node = (...words) => execFileSync(process.execPath, words, { encoding: "ut
 installPackage();
 process.chdir(place);
 cpSync(source("proof/tests/golden/ranges"), "public", { recursive: true });
-const { groth16, wtns, zKey } = createRequire(join(place, "main.cjs"))("keyproof-prover");
+const prover = createRequire(join(place, "main.cjs"))("keyproof-prover");
+const { groth16, wtns, zKey } = prover;
 
 const wasm = "public/circuit.wasm";
 const zkey = "public/final.zkey";
@@ -71,6 +73,7 @@ test("exports and witnesses equal those of snarkjs", async () => {
   const { proof, publicSignals } = ofSnarkjs;
   assert.equal(await groth16.exportSolidityCallData(proof, publicSignals), await snarkjs.groth16.exportSolidityCallData(proof, publicSignals));
   assert.deepEqual(await zKey.exportVerificationKey(zkey), verificationKey);
+  assert.deepEqual(await wtns.exportJson("public/witness.wtns"), await snarkjs.wtns.exportJson("public/witness.wtns"));
 
   for (const tag of [7, -7n, "-7", "0xfF", "007", true, [[7]], PRIME + 7n]) {
     assert.deepEqual(await witnessOf(wtns, { ...input, tag }, wasm), await witnessOf(snarkjs.wtns, { ...input, tag }, wasm));
@@ -148,12 +151,71 @@ test("each mistake has a message, and the next call works", async () => {
     [() => groth16.fullProve(input, wasm, "missing.zkey"), /cannot read .* missing\.zkey/],
     [() => groth16.fullProve(input, wasm, "public/fresh.zkey"), /no contribution/],
     [() => groth16.prove(zkey, flipped("public/witness.wtns", 32)), /does not satisfy/],
+    [() => zKey.newZKey(), /zKey.newZKey needs snarkjs.*npm install/],
     [() => groth16.verify(verificationKey, proof, publicSignals), /order of the arguments/],
     [() => groth16.verify({ ...verificationKey, vk_delta_2: verificationKey.vk_gamma_2 }, publicSignals, proof), /no contribution/],
   ]) {
     await assert.rejects(call, message);
     await assertAccepted(await groth16.fullProve(input, wasm, zkey));
   }
+});
+
+test("a point outside the subgroup is blamed on the key", async () => {
+  // The cofactor of G2 is huge, so a point that is not multiplied by it is outside the subgroup.
+  const { G2, F2 } = await snarkjs.curves.getCurveFromName("bn128");
+  const x = F2.one;
+  const y = F2.sqrt(F2.add(x, G2.b));
+
+  const B_G2 = 7;
+  const key = readFileSync(zkey);
+  const section = await findSections(await openFile(key), "zkey");
+  key.set([...x, ...y], section(B_G2).start);
+
+  await assert.rejects(groth16.fullProve(input, wasm, key), /\.zkey .* outside the subgroup/);
+});
+
+test("the package has the API of snarkjs, and our licenses", () => {
+  for (const [group, functions] of Object.entries(snarkjs)) {
+    assert.deepEqual(Object.keys(prover[group]).sort(), Object.keys(functions).sort());
+  }
+  for (const name of ["LICENSE-MIT", "LICENSE-APACHE"]) {
+    assert.deepEqual(readFileSync(`node_modules/keyproof-prover/${name}`), readFileSync(source(`../${name}`)));
+  }
+});
+
+/** Runs a module in a new process, and returns the package's debug log. */
+function traceCalls(program) {
+  const options = { input: program, env: { NODE_DEBUG: "keyproof" }, encoding: "utf8", timeout: 600_000 };
+  const { status, stderr } = spawnSync(process.execPath, ["--input-type=module"], options);
+  assert.equal(status, 0, stderr);
+  return stderr;
+}
+
+test("a program terminates the curve, and proves again", () => {
+  traceCalls(`
+    import { curves, groth16 } from "keyproof-prover";
+    await groth16.prove("${zkey}", "public/witness.wtns");
+    await globalThis.curve_bn128.terminate();
+    await (await curves.getCurveFromName("bn128")).terminate();
+    await groth16.prove("${zkey}", "public/witness.wtns");`);
+});
+
+test("snarkjs creates the keys, and the package proves", (context) => {
+  symlinkSync(source("node_modules/snarkjs"), "node_modules/snarkjs-original");
+  context.after(() => rmSync("node_modules/snarkjs-original"));
+  ["ptn bn128 6 0.ptau", "ptc 0.ptau 1.ptau", "pt2 1.ptau 2.ptau"].forEach((command) => run(command));
+
+  const log = traceCalls(`
+    import { curves, groth16, plonk, wtns, zKey } from "keyproof-prover";
+    await wtns.calculate(${JSON.stringify(input)}, "${wasm}", "new.wtns");
+    await zKey.newZKey("public/circuit.r1cs", "2.ptau", "0.zkey");
+    await zKey.contribute("0.zkey", "1.zkey", "name", "entropy");
+    await groth16.prove("1.zkey", "new.wtns");
+
+    await plonk.setup("public/circuit.r1cs", "2.ptau", "plonk.zkey");
+    await zKey.exportVerificationKey("plonk.zkey");
+    await (await curves.getCurveFromName("bn128")).terminate();`);
+  assert.match(log, /zKey.newZKey: delegated to snarkjs.*groth16.prove: keyproof-prover/s);
 });
 
 test("a TypeScript program compiles, proves, and exits by itself", async () => {

@@ -34,6 +34,7 @@ pub(crate) static PROVER: BrowserProver = BrowserProver {
         "key.js",
         "pages.js",
         "pool.js",
+        "snarkjs.js",
         "worker.js"
     ],
 };
