@@ -127,6 +127,9 @@ pub(crate) enum Command {
     /// Compute or check a witness
     #[command(subcommand, after_help = snarkjs::EXAMPLES)]
     Wtns(snarkjs::Wtns),
+    /// Describe constraints, or export them as JSON
+    #[command(subcommand, after_help = snarkjs::R1CS_EXAMPLES)]
+    R1cs(snarkjs::R1cs),
     /// Trusted setup, phase 1: powers of tau, for all circuits
     #[command(subcommand, name = "powersoftau", alias = "ptau", after_help = ceremony::EXAMPLES)]
     Ptau(ceremony::Ptau),

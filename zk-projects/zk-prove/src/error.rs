@@ -31,6 +31,10 @@ pub(crate) enum CliError {
         build = crate::external::build_command(.0)
     )]
     NotBuilt(&'static str),
+    #[error(
+        "`{0}` needs snarkjs: run `npm install -g snarkjs`, and check that `snarkjs` in PATH is that program"
+    )]
+    NeedsSnarkjs(&'static str),
     #[error("cannot measure {system}: {problem}")]
     Compare { system: String, problem: String },
     #[error("{} exists and is not overwritten: remove it, or choose another name", .0.display())]

@@ -1,5 +1,5 @@
 //! The proof systems that are separate programs, so that `zk-prove` does not depend on their
-//! libraries.
+//! libraries, and snarkjs for the commands that `zk-prove` lacks.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -9,6 +9,9 @@ use std::process::Command;
 use clap::Args;
 
 use crate::error::CliError;
+
+/// Set for snarkjs, to end the recursion if `snarkjs` is a link to this program or a wrapper of it.
+const DELEGATED_VARIABLE: &str = "ZK_PROVE_DELEGATED";
 
 /// The arguments for a separate program, which parses them itself.
 #[derive(Debug, Args)]
@@ -43,4 +46,19 @@ pub(crate) fn run(command: &'static str, forwarded: &Forwarded, json: bool) -> C
         }
         Err(error) => error,
     }
+}
+
+/// Replaces this process with snarkjs. Returns only if that fails.
+pub(crate) fn run_snarkjs(command: &'static str, arguments: &[OsString]) -> CliError {
+    let is_recursive = std::env::var_os(DELEGATED_VARIABLE).is_some();
+    let Some(program) = application::find_program("snarkjs").filter(|_| !is_recursive) else {
+        return CliError::NeedsSnarkjs(command);
+    };
+
+    application::notice(format_args!("passing `{command}` to {}", program.display()));
+    let error = Command::new(&program)
+        .args(arguments)
+        .env(DELEGATED_VARIABLE, "1")
+        .exec();
+    CliError::io("start", &program)(error)
 }

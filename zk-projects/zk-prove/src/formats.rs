@@ -3,11 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use ark_bn254::Fr;
 use circom::{Calculator, Inputs, Limits, read_inputs};
 use command_line::files::{Access, replace};
+use proof::digest::Digest;
 use proof::files::zkey::KeyFile;
 use proof::files::{json, r1cs, wtns, zkey};
 use proof::key::{ProvingKey, VerifyingKey};
@@ -24,12 +27,15 @@ use crate::progress::print_log;
 
 /// Length of the beginning of a file from which its kind is guessed.
 const DETECTION_BYTES: usize = 4096;
+/// Number of hexadecimal digits of the digest in the name of a backup.
+const BACKUP_DIGITS: usize = 16;
 
 /// The kinds of files that users can confuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Source,
     Constraints,
+    ConstraintsJson,
     WitnessProgram,
     Witness,
     Powers,
@@ -59,6 +65,7 @@ impl Kind {
             _ if text.contains("\"noir_version\"") || text.contains("\"abi\"") => Self::Noir,
             _ if text.contains("\"pi_a\"") => Self::Proof,
             _ if text.contains("\"vk_") || text.contains("\"IC\"") => Self::VerifyingKey,
+            _ if text.contains("\"nConstraints\"") => Self::ConstraintsJson,
             _ if text.starts_with('{') => Self::Input,
             _ if text.contains("pragma circom") || text.contains("template ") => Self::Source,
             _ => return None,
@@ -69,6 +76,7 @@ impl Kind {
         match self {
             Self::Source => "Circom source code",
             Self::Constraints => "constraints (.r1cs)",
+            Self::ConstraintsJson => "constraints in JSON",
             Self::WitnessProgram => "a witness generator (.wasm)",
             Self::Witness => "a witness (.wtns)",
             Self::Powers => "powers of tau (.ptau)",
@@ -105,7 +113,8 @@ impl Kind {
 }
 
 /// A file that a command will write. It replaces an earlier result, but no file of another kind, so
-/// swapped arguments cannot destroy a key or an input.
+/// swapped arguments cannot destroy a key or an input. A ceremony file with contributions is kept
+/// as a backup, because they cannot be reproduced.
 pub(crate) struct Target {
     path: PathBuf,
     kind: Kind,
@@ -143,6 +152,14 @@ impl Target {
     }
 
     pub(crate) fn write(&self, bytes: &[u8]) -> Result<(), CliError> {
+        self.write_with(|out| out.write_all(bytes))
+    }
+
+    /// Like [`Self::write`], with the content that `fill` writes.
+    pub(crate) fn write_with(
+        &self,
+        fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> Result<(), CliError> {
         let path = &self.path;
         let access = match self.kind {
             Kind::Witness => Access::Owner,
@@ -150,11 +167,38 @@ impl Target {
         };
 
         let written = if self.is_device_or_pipe() {
-            std::fs::write(path, bytes)
+            File::create(path).and_then(|mut out| fill(&mut out))
         } else {
-            replace(path, access, |out| out.write_all(bytes))
+            self.back_up_contributions()?;
+            replace(path, access, fill)
         };
         written.map_err(CliError::io("write", path))
+    }
+
+    /// Renames an existing ceremony file to `NAME.DIGEST.bak`, unless it is known to have no
+    /// contributions. With the digest in its name, a backup replaces only an identical one.
+    fn back_up_contributions(&self) -> Result<(), CliError> {
+        let path = &self.path;
+        if !matches!(self.kind, Kind::Powers | Kind::ProvingKey) || !path.is_file() {
+            return Ok(());
+        }
+
+        let old = paths::map(path)?;
+        let is_reproducible = old.is_empty()
+            || Ptau::parse(&old).is_ok_and(|powers| powers.contributions().is_empty())
+            || KeyFile::parse(&old).is_ok_and(|key| key.contributions() == 0);
+        if is_reproducible {
+            return Ok(());
+        }
+
+        let digest = Digest::of(&old).to_string();
+        let backup = path.with_added_extension(format!("{digest:.BACKUP_DIGITS$}.bak"));
+        fs::rename(path, &backup).map_err(CliError::io("back up", path))?;
+        application::notice(format_args!(
+            "the previous file is kept as {}",
+            backup.display()
+        ));
+        Ok(())
     }
 }
 

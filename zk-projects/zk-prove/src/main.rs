@@ -3,10 +3,11 @@
 //!
 //! # What it guarantees
 //!
-//! A proof is verified before it is written, with a validated key. Keys and ceremony files are
-//! never overwritten, and a file appears atomically once it is complete. Files with secrets are
-//! created with mode 0600, and are rejected if other users can read them. The commands `groth16`,
-//! `wtns`, `audit` and `--wtns` do not check the permissions of the files that they read.
+//! A proof is verified before it is written, with a validated key. A key directory is never
+//! overwritten, a replaced ceremony file with contributions is kept as a backup, and a file appears
+//! atomically once it is complete. Files with secrets are created with mode 0600, and are rejected
+//! if other users can read them. The commands `groth16`, `wtns`, `audit` and `--wtns` do not check
+//! the permissions of the files that they read.
 //!
 //! # Limits
 //!
@@ -20,7 +21,7 @@
 //!   output: text or JSON    paths: files                              error: errors with their remedies
 //!   applications: the list of applications, which run on the crate `application`     demo: all of them
 //!   formats: the files of circom and snarkjs                          source: a circuit in any language
-//!   external: proof systems that are separate programs                 compare: the costs of all proof systems
+//!   external: snarkjs, and the other proof systems                    compare: the costs of all proof systems
 //! ```
 
 mod applications;
@@ -63,7 +64,13 @@ fn main() -> ExitCode {
         return ExitCode::from(MISUSE);
     }
 
-    match commands::run(args::parse()) {
+    let arguments = Vec::from_iter(std::env::args_os().skip(1));
+    let outcome = match args::snarkjs::delegated_command(&arguments) {
+        Some(command) => Err(external::run_snarkjs(command, &arguments)),
+        None => commands::run(args::parse()),
+    };
+
+    match outcome {
         Ok(CommandStatus::Done) => ExitCode::SUCCESS,
         Ok(CommandStatus::Rejected) => ExitCode::FAILURE,
         Ok(CommandStatus::Undecided) => ExitCode::from(UNDECIDED),

@@ -18,6 +18,10 @@ pub(crate) const EXPORT_EXAMPLES: &str = "Examples:
   zk-prove zkey export solidityverifier my.zkey verifier.sol
   zk-prove zkey export soliditycalldata public.json proof.json";
 
+pub(crate) const R1CS_EXAMPLES: &str = "Examples:
+  zk-prove r1cs info my.r1cs
+  zk-prove r1cs export json my.r1cs my.json";
+
 /// Each command, and its other names. As in snarkjs, the case of all names is ignored.
 const NAMES: &[(&str, &[&str])] = &[
     ("powersoftau new", &["ptn"]),
@@ -34,35 +38,65 @@ const NAMES: &[(&str, &[&str])] = &[
     ("wtns calculate", &["wc", "groth16 witness"]),
     ("wtns check", &["wchk"]),
     ("groth16 setup", &["g16s", "zkn", "zkey new"]),
-    ("groth16 prove", &["g16p"]),
-    ("groth16 fullprove", &["g16f"]),
+    ("groth16 prove", &["g16p", "zpw"]),
+    ("groth16 fullprove", &["g16f", "g16i"]),
     ("groth16 verify", &["g16v"]),
-    ("inspect", &["r1cs info", "ri"]),
+    ("r1cs info", &["ri", "info"]),
+    ("r1cs export json", &["rej"]),
 ];
+
+/// The commands that are left to snarkjs, and their other names.
+const DELEGATED: &[(&str, &[&str])] = &[
+    ("powersoftau export challenge", &["ptec"]),
+    ("powersoftau challenge contribute", &["ptcc"]),
+    ("powersoftau import response", &["ptir"]),
+    ("powersoftau convert", &["ptcv"]),
+    ("powersoftau truncate", &["ptt"]),
+    ("powersoftau export json", &["ptej"]),
+    ("r1cs print", &["rp", "print"]),
+    ("wtns debug", &["wd"]),
+    ("wtns export json", &["wej"]),
+    ("zkey export bellman", &["zkeb"]),
+    ("zkey bellman contribute", &["zkbc"]),
+    ("zkey import bellman", &["zkib"]),
+    ("zkey verify init", &["zkvi"]),
+    ("zkey export json", &["zkej"]),
+    ("plonk", &["pks", "pkp", "pkf", "pkv"]),
+    ("fflonk", &["ffs", "ffp", "fff", "ffv"]),
+    ("file info", &["fi"]),
+];
+
+/// Returns the name of the command in `arguments`, if only snarkjs implements it.
+pub(crate) fn delegated_command(arguments: &[OsString]) -> Option<&'static str> {
+    find_command(DELEGATED, arguments).map(|(command, _)| command)
+}
 
 /// Rewrites the spellings of snarkjs that clap cannot express. `arguments` follow the program's
 /// name. Those of other commands are returned unchanged.
 pub(crate) fn normalize(arguments: Vec<OsString>) -> Vec<OsString> {
+    let Some((command, rest)) = find_command(NAMES, &arguments) else {
+        return arguments;
+    };
+
+    let words = command.split(' ').map(OsString::from);
+    words
+        .chain(rest.iter().filter_map(normalize_option))
+        .collect()
+}
+
+/// Returns the command of `table` that `arguments` name, and the remaining arguments.
+fn find_command(
+    table: &[(&'static str, &[&str])],
+    arguments: &[OsString],
+) -> Option<(&'static str, Vec<OsString>)> {
     let is_option = |argument: &&OsString| argument.as_encoded_bytes().starts_with(b"-");
     let (options, named) = arguments.split_at(arguments.iter().take_while(is_option).count());
 
-    for (command, aliases) in NAMES {
-        for name in aliases.iter().chain([command]) {
-            let Some(rest) = strip_name(named, name) else {
-                continue;
-            };
-
-            let mut words = Vec::from_iter(command.split(' ').map(OsString::from));
-            words.extend(options.iter().chain(rest).filter_map(normalize_option));
-
-            // Without a file, `inspect` lists the built-in statements, but `r1cs info` must not.
-            if *command == "inspect" && name != command && rest.iter().all(|it| is_option(&it)) {
-                words.push("circuit.r1cs".into());
-            }
-            return words;
-        }
-    }
-    arguments
+    table.iter().find_map(|(command, aliases)| {
+        let mut names = aliases.iter().chain([command]);
+        let rest = names.find_map(|name| strip_name(named, name))?;
+        Some((*command, [options, rest].concat()))
+    })
 }
 
 /// Returns the arguments after the words of `name`, if they begin with these words.
@@ -170,6 +204,41 @@ pub(crate) enum Wtns {
         /// Witness
         #[arg(default_value = "witness.wtns")]
         wtns: PathBuf,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum R1cs {
+    /// Print the numbers of constraints, wires and inputs
+    Info {
+        /// Constraints of the circuit
+        #[arg(default_value = "circuit.r1cs")]
+        r1cs: PathBuf,
+        /// The same file, as early versions of snarkjs took it
+        #[arg(
+            short = 'r',
+            short_alias = 'c',
+            long = "r1cs",
+            hide = true,
+            conflicts_with = "r1cs"
+        )]
+        legacy: Option<PathBuf>,
+    },
+    /// Convert constraints to another format
+    #[command(subcommand)]
+    Export(R1csExport),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum R1csExport {
+    /// Write the constraints as JSON
+    Json {
+        /// Constraints of the circuit
+        #[arg(default_value = "circuit.r1cs")]
+        r1cs: PathBuf,
+        /// File to write
+        #[arg(default_value = "circuit.json")]
+        out: PathBuf,
     },
 }
 

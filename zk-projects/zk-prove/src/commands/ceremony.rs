@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use ark_std::rand::rngs::OsRng;
 use proof::files::zkey;
-use proof::key::ProvingKey;
 use proof::setup::{self, circuit, contribute};
 use ptau::ceremony::format_hash;
 use ptau::{Powers, powers};
@@ -16,7 +15,7 @@ use super::CommandStatus;
 use super::inspect::Contributor;
 use crate::args::ceremony::{BeaconValue, ContributorArgs, Curve, Prepare, Ptau, Zkey};
 use crate::error::CliError;
-use crate::formats::{parse_powers, read_key, read_r1cs};
+use crate::formats::{Kind, Target, parse_powers, read_key, read_r1cs};
 use crate::output::Output;
 use crate::paths;
 use crate::progress::Bar;
@@ -110,10 +109,6 @@ fn read_powers(path: &Path) -> Result<Powers, CliError> {
     file.powers().map_err(CliError::file(path))
 }
 
-fn write_powers(path: &Path, powers: &Powers) -> Result<(), CliError> {
-    paths::write_new(path, |out| ptau::write(powers, out))
-}
-
 fn beacon_value(beacon: &BeaconValue) -> Result<Vec<u8>, CliError> {
     match alloy_primitives::hex::decode(&beacon.value) {
         Ok(value) if !value.is_empty() => Ok(value),
@@ -140,7 +135,9 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
             out,
         } => {
             let out = out.unwrap_or_else(|| format!("powersOfTau{power}_0000.ptau").into());
-            write_powers(&out, &powers::new(power)?)?;
+            let target = Target::new(&out, Kind::Powers)?;
+            let powers = powers::new(power)?;
+            target.write_with(|writer| ptau::write(&powers, writer))?;
             Report::new(&out, "created; now let several people contribute", 0)
         }
         Ptau::Contribute {
@@ -148,28 +145,28 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
             out,
             contributor,
         } => {
-            paths::refuse_existing(&out)?;
+            let target = Target::new(&out, Kind::Powers)?;
             let mut powers = read_powers(&from)?;
             let name = name_of(&contributor);
             let hash = powers::contribute(&mut powers, name, &mut OsRng, &bar)?;
-            write_powers(&out, &powers)?;
+            target.write_with(|writer| ptau::write(&powers, writer))?;
             Report::contributed(&out, powers.contributions.len(), &hash)
         }
         Ptau::Beacon { from, out, beacon } => {
-            paths::refuse_existing(&out)?;
+            let target = Target::new(&out, Kind::Powers)?;
             let value = beacon_value(&beacon)?;
             let mut powers = read_powers(&from)?;
 
             let name = beacon.name.as_deref();
             let hash = powers::beacon(&mut powers, name, &value, beacon.iterations_log2, &bar)?;
-            write_powers(&out, &powers)?;
+            target.write_with(|writer| ptau::write(&powers, writer))?;
             Report::contributed(&out, powers.contributions.len(), &hash)
         }
         Ptau::Prepare(Prepare::Phase2 { from, out }) => {
-            paths::refuse_existing(&out)?;
+            let target = Target::new(&out, Kind::Powers)?;
             let bytes = paths::map(&from)?;
             let file = parse_powers(&from, &bytes)?;
-            paths::write_new(&out, |writer| {
+            target.write_with(|writer| {
                 powers::prepare(&file, writer, &bar).map_err(io::Error::other)
             })?;
             Report::new(&out, "prepared for phase 2", file.contributions().len())
@@ -187,10 +184,6 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
     report.print(output)
 }
 
-fn write_key(path: &Path, key: &ProvingKey) -> Result<(), CliError> {
-    paths::write_new(path, |out| zkey::write(key, out))
-}
-
 /// Creates the key with which phase 2 begins.
 pub(super) fn initial_key(
     r1cs: &Path,
@@ -198,7 +191,7 @@ pub(super) fn initial_key(
     out: &Path,
     output: Output,
 ) -> Result<CommandStatus, CliError> {
-    paths::refuse_existing(out)?;
+    let target = Target::new(out, Kind::ProvingKey)?;
     let circuit = read_r1cs(r1cs)?;
     let bytes = paths::map(ptau)?;
     let powers = parse_powers(ptau, &bytes)?;
@@ -207,7 +200,7 @@ pub(super) fn initial_key(
 
     let spinner = Bar::spinner("computing the key");
     let key = circuit::initial_zkey(&circuit, &powers)?;
-    write_key(out, &key)?;
+    target.write_with(|writer| zkey::write(&key, writer))?;
     drop(spinner);
 
     let report = Report {
@@ -230,20 +223,20 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliEr
             out,
             contributor,
         } => {
-            paths::refuse_existing(&out)?;
+            let target = Target::new(&out, Kind::ProvingKey)?;
             let mut key = read_key(&from)?;
             let hash = contribute::contribute(&mut key, name_of(&contributor), &mut OsRng)?;
-            write_key(&out, &key)?;
+            target.write_with(|writer| zkey::write(&key, writer))?;
             Report::contributed(&out, key.ceremony.contributions.len(), &hash)
         }
         Zkey::Beacon { from, out, beacon } => {
-            paths::refuse_existing(&out)?;
+            let target = Target::new(&out, Kind::ProvingKey)?;
             let value = beacon_value(&beacon)?;
             let mut key = read_key(&from)?;
 
             let name = beacon.name.as_deref();
             let hash = contribute::beacon(&mut key, name, &value, beacon.iterations_log2, &bar)?;
-            write_key(&out, &key)?;
+            target.write_with(|writer| zkey::write(&key, writer))?;
             Report::contributed(&out, key.ceremony.contributions.len(), &hash)
         }
         Zkey::Verify { r1cs, ptau, zkey } => {

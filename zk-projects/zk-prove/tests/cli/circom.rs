@@ -1,5 +1,6 @@
 //! Tests of the commands for a user's own Circom circuit.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -94,7 +95,6 @@ fn key_of_snarkjs_needs_a_contribution_and_its_own_powers() {
         (2, "powersoftau new bls12381 5 0.ptau"),
         (1, "groth16 prove fresh.zkey witness.wtns"),
         (0, "powersoftau new bn128 5 0.ptau"),
-        (1, "powersoftau new bn128 5 0.ptau"),
         (0, "powersoftau contribute 0.ptau 1.ptau"),
         (0, "powersoftau prepare phase2 1.ptau other.ptau"),
         (1, "zkey verify circuit.r1cs other.ptau final.zkey"),
@@ -137,6 +137,9 @@ fn results_replace_only_files_of_their_own_kind() {
         "wtns calculate circuit.wasm input.json input.json",
         "groth16 prove final.zkey witness.wtns public.json proof.json",
         "zkey export solidityverifier final.zkey final.zkey",
+        "zkey contribute final.zkey circuit.r1cs",
+        "powersoftau new bn128 2 final.zkey",
+        "r1cs export json circuit.r1cs input.json",
     ] {
         assert!(ends_with(1, at, command).contains("not overwritten"));
     }
@@ -154,6 +157,73 @@ fn results_replace_only_files_of_their_own_kind() {
         "groth16 fullProve input.json circuit.wasm final.zkey /dev/fd/1 -v",
     );
     assert!(piped.contains("pi_a"), "{piped}");
+}
+
+#[test]
+fn repeated_setup_replaces_the_key_and_keeps_contributions() {
+    let place = circuit_files();
+    let at = place.path();
+    let build = || {
+        for command in [
+            "info -r circuit.r1cs",
+            "r1cs export json",
+            "powersoftau new bn128 5 0.ptau",
+            "powersoftau contribute 0.ptau 1.ptau",
+            "powersoftau prepare phase2 1.ptau 2.ptau",
+            "groth16 setup circuit.r1cs 2.ptau 0.zkey",
+            "zkey contribute 0.zkey 1.zkey",
+            "zkey export verificationkey 1.zkey verification_key.json",
+        ] {
+            done(at, command);
+        }
+        ["1.ptau", "2.ptau", "1.zkey"].map(|name| fs::read(at.join(name)).unwrap())
+    };
+
+    let replaced = BTreeSet::from_iter([build(), build()].concat());
+    done(at, "groth16 prove 1.zkey");
+    done(at, "groth16 verify");
+
+    build();
+    ends_with(1, at, "groth16 verify");
+    assert_eq!(backups(at), replaced);
+}
+
+#[test]
+fn key_is_kept_if_replaced_in_place_or_damaged() {
+    let place = circuit_files();
+    let at = place.path();
+    let key = fs::read(at.join("final.zkey")).unwrap();
+    let damaged = key[1..].to_vec();
+    fs::write(at.join("damaged.zkey"), &damaged).unwrap();
+
+    ends_with(1, at, "zkey contribute damaged.zkey final.zkey");
+    done(at, "zkey contribute final.zkey final.zkey");
+    done(at, "zkey beacon final.zkey damaged.zkey 0102 10");
+    assert_eq!(backups(at), BTreeSet::from([key, damaged]));
+}
+
+/// Returns the content of each backup in a directory.
+fn backups(at: &Path) -> BTreeSet<Vec<u8>> {
+    let paths = fs::read_dir(at).unwrap().map(|file| file.unwrap().path());
+    paths
+        .filter(|path| path.extension() == Some("bak".as_ref()))
+        .map(|path| fs::read(path).unwrap())
+        .collect()
+}
+
+#[test]
+fn delegated_command_asks_for_the_real_snarkjs() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    let assert_asks = || {
+        let output = command_in(at, "rp").env("PATH", at).output().unwrap();
+        assert_eq!(output.status.code(), Some(1));
+        assert!(test_support::stderr(&output).contains("`r1cs print` needs snarkjs"));
+    };
+
+    assert_asks();
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_zk-prove"), at.join("snarkjs")).unwrap();
+    assert_asks();
 }
 
 #[test]

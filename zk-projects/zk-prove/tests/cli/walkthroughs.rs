@@ -41,6 +41,12 @@ fn snarkjs_agrees_with_each_step_of_its_replacement() {
         cmp expected.json verification_key.json
         snarkjs groth16 verify verification_key.json public.json proof.json
         [[ $(snarkjs generatecall) = "$(zk-prove generatecall)" ]]
+        snarkjs r1cs export json
+        tr -d ' \n' < circuit.json > expected.json
+        zk-prove r1cs export json
+        tr -d ' \n' < circuit.json | cmp - expected.json
+        zk-prove wtns export json witness.wtns witness.json
+        grep 51000 witness.json
         grep 'contract Groth16Verifier' verifier.sol"#;
     run_page("docs/snarkjs.md", more);
 }
