@@ -23,8 +23,9 @@
 //! [hash](super::contribute::contribution_hash). Names, and whether a contribution is called a
 //! beacon, are not part of any transcript.
 
-use ark_bn254::{G1Affine, G2Affine};
+use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
+use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
 use rand_chacha::rand_core::CryptoRngCore;
 
 use super::contribute::Transcript;
@@ -155,11 +156,13 @@ pub fn verify(
     // L and H change with delta, so they are compared by a pairing: e(L_i, delta) must equal
     // e(initial L_i, 1). A contributor could otherwise tamper with one wire's point, and learn
     // about that wire's value from whether proving succeeds.
-    for (part, points, initial_points) in [
-        ("L", &key.l_g1, &initial.l_g1),
-        ("H", &key.h_g1, &initial.h_g1),
+    let l_weights = weights(key.l_g1.len(), random);
+    let h_weights = quotient_weights(key.h_g1.len(), random);
+    for (part, points, initial_points, weights) in [
+        ("L", &key.l_g1, &initial.l_g1, l_weights),
+        ("H", &key.h_g1, &initial.h_g1, h_weights),
     ] {
-        if !is_divided_by_delta(points, initial_points, delta_g2, random) {
+        if !is_divided_by_delta(points, initial_points, delta_g2, &weights) {
             return Err(InvalidKey::NotOverDelta(part));
         }
     }
@@ -265,18 +268,28 @@ fn first_difference(key: &ProvingKey, initial: &ProvingKey) -> Option<&'static s
     .find_map(|(part, same)| (!same).then_some(part))
 }
 
-/// Returns whether `points[i] * delta == initial_points[i]` for all i. Checks a random linear
-/// combination instead of each point.
+/// Returns the evaluations of a random polynomial of degree at most n - 2, where n is
+/// `domain_size`.
+///
+/// The prover's quotient has this degree, so no proof uses another combination of the points H.
+/// Bellman's format omits the term of degree n - 1, so arbitrary weights would reject a valid key
+/// from `snarkjs zkey import bellman`.
+fn quotient_weights(domain_size: usize, random: &mut dyn CryptoRngCore) -> Vec<Fr> {
+    // The prover's coset would only scale each coefficient, which is random anyway.
+    let domain = Radix2EvaluationDomain::<Fr>::new(domain_size);
+    let domain = domain.expect("the initial key has a domain of this size");
+    domain.fft(&weights(domain_size - 1, random))
+}
+
+/// Returns whether `points * delta == initial_points` holds for a linear combination. The weights
+/// must be unpredictable: with known weights, errors in two points could be chosen to cancel.
 fn is_divided_by_delta(
     points: &[G1Affine],
     initial_points: &[G1Affine],
     delta_g2: G2Affine,
-    random: &mut dyn CryptoRngCore,
+    weights: &[Fr],
 ) -> bool {
-    // The weights must be unpredictable: with known weights, errors in two points could be chosen
-    // to cancel.
-    let weights = weights(points.len(), random);
-    let sum = |points| msm(points, &weights).into_affine();
+    let sum = |points| msm(points, weights).into_affine();
     let divided = sum(points);
     let undivided = sum(initial_points);
 

@@ -1,7 +1,9 @@
 //! Ceremonies of keys: valid keys are accepted, and every change of a key is detected.
 
 use ark_bn254::{Fr, G1Affine};
+use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::Field;
+use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
 use proof::files::zkey;
 use proof::key::{Ceremony, Contribution, ProvingKey};
 use proof::r1cs::R1cs;
@@ -169,6 +171,24 @@ fn key_is_refused_if_any_listed_point_changes() {
     for index in 0..multiplier.key.coefficients.len() {
         let result = multiplier.changed(|key| key.coefficients[index].value += Fr::ONE);
         assert_eq!(result, Err(Differs("a coefficient")), "{index}");
+    }
+}
+
+#[test]
+fn h_may_differ_only_in_the_degree_that_no_quotient_has() {
+    let multiplier = Multiplier::new();
+    let size = multiplier.key.h_g1.len();
+    let domain = Radix2EvaluationDomain::<Fr>::new(size).unwrap();
+
+    for degree in 0..size {
+        // This error shifts a proof by a multiple of the quotient's coefficient of that degree.
+        let result = multiplier.changed(|key| {
+            for (index, point) in key.h_g1.iter_mut().enumerate() {
+                let error = G1Affine::generator() * domain.element(index * (size - degree));
+                *point = (error + *point).into_affine();
+            }
+        });
+        assert_eq!(result.is_ok(), degree == size - 1, "{degree}");
     }
 }
 

@@ -45,8 +45,9 @@ fn snarkjs_agrees_with_each_step_of_its_replacement() {
         tr -d ' \n' < circuit.json > expected.json
         zk-prove r1cs export json
         tr -d ' \n' < circuit.json | cmp - expected.json
-        zk-prove wtns export json witness.wtns witness.json
-        grep 51000 witness.json
+        zk-prove zkey export bellman 1.zkey parameters
+        zk-prove zkey import bellman 1.zkey parameters imported.zkey
+        zk-prove zkey verify circuit.r1cs final.ptau imported.zkey
         grep 'contract Groth16Verifier' verifier.sol"#;
     run_page("docs/snarkjs.md", more);
 }
