@@ -8,7 +8,9 @@ use crate::walkthroughs::build_store;
 const HANDOVER: &str = "
     export ZK_PROVE_NODE=127.0.0.1:6421 token='--token-file kvs-dev/node-1/TOKEN'
     stored=$(cast logs --from-block 0 'Stored(bytes32,uint64,bool,bytes)' | awk '/transactionHash/ { print $2 }')
-    replay() { cast call --account ann $(cast tx $stored to) --data $(cast tx $stored input); }
+    # Hardhat rejects the request of `cast call`, which has both `input` and `data`.
+    call=$(printf '{\"to\":\"%s\",\"data\":\"%s\"}' $(cast tx $stored to) $(cast tx $stored input))
+    replay() { cast rpc eth_call $call latest; }
     refused $(cast sig 'NotNewer()') replay
     kvs-node run --id 4 --data-dir node-4 --addr 127.0.0.1:6424 --peer-addr 127.0.0.1:6434 --cluster dev --join 127.0.0.1:6431 $token &
     until kvs-admin cluster promote 4 --addr 127.0.0.1:6431 $token; do kill -0 $!; sleep 0.1; done
