@@ -1,27 +1,25 @@
 //! The Merkle tree of a group's members. Members use the tree to prepare proofs for their
 //! messages (*signals*), which the contract verifies.
 //!
-//! Guarantees: only the leaves of the contract's root are members.
+//! Guarantees: only the leaves of the contract's root are members, and a removed leaf is never
+//! added again.
 //!
-//! Limits: [`Group`] does not know which member a leaf belongs to. Only one process may add leaves.
+//! Limits: [`Group`] does not know which member a leaf belongs to. Only one process may change it.
 
 use std::collections::BTreeSet;
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use gadgets::merkle::Tree;
-use gadgets::nullifier;
-use merkle_store::{NumberSet, StoreError, Transaction, TreeStore};
+use merkle_store::{StoreError, TreeStore};
 use storage::Engine;
 
+use crate::list::{List, ListError, is_member, tombstone};
 use crate::root_log;
-use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_value};
+use crate::statement::{Private, Public, TREE};
 use gadgets::identity::Identity;
 
 const LEAVES: TreeStore<3> = TreeStore::new("merkle/leaves", TREE);
-/// Maximum number of values that are recorded in one transaction, which then stays within the
-/// limits of every storage engine.
-const VALUES_PER_TRANSACTION: usize = 1 << 12;
 
 /// An error from [`Group`].
 #[derive(Debug, thiserror::Error)]
@@ -31,24 +29,21 @@ pub enum GroupError {
     Store(#[from] StoreError),
     /// The store does not contain the leaves of the group's root.
     #[error(
-        "the stored leaves do not lead to the group's root: import an exported list with `add --list`, or add the group's files again, in their original order"
+        "the stored leaves do not lead to the group's root: import an exported list with `add --list`, or repeat the group's `add` and `remove` commands in their original order"
     )]
     LeavesLost,
-    /// An imported list does not have the group's root.
-    #[error("the list does not lead to the group's root")]
-    WrongList,
+    /// An imported list is wrong, or a member is not in the list.
+    #[error(transparent)]
+    List(#[from] ListError),
     /// The store has the leaves of an earlier root again, but not yet those of the group's root.
-    #[error("the first {leaves} leaves are restored: add the group's next file")]
+    #[error("the first {leaves} leaves are restored: repeat the group's next change")]
     PartlyRestored {
         /// Number of leaves in the store.
         leaves: u64,
     },
-    /// The leaf is not in the tree.
-    #[error("the leaf is not among the {leaves} leaves of the tree")]
-    NotMember {
-        /// Number of leaves in the tree.
-        leaves: u64,
-    },
+    /// A leaf that is to be removed was never in the group.
+    #[error("the leaf {0} is not in the group, so nothing was removed: check the file")]
+    UnknownLeaf(Fr),
 }
 
 /// The tree of a group, in a storage engine.
@@ -58,8 +53,8 @@ pub struct Group<E> {
     /// The root that decides which stored leaves are members.
     root: Fr,
     earlier_roots: BTreeSet<Fr>,
-    /// The leaves that belong to public values.
-    values: NumberSet,
+    /// The result of the last change, which saves hashing all leaves again.
+    changed: Option<Tree<3>>,
 }
 
 impl<E: Engine> Group<E> {
@@ -69,14 +64,14 @@ impl<E: Engine> Group<E> {
     }
 
     /// Opens the group with the root `root`, such as the root in a contract. Stored leaves that do
-    /// not belong to this root are ignored. The leaves of each root that [`Self::add`] returns
+    /// not belong to this root are ignored. The leaves of each root that a change returns
     /// stay in the store, so the group can be opened at any of these roots.
     pub fn at_root(engine: E, root: Fr) -> Self {
         Self {
             engine,
             root,
             earlier_roots: BTreeSet::new(),
-            values: NumberSet::new("merkle/values"),
+            changed: None,
         }
     }
 
@@ -102,64 +97,43 @@ impl<E: Engine> Group<E> {
         Ok(self.load()?.all_leaves().to_vec())
     }
 
-    /// Returns the leaves that belong to public values, sorted.
-    ///
-    /// # Errors
-    ///
-    /// If the store fails.
-    pub fn value_leaves(&self) -> Result<Vec<Fr>, GroupError> {
-        Ok(self.values.all(&self.engine)?)
-    }
-
     /// Stores the leaves from another person's copy of the group.
     ///
     /// # Errors
     ///
-    /// [`GroupError::WrongList`], or [`GroupError::Store`] if the store fails.
-    pub fn import(&self, leaves: &[Fr], value_leaves: &[Fr]) -> Result<(), GroupError> {
+    /// [`GroupError::List`], or [`GroupError::Store`] if the store fails.
+    pub fn import(&self, leaves: &[Fr]) -> Result<(), GroupError> {
         // Zeros at the end of a list do not change its root, but would move the next leaves.
         let last = leaves.iter().rposition(|leaf| *leaf != Fr::ZERO);
         let leaves = &leaves[..last.map_or(0, |last| last + 1)];
 
-        let mut tree = Tree::new(TREE);
-        tree.append(leaves).map_err(StoreError::from)?;
-        if tree.root() != self.root {
-            return Err(GroupError::WrongList);
-        }
-
-        self.mark_as_values(value_leaves)?;
+        let List(tree) = List::with_root(leaves, self.root)?;
         Ok(LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?)
     }
 
-    /// Returns the number of leaves in the tree: members and public values. Returns 0 if the leaves
-    /// are lost.
-    ///
-    /// # Errors
-    ///
-    /// If the store fails.
-    pub fn leaves(&self) -> Result<u64, GroupError> {
-        if let Ok(Some(count)) = LEAVES.leaf_count_at_root(&self.engine, self.root) {
-            return Ok(count);
-        }
-        match self.load() {
-            Err(GroupError::LeavesLost) => Ok(0),
-            tree => Ok(tree?.leaves()),
-        }
-    }
-
-    /// Returns the number of members: the leaves that are not public values.
+    /// Returns the number of members. Returns 0 if the leaves are lost.
     ///
     /// # Errors
     ///
     /// If the store fails.
     pub fn members(&self) -> Result<u64, GroupError> {
-        let values = self.value_leaves()?;
-        let tree = self.load()?;
-        let members = tree
-            .all_leaves()
+        match self.all_leaves() {
+            Err(GroupError::LeavesLost) => Ok(0),
+            leaves => Ok(leaves?.into_iter().filter(|leaf| is_member(*leaf)).count() as u64),
+        }
+    }
+
+    /// Returns how many of `leaves` were removed from the group.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::all_leaves`].
+    pub fn count_removed(&self, leaves: &[Fr]) -> Result<usize, GroupError> {
+        let tombstones = Tombstones::of(&self.load()?);
+        Ok(leaves
             .iter()
-            .filter(|leaf| **leaf != Fr::ZERO && values.binary_search(leaf).is_err());
-        Ok(members.count() as u64)
+            .filter(|leaf| tombstones.cover(**leaf))
+            .count())
     }
 
     /// Returns the tree's current root.
@@ -170,6 +144,10 @@ impl<E: Engine> Group<E> {
     /// Reads the leaves of the root from the stored tree, or from the history if the tree does not
     /// contain them.
     fn load(&self) -> Result<Tree<3>, GroupError> {
+        if let Some(tree) = &self.changed {
+            return Ok(tree.clone());
+        }
+
         let root = self.root;
         let loaded = LEAVES.load(&self.engine, root).or_else(|error| {
             if matches!(error, StoreError::Storage(_)) {
@@ -188,8 +166,8 @@ impl<E: Engine> Group<E> {
         }
     }
 
-    /// Adds members' leaves and returns the new root. Skips 0, which marks an empty place, and
-    /// leaves that the tree contains already. Writes a long list in several transactions: after
+    /// Adds members' leaves and returns the new root. Skips leaves that the tree contains
+    /// already, and those of removed members. Writes a long list in several transactions: after
     /// a crash, the store may contain only the first part of the list. If the stored leaves are
     /// lost, `leaves` restore them, provided that they lead to the group's root or to an [earlier
     /// one](Self::with_earlier_roots).
@@ -202,7 +180,9 @@ impl<E: Engine> Group<E> {
         // Compute the new root in memory, from verified leaves: the caller publishes it, so it must
         // not depend on the store.
         let mut tree = match self.load() {
-            Err(GroupError::LeavesLost) => return self.restore(leaves),
+            Err(GroupError::LeavesLost) => {
+                return self.restore(|tree| append_new(tree, leaves).map(drop));
+            }
             tree => tree?,
         };
 
@@ -212,14 +192,52 @@ impl<E: Engine> Group<E> {
             root_log::record(&self.engine, parent, &new, tree.root())?;
         }
 
-        LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?;
-        self.root = tree.root();
-        Ok(tree.root())
+        self.store(tree)
     }
 
-    /// Appends `leaves` to the stored tree, or else to the empty tree. Stores the result if its
+    /// Replaces members' leaves with their [tombstones](tombstone), and returns the new root. Skips
+    /// leaves that were removed before.
+    ///
+    /// # Errors
+    ///
+    /// [`GroupError::UnknownLeaf`], or as [`Self::add`].
+    pub fn remove(&mut self, leaves: &[Fr]) -> Result<Fr, GroupError> {
+        let mut tree = match self.load() {
+            Err(GroupError::LeavesLost) => return self.restore(|tree| remove_from(tree, leaves)),
+            tree => tree?,
+        };
+
+        // An imported list exists only in the stored tree, which the removal overwrites. Its root
+        // stays the current one if the new root is never published.
+        let empty = LEAVES.empty_root();
+        let (earliest, added) = root_log::read(&self.engine, self.root)?;
+        if let Some(imported) = tree.all_leaves().strip_suffix(&added[..])
+            && earliest != empty
+        {
+            root_log::record(&self.engine, empty, imported, earliest)?;
+        }
+
+        remove_from(&mut tree, leaves)?;
+        if tree.root() != self.root {
+            root_log::record(&self.engine, empty, tree.all_leaves(), tree.root())?;
+        }
+        self.store(tree)
+    }
+
+    /// Makes `tree` the group's tree, and returns its root.
+    fn store(&mut self, tree: Tree<3>) -> Result<Fr, GroupError> {
+        LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?;
+        self.root = tree.root();
+        self.changed = Some(tree);
+        Ok(self.root)
+    }
+
+    /// Applies `change` to the stored tree, or else to the empty tree. Stores the result if its
     /// root is one of the group's roots.
-    fn restore(&self, leaves: &[Fr]) -> Result<Fr, GroupError> {
+    fn restore(
+        &self,
+        change: impl Fn(&mut Tree<3>) -> Result<(), GroupError>,
+    ) -> Result<Fr, GroupError> {
         let root = self.root;
         let empty = LEAVES.empty_root();
         let stored = LEAVES
@@ -229,8 +247,9 @@ impl<E: Engine> Group<E> {
         let mut candidates = Vec::new();
         let empty_tree = LEAVES.load(&self.engine, empty)?;
         for mut tree in stored.into_iter().chain([empty_tree]) {
-            append_new(&mut tree, leaves)?;
-            candidates.push(tree);
+            if change(&mut tree).is_ok() {
+                candidates.push(tree);
+            }
         }
 
         // Prefer a tree with the current root to one with an earlier root.
@@ -254,97 +273,64 @@ impl<E: Engine> Group<E> {
         Err(GroupError::LeavesLost)
     }
 
-    /// Adds the leaves of public values, and returns the new root.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::add`].
-    pub fn add_values(&mut self, values: &[Fr]) -> Result<Fr, GroupError> {
-        let leaves: Vec<Fr> = values.iter().copied().map(leaf_of_value).collect();
-        self.mark_as_values(&leaves)?;
-        self.add(&leaves)
-    }
-
-    fn mark_as_values(&self, leaves: &[Fr]) -> Result<(), GroupError> {
-        for chunk in leaves.chunks(VALUES_PER_TRANSACTION) {
-            let mut transaction = Transaction::new(&self.engine);
-            for leaf in chunk {
-                self.values.insert(&mut transaction, *leaf);
-            }
-            transaction.commit().map_err(StoreError::from)?;
-        }
-        Ok(())
-    }
-
     /// Returns the inputs of the proof with which a member sends a message (signal).
     ///
     /// # Errors
     ///
-    /// [`GroupError::NotMember`], or [`GroupError::Store`] if the store fails.
+    /// [`GroupError::List`], or [`GroupError::Store`] if the store fails.
     pub fn prepare_signal(
         &self,
         member: &Identity,
         scope: Fr,
         signal: Fr,
     ) -> Result<(Public, Private), GroupError> {
-        let (root, path) = self.find(member.leaf())?;
-        let public = Public {
-            root,
-            nullifier: nullifier::scoped(member.secret(), scope),
-            scope,
-            signal,
-        };
-        let private = Private {
-            secret: member.secret(),
-            position: path.position,
-            path: path.path,
-        };
-        Ok((public, private))
-    }
-
-    /// Returns the inputs of the proof that a public value is in the tree.
-    ///
-    /// # Errors
-    ///
-    /// [`GroupError::NotMember`], or [`GroupError::Store`] if the store fails.
-    pub fn prepare_value_proof(
-        &self,
-        value: Fr,
-        signal: Fr,
-    ) -> Result<(PublicValue, ValuePath), GroupError> {
-        let (root, path) = self.find(leaf_of_value(value))?;
-        let public = PublicValue {
-            root,
-            leaf: value,
-            signal,
-        };
-        Ok((public, path))
-    }
-
-    fn find(&self, leaf: Fr) -> Result<(Fr, ValuePath), GroupError> {
-        let tree = self.load()?;
-        let path = tree.path_of(leaf).ok_or(GroupError::NotMember {
-            leaves: tree.leaves(),
-        })?;
-        let path = ValuePath {
-            position: path.position,
-            path: path.siblings,
-        };
-        Ok((tree.root(), path))
+        Ok(List(self.load()?).prepare_signal(member, scope, signal)?)
     }
 }
 
-/// Appends the leaves that are not 0 and not yet in the tree, and returns them.
+/// The tombstones in a tree.
+struct Tombstones(BTreeSet<Fr>);
+
+impl Tombstones {
+    fn of(tree: &Tree<3>) -> Self {
+        let leaves = tree.all_leaves().iter().copied();
+        Self(leaves.filter(|leaf| !is_member(*leaf)).collect())
+    }
+
+    /// Returns whether `leaf` was removed. A group without removals needs no hash for this.
+    fn cover(&self, leaf: Fr) -> bool {
+        !self.0.is_empty() && self.0.contains(&tombstone(leaf))
+    }
+}
+
+/// Appends the members' leaves that the tree has never contained, and returns them.
 fn append_new(tree: &mut Tree<3>, leaves: &[Fr]) -> Result<Vec<Fr>, GroupError> {
-    let mut seen: BTreeSet<Fr> = tree
-        .all_leaves()
-        .iter()
-        .copied()
-        .chain([Fr::ZERO])
-        .collect();
+    let tombstones = Tombstones::of(tree);
+    let mut seen: BTreeSet<Fr> = tree.all_leaves().iter().copied().collect();
 
     let mut new = leaves.to_vec();
-    new.retain(|leaf| seen.insert(*leaf));
+    new.retain(|&leaf| is_member(leaf) && seen.insert(leaf) && !tombstones.cover(leaf));
     tree.append(&new).map_err(StoreError::from)?;
     Ok(new)
+}
+
+/// Replaces each occurrence of `leaves` with its tombstone.
+fn remove_from(tree: &mut Tree<3>, leaves: &[Fr]) -> Result<(), GroupError> {
+    let present: BTreeSet<&Fr> = tree.all_leaves().iter().collect();
+    let is_known = |leaf: &Fr| present.contains(leaf) || present.contains(&tombstone(*leaf));
+    if let Some(unknown) = leaves.iter().find(|leaf| !is_known(leaf)) {
+        return Err(GroupError::UnknownLeaf(*unknown));
+    }
+
+    let removed = BTreeSet::from_iter(leaves);
+    let mut changed = tree.all_leaves().to_vec();
+    for leaf in &mut changed {
+        if removed.contains(&*leaf) && is_member(*leaf) {
+            *leaf = tombstone(*leaf);
+        }
+    }
+
+    *tree = Tree::new(TREE);
+    tree.append(&changed).map_err(StoreError::from)?;
+    Ok(())
 }

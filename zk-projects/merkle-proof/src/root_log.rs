@@ -1,5 +1,6 @@
 //! The leaves that each published root has added. These records are never deleted: a reorganisation
 //! of the chain can drop a root and bring it back later, and the chain does not contain the leaves.
+//! After a removal, the parent is the empty tree, and the record has the whole list.
 //!
 //! ```text
 //! merkle/parent/ROOT               the root before the leaves were added, 32 bytes

@@ -1,9 +1,8 @@
 //! Ann logs in without showing her password. Setup, prover and verifier are plain `ark-groth16`.
 
-use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 use gadgets::context::keccak;
-use password_verifier::{Action, Challenge, Cost, KeyFile, Login, Secrets, user_word};
+use password_verifier::{Action, Challenge, KeyFile, Login, Secrets, user_word};
 use proof::circuit::Synthesizer;
 use proof::statement::Statement;
 
@@ -12,9 +11,7 @@ type Groth16 = ark_groth16::Groth16<ark_bn254::Bn254>;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Ann registers only a commitment to her password and her key file.
     let key_file = KeyFile::random(&mut OsRng);
-    let salt: [u8; 16] = OsRng.r#gen();
-    let cost = Cost::MINIMUM;
-    let secrets = Secrets::derive("mail", "ann", b"horse", Some(&key_file), &salt, cost)?;
+    let secrets = Secrets::derive("mail", "ann", b"horse", Some(&key_file))?;
     let commitment = secrets.commitment();
 
     // The challenge binds the proof to one login.

@@ -7,9 +7,10 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use application::{
     Application, AttachCommand, Blueprint, DemoReport, DeployArgs, Error, Plan, Profile,
-    ProfileArgs, Report, Result, TimedProof, abbreviate, ask_secret, json, read_secret,
-    read_secret_text,
+    ProfileArgs, ProofArgs, Report, Result, TimedProof, abbreviate, ask_secret, json, notice,
+    read_secret, read_secret_text,
 };
+use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
@@ -18,25 +19,33 @@ use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Registry as contract;
 use smart_contracts::contracts::REGISTRY;
 use smart_contracts::words::{number, proof_argument, word};
-use storage::kvs::LogEngine;
 use zeroize::Zeroizing;
 
-use crate::{Action, Challenge, Cost, KeyFile, Login, Registration, Salts, Secrets, user_word};
+use crate::{Action, Challenge, ClientError, KeyFile, Login, Secrets, user_word};
 
 /// Name of the service, a part of every commitment.
 const SERVICE: &str = "zk-prove";
 /// Name of the application and of its deployment.
 const NAME: &str = "password";
 const CONTRACT: &str = "registry";
-/// Seconds for which a login's proof is valid.
+/// The store in which earlier versions kept random salts.
+const OLD_SALTS: &str = "password-salts";
+/// Seconds for which a proof is valid.
 const EXPIRES_AFTER_S: u64 = 300;
 
 const EXAMPLES: &str = "\
 Examples:
   zk-prove password register --user ann --key ann.key
   zk-prove password login --user ann --key ann.key --action 'read mail'
+  zk-prove password change --user ann --key ann.key
   zk-prove password deploy --rpc-url $url --account olga --broadcast
   zk-prove password attach password-deployment --rpc-url $url";
+
+const STANDALONE_EXAMPLES: &str = "\
+Examples:
+  zk-prove setup password
+  zk-prove password commitment --service vault --user ann --key ann.key
+  zk-prove password prove --service vault --user ann --key ann.key --context 7";
 
 /// Log in without sending the password
 #[derive(Debug, Parser)]
@@ -55,14 +64,10 @@ enum Command {
     Register {
         #[command(flatten)]
         user: User,
-        /// File with a random key, which prevents offline dictionary attacks; created if it does
-        /// not exist
-        #[arg(long, value_name = "FILE", required_unless_present = "no_key")]
-        key: Option<PathBuf>,
-        /// Use no key file; only on the built-in chain. Anyone who reads the chain or records a
-        /// login can then run an offline dictionary attack
-        #[arg(long, conflicts_with = "key")]
-        no_key: bool,
+        #[command(flatten)]
+        key: KeyChoice,
+        #[command(flatten)]
+        place: ProfileArgs,
     },
     /// Log in for one action
     Login {
@@ -74,14 +79,123 @@ enum Command {
         /// Action that the login authorises; the proof is bound to it
         #[arg(long, default_value = "log in")]
         action: String,
+        #[command(flatten)]
+        place: ProfileArgs,
     },
+    /// Change a user's password or key file. Safe to retry if interrupted
+    Change(Change),
+    /// For your own contract or server: print the commitment that it must store
+    #[command(after_help = STANDALONE_EXAMPLES)]
+    Commitment(Standalone),
+    /// For your own contract or server: write a login proof, and print its calldata
+    #[command(after_help = STANDALONE_EXAMPLES)]
+    Prove {
+        #[command(flatten)]
+        account: Standalone,
+        /// Hash of everything that the proof authorises, including a nonce. Compute it yourself,
+        /// or read it from a contract that you trust
+        #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>)]
+        context: Fr,
+        #[command(flatten)]
+        files: ProofArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Change {
+    #[command(flatten)]
+    user: User,
+    /// The user's key file, if there is one
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// File with the new password, as for --user-password-file. Default: prompt for it
+    #[arg(long, value_name = "FILE")]
+    new_password_file: Option<PathBuf>,
+    /// Key file to use from now on; created if it does not exist. Default: keep --key
+    #[arg(long, value_name = "FILE")]
+    new_key: Option<PathBuf>,
+    #[command(flatten)]
+    place: ProfileArgs,
+}
+
+impl Change {
+    fn run(&self) -> Result<Report> {
+        let password = self.user.password().read()?;
+        let old = Credentials::new(&self.user.name, &password).with_key(self.key.as_deref())?;
+
+        let source = PasswordSource {
+            file: self.new_password_file.as_deref(),
+            option: "--new-password-file",
+            label: "new password",
+        };
+        let new_password = source.read_confirmed()?;
+        let new = Credentials::new(&self.user.name, &new_password);
+        let key_file = self.new_key.as_deref().or(self.key.as_deref());
+
+        self.place
+            .run(|profile| Service::open(profile)?.change(&old, new, key_file))
+    }
+}
+
+/// A user of another verifier than the registry.
+#[derive(Debug, Args)]
+struct Standalone {
+    /// Unique name of the verifier, such as a site's origin. It is a part of the commitment
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    service: String,
+    #[command(flatten)]
+    user: User,
+    #[command(flatten)]
+    key: KeyChoice,
+}
+
+impl Standalone {
+    fn commitment(&self) -> Result<Report> {
+        let password = self.user.password().read_confirmed()?;
+        if let Some(path) = missing(self.key.file.as_deref()) {
+            new_key_file(path)?;
+            notice(format_args!(
+                "Created the key file {}. Keep a copy: a login needs it.",
+                path.display()
+            ));
+        }
+
+        Ok(Report::value(
+            "commitment",
+            self.secrets(&password)?.commitment(),
+        ))
+    }
+
+    fn prove(&self, context: Fr, files: &ProofArgs) -> Result<Report> {
+        let password = self.user.password().read()?;
+        let (public, private) = self.secrets(&password)?.prepare(context);
+
+        let proof = files.prove::<Login>(&public, &private)?;
+        Ok(Report::from_parts(proof.calldata.to_string(), &proof.json))
+    }
+
+    fn secrets(&self, password: &str) -> Result<Secrets> {
+        Credentials::new(&self.user.name, password)
+            .with_key(self.key.file.as_deref())?
+            .secrets(&self.service)
+    }
+}
+
+#[derive(Debug, Args)]
+struct KeyChoice {
+    /// File with a random key, which prevents offline dictionary attacks. `register` and
+    /// `commitment` create it if it does not exist
+    #[arg(long = "key", value_name = "FILE", required_unless_present = "no_key")]
+    file: Option<PathBuf>,
+    /// Use no key file; never on a public chain. Anyone who sees the commitment or a proof can
+    /// then run an offline dictionary attack
+    #[arg(long, conflicts_with = "file")]
+    no_key: bool,
 }
 
 /// The user who logs in or registers.
 #[derive(Debug, Args)]
 struct User {
-    #[command(flatten)]
-    place: ProfileArgs,
     /// The user's name
     #[arg(long = "user", value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
     name: String,
@@ -89,6 +203,16 @@ struct User {
     /// for it
     #[arg(long, value_name = "FILE")]
     user_password_file: Option<PathBuf>,
+}
+
+impl User {
+    fn password(&self) -> PasswordSource<'_> {
+        PasswordSource {
+            file: self.user_password_file.as_deref(),
+            option: "--user-password-file",
+            label: "password",
+        }
+    }
 }
 
 /// The public parameters of a registry. It has none besides its key.
@@ -127,25 +251,24 @@ impl Application for App {
                 place.run(|profile| profile.deploy(NAME, &Parameters {}, &options))
             }
             Command::Attach(attach) => attach.run::<Parameters>(),
-            Command::Register { user, key, .. } => {
-                let password = read_password(user.user_password_file.as_deref(), "password: ")?;
-                if user.user_password_file.is_none()
-                    && read_password(None, "password again: ")? != password
-                {
-                    return Err(Error::new("the two passwords differ; nothing was sent"));
-                }
-
+            Command::Register { user, key, place } => {
+                let password = user.password().read_confirmed()?;
                 let mut credentials = Credentials::new(&user.name, &password);
-                user.place.run(|profile| {
-                    Service::open(profile)?.register(&mut credentials, key.as_deref())
+                place.run(|profile| {
+                    Service::open(profile)?.register(&mut credentials, key.file.as_deref())
                 })
             }
-            Command::Login { user, key, action } => {
-                let password = read_password(user.user_password_file.as_deref(), "password: ")?;
-                let mut credentials = Credentials::new(&user.name, &password);
-                credentials.key = key.as_deref().map(read_secret).transpose()?;
+            Command::Login {
+                user,
+                key,
+                action,
+                place,
+            } => {
+                let password = user.password().read()?;
+                let credentials =
+                    Credentials::new(&user.name, &password).with_key(key.as_deref())?;
 
-                user.place.run(|profile| {
+                place.run(|profile| {
                     let (timed, gas) = Service::open(profile)?.login(&credentials, &action)?;
                     let name = user.name.escape_debug();
                     let text = format!("{name} is logged in for {action:?} ({gas} gas).");
@@ -153,6 +276,13 @@ impl Application for App {
                     Ok(Report::proved(&text, json, &timed))
                 })
             }
+            Command::Change(change) => change.run(),
+            Command::Commitment(account) => account.commitment(),
+            Command::Prove {
+                account,
+                context,
+                files,
+            } => account.prove(context, &files),
         }
     }
 
@@ -173,37 +303,58 @@ impl Application for App {
     }
 }
 
-/// Reads the password: the first line of `file`, which only its owner may read, or the user's input
-/// at a prompt.
-fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>> {
-    let text = match file {
-        // Do not repeat the name, which may be the password itself.
-        Some(file) if !file.exists() => {
-            return Err(Error::new(
-                "--user-password-file must name a file that contains the password, but this file cannot be found",
-            ));
-        }
-        Some(file) => read_secret_text(file)?,
-        None => ask_secret(prompt).map_err(|error| {
-            Error::new(format_args!(
-                "cannot ask for the password: {error}; try again, or pass a file with --user-password-file"
-            ))
-        })?,
-    };
+/// A file whose first line is a password, or else a prompt.
+struct PasswordSource<'a> {
+    file: Option<&'a Path>,
+    option: &'static str,
+    label: &'static str,
+}
 
-    match text.lines().next().unwrap_or_default() {
-        "" => Err(Error::new(
-            "no password: type it at the prompt, or pass a file with --user-password-file",
-        )),
-        line => Ok(Zeroizing::new(line.to_owned())),
+impl PasswordSource<'_> {
+    fn read(&self) -> Result<Zeroizing<String>> {
+        self.read_with_prompt(&format!("{}: ", self.label))
+    }
+
+    /// Like [`Self::read`], but prompts twice, because a typo would lock the user out.
+    fn read_confirmed(&self) -> Result<Zeroizing<String>> {
+        let password = self.read()?;
+        let again = format!("{} again: ", self.label);
+        if self.file.is_none() && self.read_with_prompt(&again)? != password {
+            return Err(Error::new("the two passwords differ; nothing was sent"));
+        }
+        Ok(password)
+    }
+
+    fn read_with_prompt(&self, prompt: &str) -> Result<Zeroizing<String>> {
+        let Self { option, label, .. } = self;
+        let text = match self.file {
+            // Do not repeat the name, which may be the password itself.
+            Some(file) if !file.exists() => {
+                return Err(Error::new(format_args!(
+                    "{option} must name a file that contains the {label}, but this file cannot be found"
+                )));
+            }
+            Some(file) => read_secret_text(file)?,
+            None => ask_secret(prompt).map_err(|error| {
+                Error::new(format_args!(
+                    "cannot ask for the {label}: {error}; try again, or pass a file with {option}"
+                ))
+            })?,
+        };
+
+        match text.lines().next().unwrap_or_default() {
+            "" => Err(Error::new(format_args!(
+                "no {label}: type it at the prompt, or pass a file with {option}"
+            ))),
+            line => Ok(Zeroizing::new(line.to_owned())),
+        }
     }
 }
 
-/// The registry of users: the contract, and the stored salts.
+/// The contract with the users' commitments.
 struct Service<'w> {
     profile: &'w mut Profile,
     address: Address,
-    salts: Salts<LogEngine>,
 }
 
 /// The name, the password and the key file of a user.
@@ -222,30 +373,30 @@ impl<'a> Credentials<'a> {
         }
     }
 
-    fn secrets(&self, registration: &Registration) -> Result<Secrets> {
-        let Registration { salt, cost, .. } = registration;
+    fn with_key(mut self, file: Option<&Path>) -> Result<Self> {
+        self.key = file.map(read_secret).transpose()?;
+        Ok(self)
+    }
+
+    fn secrets(&self, service: &str) -> Result<Secrets> {
         let key = self.key.as_ref();
-        Ok(Secrets::derive(
-            SERVICE,
-            self.user,
-            self.password,
-            key,
-            salt,
-            *cost,
-        )?)
+        Ok(Secrets::derive(service, self.user, self.password, key)?)
     }
 }
 
 impl<'w> Service<'w> {
     /// Opens the registry. On the built-in chain, the first call deploys it.
     fn open(profile: &'w mut Profile) -> Result<Self> {
+        let salts = profile.reader().directory().join(OLD_SALTS);
+        if salts.exists() {
+            return Err(Error::file(&salts)(
+                "these registrations are from an earlier version: log in with that version, or register again with a new --dir",
+            ));
+        }
+
         let deployment = profile.deployment_or(NAME, |_| Ok(Parameters {}))?;
         let address = deployment.contract(CONTRACT).address;
-        Ok(Self {
-            salts: Salts::new(profile.store("password-salts")?, SERVICE),
-            profile,
-            address,
-        })
+        Ok(Self { profile, address })
     }
 
     /// Returns the contract's record of a user. Its commitment is 0 if the name is free.
@@ -296,12 +447,9 @@ impl<'w> Service<'w> {
             )));
         };
 
-        let cost = match gas {
-            Some(gas) => format!("({gas} gas)"),
-            None => "by an earlier transaction".to_owned(),
-        };
+        let cost = describe_cost(gas);
         let advice = match credentials.key {
-            Some(_) => "Keep a copy of the key file and of --dir: a login needs both.",
+            Some(_) => "Keep a copy of the key file: a login needs it.",
             None => {
                 "WARNING: without a key file, anyone who reads the chain or records a login can try to guess the password."
             }
@@ -318,35 +466,14 @@ impl<'w> Service<'w> {
     /// Returns whether the contract has the commitment to these credentials.
     fn is_registered(&self, credentials: &Credentials<'_>) -> Result<bool> {
         let commitment = number(self.on_chain(credentials.user)?.commitment);
-        match self.salts.get(credentials.user, commitment)? {
-            Some(registration) => {
-                Ok(credentials.secrets(&registration)?.commitment() == commitment)
-            }
-            None => Ok(false),
-        }
+        Ok(credentials.secrets(SERVICE)?.commitment() == commitment)
     }
 
-    /// Stores the user's salt, sends the commitment to the contract, and returns the gas of the
-    /// call.
+    /// Sends the commitment to the contract, and returns the gas of the call.
     fn send_registration(&mut self, credentials: &Credentials<'_>) -> Result<u64> {
-        let key = credentials.key.as_ref();
-        let registration = Secrets::register(
-            SERVICE,
-            credentials.user,
-            credentials.password,
-            key,
-            Cost::DEFAULT,
-            &mut OsRng,
-        )?;
-
-        // Save the salt before the transaction: without the salt, the user could never log in. If
-        // the transaction fails, the name is still free, and the next registration saves
-        // another salt.
-        self.salts.save(credentials.user, &registration)?;
-
         let call = contract::registerCall {
             user: B256::from(user_word(SERVICE, credentials.user)),
-            commitment: word(registration.commitment),
+            commitment: word(credentials.secrets(SERVICE)?.commitment()),
         };
         let description = format!("the registration of {}", credentials.user.escape_debug());
         let receipt = self
@@ -355,19 +482,82 @@ impl<'w> Service<'w> {
         Ok(receipt.gas)
     }
 
-    /// Logs in for one action. Returns the proof, and the gas of the call.
-    fn login(&mut self, credentials: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
+    /// Replaces the user's commitment with that of the password in `new` and the key in
+    /// `key_file`. Creates a missing key file, and leaves the old one untouched.
+    fn change(
+        &mut self,
+        old: &Credentials<'_>,
+        new: Credentials<'_>,
+        key_file: Option<&Path>,
+    ) -> Result<Report> {
+        if let Some(path) = missing(key_file) {
+            // Without an account or the right password, fail before a key file is created.
+            self.profile.sender()?;
+            if !self.is_registered(old)? {
+                return Err(ClientError::WrongSecrets.into());
+            }
+            new_key_file(path)?;
+        }
+
+        let new = new.with_key(key_file)?;
+        if new.password == old.password && new.key == old.key {
+            return Err(Error::new(
+                "the new password equals the old one: choose another, or pass --new-key",
+            ));
+        }
+
+        let gas = match self.send_change(old, &new) {
+            // The transaction of an interrupted command came first.
+            Err(_) if self.is_registered(&new).unwrap_or(false) => None,
+            sent => Some(sent?),
+        };
+
+        let name = old.user.escape_debug();
+        let cost = describe_cost(gas);
+        Ok(Report::from_parts(
+            format!(
+                "The password of {name} was changed {cost}.\nKeep the old password and key file until the block is final."
+            ),
+            &json!({ "user": old.user, "gas": gas }),
+        ))
+    }
+
+    /// Sends the new commitment with a proof for the old one, and returns the gas of the call.
+    fn send_change(&mut self, old: &Credentials<'_>, new: &Credentials<'_>) -> Result<u64> {
+        let commitment = new.secrets(SERVICE)?.commitment();
+        let (timed, challenge) = self.prove(old, Action::Change(commitment))?;
+
+        let call = contract::changeCall {
+            proof: proof_argument(&timed.proof),
+            user: B256::from(challenge.user),
+            commitment: word(commitment),
+            expiry: U256::from(challenge.expiry_s),
+        };
+        // With the nonce, a later change to the same password does not count as a repetition.
+        let description = format!(
+            "the password change of {}\n{} {commitment}",
+            old.user.escape_debug(),
+            challenge.nonce
+        );
+        let receipt = self
+            .profile
+            .submit(&description, self.address, U256::ZERO, &call)?;
+        Ok(receipt.gas)
+    }
+
+    /// Builds the challenge of the user's next call, and creates its proof.
+    fn prove(
+        &self,
+        credentials: &Credentials<'_>,
+        action: Action,
+    ) -> Result<(TimedProof, Challenge)> {
         let on_chain = self.on_chain(credentials.user)?;
         if on_chain.commitment.is_zero() {
             return Err(Error::new("the user is not registered"));
         }
 
         let commitment = number(on_chain.commitment);
-        let registration = self.salts.get(credentials.user, commitment)?;
-        let registration = registration.ok_or_else(|| {
-            Error::new("there is no salt for this user: pass the --dir that the registration used, or restore it from a backup")
-        })?;
-        let secrets = credentials.secrets(&registration)?;
+        let secrets = credentials.secrets(SERVICE)?;
         let sender = self.profile.sender()?;
 
         // The contract compares the expiry with the chain's time, which can be ahead of this
@@ -379,7 +569,7 @@ impl<'w> Service<'w> {
             user: user_word(SERVICE, credentials.user),
             nonce: on_chain.nonce.saturating_to(),
             expiry_s: chain.now().saturating_add(EXPIRES_AFTER_S),
-            action: Action::Login(keccak(action.as_bytes())),
+            action,
             session: abi_encode_address(sender.into_array()),
         };
 
@@ -388,11 +578,18 @@ impl<'w> Service<'w> {
             .profile
             .load_prover::<Login>()?
             .prove(&public, &private)?;
+        Ok((timed, challenge))
+    }
+
+    /// Logs in for one action. Returns the proof, and the gas of the call.
+    fn login(&mut self, credentials: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
+        let hashed_action = keccak(action.as_bytes());
+        let (timed, challenge) = self.prove(credentials, Action::Login(hashed_action))?;
 
         let call = contract::loginCall {
             proof: proof_argument(&timed.proof),
             user: B256::from(challenge.user),
-            action: B256::from(keccak(action.as_bytes())),
+            action: B256::from(hashed_action),
             expiry: U256::from(challenge.expiry_s),
         };
         let description = format!(
@@ -404,6 +601,19 @@ impl<'w> Service<'w> {
             .submit(&description, self.address, U256::ZERO, &call)?;
         Ok((timed, receipt.gas))
     }
+}
+
+/// Describes the gas of a call, which is `None` if an earlier transaction has done its work.
+fn describe_cost(gas: Option<u64>) -> String {
+    match gas {
+        Some(gas) => format!("({gas} gas)"),
+        None => "by an earlier transaction".to_owned(),
+    }
+}
+
+/// Returns the path if it names a file that does not exist.
+fn missing(path: Option<&Path>) -> Option<&Path> {
+    path.filter(|path| !path.exists())
 }
 
 /// Creates a key file of mode 0600. The file must not exist.

@@ -5,8 +5,8 @@
 //!
 //! A contract, the *registry*, stores a commitment `Poseidon(identity, password, key)` for each
 //! user. A login proves knowledge of its opening, and is bound to one challenge to prevent replay.
-//! [`statement`] describes what is proved, [`circuit`] has its constraints, [`client`] derives the
-//! witness from password and key file, and [`salts`] stores the salts.
+//! [`statement`] describes what is proved, [`circuit`] has its constraints, and [`client`] derives
+//! the witness from password and key file.
 //!
 //! # What it guarantees
 //!
@@ -23,11 +23,9 @@ pub mod circuit;
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod client;
-pub mod salts;
 pub mod statement;
 
-pub use client::{ClientError, Cost, KeyFile, Registration, Secrets};
+pub use client::{ClientError, KeyFile, Secrets};
 /// The error for a text that is not a valid key file.
 pub use gadgets::encoding::ChecksumTextError;
-pub use salts::Salts;
 pub use statement::{Action, Challenge, Login, Private, Public, user_word};

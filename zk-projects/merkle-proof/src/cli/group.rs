@@ -12,6 +12,7 @@ use application::{
 use ark_bn254::Fr;
 use gadgets::context::keccak;
 use gadgets::merkle::Tree;
+use proof::field_text::parse_lines;
 use relayer::{Included, RouteArgs};
 use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Membership as abi;
@@ -19,15 +20,16 @@ use smart_contracts::contracts::MEMBERSHIP;
 use smart_contracts::words::{number, proof_argument, word};
 use storage::kvs::LogEngine;
 
-use super::list::{HEADER, List};
 use crate::signal::{hash_to_field, scope_of};
 use crate::statement::TREE;
-use crate::{Group, GroupError, Identity, Membership, Public, PublicMembership};
+use crate::{Group, GroupError, Identity, ListError, Membership, Public};
 
 /// Name of the deployment and of the store.
 pub(super) const NAME: &str = "merkle";
 /// The folder of the administrator's [`RootHistory`].
 const HISTORY: &str = "merkle-list";
+/// The first line of an exported list.
+const HEADER: &str = "# The leaves of a group, for `zk-prove merkle signal --list`\n";
 
 /// The public parameters of a group's deployment.
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,15 +67,6 @@ impl fmt::Display for Parameters {
     }
 }
 
-/// The meaning of the numbers that are added to a group.
-#[derive(Clone, Copy)]
-pub(super) enum LeafKind {
-    /// The leaf of a member's identity.
-    Member,
-    /// A public value, whose hash becomes the leaf.
-    Value,
-}
-
 /// A signal that the contract has accepted.
 pub(super) struct SentSignal {
     pub(super) timed: TimedProof,
@@ -102,9 +95,8 @@ impl<'p> GroupContract<'p> {
         let group = Group::at_root(profile.store(NAME)?, number(root));
 
         if let Some(source) = list {
-            let list = List::parse(&source.read()?).ok_or_else(|| source.mismatch())?;
-            match group.import(&list.leaves, &Vec::from_iter(list.values)) {
-                Err(GroupError::WrongList) => return Err(source.mismatch()),
+            match group.import(&read_list(source)?) {
+                Err(GroupError::List(ListError::WrongRoot)) => return Err(source.mismatch()),
                 imported => imported?,
             }
         }
@@ -117,41 +109,73 @@ impl<'p> GroupContract<'p> {
     }
 
     /// Adds leaves to the tree, and stores the new root in the contract.
-    pub(super) fn add(self, leaves: &[Fr], kind: LeafKind) -> Result<Report> {
-        let mut history = RootHistory::open_to_change(self.profile, HISTORY, self.contract)?;
-        let before = self.group.leaves()?;
-        let mut group = Group::at_root(self.group.into_engine(), history.newest())
-            .with_earlier_roots(history.roots().iter().copied());
+    pub(super) fn add(self, leaves: &[Fr]) -> Result<Report> {
+        let before = self.group.members()?;
+        let (group, gas) = self.publish(|group| group.add(leaves))?;
+        let after = group.members()?;
 
-        let root = match kind {
-            LeafKind::Member => group.add(leaves)?,
-            LeafKind::Value => group.add_values(leaves)?,
-        };
-        let after = group.leaves()?;
-
-        let gas = history.publish(self.profile, root)?;
-        if !self.profile.is_built_in() {
-            notice("The members need the new list: run `zk-prove merkle export`.");
+        let skipped = group.count_removed(leaves)?;
+        if skipped > 0 {
+            notice(format_args!(
+                "warning: leaves of removed members were skipped: {skipped}. To join again, a member needs a new identity."
+            ));
         }
 
         let added = after.saturating_sub(before);
+        let root = group.root().to_string();
         Ok(Report::from_parts(
             format!("Leaves added: {added}, in all: {after} ({gas} gas).\nRoot: {root}"),
-            &json!({ "added": added, "leaves": after, "root": root.to_string(), "gas": gas }),
+            &json!({ "added": added, "skipped": skipped, "leaves": after, "root": root, "gas": gas }),
         ))
+    }
+
+    /// Removes leaves from the tree, and stores the new root in the contract.
+    pub(super) fn remove(self, leaves: &[Fr]) -> Result<Report> {
+        let grace = self
+            .profile
+            .latest()?
+            .view(self.contract.address, &abi::graceCall {})?;
+        let grace_s: u64 = grace.saturating_to();
+
+        let (group, gas) = self.publish(|group| group.remove(leaves))?;
+        let removed = group.count_removed(leaves)?;
+        let left = group.members()?;
+
+        let root = group.root().to_string();
+        Ok(Report::from_parts(
+            format!(
+                "Leaves removed: {removed}, left: {left} ({gas} gas).\nRoot: {root}\nThe contract accepts the previous root, with these members, for {grace_s} seconds after the removal's block."
+            ),
+            &json!({ "removed": removed, "leaves": left, "root": root, "grace_s": grace_s, "gas": gas }),
+        ))
+    }
+
+    /// Applies `change` to the newest list, which includes pending and dropped changes, and sends
+    /// its root. Returns the changed group, and the gas.
+    fn publish(
+        self,
+        change: impl FnOnce(&mut Group<LogEngine>) -> std::result::Result<Fr, GroupError>,
+    ) -> Result<(Group<LogEngine>, u64)> {
+        let mut history = RootHistory::open_to_change(self.profile, HISTORY, self.contract)?;
+        let mut group = Group::at_root(self.group.into_engine(), history.newest())
+            .with_earlier_roots(history.roots().iter().copied());
+
+        let gas = history.publish(self.profile, change(&mut group)?)?;
+        if !self.profile.is_built_in() {
+            notice("The members need the new list: run `zk-prove merkle export`.");
+        }
+        Ok((group, gas))
     }
 
     /// Writes the leaves into a public file.
     pub(super) fn export(&self, out: &Path) -> Result<Report> {
         RootHistory::open(self.profile, HISTORY, self.contract)?.require_published()?;
-        let list = List {
-            leaves: self.group.all_leaves()?,
-            values: self.group.value_leaves()?.into_iter().collect(),
-        };
-        export_list(out, HEADER, list.to_string().as_bytes())?;
+        let list = self.group.all_leaves()?;
+        let lines: String = list.iter().map(|leaf| leaf.to_string() + "\n").collect();
+        export_list(out, HEADER, lines.as_bytes())?;
 
         let file = out.to_string_lossy();
-        let leaves = list.leaves.len();
+        let leaves = list.len();
         Ok(Report::from_parts(
             format!("Leaves in {file}: {leaves}. The file is public; members pass it with --list."),
             &json!({ "file": file, "leaves": leaves }),
@@ -217,7 +241,6 @@ impl<'p> GroupContract<'p> {
         let SentSignal {
             timed, included, ..
         } = self.send(member, scope, message, route)?;
-        let leaves = self.group.leaves()?;
         let members = self.group.members()?;
 
         let mut text =
@@ -227,8 +250,7 @@ impl<'p> GroupContract<'p> {
         }
 
         let json = json!({
-            "scope": scope, "message": message, "leaves": leaves, "members": members,
-            "gas": included.gas,
+            "scope": scope, "message": message, "members": members, "gas": included.gas,
         });
         Ok(Report::proved(&text, json, &timed))
     }
@@ -255,24 +277,16 @@ impl<'p> GroupContract<'p> {
             &json!({ "scope": scope, "messages": messages }),
         ))
     }
+}
 
-    /// Proves that a public value is in the tree. Only the position of the value is hidden.
-    pub(super) fn prove_value(&self, value: Fr, message: &str) -> Result<Report> {
-        let prepared = self
-            .group
-            .prepare_value_proof(value, hash_to_field(message.as_bytes()));
-        let (public, private) = prepared.map_err(advice_for_member)?;
-
-        let loaded = self.profile.load_prover::<PublicMembership>()?;
-        let timed = loaded.prove(&public, &private)?;
-        let leaves = self.group.leaves()?;
-
-        let text = format!(
-            "The value is one of {leaves}, with the message {message:?}. This does not show who proved it: anyone with the list can."
-        );
-        let json = json!({ "message": message, "leaves": leaves });
-        Ok(Report::proved(&text, json, &timed))
-    }
+/// Reads a list with one number on each line.
+pub(super) fn read_list(source: &ListSource) -> Result<Vec<Fr>> {
+    let list = parse_lines(&String::from_utf8_lossy(&source.read()?));
+    list.map_err(|error| {
+        Error::new(format_args!(
+            "the list at {source} is invalid: {error}. Get a new copy from its publisher"
+        ))
+    })
 }
 
 /// Replaces the advice for lost leaves, which is meant for the administrator.

@@ -2,8 +2,8 @@
 //! sent them.
 
 mod group;
-mod list;
 mod relay;
+mod standalone;
 
 use std::path::{Path, PathBuf};
 
@@ -14,11 +14,11 @@ use application::{
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use relayer::RouteArgs;
 
 pub use self::group::Parameters;
-use self::group::{GroupContract, LeafKind, NAME, SentSignal};
+use self::group::{GroupContract, NAME, SentSignal};
 pub use self::relay::offer;
 use crate::Identity;
 
@@ -28,6 +28,7 @@ Examples:
   zk-prove merkle add --leaves leaves.txt
   ZK_PROVE_MESSAGE=yes zk-prove merkle signal --secret ann.secret --scope budget
   zk-prove merkle messages --scope budget
+  zk-prove merkle remove --leaves former-members.txt
 
 Other users of this machine can see arguments, but not environment variables. They also see when you run a command.";
 
@@ -59,22 +60,13 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         secret: PathBuf,
     },
-    /// Add leaves to the group's Merkle tree, and publish the new root on-chain. Existing leaves
-    /// are skipped
+    /// Add leaves to the group's Merkle tree, and publish the new root on-chain. Existing and
+    /// removed leaves are skipped
     #[command(alias = "build")]
-    Add {
-        #[command(flatten)]
-        place: ProfileArgs,
-        /// File with one field element per line
-        #[arg(long, value_name = "FILE")]
-        leaves: PathBuf,
-        /// Add the numbers as public values, not as leaves printed by `new-identity`
-        #[arg(long)]
-        values: bool,
-        /// The last list from `export`, to restore a lost store
-        #[arg(long, value_name = "FILE_OR_URL")]
-        list: Option<ListSource>,
-    },
+    Add(Change),
+    /// Remove leaves for good, and publish the new root on-chain. The previous root stays valid for
+    /// ten minutes
+    Remove(Change),
     /// As the administrator: write the current list into a public file, which the members need
     #[command(after_help = NODE_EXAMPLES)]
     Export {
@@ -85,24 +77,19 @@ enum Command {
         place: ProfileArgs,
     },
     /// Prove membership, and send an anonymous message (a signal) to the contract
-    #[command(alias = "prove")]
     Signal {
         #[command(flatten)]
         place: ProfileArgs,
         /// File with the member's secret
-        #[arg(long, value_name = "FILE", required_unless_present = "value")]
-        secret: Option<PathBuf>,
-        /// Prove that this public value is in the tree, instead of proving membership. Only the
-        /// position of the value is hidden
-        #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>, conflicts_with = "secret")]
-        value: Option<Fr>,
+        #[arg(long, value_name = "FILE")]
+        secret: PathBuf,
         /// Scope of the message, such as a poll. The nullifier limits each member to one message
         /// per scope
-        #[arg(long, alias = "topic", required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
-        scope: Option<String>,
+        #[arg(long, alias = "topic", value_parser = NonEmptyStringValueParser::new())]
+        scope: String,
         /// Message to which the proof is bound
-        #[arg(long, required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
-        message: Option<String>,
+        #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+        message: String,
         /// The administrator's list from `export`. It is checked against the on-chain root, and
         /// stored; pass it again when the group has changed
         #[arg(long, value_name = "FILE_OR_URL")]
@@ -118,6 +105,25 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
+    /// For your own contract or server: print the Merkle root of a list
+    #[command(after_help = standalone::EXAMPLES)]
+    Root(standalone::Root),
+    /// For your own contract or server: write a membership proof, and print its calldata and its
+    /// nullifier
+    #[command(after_help = standalone::EXAMPLES)]
+    Prove(standalone::Prove),
+}
+
+#[derive(Debug, Args)]
+struct Change {
+    #[command(flatten)]
+    place: ProfileArgs,
+    /// File with one leaf from `new-identity` per line
+    #[arg(long, value_name = "FILE")]
+    leaves: PathBuf,
+    /// The last list from `export`, to restore a lost store
+    #[arg(long, value_name = "FILE_OR_URL")]
+    list: Option<ListSource>,
 }
 
 /// The command `zk-prove merkle`.
@@ -137,22 +143,17 @@ impl Application for App {
             }),
             Command::Attach(attach) => attach.run::<Parameters>(),
             Command::NewIdentity { secret } => new_identity(&secret),
-            Command::Add {
-                place,
-                leaves,
-                values,
-                list,
-            } => {
-                let leaves = read_leaves(&leaves)?;
-                let kind = if values {
-                    LeafKind::Value
-                } else {
-                    LeafKind::Member
-                };
-
-                place.run(|profile| {
+            Command::Add(change) => {
+                let leaves = read_leaves(&change.leaves)?;
+                change.place.run(|profile| {
                     profile.deployment_or(NAME, Parameters::of_sender)?;
-                    GroupContract::open(profile, list.as_ref())?.add(&leaves, kind)
+                    GroupContract::open(profile, change.list.as_ref())?.add(&leaves)
+                })
+            }
+            Command::Remove(change) => {
+                let leaves = read_leaves(&change.leaves)?;
+                change.place.run(|profile| {
+                    GroupContract::open(profile, change.list.as_ref())?.remove(&leaves)
                 })
             }
             Command::Export { out, place } => {
@@ -164,24 +165,19 @@ impl Application for App {
             Command::Signal {
                 place,
                 secret,
-                value,
                 scope,
                 message,
                 list,
                 route,
             } => {
-                let scope = scope.unwrap_or_default();
-                let message = message.unwrap_or_default();
-                let member = secret.as_deref().map(read_secret).transpose()?;
-
+                let member = read_secret(&secret)?;
                 route.run(&place, |profile| {
                     let mut group = GroupContract::open(profile, list.as_ref())?;
-                    match member {
-                        Some(member) => group.signal(&member, &scope, &message, &route),
-                        None => group.prove_value(value.unwrap_or_default(), &message),
-                    }
+                    group.signal(&member, &scope, &message, &route)
                 })
             }
+            Command::Root(root) => root.run(),
+            Command::Prove(prove) => prove.run(),
         }
     }
 
@@ -189,7 +185,7 @@ impl Application for App {
         profile.deployment_or(NAME, Parameters::of_sender)?;
         let members = [(); 10].map(|()| Identity::random(&mut OsRng));
         let leaves = members.each_ref().map(Identity::leaf);
-        GroupContract::open(profile, None)?.add(&leaves, LeafKind::Member)?;
+        GroupContract::open(profile, None)?.add(&leaves)?;
 
         let mut group = GroupContract::open(profile, None)?;
         let SentSignal {

@@ -3,8 +3,9 @@
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
+use merkle_proof::list::tombstone;
 use merkle_proof::signal::{hash_to_field, scope_of};
-use merkle_proof::{Group, GroupError, Identity, Membership, PublicMembership};
+use merkle_proof::{Group, GroupError, Identity, ListError, Membership};
 use proof::field_text::parse_lines;
 use proof::statement::Statement;
 use storage::MemoryEngine;
@@ -80,7 +81,7 @@ fn members_are_kept_if_the_chain_drops_their_root_and_brings_it_back() {
     let rival = at(first).add(&[dan]).unwrap();
 
     for (root, leaves, seed) in [(dropped, 4, 3), (rival, 2, 4)] {
-        assert_eq!(at(root).leaves().unwrap(), leaves);
+        assert_eq!(at(root).members().unwrap(), leaves);
         let (public, _) = at(root).prepare_signal(&member(seed), ann, ann).unwrap();
         assert_eq!(public.root, root);
         at(root).add(&[8.into()]).unwrap();
@@ -92,7 +93,7 @@ fn lost_leaves_are_replaced_only_by_the_same_list() {
     let [ann, ben, cy] = [1, 2, 3].map(|seed| member(seed).leaf());
     let root = Group::new(MemoryEngine::new()).add(&[ann, ben]).unwrap();
     let mut group = Group::at_root(MemoryEngine::new(), root);
-    assert_eq!(group.leaves().unwrap(), 0);
+    assert_eq!(group.members().unwrap(), 0);
 
     for wrong in [&[ann][..], &[ben, ann], &[ann, ben, cy]] {
         assert!(matches!(group.add(wrong), Err(GroupError::LeavesLost)));
@@ -113,10 +114,10 @@ fn list_without_a_removed_member_replaces_the_stored_one() {
 }
 
 #[test]
-fn group_with_members_and_values_is_restored_file_by_file() {
-    let [first, values, last] = [1, 2, 3].map(|number| [Fr::from(number)]);
+fn group_with_a_removal_is_restored_file_by_file() {
+    let [first, last] = [1, 2].map(|number| [Fr::from(number)]);
     let mut lost = Group::new(MemoryEngine::new());
-    let roots = [lost.add(&first), lost.add_values(&values), lost.add(&last)].map(Result::unwrap);
+    let roots = [lost.add(&first), lost.remove(&first), lost.add(&last)].map(Result::unwrap);
 
     // An empty store accepts the files only in their original order: each must lead to a known
     // root.
@@ -127,11 +128,11 @@ fn group_with_members_and_values_is_restored_file_by_file() {
     ));
     assert!(matches!(group.add(&last), Err(GroupError::LeavesLost)));
     assert!(matches!(
-        group.add_values(&values),
-        Err(GroupError::PartlyRestored { leaves: 2 })
+        group.remove(&first),
+        Err(GroupError::PartlyRestored { leaves: 1 })
     ));
     assert_eq!(group.add(&last).unwrap(), roots[2]);
-    assert_eq!(group.members().unwrap(), 2);
+    assert_eq!(group.members().unwrap(), 1);
 }
 
 #[test]
@@ -141,20 +142,20 @@ fn zeros_at_the_end_of_a_list_do_not_change_the_next_root() {
     let root = honest.add(&[ann]).unwrap();
 
     let mut group = Group::at_root(MemoryEngine::new(), root);
-    group.import(&[ann, Fr::from(0), Fr::from(0)], &[]).unwrap();
+    group.import(&[ann, Fr::from(0), Fr::from(0)]).unwrap();
 
     let next = group.add(&[ben]).unwrap();
     assert_eq!(next, honest.add(&[ben]).unwrap());
 }
 
 #[test]
-fn repeated_leaves_and_values_do_not_count_as_members() {
+fn add_skips_repeated_leaves_zeros_and_tombstones() {
+    let [ann, ben, zero] = [7, 8, 0].map(Fr::from);
     let mut group = Group::new(MemoryEngine::new());
     for _ in 0..2 {
-        group.add(&[7, 8, 7, 0].map(Fr::from)).unwrap();
-        group.add_values(&[1, 2, 3].map(Fr::from)).unwrap();
+        group.add(&[ann, tombstone(ben), ben, ann, zero]).unwrap();
     }
-    assert_eq!((group.members().unwrap(), group.leaves().unwrap()), (2, 5));
+    assert_eq!(group.all_leaves().unwrap(), [ann, ben]);
 }
 
 #[test]
@@ -166,25 +167,57 @@ fn non_member_cannot_prepare_a_signal() {
         .prepare_signal(&member(2), scope, Fr::from(2))
         .unwrap_err();
     assert!(
-        matches!(error, GroupError::NotMember { leaves: 1 }),
+        matches!(error, GroupError::List(ListError::NotMember { leaves: 1 })),
         "{error}"
     );
 }
 
 #[test]
-fn membership_of_a_public_value_can_be_proved() {
+fn old_file_does_not_bring_a_removed_member_back() {
+    let [ann, ben] = [1, 2].map(|seed| member(seed).leaf());
     let mut group = Group::new(MemoryEngine::new());
-    let values: Vec<Fr> = (1..30).map(Fr::from).collect();
-    group.add_values(&values).unwrap();
-    let (public, private) = group
-        .prepare_value_proof(Fr::from(20), Fr::from(3))
-        .unwrap();
-    assert_eq!(PublicMembership::check(&public, &private), Ok(()));
-    assert!(
-        group
-            .prepare_value_proof(Fr::from(30), Fr::from(3))
-            .is_err()
-    );
+    group.add(&[ann, ben]).unwrap();
+    let root = group.remove(&[ben]).unwrap();
+
+    let copy = Group::at_root(MemoryEngine::new(), root);
+    copy.import(&group.all_leaves().unwrap()).unwrap();
+
+    for mut group in [group, copy] {
+        assert_eq!(group.remove(&[ben, tombstone(ben)]).unwrap(), root);
+        assert_eq!(group.add(&[ann, ben]).unwrap(), root);
+
+        group.prepare_signal(&member(1), ann, ann).unwrap();
+        let removed = group.prepare_signal(&member(2), ann, ann);
+        assert!(matches!(removed, Err(GroupError::List(ListError::Removed))));
+    }
+}
+
+#[test]
+fn removal_with_an_unknown_leaf_changes_nothing() {
+    let [ann, typo] = [1, 2].map(Fr::from);
+    let mut group = Group::new(MemoryEngine::new());
+    group.add(&[ann]).unwrap();
+
+    let outcome = group.remove(&[ann, typo]);
+    assert!(matches!(outcome, Err(GroupError::UnknownLeaf(leaf)) if leaf == typo));
+    assert_eq!(group.all_leaves().unwrap(), [ann]);
+}
+
+#[test]
+fn removal_keeps_the_lists_of_all_other_roots() {
+    let [ann, ben, cy] = [1, 2, 3].map(Fr::from);
+    let engine = LimitedEngine::new(usize::MAX);
+    let at = |root| Group::at_root(engine.clone(), root);
+
+    let imported = Group::new(MemoryEngine::new()).add(&[ann, ben]).unwrap();
+    at(imported).import(&[ann, ben]).unwrap();
+    let added = at(imported).add(&[cy]).unwrap();
+    let dropped = at(added).remove(&[ann]).unwrap();
+    at(imported).remove(&[ben]).unwrap();
+
+    assert_eq!(at(imported).all_leaves().unwrap(), [ann, ben]);
+    assert_eq!(at(added).all_leaves().unwrap(), [ann, ben, cy]);
+    assert_eq!(at(dropped).all_leaves().unwrap(), [tombstone(ann), ben, cy]);
 }
 
 #[test]

@@ -140,8 +140,9 @@ fn proof_survives_a_change_of_the_list_for_ten_minutes() {
     let mut scene = scene();
     let [in_time, too_late] = [3, 4].map(|member| scene.signal(member, TOPIC, "yes"));
 
-    // A new root counts only after the administrator has published it.
-    let root = scene.group.add(&[Fr::from(7)]).unwrap();
+    // Both are removed. The new root counts only after the administrator has published it.
+    let leaves = scene.group.all_leaves().unwrap();
+    let root = scene.group.remove(&leaves[3..=4]).unwrap();
     let for_new_root = scene.signal(2, TOPIC, "yes");
     assert_reverts(scene.send(&for_new_root), &UnknownRoot);
     let change = setRootCall { root_: word(root) };

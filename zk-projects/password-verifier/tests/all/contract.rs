@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
 use gadgets::context::abi_encode_address;
-use password_verifier::{Action, Challenge, Cost, KeyFile, Login, Secrets, user_word};
+use password_verifier::{Action, Challenge, KeyFile, Login, Secrets, user_word};
 use smart_contracts::abi::Registry::{
     Expired, LoggedIn, UnknownUser, changeCall, loginCall, registerCall, usersCall,
 };
@@ -24,8 +24,7 @@ const EXPIRY_S: u64 = NOW_S + 86_400;
 
 fn secrets(user: &str) -> Secrets {
     let key = KeyFile::random(&mut StdRng::seed_from_u64(1));
-    let salt = [7; 16];
-    Secrets::derive("mail", user, b"secret", Some(&key), &salt, Cost::MINIMUM).unwrap()
+    Secrets::derive("mail", user, b"secret", Some(&key)).unwrap()
 }
 
 struct Scene {

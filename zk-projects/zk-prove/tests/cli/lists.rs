@@ -85,13 +85,13 @@ fn merkle_walkthrough_on_a_node_works() {
         refused --relayer $signal party
         refused 'can change' zk-prove merkle add --leaves leaves.txt --dir ben --account ben
         refused 'not an exported' zk-prove merkle export --dir olga --out ben.secret
-        echo 42 > values
-        zk-prove merkle add --leaves values --values --dir olga --account olga
+        tail -1 leaves.txt > cy.leaf
+        zk-prove merkle remove --leaves cy.leaf --dir olga --account olga
         signal+=' party --pay-gas-myself --account ben'
         refused --list $signal
         refused 'not match' $signal --list members.txt
         zk-prove merkle export --dir olga
-        $signal --list members.txt | grep 'One of 3 members'";
+        $signal --list members.txt | grep 'One of 2 members'";
     run_on_node("zk-projects/merkle-proof/README.md", more);
 }
 
@@ -155,6 +155,33 @@ fn no_member_is_lost_after_faults() {
         refused 'another place' zk-prove merkle add --leaves 1",
         node.serve("members.txt")
     ));
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn no_removal_is_lost_after_faults() {
+    let node = Faulty::start();
+    node.run(
+        "zk-prove merkle deploy --broadcast
+        for i in 1 2 3 4; do echo $i | tee $i; done > all
+        zk-prove merkle add --leaves all
+        zk-prove merkle remove --leaves 1",
+    );
+    node.run(DROP_LAST_CHANGE);
+    node.run(
+        "refused 'not on the chain' zk-prove merkle export
+        zk-prove merkle add --leaves all | grep 'in all: 3'",
+    );
+
+    node.kill("merkle remove --leaves 2", Fault::HoldReply);
+    node.run("zk-prove merkle remove --leaves 2 | grep 'left: 2'");
+
+    node.run_losing_transaction("merkle remove --leaves 3");
+    node.run(
+        "zk-prove merkle add --leaves all
+        zk-prove merkle export
+        grep -xFf all members.txt | cmp - 4",
+    );
 }
 
 #[test]

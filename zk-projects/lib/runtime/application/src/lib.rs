@@ -25,7 +25,7 @@
 //! Each command writes in this order, so that a crash loses nothing:
 //!
 //! ```text
-//! 1. secrets that cannot be computed again: a note, a salt, a seed
+//! 1. secrets that cannot be computed again: a note, a key file, a seed
 //! 2. the transaction                                                   Profile::submit
 //! 3. trees and wallets, from the chain's events; repeated by the next command
 //! ```
@@ -47,6 +47,7 @@ mod prompt;
 mod prover;
 mod reader;
 mod sending;
+mod standalone;
 mod stores;
 
 pub use amount::Amount;
@@ -73,6 +74,7 @@ pub use prover::{Frontend, LoadedProver, TimedProof, milliseconds};
 pub use reader::ProfileReader;
 pub use sending::Sender;
 pub use serde_json::json;
+pub use standalone::{ProofArgs, WrittenProof};
 pub use stores::StoreHandle;
 pub use zk_program::{CheckedKeyCache, Circuit};
 

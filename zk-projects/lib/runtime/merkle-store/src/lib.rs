@@ -1,10 +1,9 @@
-//! Persistent incremental Merkle trees with their root history, and sets of field elements.
+//! Persistent incremental Merkle trees with their root history.
 //!
 //! # What it is
 //!
-//! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NumberSet`]
-//! stores a set of field elements. A [`Transaction`] collects changes and reads its own
-//! writes, so that related changes are committed atomically.
+//! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`. A [`Transaction`]
+//! collects changes and reads its own writes, so that related changes are committed atomically.
 //!
 //! # What it guarantees
 //!
@@ -25,22 +24,19 @@
 //! NAME/leaves                     number of leaves, 8 bytes
 //! NAME/node/LEVEL POSITION        number, 32 bytes           LEVEL 1 byte, POSITION 8 bytes
 //! NAME/known/ROOT                 number of leaves of the tree with this root
-//! NAME/NUMBER                     (a set) empty
 //! ```
 //!
 //! All integers are big-endian, so that scans return them in ascending order.
 
-mod numbers;
 mod transaction;
 mod tree;
 
-pub use numbers::NumberSet;
 pub use transaction::Transaction;
 pub use tree::TreeStore;
 
 use gadgets::merkle::MerkleError;
 
-/// An error from a tree or a set.
+/// An error from a tree.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// The engine failed.

@@ -1,11 +1,11 @@
-//! Tests of Merkle trees and sets of numbers in a storage engine.
+//! Tests of Merkle trees in a storage engine.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 use ark_bn254::Fr;
 use gadgets::encoding::{number_bytes, read_number};
 use gadgets::merkle::{Quaternary, Tree};
-use merkle_store::{NumberSet, StoreError, Transaction, TreeStore};
+use merkle_store::{StoreError, Transaction, TreeStore};
 use storage::kvs::{LogEngine, Options};
 use storage::{Engine, MemoryEngine};
 
@@ -147,19 +147,6 @@ fn full_tree_and_damaged_node_return_errors() {
         matches!(&error, StoreError::Damaged { key } if key.starts_with("tree/node/")),
         "{error}"
     );
-}
-
-#[test]
-fn inserted_number_is_found_after_the_commit() {
-    let engine = MemoryEngine::new();
-    let set = NumberSet::new("spent");
-    let mut transaction = Transaction::new(&engine);
-    set.insert(&mut transaction, Fr::from(3));
-    assert_eq!(set.all(&transaction).unwrap(), [Fr::from(3)]);
-    assert_eq!(set.all(&engine).unwrap(), []);
-
-    transaction.commit().unwrap();
-    assert_eq!(set.all(&engine).unwrap(), [Fr::from(3)]);
 }
 
 #[test]

@@ -19,7 +19,7 @@ const NOT_AGAIN: &str = "so it was not sent again";
 fn password() {
     for_each_seed(0, |story| {
         let user = "--user ann --key ann.key --user-password-file secret --dir ann --account ann";
-        story.prepare("echo 'correct horse' > secret");
+        story.prepare("echo 'correct horse' > secret; echo staple > new");
 
         story.play(&[
             deploy("password", ""),
@@ -28,6 +28,8 @@ fn password() {
             Step::new(format!("password login {user}"))
                 .once::<Registry::loginCall>("ann")
                 .says(&["is logged in", NOT_AGAIN]),
+            Step::new(format!("password change {user} --new-password-file new"))
+                .once::<Registry::changeCall>("ann"),
         ]);
     });
 }

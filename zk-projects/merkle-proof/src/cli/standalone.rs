@@ -1,0 +1,94 @@
+//! `root` and `prove`, for the user's own contract or server. They need only the list's file.
+
+use std::path::PathBuf;
+
+use application::{ListSource, ProofArgs, Report, Result, read_secret};
+use ark_bn254::Fr;
+use clap::Args;
+use proof::field_text::parse;
+
+use super::group::read_list;
+use crate::statement::leaf_of_value;
+use crate::{List, Membership, PublicMembership};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  zk-prove setup merkle
+  root=$(zk-prove merkle root --list members.txt)
+  zk-prove merkle prove --list members.txt --root $root \\
+      --secret ann.secret --scope 1 --signal 2";
+
+#[derive(Debug, Args)]
+pub(super) struct Root {
+    /// List with one leaf per line, from `new-identity` or `export`
+    #[arg(long, value_name = "FILE_OR_URL")]
+    list: ListSource,
+    /// Treat the lines as public values, for `prove --value`
+    #[arg(long)]
+    values: bool,
+}
+
+impl Root {
+    pub(super) fn run(&self) -> Result<Report> {
+        let leaves = if self.values {
+            read_values(&self.list)?
+        } else {
+            read_list(&self.list)?
+        };
+        Ok(Report::value("root", List::new(&leaves)?.root()))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Prove {
+    /// List with one leaf per line, from `new-identity` or `export`
+    #[arg(long, value_name = "FILE_OR_URL")]
+    list: ListSource,
+    /// The verifier's current root, which the list must have
+    #[arg(long, value_name = "NUMBER", value_parser = parse::<Fr>)]
+    root: Fr,
+    /// File with the member's secret
+    #[arg(long, value_name = "FILE", required_unless_present = "value")]
+    secret: Option<PathBuf>,
+    /// The verifier's scope. A member's proofs for one scope have the same nullifier
+    #[arg(long, value_name = "NUMBER", value_parser = parse::<Fr>, required_unless_present = "value")]
+    scope: Option<Fr>,
+    /// Number to which the proof is bound, such as a recipient's address or the hash of a message
+    #[arg(long, value_name = "NUMBER", value_parser = parse::<Fr>)]
+    signal: Fr,
+    /// Public value to find in a list of values, with the statement `merkle-public`. Such a proof
+    /// has no nullifier, and does not authenticate the prover
+    #[arg(long, value_name = "NUMBER", value_parser = parse::<Fr>, conflicts_with_all = ["secret", "scope"])]
+    value: Option<Fr>,
+    #[command(flatten)]
+    files: ProofArgs,
+}
+
+impl Prove {
+    pub(super) fn run(&self) -> Result<Report> {
+        match (&self.secret, self.scope, self.value) {
+            (Some(secret), Some(scope), _) => {
+                let member = read_secret(secret)?;
+                let list = List::with_root(&read_list(&self.list)?, self.root)?;
+                let (public, private) = list.prepare_signal(&member, scope, self.signal)?;
+
+                let proof = self.files.prove::<Membership>(&public, &private)?;
+                let text = format!("{} {}", proof.calldata, public.nullifier);
+                Ok(Report::from_parts(text, &proof.json))
+            }
+            (_, _, Some(value)) => {
+                let list = List::with_root(&read_values(&self.list)?, self.root)?;
+                let (public, private) = list.prepare_value_proof(value, self.signal)?;
+
+                let proof = self.files.prove::<PublicMembership>(&public, &private)?;
+                Ok(Report::from_parts(proof.calldata.to_string(), &proof.json))
+            }
+            _ => unreachable!("the parser requires a secret and a scope, or a value"),
+        }
+    }
+}
+
+/// Reads a list of public values, and returns their leaves.
+fn read_values(source: &ListSource) -> Result<Vec<Fr>> {
+    Ok(read_list(source)?.into_iter().map(leaf_of_value).collect())
+}
