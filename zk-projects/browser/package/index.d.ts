@@ -45,6 +45,57 @@ export interface ProverOptions {
   singleThread?: boolean;
 }
 
+/** An element of the scalar field of BN254. A string is decimal, or hexadecimal after `0x`. */
+export type FieldElement = NumericString | number | bigint;
+
+export interface ProofWithCalldata extends ProofWithSignals {
+  /** The `bytes proof` argument of a contract from `zk-prove export solidity`. */
+  calldata: `0x${string}`;
+}
+
+/** Anonymous group membership, as in `zk-prove merkle`. */
+export namespace merkle {
+  /** The leaves of a group, or a file with one leaf per line. */
+  type List = readonly FieldElement[] | ZKArtifact;
+
+  /** Creates a member's secret, in the format of its file, and the public leaf for the list. */
+  function newIdentity(): Promise<{ secret: string; leaf: NumericString }>;
+
+  /** Computes the Merkle root of a list. */
+  function root(list: List): Promise<NumericString>;
+
+  /**
+   * Proves membership. The public signals are root, nullifier, scope and signal.
+   *
+   * Rejects if the list does not contain the member, or does not have `root`, which must come from the verifier.
+   */
+  function prove(
+    input: { secret: string; list: List; root: FieldElement; scope: FieldElement; signal: FieldElement },
+    zkey: ZKArtifact,
+  ): Promise<ProofWithCalldata & { nullifier: NumericString }>;
+}
+
+/** Proofs of knowledge of a password, as in `zk-prove password`. */
+export namespace password {
+  interface Credentials {
+    /** A unique name of the verifier, such as a site's origin. */
+    service: string;
+    user: string;
+    password: string;
+    /** The text of a key file. With `null`, the commitment and each proof allow an offline dictionary attack. */
+    key: string | null;
+  }
+
+  /** Creates the text of a key file. */
+  function newKey(): Promise<string>;
+
+  /** Computes the commitment that the verifier stores. */
+  function commitment(credentials: Credentials): Promise<NumericString>;
+
+  /** Proves knowledge of the credentials. The public signals are commitment and context. */
+  function prove(input: Credentials & { context: FieldElement }, zkey: ZKArtifact): Promise<ProofWithCalldata>;
+}
+
 export namespace groth16 {
   /**
    * Computes the witness with circom's program, creates a proof, and verifies it.

@@ -5,4 +5,7 @@ export const groth16 = { fullProve, prove, verify, exportSolidityCallData };
 export const wtns = { calculate: calculateWitness };
 export const zKey = { exportVerificationKey };
 
+// The applications of this project, which snarkjs does not have.
+export { merkle, password } from "./applications.js";
+
 export default { groth16, wtns, zKey };

@@ -10,6 +10,7 @@
 
 #![allow(unsafe_code, reason = "exports functions to JavaScript")]
 
+mod applications;
 mod groth16;
 mod login;
 mod operations;

@@ -11,12 +11,12 @@ use rand_chacha::ChaCha20Rng;
 
 use crate::groth16::{self, damaged, unusable};
 use crate::login::Login;
-use crate::voting;
+use crate::{applications, voting};
 
 pub(crate) type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 /// Runs the operation that the first argument names. The jobs of [`split`] return scalars or a
-/// point, and all other operations return JSON.
+/// point, a witness is a `.wtns` file, and all other operations return JSON.
 pub(crate) fn run(arguments: &[&[u8]]) -> Result<Vec<u8>> {
     let [name, seed, arguments @ ..] = arguments else {
         return Err("the call has no name or no seed".into());
@@ -29,6 +29,10 @@ pub(crate) fn run(arguments: &[&[u8]]) -> Result<Vec<u8>> {
         }
         ("sum-g1", [points, scalars]) => split::sum::<g1::Config>(points, scalars).map_err(damaged),
         ("sum-g2", [points, scalars]) => split::sum::<g2::Config>(points, scalars).map_err(damaged),
+        ("merkle-witness", _) => applications::merkle_witness(arguments),
+        ("password-witness", [context, credentials @ ..]) => {
+            applications::password_witness(context, credentials)
+        }
         (name, _) => Ok(run_for_json(name, arguments, random)?.into_bytes()),
     }
 }
@@ -48,6 +52,10 @@ fn run_for_json(name: &str, arguments: &[&[u8]], random: &mut ChaCha20Rng) -> Re
             groth16::finish(summary, public, sums, random)
         }
         ("verify", [key, public, proof]) => groth16::verify(key, public, proof),
+
+        ("merkle-root", [list]) => applications::merkle_root(list),
+        ("password-key", []) => Ok(applications::password_key(random)),
+        ("password-commitment", credentials) => applications::password_commitment(credentials),
 
         ("login-history", [wallet, service]) => Ok(Login::new(wallet, service)?.history_key()),
         ("login-review", [wallet, service, stored, inputs @ ..]) => {

@@ -24,6 +24,7 @@ pub(crate) static PROVER: BrowserProver = BrowserProver {
     wasm: include_bytes!("../../../browser/package/prover.wasm"),
     instance_js: include_str!("../../../browser/package/instance.js"),
     modules: &modules![
+        "applications.js",
         "assets.js",
         "circom.js",
         "files.js",

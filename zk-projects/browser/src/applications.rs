@@ -1,0 +1,78 @@
+//! The operations behind the package's `merkle` and `password`. They compute witnesses, which the
+//! package then proves on all cores.
+
+use std::str::from_utf8;
+
+use ark_bn254::Fr;
+use merkle_proof::{List, Membership};
+use password_verifier::{KeyFile, Login, Secrets};
+use proof::circuit::{R1csCircuit, witness};
+use proof::field_text;
+use proof::files::wtns;
+use rand_chacha::ChaCha20Rng;
+use serde_json::json;
+use zeroize::Zeroizing;
+
+use crate::operations::{Result, parse};
+
+/// Returns the root of a list, as JSON.
+pub(crate) fn merkle_root(list: &[u8]) -> Result<String> {
+    let root = List::new(&leaves(list)?)?.root();
+    Ok(json!(root.to_string()).to_string())
+}
+
+/// Returns the `.wtns` file of a member's signal.
+pub(crate) fn merkle_witness(arguments: &[&[u8]]) -> Result<Vec<u8>> {
+    let [secret, list, root, scope, signal] = arguments else {
+        return Err("expected secret, list, root, scope and signal".into());
+    };
+    let member = parse("the secret", secret)?;
+
+    let list = List::with_root(&leaves(list)?, number(root)?)?;
+    let (public, private) = list.prepare_signal(&member, number(scope)?, number(signal)?)?;
+    witness_file::<Membership>(&public, &private)
+}
+
+/// Returns the text of a new key file, as JSON.
+pub(crate) fn password_key(random: &mut ChaCha20Rng) -> String {
+    json!(*KeyFile::random(random).to_text()).to_string()
+}
+
+/// Returns a user's commitment, as JSON.
+pub(crate) fn password_commitment(credentials: &[&[u8]]) -> Result<String> {
+    let commitment = secrets(credentials)?.commitment();
+    Ok(json!(commitment.to_string()).to_string())
+}
+
+/// Returns the `.wtns` file of a login.
+pub(crate) fn password_witness(context: &[u8], credentials: &[&[u8]]) -> Result<Vec<u8>> {
+    let (public, private) = secrets(credentials)?.prepare(number(context)?);
+    witness_file::<Login>(&public, &private)
+}
+
+fn secrets(credentials: &[&[u8]]) -> Result<Secrets> {
+    let [service, user, password, key @ ..] = credentials else {
+        return Err("expected service, user and password".into());
+    };
+    let service = from_utf8(service)?;
+    let user = from_utf8(user)?;
+    let key = key.first().map(|key| parse("the key", key)).transpose()?;
+
+    Ok(Secrets::derive(service, user, password, key.as_ref())?)
+}
+
+fn leaves(list: &[u8]) -> Result<Vec<Fr>> {
+    let leaves = field_text::parse_lines(&String::from_utf8_lossy(list));
+    leaves.map_err(|error| format!("the list is invalid: {error}").into())
+}
+
+fn number(text: &[u8]) -> Result<Fr> {
+    Ok(field_text::parse(from_utf8(text)?)?)
+}
+
+fn witness_file<S: R1csCircuit>(public: &S::Public, private: &S::Private) -> Result<Vec<u8>> {
+    let wires = Zeroizing::new(witness::<S>(public, private)?);
+    let mut file = Vec::new();
+    wtns::write(&wires, &mut file)?;
+    Ok(file)
+}
