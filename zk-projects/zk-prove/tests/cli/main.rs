@@ -6,6 +6,7 @@ mod arkworks;
 mod audit;
 mod circom;
 mod deployment;
+mod examples;
 mod faults;
 mod light_client;
 mod lists;
@@ -218,11 +219,6 @@ fn merkle_commands_allow_one_message_per_member_and_topic() {
     done(at, &format!("{signal} a"));
     assert!(ends_with(1, at, &format!("{signal} a")).contains("already sent"));
     done(at, &format!("{signal} b"));
-    fs::write(at.join("values"), "41\n42\n").unwrap();
-    done(at, "merkle add --leaves values --values");
-    done(at, "merkle signal --value 42");
-    ends_with(1, at, "merkle signal --value 43");
-    ends_with(2, at, "merkle signal --value forty-two");
 }
 
 #[test]

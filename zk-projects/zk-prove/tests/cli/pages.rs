@@ -1,8 +1,12 @@
 //! Uses the web pages in Chromium. Tests the JavaScript package. The steps are in `browser/tests`.
 
 use std::process::Command;
+use std::sync::Mutex;
 
 use test_support::{Anvil, root, stderr, stdout};
+
+/// Held by a test that runs `npm pack`, which writes into the package's directory.
+static PACKING: Mutex<()> = Mutex::new(());
 
 fn run(scenario: &str) {
     run_with(Command::new("node"), "pages.mjs", &[scenario]);
@@ -29,7 +33,15 @@ fn run_with(mut node: Command, script: &str, arguments: &[&str]) {
 #[test]
 #[ignore = "needs Chromium"]
 fn packed_package_replaces_snarkjs() {
+    let _packing = PACKING.lock();
     run_with(Command::new("node"), "package.mjs", &[]);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn applications_work_in_javascript_and_the_login_example() {
+    let _packing = PACKING.lock();
+    run_with(Command::new("node"), "applications.mjs", &[]);
 }
 
 #[test]

@@ -1,0 +1,99 @@
+// Follows the README of the login example, and compares the package's `merkle` and `password` with `zk-prove`.
+// `cargo test -p zk-prove --test cli applications_work -- --ignored` runs this file.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { checkLook, launch, place, run } from "./support.mjs";
+
+const readme = readFileSync(new URL("../../examples/password-login/README.md", import.meta.url), "utf8");
+const [, installation] = /```sh\n(.*?)```/s.exec(readme);
+const env = {
+  ...process.env,
+  PATH: `${dirname(process.env.ZK_PROVE)}:${process.env.PATH}`,
+  SOURCES: fileURLToPath(new URL("../../..", import.meta.url)),
+  npm_config_audit: "false",
+};
+
+process.chdir(place);
+execFileSync("bash", ["-ec", `${installation} npm test`], { env, stdio: "inherit" });
+
+const { merkle, password } = createRequire(join(place, "main.cjs"))("keyproof-prover");
+const { startServer } = await import(join(place, "server.js"));
+const { server, origin } = await startServer({ port: 0 });
+
+const browser = await launch();
+after(() => Promise.all([browser.close(), server.close()]));
+const page = await browser.newPage();
+page.setDefaultTimeout(600_000);
+await page.goto(origin);
+
+const writeSecret = (path, text) => writeFileSync(path, text, { mode: 0o600 });
+
+/** Checks that `zk-prove` accepts a proof for the public inputs of its own last proof, and derives the same calldata. */
+function assertAccepted({ proof, calldata }, keys) {
+  writeFileSync("proof/proof.json", JSON.stringify(proof));
+  run(`verify --keys ${keys}`);
+
+  const afterSelector = run("export calldata").slice("0x12345678".length);
+  assert.equal(calldata, `0x${afterSelector.slice(0, 2 * 256)}`);
+}
+
+test("membership proofs agree with zk-prove", async () => {
+  const { secret, leaf } = await merkle.newIdentity();
+  const list = [1, 2, 3, 4, 5, leaf];
+  writeSecret("ann.secret", secret);
+  writeFileSync("members.txt", list.join("\n"));
+  const input = { secret, list, root: await merkle.root("members.txt"), scope: 7, signal: "0xAb" };
+
+  run("setup merkle --out group");
+  const zkey = readFileSync("group/merkle.zkey");
+  const expected = run(`merkle prove --keys group --secret ann.secret --list members.txt --root ${input.root} --scope 7 --signal 0xAb --json`);
+
+  await page.route("**/merkle.zkey", (route) => route.fulfill({ body: zkey }));
+  const inBrowser = await page.evaluate(async (input) => {
+    const { merkle } = await import("/node_modules/keyproof-prover/dist/index.js");
+    return merkle.prove(input, "merkle.zkey");
+  }, input);
+  assertAccepted(inBrowser, "group");
+  assert.equal(inBrowser.nullifier, JSON.parse(expected).nullifier);
+
+  await assert.rejects(merkle.prove({ ...input, list: [leaf] }, zkey), /expected root/);
+  await assert.rejects(merkle.prove({ ...input, ...(await merkle.newIdentity()) }, zkey), /not among/);
+  await assert.rejects(merkle.prove({ ...input, signal: 1n << 255n }, zkey), /"signal" must be/);
+});
+
+test("password proofs agree with zk-prove", async () => {
+  const credentials = { service: "vault", user: "ann", password: "hörse", key: await password.newKey() };
+  writeSecret("ann.key", credentials.key);
+  writeSecret("ann.password", credentials.password);
+
+  run("password prove --service vault --user ann --key ann.key --user-password-file ann.password --context 7");
+  assertAccepted(await password.prove({ ...credentials, context: 7 }, "keys/password.zkey"), "keys");
+
+  await assert.rejects(password.commitment({ ...credentials, key: undefined }), /"key" is missing/);
+});
+
+test("the example's page never sends a password", async () => {
+  const [first, second] = ["first-horse-battery", "second-horse-battery"];
+  let sent = "";
+  page.on("request", (request) => (sent += request.url() + request.postData()));
+
+  async function submit(form, values, expected) {
+    for (const [index, value] of values.entries()) await page.locator(`#${form} input`).nth(index).fill(value);
+    await page.click(`#${form} button`);
+    await page.locator(`#${form} button:enabled`).waitFor({ state: "attached" });
+    assert.match(await page.innerText("main"), expected);
+  }
+
+  await submit("register", ["ann", first, first], /Registered/);
+  await submit("login", ["ann", first], /Logged in as ann/);
+  await submit("change", [first, second, second], /Password changed/);
+  await checkLook(page, "the login example");
+
+  assert.match(sent, /pi_a/);
+  assert.doesNotMatch(sent, /horse/);
+});

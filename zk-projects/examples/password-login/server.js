@@ -1,0 +1,113 @@
+// The HTTP interface of accounts.js, and the files of the page.
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
+import { zKey } from "keyproof-prover";
+import { Accounts, Rejection } from "./accounts.js";
+
+const MAX_BODY_BYTES = 4096;
+const PROVER = "node_modules/keyproof-prover/dist/index.js";
+
+const file = (path, type = "text/javascript") => ({ type, content: readFileSync(new URL(path, import.meta.url)) });
+const provingKey = file("keys/password.zkey", "application/octet-stream");
+
+const FILES = new Map([
+  ["GET /", file("public/index.html", "text/html")],
+  ["GET /style.css", file("public/style.css", "text/css")],
+  ["GET /page.js", file("public/page.js")],
+  ["GET /client.js", file("public/client.js")],
+  ["GET /context.js", file("public/context.js")],
+  [`GET /${PROVER}`, file(PROVER)],
+  ["GET /password.zkey", provingKey],
+]);
+
+const HEADERS = {
+  "Cache-Control": "no-store",
+  "Content-Security-Policy":
+    "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; worker-src blob:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+  "X-Content-Type-Options": "nosniff",
+};
+
+/** Listens on the loopback interface. `origin` is the site's public address, if a proxy is in front of it. */
+export async function startServer({ port, origin }) {
+  const verificationKey = await zKey.exportVerificationKey(provingKey.content);
+
+  const server = createServer();
+  await once(server.listen(port, "127.0.0.1"), "listening");
+  origin = new URL(origin ?? `http://localhost:${server.address().port}`).origin;
+  const accounts = new Accounts(origin, verificationKey);
+
+  server.on("request", async (request, response) => {
+    const send = (status, { type, content }) => response.writeHead(status, { ...HEADERS, "Content-Type": type }).end(content);
+    const sendJson = (status, value) => send(status, { type: "application/json", content: JSON.stringify(value ?? {}) });
+
+    const route = `${request.method} ${request.url.split("?")[0]}`;
+    if (FILES.has(route)) return send(200, FILES.get(route));
+
+    try {
+      const body = request.method === "GET" ? {} : await readBody(request, origin);
+      sendJson(200, await callApi(accounts, route, body, cookiesOf(request, response, origin)));
+    } catch (error) {
+      if (error instanceof Rejection) return sendJson(error.status, { error: error.message });
+      console.error(error);
+      sendJson(500, { error: "The server has failed." });
+    }
+  });
+  return { server, origin };
+}
+
+async function callApi(accounts, route, body, cookies) {
+  switch (route) {
+    case "POST /api/register":
+      return accounts.register(body);
+
+    case "POST /api/challenge": {
+      // The cookie ties the challenge to this browser, so a copy of the proof is useless in another.
+      const { nonce, token } = accounts.newChallenge();
+      cookies.set("challenge", token);
+      return { nonce };
+    }
+
+    case "POST /api/login":
+      return cookies.set("session", await accounts.logIn(cookies.get("challenge"), body));
+
+    case "POST /api/change-password":
+      return accounts.changePassword(cookies.get("challenge"), body);
+
+    case "POST /api/logout":
+      return accounts.logOut(cookies.get("session"));
+
+    // Your own routes find their user in the same way.
+    case "GET /api/me":
+      return { user: accounts.userOf(cookies.get("session")) };
+
+    default:
+      throw new Rejection(404, "Not found.");
+  }
+}
+
+async function readBody(request, origin) {
+  // Prevents cross-site request forgery (CSRF).
+  if (request.headers.origin !== origin) throw new Rejection(403, `Open this site at ${origin}.`);
+
+  const length = Number(request.headers["content-length"] ?? Infinity);
+  if (length > MAX_BODY_BYTES) throw new Rejection(413, `The request needs a Content-Length of at most ${MAX_BODY_BYTES}.`);
+
+  const body = await json(request).catch(() => null);
+  if (!(body instanceof Object)) throw new Rejection(400, "The request must be a JSON object.");
+  return body;
+}
+
+function cookiesOf(request, response, origin) {
+  // The prefix stops other subdomains from setting these cookies.
+  const [prefix, secure] = origin.startsWith("https:") ? ["__Host-", "; Secure"] : ["", ""];
+  const received = new Map(request.headers.cookie?.split("; ").map((cookie) => cookie.split("=")));
+
+  return {
+    get: (name) => received.get(prefix + name),
+    set(name, value) {
+      response.setHeader("Set-Cookie", `${prefix}${name}=${value}; Path=/; HttpOnly; SameSite=Strict${secure}`);
+    },
+  };
+}
