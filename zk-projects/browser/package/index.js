@@ -20,3 +20,6 @@ export const plonk = namespace("plonk", {}, PROOF_SYSTEM);
 export const fflonk = namespace("fflonk", {}, [...PROOF_SYSTEM, "exportSolidityVerifier"]);
 
 export default { groth16, wtns, curves, zKey, powersOfTau, r1cs, plonk, fflonk };
+
+// The applications of this project, which snarkjs does not have.
+export { merkle, password } from "./applications.js";
