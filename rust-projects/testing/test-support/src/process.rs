@@ -113,8 +113,15 @@ impl Process {
     /// Waits until the running program ends.
     ///
     /// # Errors
-    /// Returns an error if the program does not end within [`DEADLINE`].
+    /// Returns an error if the program is not running, or does not end within [`DEADLINE`].
     pub fn wait(&mut self) -> Result<ExitStatus> {
+        if self.child.is_none() {
+            return Err(Error::Program {
+                program: self.name(),
+                reason: "the program is not running".into(),
+            });
+        }
+
         let status = poll(DEADLINE, || self.ended());
         status.ok_or_else(|| Error::Program {
             program: self.name(),
