@@ -46,6 +46,7 @@ pub(crate) enum Kind {
     Noir,
     Input,
     Contract,
+    Secret,
 }
 
 impl Kind {
@@ -60,6 +61,7 @@ impl Kind {
             b"wtns" => Self::Witness,
             b"ptau" => Self::Powers,
             b"zkey" => Self::ProvingKey,
+            _ if text.starts_with("keyproof-") => Self::Secret,
             _ if text.contains("pragma solidity") => Self::Contract,
             _ if text.starts_with('[') => Self::Public,
             _ if text.contains("\"noir_version\"") || text.contains("\"abi\"") => Self::Noir,
@@ -87,6 +89,7 @@ impl Kind {
             Self::Noir => "a Noir program",
             Self::Input => "another JSON object",
             Self::Contract => "Solidity source code",
+            Self::Secret => "a note, wallet or key of an application",
         }
     }
 

@@ -130,6 +130,7 @@ fn file_of_the_wrong_kind_is_named_with_a_remedy() {
 fn results_replace_only_files_of_their_own_kind() {
     let place = circuit_files();
     let at = place.path();
+    done(at, "merkle new-identity --secret ann");
     done(at, "wc circuit.wasm input.json witness.wtns");
     assert_eq!(crate::mode(&at.join("witness.wtns")), 0o600);
 
@@ -140,6 +141,7 @@ fn results_replace_only_files_of_their_own_kind() {
         "zkey contribute final.zkey circuit.r1cs",
         "powersoftau new bn128 2 final.zkey",
         "r1cs export json circuit.r1cs input.json",
+        "r1cs export json circuit.r1cs ann",
     ] {
         assert!(ends_with(1, at, command).contains("not overwritten"));
     }

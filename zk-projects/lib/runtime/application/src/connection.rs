@@ -33,7 +33,7 @@ pub(crate) enum Connection {
     BuiltIn(Arc<BuiltIn>),
     Node {
         node: Arc<Node>,
-        known: KnownNode,
+        known: Box<KnownNode>,
         options: NodeOptions,
     },
 }
@@ -93,7 +93,7 @@ impl Connection {
         };
         Ok(Self::Node {
             node,
-            known,
+            known: Box::new(known),
             options,
         })
     }

@@ -21,7 +21,9 @@ const VARIABLES: [&str; 6] = [
 #[must_use]
 pub fn proxy_setting(url: &Url) -> Option<String> {
     let is_exempt = || Proxy::try_from_env().is_some_and(|proxy| proxy.is_no_proxy(&url.parsed));
-    configured().filter(|_| !url.is_loopback() && !is_exempt())
+    // The system may send `NAME.localhost` to a DNS server.
+    let is_local = url.is_loopback() && !url.host().ends_with(".localhost");
+    configured().filter(|_| !is_local && !is_exempt())
 }
 
 pub(crate) fn configured() -> Option<String> {

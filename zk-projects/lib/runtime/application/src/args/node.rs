@@ -109,6 +109,10 @@ pub(crate) struct TransactionArgs {
     #[arg(long, value_name = "WEI", help_heading = HEADING)]
     #[arg(env = "ETH_GAS_PRICE", hide_env_values = true)]
     gas_price: Option<Setting>,
+    /// After switching providers: also broadcast the pending transactions that went to the old
+    /// one. Never use it after a rehearsal on a fork
+    #[arg(long, help_heading = HEADING, hide_env = true)]
+    rebroadcast: bool,
 }
 
 impl TransactionArgs {
@@ -123,6 +127,7 @@ impl TransactionArgs {
             timeout: seconds.map_or(defaults.timeout, Duration::from_secs),
             gas_limit: parse(self.gas_limit.as_ref(), str::parse)?.map(NonZeroU64::get),
             gas_price: parse(self.gas_price.as_ref(), Amount::parse_wei)?.map(|price| price.0),
+            rebroadcast: self.rebroadcast,
             ..defaults
         })
     }

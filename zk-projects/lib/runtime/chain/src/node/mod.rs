@@ -58,6 +58,9 @@ pub struct NodeOptions {
     /// True if queries for events must not show when the directory was last used. The caller must
     /// then not call [`Chain::settle`], which asks about the user's transactions.
     pub is_anonymous: bool,
+    /// True if the user confirms that the journal's transactions from other endpoints are for this
+    /// chain.
+    pub rebroadcast: bool,
 }
 
 impl Default for NodeOptions {
@@ -69,6 +72,7 @@ impl Default for NodeOptions {
             gas_limit: None,
             gas_price: None,
             is_anonymous: false,
+            rebroadcast: false,
         }
     }
 }

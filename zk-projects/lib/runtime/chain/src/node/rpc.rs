@@ -337,7 +337,7 @@ impl Rpc {
     /// Returns the hash of the block at which anvil or Hardhat has forked another chain. Providers
     /// reject the method in many ways, so any failure means that no fork is known.
     pub(super) fn fork_block(&self) -> Option<B256> {
-        let repetitions = 0;
+        let repetitions = 2;
         let reply = self
             .request("hardhat_metadata", json!([]), repetitions)
             .ok()?;

@@ -168,6 +168,7 @@ fn is_known_to_node(node: &Node, record: &Record) -> Result<bool> {
 /// Returns whether the transaction of an earlier command was certainly meant for this chain.
 pub(super) fn belongs_here(node: &Node, record: &Record) -> Result<bool> {
     match record.origin {
+        _ if node.options.rebroadcast => Ok(true),
         // Each local chain has its own journal.
         _ if node.network.is_local() => Ok(true),
         Some(origin) if origin.matches(&node.rpc)? => Ok(true),

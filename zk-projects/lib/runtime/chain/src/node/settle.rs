@@ -80,15 +80,13 @@ pub(super) fn refuse_repetition(
     description: &str,
     new: Option<&Transaction>,
 ) -> Result<()> {
-    let mut done = BTreeSet::new();
+    let mut failed = BTreeSet::new();
 
-    while let Some(mut entry) = take_interrupted(node, description, &done)? {
-        // A rehearsal may have the same description, but a secret that the user has since deleted.
+    while let Some(mut entry) = take_interrupted(node, description, &failed)? {
         let record = &entry.record;
         let is_identical = record.sender == signer.address() && new == Some(&record.transaction);
-        if !is_identical && !belongs_here(node, record)? {
-            done.insert(entry.path);
-            continue;
+        if !is_identical {
+            require_same_chain(node, &mut entry)?;
         }
 
         let outcome = follow_to_certainty(node, signer, &mut entry)?;
@@ -98,7 +96,7 @@ pub(super) fn refuse_repetition(
         let Ok(receipt) = outcome.result else {
             // Record the failure first, so that both transactions are never sent.
             entry.report(verdict)?;
-            done.insert(entry.path);
+            failed.insert(entry.path);
             continue;
         };
 
@@ -109,6 +107,19 @@ pub(super) fn refuse_repetition(
         });
     }
     Ok(())
+}
+
+/// Fails for an open transaction that may be a rehearsal. Only the user can decide about it:
+/// broadcasting it could pay for a deleted secret, and ignoring it could pay twice.
+fn require_same_chain(node: &Node, entry: &mut Entry) -> Result<()> {
+    if belongs_here(node, &entry.record)? || !matches!(status(node, entry)?, Status::Open { .. }) {
+        return Ok(());
+    }
+
+    Err(Error::Other(format!(
+        "{} went to another RPC endpoint, and this node does not know it, so nothing was sent. If both serve the same chain, add --rebroadcast. If it was a rehearsal on a fork, continue in a new --dir",
+        entry.record.transaction.what
+    )))
 }
 
 /// Waits for the outcome of an earlier transaction, and for the finality of a failed payment.
@@ -351,7 +362,7 @@ impl<'a> Settling<'a> {
         // A server settles its account at each poll, and must not repeat the warning.
         if is_foreign && (has_changed || self.signer.is_none()) {
             notice(format_args!(
-                "warning: this node does not know {}, which went to another RPC endpoint, possibly a fork. It was not broadcast again. If you want it on this chain, repeat its command.",
+                "warning: this node does not know {}, which went to another RPC endpoint, possibly a fork. It was not broadcast again. If both serve the same chain, add --rebroadcast.",
                 entry.record.transaction.what
             ));
         }

@@ -72,7 +72,7 @@ impl LogReader {
                 Ok(Answer::NotYet(_)) => self.note_failure(span),
                 // A short outage should not end a long read.
                 Err(Error::Unreachable(_)) if started.elapsed() < rpc.patience() => {
-                    sleep(OUTAGE_PAUSE)
+                    sleep(OUTAGE_PAUSE);
                 }
                 Err(error) => return Err(error),
             }
