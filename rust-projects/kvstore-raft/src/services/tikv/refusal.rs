@@ -160,13 +160,12 @@ fn key_error(refusal: Refusal) -> pb::KeyError {
             ..none
         },
         // The client may restart the transaction.
-        Refusal::LockNotFound { .. }
-        | Refusal::PrimaryNotCommitted { .. }
-        | Refusal::PessimisticLockNotFound { .. } => pb::KeyError {
+        Refusal::LockNotFound { .. } | Refusal::PrimaryNotCommitted { .. } => pb::KeyError {
             retryable: text,
             ..none
         },
         Refusal::Prewritten { .. }
+        | Refusal::PessimisticLockNotFound { .. }
         | Refusal::Committed { .. }
         | Refusal::BelowSafePoint { .. }
         | Refusal::InvalidCommitTs { .. } => aborted(text),

@@ -448,7 +448,16 @@ pub(super) async fn heartbeat(
         start_ts: Timestamp(request.start_version),
         ttl_ms: lifetime_ms(store, request.start_version, request.advise_lock_ttl).await?,
     };
-    let lock_ttl = store.change(heartbeat, epoch).await?;
+    let lock_ttl = match store.change(heartbeat, epoch).await {
+        // TiKV reports a missing lock differently for a heartbeat than for a commit.
+        Err(Failure::Refused(Refusal::LockNotFound {
+            start_ts,
+            key: primary,
+        })) => {
+            return Err(Failure::Refused(Refusal::TxnNotFound { start_ts, primary }));
+        }
+        result => result?,
+    };
     Ok(pb::TxnHeartBeatResponse {
         lock_ttl,
         ..pb::TxnHeartBeatResponse::default()

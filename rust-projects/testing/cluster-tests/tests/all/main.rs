@@ -4,6 +4,8 @@
 
 mod api_version;
 mod bank;
+mod check_tikv;
+mod conformance;
 mod engine;
 mod examples;
 mod first;

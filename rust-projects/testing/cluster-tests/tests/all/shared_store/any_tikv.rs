@@ -1,5 +1,7 @@
 //! Tests of the server that also run on the cluster in `TEST_STORE`.
 
+use cluster_tests::Regions;
+use proto::tikv::kvrpcpb::{BatchGetRequest, BatchGetResponse};
 use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
 
 use super::*;
@@ -21,16 +23,28 @@ fn watchers_of_an_unchanged_key_do_not_abort_each_other() {
         )
     };
     call(&mut first, &["SET", "k", "1"]);
-    for (between, is_unchanged) in [("GET k", true), ("SET k 1", false)] {
+    // Without commit timestamps, the other watcher's lock record looks like a change.
+    let is_exact = reports_commit_ts(&cluster, b"rk");
+    for (between, is_unchanged) in [("GET k", is_exact), ("SET k 1", false)] {
         call(&mut first, &["WATCH", "k"]);
         pipeline(&mut second, &[between, "WATCH k"]).unwrap();
         assert!(commits(&mut second));
-        assert_eq!(
-            commits(&mut first),
-            is_unchanged,
-            "does the cluster know need_commit_ts?"
-        );
+        assert_eq!(commits(&mut first), is_unchanged, "{between}");
     }
+}
+
+/// Returns true if a read of this existing key honours `need_commit_ts`, as TiKV does since 8.5.6.
+fn reports_commit_ts(cluster: &TikvCluster, key: &[u8]) -> bool {
+    let regions = Regions::connect(&cluster.address("shop"), DEADLINE).unwrap();
+    let key = regions.key(key);
+    let request = |context| BatchGetRequest {
+        context,
+        keys: vec![key.clone()],
+        version: u64::MAX,
+        need_commit_ts: true,
+    };
+    let reply: BatchGetResponse = regions.call("KvBatchGet", &key, request).unwrap();
+    reply.pairs[0].commit_ts > 0
 }
 
 #[test]

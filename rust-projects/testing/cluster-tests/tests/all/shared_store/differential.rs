@@ -30,9 +30,11 @@ fn raft_backend_gives_the_replies_of_redis() {
 
 #[test]
 #[ignore = "needs redis-server"]
-fn tikv_backend_gives_the_replies_of_redis() {
+fn any_tikv_gives_the_replies_of_redis() {
     for seed in seeds(140) {
-        let cluster = TikvCluster::start(1);
+        // These boundaries separate expiry entries, two ranges of keys, and the elements.
+        let splits = ["r", "rm", "s"].map(|key| format!("--split-at=keyproof/shop%00{key}"));
+        let cluster = TikvCluster::any_tikv(splits.into());
         let engine = cluster.engine("shop");
         let (_server, port) = server(&cluster);
         test_support::ask(port, &["DBSIZE"]);

@@ -5,6 +5,7 @@ pub(crate) mod requests;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use cluster_tests::{Regions, nested};
 use kvstore_raft::{Credentials, Operator, Token};
 use storage_tikv::{Options, TikvEngine};
 use test_support::{Cluster, DEADLINE};
@@ -60,7 +61,7 @@ impl TikvCluster {
 
     /// Returns the cluster at the address in the variable `TEST_STORE`, or else an imitation with
     /// these arguments. Only for tests that have `any_tikv` in their path, and affect nothing
-    /// outside of their namespaces.
+    /// outside of their namespaces. A real cluster is split once, at each key of `--split-at`.
     pub(crate) fn any_tikv(arguments: Vec<String>) -> Self {
         let Ok(address) = std::env::var("TEST_STORE") else {
             return Self::imitation(1, arguments);
@@ -68,10 +69,14 @@ impl TikvCluster {
         let address = address.parse::<storage_tikv::Address>();
         let address = address.unwrap_or_else(|error| panic!("TEST_STORE: {error}"));
         let own = format!("test-{:x}", rand::random::<u64>());
-        Self {
-            external: Some(nested(&address, &own)),
+        let cluster = Self {
+            external: Some(nested(&address, &own).unwrap()),
             ..Self::reserve(1)
+        };
+        if !arguments.is_empty() {
+            split(&cluster.address("shop"), &arguments);
         }
+        cluster
     }
 
     /// Reserves ports and directories for this number of nodes, without starting them.
@@ -108,7 +113,7 @@ impl TikvCluster {
     /// Returns the address with which the storage engine `tikv` opens a namespace in this cluster.
     pub(crate) fn address(&self, namespace: &str) -> storage_tikv::Address {
         if let Some(external) = &self.external {
-            return nested(external, namespace);
+            return nested(external, namespace).unwrap();
         }
         let nodes = self.endpoints().join(",");
         let address = format!("tikv://{nodes}/{namespace}").parse();
@@ -160,11 +165,30 @@ impl TikvCluster {
     }
 }
 
-/// Returns the address of the namespace `name` within the namespace of `address`.
-fn nested(address: &storage_tikv::Address, name: &str) -> storage_tikv::Address {
-    let text = address.to_string();
-    let (path, query) = text.split_at(text.find('?').unwrap_or(text.len()));
-    format!("{path}/{name}{query}").parse().unwrap()
+/// Splits a real cluster at the keys of `--split-at`, and spreads the leaders over its stores.
+fn split(shop: &storage_tikv::Address, arguments: &[String]) {
+    let regions = Regions::connect(shop, DEADLINE).unwrap();
+    for key in arguments
+        .iter()
+        .filter_map(|it| it.strip_prefix("--split-at="))
+    {
+        let key = key
+            .strip_prefix("keyproof/shop%00")
+            .filter(|key| !key.contains('%'));
+        let key = key.expect("a split key is plain text in the namespace `shop`");
+        regions.split(&regions.key(key.as_bytes())).unwrap();
+    }
+
+    for (index, region) in regions.list().unwrap().iter().enumerate() {
+        let stores = region.stores();
+        let store = stores[index % stores.len()];
+        // PD rejects the transfer while it is moving the region itself.
+        if store != region.leader()
+            && let Err(error) = regions.transfer_leader(region, store)
+        {
+            eprintln!("a leader was not transferred: {}", error.message());
+        }
+    }
 }
 
 /// Returns the path of an example program, which `cargo test` has built.
