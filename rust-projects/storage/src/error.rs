@@ -199,11 +199,19 @@ pub enum Error {
         /// Number of attempts to write the batch.
         attempts: u32,
     },
-    /// A running transaction has locked a key of a remote engine, and the read did not wait for it.
+    /// A running transaction has locked a key of a remote engine, and the caller did not wait for it.
     #[error("another transaction has locked a key: try again")]
     KeyLocked {
         /// The locked key.
         key: Bytes,
+    },
+    /// A part of a remote engine is down, and the operation did not wait for it. Nothing was written.
+    #[error("a range of keys is unavailable ({cause}): try again")]
+    RangeUnavailable {
+        /// The affected keys. Operations on others can succeed.
+        range: Box<crate::KeyRange>,
+        /// The last failure of a request for them.
+        cause: String,
     },
     /// The batch changes more keys than the engine accepts, so the engine wrote none of its
     /// changes. Each key that a range deletion removes counts as changed.

@@ -1,5 +1,6 @@
 //! Runs the TiKV client on a thread with its own async runtime, so that callers can block.
 
+use std::ops::Bound;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::retry::within;
-use crate::routes::Routes;
+use crate::routes::{Breaker, Routes};
 use crate::session::Session;
 use crate::{Address, Options};
 
@@ -22,14 +23,28 @@ const KEYSPACE: &[u8] = b"x\0\0\0";
 /// The first key after that keyspace.
 const KEYSPACE_END: &[u8] = b"x\0\0\x01";
 
-/// A connected client. Its thread ends when the client is dropped.
+/// How long an operation waits for some of its keys, before it fails and names them. A caller that
+/// batches independent work can then continue with the other keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WaitLimits {
+    /// The wait for another transaction's lock, which ends with [`Error::KeyLocked`]. Reads compare
+    /// it with the age of that transaction.
+    pub lock: Duration,
+    /// The wait for a failing region, which ends with [`Error::RangeUnavailable`]. Further
+    /// operations with wait limits then get this error at once, until the region recovers.
+    pub region: Duration,
+}
+
+/// A connected client. Its thread ends when all clones are dropped.
+#[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) cluster: Arc<Cluster>,
-    pub(crate) routes: Arc<Routes>,
+    pub(crate) routes: Routes,
     version: ApiVersion,
     pub(crate) namespace: Namespace,
     pub(crate) timeout: Duration,
-    worker: Worker,
+    pub(crate) wait_limits: Option<WaitLimits>,
+    worker: Arc<Worker>,
 }
 
 impl Client {
@@ -40,9 +55,9 @@ impl Client {
     pub(crate) fn connect(address: &Address, options: &Options) -> Result<Self> {
         let worker = Worker::start()?;
         let cluster = Arc::new(Cluster::new(address));
-        let routes = Arc::new(Routes::new(Arc::clone(&cluster)));
+        let routes = Routes::new(Arc::clone(&cluster));
         let mut session = Session {
-            routes: Arc::clone(&routes),
+            routes: routes.clone(),
             cluster: Arc::clone(&cluster),
             version: ApiVersion::V2,
             until: Instant::now() + options.connect_timeout,
@@ -74,15 +89,20 @@ impl Client {
             version,
             namespace,
             timeout: options.timeout,
-            worker,
+            wait_limits: None,
+            worker: Arc::new(worker),
         })
     }
 
     /// Returns the context for one read or write. Its time limit begins now.
     pub(crate) fn session(&self) -> Session {
+        let breaker = self.wait_limits.map(|limits| Breaker {
+            opens_after: limits.region,
+            version: self.version,
+        });
         Session {
             cluster: Arc::clone(&self.cluster),
-            routes: Arc::clone(&self.routes),
+            routes: self.routes.with_breaker(breaker),
             version: self.version,
             until: Instant::now() + self.timeout,
         }
@@ -93,7 +113,12 @@ impl Client {
         &self,
         job: impl FnOnce(Session) -> F,
     ) -> Result<T> {
-        self.worker.run(job(self.session()))
+        let result = self.worker.run(job(self.session()));
+        result.map_err(|error| self.namespace.strip_from(error))
+    }
+
+    pub(crate) fn max_lock_wait(&self) -> Option<Duration> {
+        self.wait_limits.map(|limits| limits.lock)
     }
 
     /// Returns the first key of all namespaces and other applications, and their end; the end is
@@ -193,6 +218,28 @@ impl Namespace {
     /// Removes the prefix of the namespace from a key that the cluster returned.
     pub(crate) fn strip(&self, key: &Bytes) -> Bytes {
         key.slice(self.prefix.len().min(key.len())..)
+    }
+
+    /// Removes the prefix of the namespace from the keys that `error` names.
+    fn strip_from(&self, mut error: Error) -> Error {
+        match &mut error {
+            Error::KeyLocked { key } => *key = self.strip(key),
+            Error::RangeUnavailable { range, .. } => {
+                for bound in [&mut range.start, &mut range.end] {
+                    match bound {
+                        Bound::Included(key) | Bound::Excluded(key)
+                            if key.starts_with(&self.prefix) =>
+                        {
+                            *key = self.strip(key);
+                        }
+                        // The region extends beyond the namespace.
+                        _ => *bound = Bound::Unbounded,
+                    }
+                }
+            }
+            _ => {}
+        }
+        error
     }
 
     /// Adds the prefix of the namespace to both ends of a range. Returns the start (included) and

@@ -7,6 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use percolator::{LOGICAL_BITS, SafePoints, Timestamp};
 use proto::tikv::kvrpcpb as kv;
 use storage::{
@@ -16,11 +17,13 @@ use storage::{
 use tokio::time::Instant;
 
 use crate::Address;
-use crate::client::Client;
+use crate::client::{Client, WaitLimits};
 use crate::cluster::backend_error;
+use crate::hot_keys::HotKeys;
+use crate::pessimistic::PessimisticTransaction;
 use crate::retry::Backoff;
 use crate::view::{Fetch, View, failed};
-use crate::write::{Commit, CommitOutcome};
+use crate::write::{Commit, CommitOutcome, LockOwner};
 
 /// Longest key in bytes. TiKV's limit is 8 KiB for the encoded key, which is longer and includes
 /// the namespace.
@@ -32,6 +35,9 @@ const MAX_VALUE_BYTES: usize = 3 << 20;
 const MAX_BATCH_BYTES: usize = 8 << 20;
 /// Maximum number of keys that a batch may change, including those that its range deletions find.
 pub const MAX_BATCH_KEYS: usize = 16_384;
+/// Number of different keys on which a transaction with [`WaitLimits`] may conflict. One that keeps
+/// finding new conflicts would hold up the rest of its caller's batch.
+const MAX_CONFLICTS: usize = 8;
 
 /// The changes of a transaction.
 #[derive(Debug, Default)]
@@ -133,6 +139,7 @@ pub struct TikvEngine {
     /// Locked exclusively for batches with range deletions: a transaction does not detect keys
     /// that are added to a range after it has read the range.
     ranges: Arc<RwLock<()>>,
+    hot_keys: Arc<HotKeys>,
 }
 
 impl fmt::Debug for TikvEngine {
@@ -159,7 +166,16 @@ impl TikvEngine {
         Ok(Self {
             client: Arc::new(Client::connect(address, options)?),
             ranges: Arc::default(),
+            hot_keys: Arc::default(),
         })
+    }
+
+    /// Returns a clone whose operations and views keep to `limits`.
+    #[must_use]
+    pub fn with_wait_limits(&self, limits: WaitLimits) -> Self {
+        let mut engine = self.clone();
+        Arc::make_mut(&mut engine.client).wait_limits = Some(limits);
+        engine
     }
 
     /// Returns the cluster's address.
@@ -188,7 +204,6 @@ impl TikvEngine {
             client: Arc::clone(&self.client),
             at,
             unix_offset_ms: self.client.cluster.unix_offset_ms(),
-            max_lock_age: None,
             asked_at: None,
         }
     }
@@ -202,44 +217,64 @@ impl TikvEngine {
     }
 
     /// Runs `decide` on the current content, commits the changes that it returns, and returns its
-    /// result. Starts again if another transaction has written one of the keys in the meantime,
-    /// and then passes such a key to `decide` if it is known.
+    /// result.
+    ///
+    /// The first attempt is optimistic. After a conflict, the transaction queues for locks on its
+    /// keys, and runs `decide` again. It does so from the start if one of the `expected` keys has
+    /// recently been contended. These are only a hint, and `decide` may use others.
     ///
     /// # Errors
     /// [`Error::Undetermined`] if the outcome is unknown. After [`Error::Contended`],
-    /// [`Error::Unreachable`], [`Error::Backend`] and the errors of `decide`, nothing was
-    /// written.
+    /// [`Error::Unreachable`], [`Error::Backend`], and the errors of `decide` and of
+    /// [`WaitLimits`], nothing was written.
     pub fn transact<T, E: From<Error>>(
         &self,
-        mut decide: impl FnMut(&View, Option<Bytes>) -> std::result::Result<(T, Changes), E>,
+        expected: &[Bytes],
+        mut decide: impl FnMut(&View) -> std::result::Result<(T, Changes), E>,
     ) -> std::result::Result<T, E> {
         let first_session = self.client.session();
         let mut backoff = Backoff::default();
         let mut attempts = 0;
-        let mut conflict = None;
+        let mut conflicts = BTreeSet::new();
+        let mut to_lock = BTreeSet::new();
+        if self.hot_keys.contains_any(expected) {
+            to_lock.extend(expected.iter().cloned());
+        }
 
         loop {
-            let began = Instant::now();
-            let view = self.view()?;
-            let (result, changes) = decide(&view, conflict)?;
-            if changes.writes.is_empty() {
-                return Ok(result);
-            }
+            let mut result = None;
+            let mut read_keys = BTreeSet::new();
+            let decide_once = |view: &View| -> std::result::Result<Changes, E> {
+                let (value, changes) = decide(view)?;
+                result = Some(value);
+                read_keys.clone_from(&changes.locks);
+                if !changes.writes.is_empty() {
+                    // Below the safe point, TiKV could miss a conflict with a deletion.
+                    view.check_visible()?;
+                }
+                Ok(changes)
+            };
 
-            // Below the safe point, TiKV could miss a conflict with a deletion.
-            view.check_visible()?;
-            let mutations = self.mutations(changes);
-            let commit = |session| Commit {
-                session,
-                start: view.at,
-                began,
-                timeout: self.client.timeout,
-                mutations,
+            to_lock.retain(|key: &Bytes| key.len() <= MAX_KEY_BYTES);
+            let outcome = if to_lock.is_empty() {
+                self.attempt_optimistic(decide_once)?
+            } else {
+                self.attempt_pessimistic(&to_lock, decide_once)?
             };
-            conflict = match self.client.run(|session| commit(session).run())? {
-                CommitOutcome::Committed => return Ok(result),
-                CommitOutcome::Aborted(key) => key.map(|key| self.client.namespace.strip(&key)),
-            };
+
+            match outcome {
+                CommitOutcome::Committed => return Ok(result.expect("`decide` has run")),
+                CommitOutcome::Aborted(None) => {}
+                CommitOutcome::Aborted(Some(key)) => {
+                    let key = self.client.namespace.strip(&key);
+                    self.hot_keys.insert(key.clone());
+                    if conflicts.len() == MAX_CONFLICTS && self.client.wait_limits.is_some() {
+                        return Err(Error::KeyLocked { key }.into());
+                    }
+                    conflicts.insert(key);
+                    to_lock = &read_keys | &conflicts;
+                }
+            }
 
             // No new attempt begins after the time limit of the first session.
             attempts += 1;
@@ -247,6 +282,73 @@ impl TikvEngine {
                 return Err(first_session.contended(attempts).into());
             };
             std::thread::sleep(pause);
+        }
+    }
+
+    fn attempt_optimistic<E: From<Error>>(
+        &self,
+        decide: impl FnOnce(&View) -> std::result::Result<Changes, E>,
+    ) -> std::result::Result<CommitOutcome, E> {
+        let began = Instant::now();
+        let view = self.view()?;
+        let changes = decide(&view)?;
+        if changes.writes.is_empty() {
+            return Ok(CommitOutcome::Committed);
+        }
+
+        let mutations = self.mutations(changes);
+        let commit = |session| Commit {
+            session,
+            owner: LockOwner {
+                start_ts: view.at,
+                began,
+                primary: mutations[0].key.clone(),
+                key_count: mutations.len(),
+            },
+            for_update_ts: None,
+            timeout: self.client.timeout,
+            mutations,
+        };
+        Ok(self.client.run(|session| commit(session).run())?)
+    }
+
+    /// Locks `keys` before it runs `decide`.
+    fn attempt_pessimistic<E: From<Error>>(
+        &self,
+        keys: &BTreeSet<Bytes>,
+        decide: impl FnOnce(&View) -> std::result::Result<Changes, E>,
+    ) -> std::result::Result<CommitOutcome, E> {
+        let client = &self.client;
+        let asked_at = Some(SystemTime::now());
+        let cluster_keys = keys.iter().map(|key| client.namespace.key(key)).collect();
+        let max_wait = client.max_lock_wait().unwrap_or(client.timeout);
+
+        let begin = |session| PessimisticTransaction::begin(session, cluster_keys, max_wait);
+        let begun = match client.run(begin) {
+            Err(Error::KeyLocked { .. }) if client.wait_limits.is_none() => None,
+            result => result?,
+        };
+        let Some(transaction) = begun else {
+            return Ok(CommitOutcome::Aborted(None));
+        };
+        for key in &transaction.contended {
+            self.hot_keys.insert(client.namespace.strip(key));
+        }
+
+        let view = View {
+            asked_at,
+            ..self.view_at(transaction.for_update_ts)
+        };
+        match decide(&view) {
+            Ok(mut changes) if !changes.writes.is_empty() => {
+                changes.locks.extend(keys.iter().cloned());
+                let mutations = self.mutations(changes);
+                Ok(client.run(|session| transaction.commit(session, mutations, client.timeout))?)
+            }
+            nothing_to_write => {
+                client.run(|session| transaction.release(session).map(Ok))?;
+                nothing_to_write.map(|_| CommitOutcome::Committed)
+            }
         }
     }
 
@@ -401,7 +503,7 @@ impl Engine for TikvEngine {
             _shared = self.ranges.read().unwrap_or_else(PoisonError::into_inner);
         }
 
-        self.transact(|view, _| Ok(((), Changes::of(batch, view)?)))
+        self.transact(&[], |view| Ok(((), Changes::of(batch, view)?)))
     }
 }
 

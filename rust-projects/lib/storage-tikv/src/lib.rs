@@ -3,7 +3,8 @@
 //!
 //! # What it is
 //!
-//! A small client for optimistic Percolator transactions, behind the traits of the crate `storage`.
+//! A small client for Percolator transactions, behind the traits of the crate `storage`. They are
+//! optimistic until they conflict, and then take turns with pessimistic locks.
 //! All keys of an application have the prefix of a namespace, so applications that share a cluster
 //! do not see each other's data.
 //!
@@ -40,17 +41,21 @@
 //! # How it works
 //!
 //! `engine` and `view` implement the traits, and run each operation on the thread of `client`.
-//! `read` reads, `write` commits, `locks` resolves the locks of other transactions, and `gc` moves
-//! the safe point. Below them, `routes` sends requests to region leaders, `cluster` and
-//! `timestamps` talk to the placement driver (PD), and `retry` decides what follows a failure.
+//! `read` reads, `write` commits, `pessimistic` queues for contended keys, `locks` resolves the locks
+//! of other transactions, and `gc` moves the safe point. Below them, `routes` sends requests to
+//! region leaders, `cluster` and `timestamps` talk to the placement driver (PD), and `retry` and
+//! `outages` decide what follows a failure.
 
 mod address;
 mod client;
 mod cluster;
 mod engine;
 mod gc;
+mod hot_keys;
 mod location;
 mod locks;
+mod outages;
+mod pessimistic;
 mod read;
 mod retry;
 mod routes;
@@ -60,6 +65,7 @@ mod view;
 mod write;
 
 pub use address::{Address, AddressError};
+pub use client::WaitLimits;
 pub use engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine};
 pub use location::{Location, LocationError};
 pub use percolator::Timestamp;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use percolator::Timestamp;
 use proto::tikv::kvrpcpb::{self as kv, Action, Op};
-use storage::{Error, Result};
+use storage::{Error, KeyRange, Result, successor};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::backend_error;
@@ -46,9 +46,14 @@ impl LockWait {
     }
 }
 
+fn time_between(earlier: u64, now: Timestamp) -> Duration {
+    let earlier_ms = Timestamp(earlier).physical_ms();
+    Duration::from_millis(now.physical_ms().saturating_sub(earlier_ms))
+}
+
+/// Returns the age of the transaction of `lock`, without the time that it has queued for locks.
 fn age(lock: &kv::LockInfo, now: Timestamp) -> Duration {
-    let start_ms = Timestamp(lock.lock_version).physical_ms();
-    Duration::from_millis(now.physical_ms().saturating_sub(start_ms))
+    time_between(lock.lock_version.max(lock.lock_for_update_ts), now)
 }
 
 /// Returns true if the transactions of all `locks` began shortly before `now`, or later.
@@ -138,7 +143,8 @@ impl Session {
     async fn resolve_group(&self, locks: &[kv::LockInfo], now: Timestamp) -> Result<bool> {
         let lock = &locks[0];
         let is_pessimistic = is_pessimistic(lock)?;
-        let has_expired = age(lock, now) > Duration::from_millis(lock.lock_ttl);
+        let has_expired =
+            time_between(lock.lock_version, now) > Duration::from_millis(lock.lock_ttl);
 
         let request = kv::CheckTxnStatusRequest {
             primary_key: lock.primary_lock.clone(),
@@ -149,7 +155,14 @@ impl Session {
             resolving_pessimistic_lock: is_pessimistic,
             ..kv::CheckTxnStatusRequest::default()
         };
-        let status = self.status(request).await?;
+        let status = self.status(request).await.map_err(|error| match error {
+            // The caller needs the locked key, and knows nothing of the primary key's region.
+            Error::RangeUnavailable { cause, .. } => Error::RangeUnavailable {
+                range: Box::new(KeyRange::half_open(lock.key.clone(), successor(&lock.key))),
+                cause,
+            },
+            error => error,
+        })?;
 
         let is_undecided = matches!(
             status.action(),
@@ -211,8 +224,13 @@ impl Session {
         commit_version: u64,
     ) -> Result<()> {
         let parts = self.routes.by_region(keys, |key| key, self.until).await?;
-        let finish = |keys| self.finish_sequentially(keys, start_version, commit_version);
-        in_parallel(parts, finish).await.map(drop)
+        // A failing region must not cancel the requests to the others.
+        let finish = |keys| async move {
+            Ok(self
+                .finish_sequentially(keys, start_version, commit_version)
+                .await)
+        };
+        in_parallel(parts, finish).await?.into_iter().collect()
     }
 
     /// Works like [`Self::finish`], but sends one request after the other.
@@ -254,16 +272,34 @@ impl Session {
     /// Removes pessimistic locks, unless their transaction has renewed them.
     async fn roll_back_pessimistic(&self, locks: &[kv::LockInfo]) -> Result<()> {
         for lock in locks {
+            let start_ts = Timestamp(lock.lock_version);
+            let for_update_ts = Timestamp(lock.lock_for_update_ts);
+            self.unlock(std::slice::from_ref(&lock.key), start_ts, for_update_ts)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the pessimistic locks that a transaction has taken on the sorted `keys` up to
+    /// `for_update_ts`.
+    pub(crate) async fn unlock(
+        &self,
+        mut keys: &[Bytes],
+        start_ts: Timestamp,
+        for_update_ts: Timestamp,
+    ) -> Result<()> {
+        while let Some(first) = keys.first() {
             let send = |route: Route| async move {
                 let request = kv::PessimisticRollbackRequest {
                     context: route.context(self.version),
-                    start_version: lock.lock_version,
-                    for_update_ts: lock.lock_for_update_ts,
-                    keys: vec![lock.key.clone()],
+                    start_version: start_ts.0,
+                    for_update_ts: for_update_ts.0,
+                    keys: route.leading_keys(keys, MAX_KEYS).to_vec(),
                 };
                 route.store().kv_pessimistic_rollback(request).await
             };
-            self.routes.call(&lock.key, self.until, send).await?;
+            let (_, route) = self.routes.call(first, self.until, send).await?;
+            keys = &keys[route.leading_keys(keys, MAX_KEYS).len()..];
         }
         Ok(())
     }

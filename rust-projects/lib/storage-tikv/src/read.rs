@@ -90,12 +90,7 @@ impl Session {
     ) -> Result<(kv::BatchGetResponse, usize)> {
         loop {
             let max = *limit;
-            let count = |route: &Route| {
-                keys.iter()
-                    .take(max)
-                    .take_while(|key| route.contains(key))
-                    .count()
-            };
+            let count = |route: &Route| route.leading_keys(keys, max).len();
             let send = |route: Route| async move {
                 let mut context = route.context(self.version);
                 if mode == ReadMode::OnlyLatest {

@@ -12,16 +12,20 @@ use proto::tikv::kvrpcpb::{self as kv, ApiVersion};
 use proto::tikv::pdpb::{self as pd, pd_client::PdClient};
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use proto::tikv::{errorpb, metapb};
+use rand::seq::IteratorRandom;
 use storage::Result;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use crate::cluster::{Cluster, RpcResult};
+use crate::outages::{Outage, Outages};
 use crate::retry::{ATTEMPT_TIMEOUT, Attempt, Backoff, Failure, check_header, within};
 
 const MAX_REPLY_BYTES: usize = 64 << 20;
 /// Number of regions to which one operation sends requests at the same time.
 const PARALLEL_REGIONS: usize = 32;
+/// Time after which the probe of an unavailable region lets ordinary requests try again.
+const PROBE_TIME: Duration = Duration::from_secs(30);
 
 /// A region and the connection to its leader.
 #[derive(Clone)]
@@ -37,6 +41,12 @@ pub(crate) struct Route {
 impl Route {
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         self.start <= key && (self.end.is_empty() || key < self.end)
+    }
+
+    /// Returns up to `max` keys from the beginning of `keys` that lie in the region.
+    pub(crate) fn leading_keys<'a>(&self, keys: &'a [Bytes], max: usize) -> &'a [Bytes] {
+        let leading = keys.iter().take(max).take_while(|key| self.contains(key));
+        &keys[..leading.count()]
     }
 
     /// Returns the route to a newer `region` on the same store, after a split or a merge.
@@ -85,12 +95,26 @@ macro_rules! replies {
 }
 
 replies!(BatchGetResponse ScanResponse PrewriteResponse CommitResponse CheckTxnStatusResponse
-    ResolveLockResponse PessimisticRollbackResponse ScanLockResponse TxnHeartBeatResponse);
+    ResolveLockResponse PessimisticRollbackResponse ScanLockResponse TxnHeartBeatResponse
+    PessimisticLockResponse);
 
-/// The client's cache of the regions of a cluster.
+/// A handle to the client's cache of the regions of a cluster.
+#[derive(Clone)]
 pub(crate) struct Routes {
     cluster: Arc<Cluster>,
-    cache: Mutex<Cache>,
+    cache: Arc<Mutex<Cache>>,
+    outages: Arc<Outages>,
+    /// `None` if the requests of this handle wait for an unavailable region.
+    breaker: Option<Breaker>,
+}
+
+/// The settings with which requests use the regions' [circuit breakers](crate::outages).
+#[derive(Clone, Copy)]
+pub(crate) struct Breaker {
+    /// Time for which a request must have failed.
+    pub(crate) opens_after: Duration,
+    /// The API version for the probe.
+    pub(crate) version: ApiVersion,
 }
 
 #[derive(Default)]
@@ -99,6 +123,34 @@ struct Cache {
     stores: HashMap<u64, String>,
     /// The regions, by their first key.
     routes: BTreeMap<Bytes, Route>,
+    /// The peer that has just failed a request, by region id.
+    failed_peers: HashMap<u64, metapb::Peer>,
+}
+
+impl Cache {
+    /// Makes the next lookup of the region of `route` choose another peer.
+    fn avoid_peer(&mut self, route: &Route) {
+        if let Some(peer) = route.context.peer {
+            self.failed_peers.insert(route.context.region_id, peer);
+        }
+    }
+
+    /// Returns the `leader` that the placement driver has named, unless it has just failed.
+    ///
+    /// Another peer may already know the new leader. And in an idle (hibernated) region, it takes
+    /// a request to make the followers notice that their leader is gone (TiKV issue 9505).
+    fn choose_peer(
+        &mut self,
+        region: &metapb::Region,
+        leader: Option<metapb::Peer>,
+    ) -> Option<metapb::Peer> {
+        let failed = self.failed_peers.remove(&region.id);
+        let is_promising = |peer: &metapb::Peer| Some(peer.id) != failed.map(|failed| failed.id);
+
+        let others = region.peers.iter().copied().filter(is_promising);
+        let other = others.choose(&mut rand::rng());
+        leader.filter(is_promising).or(other).or(leader)
+    }
 }
 
 /// The region that a lookup wants.
@@ -112,8 +164,61 @@ impl Routes {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
         Self {
             cluster,
-            cache: Mutex::default(),
+            cache: Arc::default(),
+            outages: Arc::default(),
+            breaker: None,
         }
+    }
+
+    pub(crate) fn with_breaker(&self, breaker: Option<Breaker>) -> Self {
+        Self {
+            breaker,
+            ..self.clone()
+        }
+    }
+
+    /// Fails if the region of `key` is known to be down, and this handle does not wait for it.
+    pub(crate) fn check_available(&self, key: &[u8]) -> Result<()> {
+        self.breaker.map_or(Ok(()), |_| self.outages.check(key))
+    }
+
+    /// Opens the region's breaker and fails, if a request for `key` has been failing for too long
+    /// since it `began`.
+    pub(crate) fn check_outage(
+        &self,
+        key: &[u8],
+        route: &Route,
+        began: Instant,
+        failure: &Failure,
+    ) -> Result<()> {
+        let is_due = |breaker: &Breaker| began.elapsed() >= breaker.opens_after;
+        let Some(breaker) = self.breaker.filter(is_due) else {
+            return Ok(());
+        };
+
+        let region = route.context.region_id;
+        let outage = Outage::new(&route.start, &route.end, failure.to_string());
+        if self.outages.begin(region, outage.clone()) {
+            self.start_probe(region, Bytes::copy_from_slice(key), breaker.version);
+        }
+        Err(outage.to_error())
+    }
+
+    /// Reads `key` in the background until there is a reply, and then closes the region's breaker.
+    fn start_probe(&self, region: u64, key: Bytes, version: ApiVersion) {
+        let routes = self.with_breaker(None);
+        tokio::spawn(async move {
+            let send = |route: Route| {
+                let request = kv::BatchGetRequest {
+                    context: route.context(version),
+                    keys: vec![key.clone()],
+                    ..kv::BatchGetRequest::default()
+                };
+                async move { route.store().kv_batch_get(request).await }
+            };
+            let _ = routes.call(&key, Instant::now() + PROBE_TIME, send).await;
+            routes.outages.end(region);
+        });
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
@@ -205,15 +310,17 @@ impl Routes {
             check_header(found.header.as_ref())?;
 
             let leader = found.leader.filter(|leader| leader.store_id != 0);
-            let (region, leader) = found.region.zip(leader).ok_or_else(|| missing("leader"))?;
-            let address = self.address_of(leader, driver, header).await?;
+            let region = found.region.ok_or_else(|| missing("region"))?;
+            let peer = self.cache().choose_peer(&region, leader);
+            let peer = peer.ok_or_else(|| missing("leader"))?;
+            let address = self.address_of(peer, driver, header).await?;
             Ok(Route {
                 start: decode_bound(&region.start_key)?,
                 end: decode_bound(&region.end_key)?,
                 context: kv::Context {
                     region_id: region.id,
                     region_epoch: region.region_epoch,
-                    peer: Some(leader),
+                    peer: Some(peer),
                     cluster_id: header.unwrap_or_default().cluster_id,
                     ..kv::Context::default()
                 },
@@ -285,6 +392,9 @@ impl Routes {
             || error.region_not_found.is_some();
         if !is_right_route {
             let mut cache = self.cache();
+            if error.not_leader.is_some() || error.region_not_found.is_some() {
+                cache.avoid_peer(route);
+            }
             cache.routes.remove(&route.start);
             cache
                 .stores
@@ -324,6 +434,7 @@ impl Routes {
         let reply = within(until, async { Ok(request.await?.into_inner()) }).await;
         if let Err(Failure::Temporary(_) | Failure::Permanent(_)) = reply {
             self.forget_store(&route.address);
+            self.cache().avoid_peer(route);
         }
 
         let mut reply = reply?;
@@ -347,6 +458,7 @@ impl Routes {
         let began = Instant::now();
 
         loop {
+            self.check_available(key)?;
             let route = self.route(key, until).await?;
             // Later attempts get more time, because the request may be slow.
             let limit = until.min(Instant::now() + ATTEMPT_TIMEOUT + began.elapsed());
@@ -359,6 +471,7 @@ impl Routes {
             if !backoff.wait_after(&failure, until).await {
                 return Err(self.cluster.error(failure));
             }
+            self.check_outage(key, &route, began, &failure)?;
         }
     }
 

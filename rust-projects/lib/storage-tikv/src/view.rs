@@ -38,7 +38,6 @@ pub struct View {
     pub(crate) client: Arc<Client>,
     pub(crate) at: Timestamp,
     pub(crate) unix_offset_ms: i64,
-    pub(crate) max_lock_age: Option<Duration>,
     /// The time at which this process asked for the timestamp. Unlike the monotonic clock, this
     /// clock also counts while the machine is suspended.
     pub(crate) asked_at: Option<SystemTime>,
@@ -55,27 +54,6 @@ impl View {
         let at = self.at;
         self.client
             .run(|session| async move { session.check_visible(at).await })
-    }
-
-    /// Checks the result of a read, and removes the namespace from the key in its error.
-    fn checked<T>(&self, read: Result<T>) -> Result<T> {
-        match read {
-            Ok(found) => self.check_visible().map(|()| found),
-            Err(Error::KeyLocked { key }) => Err(Error::KeyLocked {
-                key: self.client.namespace.strip(&key),
-            }),
-            Err(other) => Err(other),
-        }
-    }
-
-    /// Returns a view whose reads fail with [`Error::KeyLocked`] instead of waiting
-    /// for a transaction that is older than `age`.
-    #[must_use]
-    pub fn with_max_lock_age(&self, age: Duration) -> Self {
-        Self {
-            max_lock_age: Some(age),
-            ..self.clone()
-        }
     }
 
     /// Returns the timestamp. Its upper bits are a time in milliseconds that never goes back.
@@ -158,7 +136,7 @@ impl View {
             end,
             direction,
             keys_only: fetch == Fetch::KeysOnly,
-            max_lock_age: self.max_lock_age,
+            max_lock_age: self.client.max_lock_wait(),
             limit: FIRST_PAGE,
         };
         Walk {
@@ -177,11 +155,11 @@ impl Reader for View {
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
         let wanted = self.sorted_cluster_keys(keys);
         let at = self.at;
-        let max_lock_age = self.max_lock_age;
+        let max_lock_age = self.client.max_lock_wait();
         let found = self
             .client
-            .run(|session| async move { session.get(&wanted, at, max_lock_age).await });
-        let found = self.checked(found)?;
+            .run(|session| async move { session.get(&wanted, at, max_lock_age).await })?;
+        self.check_visible()?;
 
         let value = |key: &&[u8]| found.get(&self.client.namespace.key(key)).cloned();
         Ok(keys.iter().map(value).collect())
@@ -222,8 +200,8 @@ impl Walk {
         let page = self
             .view
             .client
-            .run(|session| async move { session.scan(asked).await });
-        let page = self.view.checked(page)?;
+            .run(|session| async move { session.scan(asked).await })?;
+        self.view.check_visible()?;
 
         let bytes: usize = page
             .pairs

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::Timestamp;
+use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
+use proto::tikv::kvrpcpb::write_conflict::Reason;
 use proto::tikv::kvrpcpb::{self as kv, Action};
 use storage::{Error, Result};
 use tokio::time::{Instant, sleep};
@@ -20,7 +22,7 @@ use crate::cluster::RpcResult;
 use crate::locks::are_young;
 use crate::retry::{ATTEMPT_TIMEOUT, Backoff, Failure};
 use crate::routes::{Route, in_parallel};
-use crate::session::{Session, refused};
+use crate::session::{Session, check_not_refused};
 
 /// Size of the keys and values after which no further key is added to a request, in bytes.
 const REQUEST_BYTES: usize = 2 << 20;
@@ -29,7 +31,7 @@ const REQUEST_BYTES: usize = 2 << 20;
 const LOCK_TTL_MS: u64 = 3000;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for resolving the locks of a decided transaction, if the commit has used up its own time.
-const CLEANUP_TIME: Duration = Duration::from_secs(1);
+pub(crate) const CLEANUP_TIME: Duration = Duration::from_secs(1);
 /// The commit timestamp with which TiKV removes locks instead of committing them.
 const ROLLBACK: Timestamp = Timestamp::ZERO;
 
@@ -45,15 +47,57 @@ pub(crate) enum CommitOutcome {
     Aborted(Option<Bytes>),
 }
 
+/// The transaction that a lock belongs to.
+#[derive(Clone)]
+pub(crate) struct LockOwner {
+    pub(crate) start_ts: Timestamp,
+    /// The time at which the client asked for `start_ts`.
+    pub(crate) began: Instant,
+    pub(crate) primary: Bytes,
+    pub(crate) key_count: usize,
+}
+
+impl LockOwner {
+    /// Returns the lifetime for a lock, which counts from the start of the transaction.
+    pub(crate) fn lock_ttl_ms(&self) -> u64 {
+        self.began.elapsed().as_millis() as u64 + LOCK_TTL_MS + self.key_count as u64
+    }
+
+    /// Keeps extending the lifetime of the primary lock, so that others do not roll back a slow
+    /// transaction.
+    pub(crate) async fn send_heartbeats(self, session: Session) -> Infallible {
+        let Session {
+            routes, version, ..
+        } = session.without_breaker();
+        let send = |route: Route| {
+            let request = kv::TxnHeartBeatRequest {
+                context: route.context(version),
+                primary_lock: self.primary.clone(),
+                start_version: self.start_ts.0,
+                advise_lock_ttl: self.lock_ttl_ms(),
+            };
+            async move { route.store().kv_txn_heart_beat(request).await }
+        };
+
+        loop {
+            sleep(HEARTBEAT_INTERVAL).await;
+            // If the lock is lost, the commit finds that out.
+            let _ = routes
+                .call(&self.primary, Instant::now() + ATTEMPT_TIMEOUT, send)
+                .await;
+        }
+    }
+}
+
 /// A transaction that is ready to commit.
 pub(crate) struct Commit {
     pub(crate) session: Session,
-    pub(crate) start: Timestamp,
-    /// The time at which the client asked for `start`.
-    pub(crate) began: Instant,
+    pub(crate) owner: LockOwner,
+    /// For a pessimistic transaction, which has locked all its keys: the timestamp of its reads.
+    pub(crate) for_update_ts: Option<Timestamp>,
     /// Time for finding the outcome if the deciding reply is lost.
     pub(crate) timeout: Duration,
-    /// Sorted by key, and not empty. The first key is the primary key.
+    /// Sorted by key. In an optimistic transaction, the first one is the primary key.
     pub(crate) mutations: Vec<kv::Mutation>,
 }
 
@@ -71,9 +115,14 @@ impl Commit {
             ..
         } = &self.session;
 
+        for mutation in &self.mutations {
+            routes.check_available(&mutation.key)?;
+        }
+
         // Try to commit in one phase. If that is not possible, the loop ends with the mutations
         // whose keys still need locks.
         let mut backoff = Backoff::default();
+        let began = Instant::now();
         let unlocked = loop {
             let route = routes.route(self.primary(), *until).await?;
             if self.fitting_mutations(&self.mutations, &route).len() < self.mutations.len() {
@@ -91,14 +140,17 @@ impl Commit {
                 Ok(_) => break &[],
                 // The request may have committed the transaction, so it is not simply repeated.
                 Err(Failure::Temporary(cause)) => return Box::pin(self.find_outcome(cause)).await,
-                Err(failure) if backoff.wait_after(&failure, *until).await => {}
+                Err(failure) if backoff.wait_after(&failure, *until).await => {
+                    routes.check_outage(self.primary(), &route, began, &failure)?;
+                }
                 Err(failure) => return Err(cluster.error(failure)),
             }
         };
 
+        let heartbeats = self.owner.clone().send_heartbeats(self.session.clone());
         tokio::select! {
             outcome = Box::pin(self.two_phases(unlocked)) => outcome,
-            never = Box::pin(self.send_heartbeats()) => match never {},
+            never = Box::pin(heartbeats) => match never {},
         }
     }
 
@@ -117,46 +169,8 @@ impl Commit {
         }
     }
 
-    /// Keeps extending the lifetime of the primary lock, so that others do not roll back a slow
-    /// commit.
-    async fn send_heartbeats(&self) -> Infallible {
-        let Session {
-            routes, version, ..
-        } = &self.session;
-        let send = |route: Route| async move {
-            let request = kv::TxnHeartBeatRequest {
-                context: route.context(*version),
-                primary_lock: self.primary().clone(),
-                start_version: self.start.0,
-                advise_lock_ttl: self.lock_ttl_ms(),
-            };
-            route.store().kv_txn_heart_beat(request).await
-        };
-
-        loop {
-            sleep(HEARTBEAT_INTERVAL).await;
-            // If the lock is lost, the commit finds that out.
-            let _ = routes
-                .call(self.primary(), Instant::now() + ATTEMPT_TIMEOUT, send)
-                .await;
-        }
-    }
-
-    /// Returns the lifetime for a lock, which counts from the start of the transaction.
-    fn lock_ttl_ms(&self) -> u64 {
-        self.began.elapsed().as_millis() as u64 + LOCK_TTL_MS + self.mutations.len() as u64
-    }
-
-    /// Returns a session that has at least `time` left.
-    fn extended_session(&self, time: Duration) -> Session {
-        Session {
-            until: self.session.until.max(Instant::now() + time),
-            ..self.session.clone()
-        }
-    }
-
     fn primary(&self) -> &Bytes {
-        &self.mutations[0].key
+        &self.owner.primary
     }
 
     /// Returns the first of `mutations` that one request along `route` can carry.
@@ -181,16 +195,21 @@ impl Commit {
         mutations: &[kv::Mutation],
         phases: Phases,
     ) -> RpcResult<kv::PrewriteResponse> {
-        let request = kv::PrewriteRequest {
+        let mut request = kv::PrewriteRequest {
             context: route.context(self.session.version),
             mutations: mutations.to_vec(),
             primary_lock: self.primary().clone(),
-            start_version: self.start.0,
-            lock_ttl: self.lock_ttl_ms(),
+            start_version: self.owner.start_ts.0,
+            lock_ttl: self.owner.lock_ttl_ms(),
             txn_size: self.mutations.len() as u64,
             try_one_pc: phases == Phases::One,
             ..kv::PrewriteRequest::default()
         };
+        if let Some(for_update_ts) = self.for_update_ts {
+            request.for_update_ts = for_update_ts.0;
+            request.pessimistic_actions =
+                vec![PessimisticAction::DoPessimisticCheck.into(); mutations.len()];
+        }
         route.store().kv_prewrite(request).await
     }
 
@@ -201,8 +220,11 @@ impl Commit {
             .by_region(mutations, |mutation| &mutation.key, *until)
             .await?;
         // The primary key comes first: heartbeats need its lock, and of two transactions with the
-        // same keys, one then gets all locks.
-        let others = first.split_off(first.len().min(1));
+        // same keys, one then gets all locks. A pessimistic transaction has its locks already.
+        let others = match self.for_update_ts {
+            None => first.split_off(first.len().min(1)),
+            Some(_) => Vec::new(),
+        };
 
         let refusal = Refusal::new();
         let mut locked = Vec::new();
@@ -250,24 +272,29 @@ impl Commit {
         &mutations[..locked]
     }
 
-    /// Commits the primary key and the other keys in its region. Then commits the remaining keys.
+    /// Commits the primary key and the following keys in its region. Then commits the others.
     async fn commit_locked(&self, commit_ts: Timestamp) -> Result<CommitOutcome> {
+        let is_before = |mutation: &kv::Mutation| mutation.key < self.primary();
+        let position = self.mutations.partition_point(is_before);
+        let (before, from_primary) = self.mutations.split_at(position);
+
         let send = |route: Route| async move {
             let request = kv::CommitRequest {
                 context: route.context(self.session.version),
-                start_version: self.start.0,
-                keys: keys_of(self.fitting_mutations(&self.mutations, &route)),
+                start_version: self.owner.start_ts.0,
+                keys: keys_of(self.fitting_mutations(from_primary, &route)),
                 commit_version: commit_ts.0,
             };
             route.store().kv_commit(request).await
         };
 
-        let Session { routes, until, .. } = &self.session;
+        let Session { routes, until, .. } = &self.session.without_breaker();
         let cause = match routes.call(self.primary(), *until, send).await {
             Ok((kv::CommitResponse { error: None, .. }, route)) => {
                 // The commit of the primary key has decided the transaction.
-                let count = self.fitting_mutations(&self.mutations, &route).len();
-                self.finish(&self.mutations[count..], commit_ts).await;
+                let count = self.fitting_mutations(from_primary, &route).len();
+                let secondaries = [before, &from_primary[count..]].concat();
+                self.finish(&secondaries, commit_ts).await;
                 return Ok(CommitOutcome::Committed);
             }
             Ok(_) => "the commit was refused".to_owned(),
@@ -288,29 +315,23 @@ impl Commit {
     async fn finish(&self, mutations: &[kv::Mutation], commit_ts: Timestamp) {
         // If this fails, the next client that meets the locks resolves them.
         let _ = self
-            .extended_session(CLEANUP_TIME)
-            .finish(&keys_of(mutations), self.start.0, commit_ts.0)
+            .session
+            .extended(CLEANUP_TIME)
+            .finish(&keys_of(mutations), self.owner.start_ts.0, commit_ts.0)
             .await;
     }
 
     /// Handles a refused prewrite. Resolves old locks that were in the way, so that the next
     /// transaction can succeed.
     async fn handle_refusal(&self, errors: Vec<kv::KeyError>) -> Result<CommitOutcome> {
-        if let Some(error) = errors.iter().find(|error| !error.abort.is_empty()) {
-            return Err(refused(error));
-        }
-
-        let conflict = errors.iter().find_map(|error| {
-            let written = error.conflict.as_ref().map(|conflict| &conflict.key);
-            written.or(error.locked.as_ref().map(|lock| &lock.key))
-        });
-        let outcome = CommitOutcome::Aborted(conflict.cloned());
+        check_not_refused(&errors)?;
+        let outcome = CommitOutcome::Aborted(conflicting_key(&errors));
 
         let locks: Vec<_> = errors
             .into_iter()
             .filter_map(|error| error.locked)
             .collect();
-        if !are_young(&locks, self.start) {
+        if !are_young(&locks, self.owner.start_ts) {
             self.session.resolve(locks).await?;
         }
         Ok(outcome)
@@ -319,10 +340,10 @@ impl Commit {
     /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is
     /// unknown so far.
     async fn find_outcome(&self, cause: String) -> Result<CommitOutcome> {
-        let session = self.extended_session(self.timeout);
+        let session = self.session.extended(self.timeout).without_breaker();
         let status = session.status(kv::CheckTxnStatusRequest {
             primary_key: self.primary().clone(),
-            lock_ts: self.start.0,
+            lock_ts: self.owner.start_ts.0,
             // At this time every lock has expired, so the store rolls back a remaining one.
             current_ts: u64::MAX,
             // The rollback record stops a prewrite that is still on its way.
@@ -352,8 +373,8 @@ impl Commit {
     /// Returns true if garbage collection cannot have removed a commit record of this transaction.
     /// Without its record, a committed transaction looks like one that never wrote.
     async fn is_above_safe_point(&self) -> bool {
-        let safe_point = self.extended_session(self.timeout).safe_point().await;
-        safe_point.is_ok_and(|safe_point| safe_point <= self.start)
+        let safe_point = self.session.extended(self.timeout).safe_point().await;
+        safe_point.is_ok_and(|safe_point| safe_point <= self.owner.start_ts)
     }
 }
 
@@ -362,6 +383,17 @@ impl Commit {
 enum Phases {
     One,
     Two,
+}
+
+/// Returns a key that another transaction has written or locked, if `errors` name one.
+pub(crate) fn conflicting_key(errors: &[kv::KeyError]) -> Option<Bytes> {
+    let key = errors.iter().find_map(|error| {
+        let conflict = error.conflict.as_ref();
+        let conflict = conflict.filter(|conflict| conflict.reason() != Reason::SelfRolledBack);
+        let written = conflict.map(|conflict| &conflict.key);
+        written.or(error.locked.as_ref().map(|lock| &lock.key))
+    });
+    key.cloned()
 }
 
 fn keys_of(mutations: &[kv::Mutation]) -> Vec<Bytes> {

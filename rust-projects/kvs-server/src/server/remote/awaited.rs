@@ -8,7 +8,8 @@ use commands::waiting::Queue;
 use storage::{Reader, Result};
 use storage_tikv::ValueHash;
 
-use super::Store;
+use super::transaction::blocks;
+use super::{SHORT_WAITS, Store};
 
 /// Maximum number of keys that are read with one request.
 const POLL_KEYS: usize = 256;
@@ -17,12 +18,24 @@ const POLL_KEYS: usize = 256;
 /// call.
 pub(super) fn poll(store: &Store, seen: &mut HashMap<Bytes, ValueHash>) -> Result<()> {
     let waiters = store.clients.waiters();
+    let engine = store.engine.with_wait_limits(SHORT_WAITS);
     let previous = std::mem::take(seen);
 
     for part in waiters.keys().chunks(POLL_KEYS) {
-        let keys = Vec::from_iter(part.iter().map(|(key, _)| &key[..]));
+        // Leave locked and unavailable keys to a later poll.
+        let mut part = Vec::from_iter(part);
+        let records = loop {
+            let keys = Vec::from_iter(part.iter().map(|&(key, _)| &key[..]));
+            match engine.multi_get(&keys) {
+                Err(error) if keys.iter().any(|key| blocks(&error, key)) => {
+                    part.retain(|(key, _)| !blocks(&error, key));
+                }
+                result => break result?,
+            }
+        };
+
         let mut ready = Vec::new();
-        for ((key, queue), record) in part.iter().zip(store.engine.multi_get(&keys)?) {
+        for ((key, queue), record) in part.into_iter().zip(records) {
             let hash = ValueHash::of(record.as_ref());
             // A list can lose an element and get the same one again between two polls. The record
             // of a stream never returns to an earlier value.

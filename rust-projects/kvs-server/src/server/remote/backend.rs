@@ -13,12 +13,14 @@ use tokio::time::{Instant, sleep};
 
 use super::Store;
 use super::scheduler::{Group, Job, Scheduler};
-use super::transaction::{self, JobOutcome, contended_reply, error_reply};
+use super::transaction::{self, JobOutcome, Lane, error_reply};
 
 /// Maximum number of requests in one job.
 const MAX_REQUESTS: usize = 256;
 /// Pause before a request with a contended key is executed again. It waits without a thread.
 const CONTENDED_PAUSE: Duration = Duration::from_millis(20);
+/// The same for a request that needs an unavailable region.
+const STALLED_PAUSE: Duration = Duration::from_millis(200);
 
 /// One connection's access to the cluster.
 pub(in crate::server) struct RemoteBackend {
@@ -37,7 +39,11 @@ impl Backend for RemoteBackend {
     async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
         match self.run(requests).await {
             JobOutcome::Replies(job_replies) => replies.extend(job_replies),
-            JobOutcome::Contended => replies.push(contended_reply()),
+            JobOutcome::Published(job_replies, delivery) => {
+                drop(delivery.await);
+                replies.extend(job_replies);
+            }
+            JobOutcome::Blocked(obstacle) => replies.push(error_reply(&obstacle.into())),
             JobOutcome::Flush(databases) => {
                 replies.push(match self.flush_in_parts(databases).await {
                     Ok(()) => Reply::OK,
@@ -80,7 +86,7 @@ impl RemoteBackend {
                 .keys()
                 .next()
                 .and_then(|key| store.engine.known_region(&key)),
-            is_contended: false,
+            lane: Lane::Normal,
         };
 
         let is_alike = |next: &&Request| {
@@ -97,28 +103,41 @@ impl RemoteBackend {
             if scheduler(store).push(job) {
                 start_transactions(store);
             }
-            match outcome.await {
-                // The other requests of the pipeline may not need the key.
-                Ok(JobOutcome::Contended) if Instant::now() + 2 * CONTENDED_PAUSE < deadline => {
-                    group.is_contended = true;
-                    group.region = None;
-                    count = 1;
-                }
+            let obstacle = match outcome.await {
+                Ok(JobOutcome::Blocked(obstacle)) => obstacle,
                 Ok(outcome) => return outcome,
                 Err(_) => {
                     let refusal = Refusal::Unknown("the transaction has panicked".into());
                     return JobOutcome::Replies(vec![refusal.to_reply(); count]);
                 }
+            };
+
+            let (lane, pause) = match obstacle {
+                storage::Error::KeyLocked { .. } => (Lane::Contended, CONTENDED_PAUSE),
+                _ => (Lane::Stalled, STALLED_PAUSE),
+            };
+            if Instant::now() + 2 * pause >= deadline {
+                return JobOutcome::Blocked(obstacle);
             }
-            sleep(CONTENDED_PAUSE).await;
+
+            group.lane = lane;
+            group.region = None;
+            // The other requests of the pipeline may not need the key.
+            count = 1;
+            sleep(pause).await;
         }
     }
 
     /// Executes one command. An error reply is an `Err`.
     async fn call(&self, database: Database, args: Vec<Bytes>) -> Result<Reply, Reply> {
-        let JobOutcome::Replies(mut replies) = self.run(&[Request::command(database, args)?]).await
-        else {
-            return Err(contended_reply());
+        let mut replies = match self.run(&[Request::command(database, args)?]).await {
+            JobOutcome::Replies(replies) => replies,
+            JobOutcome::Published(replies, delivery) => {
+                drop(delivery.await);
+                replies
+            }
+            JobOutcome::Blocked(obstacle) => return Err(error_reply(&obstacle.into())),
+            JobOutcome::Flush(_) => unreachable!("only FLUSHDB and FLUSHALL empty a database"),
         };
         match replies.remove(0) {
             error @ Reply::Error(_) => Err(error),
@@ -195,10 +214,10 @@ fn serve(store: &Store, mut jobs: Vec<Job>, group: Group) -> Vec<Job> {
     let mut has_conflict = true;
     while has_conflict && !jobs.is_empty() {
         let requests = Vec::from_iter(jobs.iter().map(|job| &job.requests[..]));
-        let mut outcomes = transaction::run(store, &requests, group.is_contended);
+        let mut outcomes = transaction::run(store, &requests, group.lane);
         has_conflict = outcomes
             .values()
-            .any(|outcome| matches!(outcome, JobOutcome::Contended));
+            .any(|outcome| matches!(outcome, JobOutcome::Blocked(_)));
 
         for (index, job) in std::mem::take(&mut jobs).into_iter().enumerate() {
             match outcomes.remove(&index) {

@@ -15,7 +15,7 @@ use executor::Request;
 use resp::Reply;
 use storage::{Direction, Reader, Result};
 
-use super::transaction::{self, JobOutcome};
+use super::transaction::{self, JobOutcome, Lane};
 use super::{GC_AGE, POLL_PAUSE, Store, awaited};
 
 /// Pause between two frequent sweeps.
@@ -72,8 +72,14 @@ pub(super) fn start_expiry(store: &Arc<Store>) -> io::Result<()> {
 
 /// Executes `request` in a transaction of its own.
 fn run_alone(store: &Store, request: Request) -> Option<JobOutcome> {
-    let is_contended = false;
-    transaction::run(store, &[&[request]], is_contended).remove(&0)
+    // No client waits for this work, so it can wait for slow regions.
+    match transaction::run(store, &[&[request]], Lane::Stalled).remove(&0)? {
+        JobOutcome::Published(replies, delivery) => {
+            drop(delivery.blocking_recv());
+            Some(JobOutcome::Replies(replies))
+        }
+        outcome => Some(outcome),
+    }
 }
 
 /// Starts a thread that repeats `work` after each `pause`, until the process ends.
@@ -143,6 +149,7 @@ fn remove(store: &Store, entries: &[Bytes]) -> Result<()> {
             engine: storage::EngineKind::Tikv,
             message: format!("{:?}", replies[0]),
         }),
+        Some(JobOutcome::Blocked(outage @ storage::Error::RangeUnavailable { .. })) => Err(outage),
         _ if entries.len() == 1 => Ok(()),
         _ => entries
             .chunks(entries.len().div_ceil(2))

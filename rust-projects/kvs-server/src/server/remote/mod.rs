@@ -30,7 +30,7 @@ use resp_server::prometheus::Counter;
 use resp_server::{Client, Clients, ServerInfo};
 use scheduler::Scheduler;
 use storage::{Engine, Limits};
-use storage_tikv::{Address, Options, TikvEngine, View};
+use storage_tikv::{Address, Options, TikvEngine, View, WaitLimits};
 
 use super::http::Stateless;
 use super::{Config, Data, ServerError};
@@ -44,6 +44,11 @@ const TRANSACTION_BYTES: usize = 32 << 20;
 const GC_AGE: Duration = Duration::from_secs(600);
 /// Pause between two reads that look for the changes and the messages of other servers.
 const POLL_PAUSE: Duration = Duration::from_millis(50);
+/// Time for which a lock or a failing region may delay the work on other keys.
+const SHORT_WAITS: WaitLimits = WaitLimits {
+    lock: Duration::from_millis(500),
+    region: Duration::from_millis(500),
+};
 /// Pause between two attempts to reach a cluster that is starting.
 const CONNECT_PAUSE: Duration = Duration::from_millis(250);
 

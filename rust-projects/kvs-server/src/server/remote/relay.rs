@@ -44,6 +44,10 @@ const KEEP_MS: u64 = 10_000;
 const MAX_DELETIONS: u64 = 4096;
 const HEAD_KEY: &[u8] = &[MESSAGE_COLUMN];
 
+/// Completes when messages are in the log. Their publisher waits for this, so that its next
+/// messages cannot overtake them.
+pub(super) type Delivery = oneshot::Receiver<Result<usize>>;
+
 /// A request to the thread.
 struct RelayRequest {
     action: Action,
@@ -78,12 +82,9 @@ impl Relay {
         Ok(Self { requests: sender })
     }
 
-    /// Passes encoded messages to the subscribers of all servers. Blocks until they are in the log,
-    /// so that a client's next messages cannot overtake them. After an error, they are lost.
-    pub(super) fn send(&self, messages: Vec<u8>) {
-        if !messages.is_empty() {
-            drop(self.ask(Action::Send(messages)).blocking_recv());
-        }
+    /// Passes encoded messages to the subscribers of all servers. After an error, they are lost.
+    pub(super) fn send(&self, messages: Vec<u8>) -> Delivery {
+        self.ask(Action::Send(messages))
     }
 
     /// Lets this server get all messages from now on. Returns how many other servers listen.
@@ -219,8 +220,10 @@ impl Worker {
 
     /// Receives and sends messages. Returns how many other servers listen.
     fn exchange(&mut self, messages: Bytes, listens: bool) -> Result<usize> {
-        let decide = |view: &View, _| self.decide(view, &messages, listens);
-        let round = self.engine.transact(decide);
+        let decide = |view: &View| self.decide(view, &messages, listens);
+        // A round that only polls must not lock the head.
+        let expected = (!messages.is_empty()).then(|| Bytes::from(HEAD_KEY));
+        let round = self.engine.transact(expected.as_slice(), decide);
         if round.is_err() && !messages.is_empty() {
             self.clients.close_subscribers();
         }

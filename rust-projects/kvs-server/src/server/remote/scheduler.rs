@@ -10,7 +10,7 @@ use executor::Request;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::transaction::{FULL_BYTES, FULL_KEYS, JobOutcome};
+use super::transaction::{FULL_BYTES, FULL_KEYS, JobOutcome, Lane};
 
 /// Number of transactions that run at the same time for one group. Further jobs wait, and then
 /// share a transaction.
@@ -23,9 +23,7 @@ pub(super) struct Group {
     pub(super) can_be_slow: bool,
     /// The region of the first key, if it is known.
     pub(super) region: Option<u64>,
-    /// True if other transactions keep writing or locking a key of the job. It would make all jobs
-    /// of a transaction fail.
-    pub(super) is_contended: bool,
+    pub(super) lane: Lane,
 }
 
 /// Consecutive requests of one client.
@@ -66,7 +64,10 @@ impl Job {
     /// a common key, it would otherwise have to wait for that transaction.
     fn joins(&self, group: Group, latches: &HashSet<u32>) -> bool {
         let is_harmless = self.group.can_be_slow == group.can_be_slow
-            && (group.is_contended || !self.group.is_contended);
+            && matches!(
+                (self.group.lane, group.lane),
+                (Lane::Normal, Lane::Normal | Lane::Contended)
+            );
         self.group == group || (is_harmless && !self.avoids(latches))
     }
 

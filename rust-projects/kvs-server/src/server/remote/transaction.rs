@@ -14,10 +14,10 @@ use executor::{Body, Budget, Effects, Interpreter, Request, Result, Version, Wat
 use resp::Reply;
 use resp_server::Refusal;
 use storage::{Batch, Error, Op, Reader};
-use storage_tikv::{Changes, Timestamp, ValueHash, View};
+use storage_tikv::{Changes, Timestamp, ValueHash, View, WaitLimits};
 
 use super::reader::{MAX_CACHED_BYTES, TransactionReader};
-use super::{GC_AGE, Store, relay};
+use super::{GC_AGE, SHORT_WAITS, Store, relay};
 
 /// Number of keys at which a transaction takes no further request.
 pub(super) const FULL_KEYS: usize = 1024;
@@ -26,13 +26,9 @@ pub(super) const FULL_BYTES: usize = 1 << 20;
 /// Once scripts and other slow requests have run this long, a transaction takes no further request.
 /// The others mostly wait for the cluster, and smaller transactions would make it even slower.
 const FULL_TIME: Duration = Duration::from_millis(50);
-/// Time after which a transaction gives up the jobs that cause its conflicts.
-const MAX_CONFLICT_TIME: Duration = Duration::from_millis(100);
-/// Age of a transaction above which its locks no longer delay the work on other keys.
-const MAX_LOCK_AGE: Duration = Duration::from_millis(500);
-/// Replaces both limits for jobs that were given up before. Under contention, they make more
+/// Time for which the jobs of [`Lane::Contended`] wait for a lock. Under contention, they make more
 /// progress together than in many small transactions.
-const CONTENDED_TIME: Duration = Duration::from_secs(2);
+const CONTENDED_WAIT: Duration = Duration::from_secs(2);
 /// Number of times that a script may run on guesses, and the time of each run. Each run can go one
 /// step further in a chain of keys that name each other.
 const GUESSING_RUNS: usize = 4;
@@ -42,12 +38,42 @@ thread_local! {
     static SCRIPTS: OnceCell<Interpreter> = const { OnceCell::new() };
 }
 
+/// Keeps the jobs that have met an obstacle apart, so that they do not delay the others.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Lane {
+    #[default]
+    Normal,
+    /// Another transaction has kept one of the job's keys locked.
+    Contended,
+    /// A region that the job needs has failed.
+    Stalled,
+}
+
+impl Lane {
+    fn wait_limits(self) -> WaitLimits {
+        match self {
+            Self::Normal => SHORT_WAITS,
+            Self::Contended => WaitLimits {
+                lock: CONTENDED_WAIT,
+                ..SHORT_WAITS
+            },
+            // Unless the region is known to be down, it may just be slow.
+            Self::Stalled => WaitLimits {
+                region: Duration::MAX,
+                ..SHORT_WAITS
+            },
+        }
+    }
+}
+
 /// The result of a job, which is a list of requests.
 pub(super) enum JobOutcome {
     /// The replies to the first requests; at least one.
     Replies(Vec<Reply>),
-    /// Nothing was done, because other transactions keep writing or locking one of the keys.
-    Contended,
+    /// Such replies, which must wait until the messages of their requests are delivered.
+    Published(Vec<Reply>, relay::Delivery),
+    /// Nothing was done, because of [`Error::KeyLocked`] or [`Error::RangeUnavailable`].
+    Blocked(Error),
     /// Nothing was done: the first request empties these databases, which have too many keys for
     /// one transaction.
     Flush(Vec<Database>),
@@ -55,34 +81,17 @@ pub(super) enum JobOutcome {
 
 /// Runs one transaction for as many of `jobs` as fit. Returns the outcomes by the indexes of their
 /// jobs; at least one. The other jobs had no effect.
-pub(super) fn run(
-    store: &Store,
-    jobs: &[&[Request]],
-    are_contended: bool,
-) -> BTreeMap<usize, JobOutcome> {
-    let [conflict_time, lock_age] = if are_contended {
-        [CONTENDED_TIME; 2]
-    } else {
-        [MAX_CONFLICT_TIME, MAX_LOCK_AGE]
-    };
+pub(super) fn run(store: &Store, jobs: &[&[Request]], lane: Lane) -> BTreeMap<usize, JobOutcome> {
+    let requests = jobs.iter().copied().flatten();
+    let writing = requests.filter(|request| request.writes());
+    let expected = Vec::from_iter(writing.flat_map(Request::keys).take(FULL_KEYS));
 
-    let began = Instant::now();
     let mut last_attempt = Attempt::default();
-    let result = store.engine.transact(|view, conflict| {
-        let earlier = std::mem::take(&mut last_attempt);
-        if let Some(key) = conflict
-            && began.elapsed() > conflict_time
-        {
-            let users = earlier
-                .used_keys
-                .iter()
-                .filter(|(_, keys)| keys.contains(&key));
-            last_attempt = Attempt::contended(users.map(|(job, _)| *job));
-        }
-
-        if last_attempt.outcomes.is_empty() {
-            last_attempt = attempt(store, &view.with_max_lock_age(lock_age), jobs)?;
-        }
+    let engine = store.engine.with_wait_limits(lane.wait_limits());
+    let result = engine.transact(&expected, |view| {
+        // Free the replies of the previous attempt first.
+        last_attempt = Attempt::default();
+        last_attempt = attempt(store, view, jobs)?;
         let written = Vec::from_iter(last_attempt.changes.writes.keys().cloned());
         Ok((written, std::mem::take(&mut last_attempt.changes)))
     });
@@ -92,8 +101,10 @@ pub(super) fn run(
         Ok(written) => {
             store.expired_keys.inc_by(last_attempt.expired_keys);
             store.clients.waiters().wake_keys(&written);
-            store.relay.send(last_attempt.messages);
-            return last_attempt.outcomes;
+            return last_attempt.publish(&store.relay);
+        }
+        Err(Storage(obstacle)) if is_obstacle(&obstacle) => {
+            return last_attempt.blocked_by(&obstacle, jobs, 0).outcomes;
         }
         Err(error) => error,
     };
@@ -115,19 +126,34 @@ pub(super) fn run(
     last_attempt.outcomes
 }
 
-pub(super) fn contended_reply() -> Reply {
-    Reply::error("BUSY other clients keep writing the same keys; nothing was done, try again later")
+/// Returns true for an error that concerns only some keys, and may soon go away.
+pub(super) fn is_obstacle(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::KeyLocked { .. } | Error::RangeUnavailable { .. }
+    )
+}
+
+/// Returns true if `obstacle` concerns `key`.
+pub(super) fn blocks(obstacle: &Error, key: &[u8]) -> bool {
+    match obstacle {
+        Error::KeyLocked { key: locked } => locked == key,
+        Error::RangeUnavailable { range, .. } => range.contains(key),
+        _ => false,
+    }
 }
 
 pub(super) fn error_reply(error: &executor::Error) -> Reply {
     match error {
-        Storage(Error::Unreachable { cause, .. }) => {
+        Storage(Error::Unreachable { cause, .. } | Error::RangeUnavailable { cause, .. }) => {
             Refusal::Unavailable(format!("the store does not answer ({cause})")).to_reply()
         }
         Storage(Error::Undetermined { cause, .. }) => {
             Refusal::Unknown(format!("the store failed during the commit ({cause})")).to_reply()
         }
-        Storage(Error::Contended { .. }) => contended_reply(),
+        Storage(Error::Contended { .. } | Error::KeyLocked { .. }) => Reply::error(
+            "BUSY other clients keep writing the same keys; nothing was done, try again later",
+        ),
         _ => error.to_reply(),
     }
 }
@@ -140,18 +166,47 @@ struct Attempt {
     /// For each request: its job, and the keys that it writes or locks.
     used_keys: Vec<(usize, Vec<Bytes>)>,
     expired_keys: u64,
-    messages: Vec<u8>,
+    /// The encoded messages of each job that publishes some.
+    messages: BTreeMap<usize, Vec<u8>>,
 }
 
 impl Attempt {
-    fn contended(jobs: impl IntoIterator<Item = usize>) -> Self {
+    /// Returns an attempt that changes nothing, and gives up the jobs whose keys `obstacle` blocks.
+    /// If none is known, gives up the job `suspect`: scans and scripts read undeclared keys.
+    fn blocked_by(&self, obstacle: &Error, jobs: &[&[Request]], suspect: usize) -> Self {
+        let mut blocked = BTreeSet::new();
+        for (job, requests) in jobs.iter().enumerate() {
+            let mut declared = requests.iter().flat_map(Request::keys);
+            if declared.any(|key| blocks(obstacle, &key)) {
+                blocked.insert(job);
+            }
+        }
+        for (job, keys) in &self.used_keys {
+            if keys.iter().any(|key| blocks(obstacle, key)) {
+                blocked.insert(*job);
+            }
+        }
+        if blocked.is_empty() {
+            blocked.insert(suspect);
+        }
+
+        let give_up = |job| (job, JobOutcome::Blocked(obstacle.clone()));
         Self {
-            outcomes: jobs
-                .into_iter()
-                .map(|job| (job, JobOutcome::Contended))
-                .collect(),
+            outcomes: blocked.into_iter().map(give_up).collect(),
             ..Self::default()
         }
+    }
+
+    /// Passes on the messages of a committed attempt, and returns its outcomes.
+    fn publish(mut self, relay: &relay::Relay) -> BTreeMap<usize, JobOutcome> {
+        for (job, messages) in self.messages {
+            let delivery = relay.send(messages);
+            if let Some(JobOutcome::Replies(replies)) = self.outcomes.get_mut(&job) {
+                let published = JobOutcome::Published(std::mem::take(replies), delivery);
+                self.outcomes.insert(job, published);
+            }
+        }
+        self.outcomes
     }
 }
 
@@ -177,14 +232,8 @@ fn attempt(store: &Store, view: &View, jobs: &[&[Request]]) -> Result<Attempt> {
 
     for (job, requests) in jobs.iter().enumerate() {
         match transaction.add_job(job, requests) {
-            Err(Storage(Error::KeyLocked { key })) => {
-                let uses_key = |&job: &usize| keys_of(job).any(|own| own == key);
-                let mut users = BTreeSet::from_iter((job..jobs.len()).filter(uses_key));
-                // Scans and scripts read keys that they have not declared.
-                if users.is_empty() {
-                    users.insert(job);
-                }
-                return Ok(Attempt::contended(users));
+            Err(Storage(obstacle)) if is_obstacle(&obstacle) => {
+                return Ok(transaction.attempt.blocked_by(&obstacle, jobs, job));
             }
             outcome => transaction.attempt.outcomes.insert(job, outcome?),
         };
@@ -224,8 +273,10 @@ impl Transaction<'_, '_> {
             let mut effects = Effects::default();
             match self.add(job, request, &mut effects) {
                 Ok(reply) => replies.push(reply),
-                Err(error @ Storage(Error::KeyLocked { .. } | Error::Unreachable { .. })) => {
-                    return Err(error);
+                Err(Storage(error))
+                    if is_obstacle(&error) || matches!(error, Error::Unreachable { .. }) =>
+                {
+                    return Err(Storage(error));
                 }
                 Err(Storage(Error::TooManyKeys { .. } | Error::BatchTooLarge { .. }))
                     if request.is_single_command()
@@ -266,7 +317,10 @@ impl Transaction<'_, '_> {
             )));
         }
 
-        self.attempt.messages.append(&mut effects.messages);
+        if !effects.messages.is_empty() {
+            let messages = self.attempt.messages.entry(job).or_default();
+            messages.append(&mut effects.messages);
+        }
         self.written_bytes +=
             effects.written_bytes + changes.locks.iter().map(Bytes::len).sum::<usize>();
         self.overlay.apply(effects.batch.ops());

@@ -4,6 +4,7 @@
 mod any_tikv;
 mod differential;
 mod imitation;
+mod progress;
 mod scenarios;
 
 use std::net::TcpStream;

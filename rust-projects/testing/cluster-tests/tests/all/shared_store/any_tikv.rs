@@ -157,13 +157,14 @@ fn expired_keys_are_removed_from_the_cluster() {
 }
 
 /// Calls `check` while another client repeats a pipeline.
-fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
+pub(super) fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
     let (running, stopped) = std::sync::mpsc::channel::<()>();
     std::thread::scope(|scope| {
         scope.spawn(move || {
             let mut client = connect(port);
             while stopped.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty) {
-                pipeline(&mut client, requests).unwrap();
+                let reply = pipeline(&mut client, requests).unwrap();
+                assert!(!matches!(reply, Reply::Error(_)), "{reply:?}");
             }
         });
         check();

@@ -9,7 +9,7 @@ use proto::tikv::kvrpcpb::{self as kv, ApiVersion, Op};
 use proto::tikv::pdpb::UpdateGcSafePointRequest;
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use storage::{Batch, Engine, Error};
-use storage_tikv::{Options, TikvEngine};
+use storage_tikv::{Changes, Options, TikvEngine, WaitLimits};
 use test_support::certificates::{Authority, CertificateFiles};
 
 use super::*;
@@ -22,9 +22,14 @@ const SHORT_TTL_MS: u64 = 1;
 /// Lifetime of a lock that outlasts the test.
 const LONG_TTL_MS: u64 = 100_000;
 
+const NO_LOCK_WAIT: WaitLimits = WaitLimits {
+    lock: Duration::ZERO,
+    region: Duration::MAX,
+};
+
 /// Starts a node with a region for each of `starts`, and opens the namespace `shop`. The first of
 /// these regions has the id 2.
-fn start_with_regions(starts: &[String]) -> (TikvCluster, TikvEngine) {
+pub(super) fn start_with_regions(starts: &[String]) -> (TikvCluster, TikvEngine) {
     let splits = starts
         .iter()
         .map(|key| format!("--split-at=keyproof/shop%00{key}"));
@@ -62,7 +67,7 @@ fn batch_of(keys: &[String]) -> Batch {
     keys.iter().map(put).collect()
 }
 
-fn request_count(cluster: &TikvCluster, kind: &str, outcome: &str) -> u64 {
+pub(super) fn request_count(cluster: &TikvCluster, kind: &str, outcome: &str) -> u64 {
     cluster.nodes.metrics(1).tikv_requests(kind, outcome) as u64
 }
 
@@ -112,7 +117,7 @@ async fn prewrite(cluster: &TikvCluster, names: &[&str], start_version: u64, loc
     assert_eq!(reply.errors, []);
 }
 
-async fn lock_count(cluster: &TikvCluster) -> usize {
+async fn locks(cluster: &TikvCluster) -> Vec<kv::LockInfo> {
     send!(
         cluster,
         kv_scan_lock,
@@ -122,7 +127,6 @@ async fn lock_count(cluster: &TikvCluster) -> usize {
         }
     )
     .locks
-    .len()
 }
 
 /// Another collector moves the safe point past a view, although the view holds it back. TiKV still
@@ -197,9 +201,9 @@ async fn collection_keeps_a_transaction_that_has_changed_its_primary_key() {
         }
     );
 
-    assert_eq!(lock_count(&cluster).await, 2);
+    assert_eq!(locks(&cluster).await.len(), 2);
     engine.collect_garbage(Duration::ZERO).unwrap();
-    assert_eq!(lock_count(&cluster).await, 0);
+    assert_eq!(locks(&cluster).await.len(), 0);
     assert_eq!(
         engine.multi_get(&[b"a", b"b", b"c"]).unwrap(),
         [None, Some("v".into()), Some("v".into())]
@@ -217,7 +221,7 @@ async fn collection_stops_at_a_lock_of_an_unknown_type() {
     cluster.inject("kv_scan_lock shared_locks");
     let error = engine.collect_garbage(Duration::ZERO).unwrap_err();
     assert!(error.to_string().contains("unknown type"), "{error}");
-    assert_eq!(lock_count(&cluster).await, 1);
+    assert_eq!(locks(&cluster).await.len(), 1);
     view.get(b"b").expect("the safe point has not moved");
 }
 
@@ -277,7 +281,7 @@ fn commit_with_a_region_error_is_never_reported_as_undone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn young_lock_is_read_again_before_its_status_is_checked() {
     let (cluster, engine) = start_with_regions(&[]);
-    let view = engine.view().unwrap().with_max_lock_age(Duration::ZERO);
+    let view = engine.with_wait_limits(NO_LOCK_WAIT).view().unwrap();
     prewrite(
         &cluster,
         &["hot"],
@@ -288,6 +292,59 @@ async fn young_lock_is_read_again_before_its_status_is_checked() {
     assert!(matches!(view.get(b"hot"), Err(Error::KeyLocked { .. })));
     assert!(request_count(&cluster, "batch_get", "key_error") > 6);
     assert_eq!(request_count(&cluster, "check_txn_status", "answered"), 1);
+}
+
+/// Removes all pessimistic locks, as an election does in TiKV.
+async fn lose_locks(cluster: &TikvCluster) {
+    for lock in locks(cluster).await {
+        send!(
+            cluster,
+            kv_pessimistic_rollback,
+            PessimisticRollbackRequest {
+                keys: vec![lock.key],
+                start_version: lock.lock_version,
+                for_update_ts: u64::MAX
+            }
+        );
+    }
+}
+
+/// A transaction joins the values of its inputs, while a rival overwrites them. The first run is
+/// optimistic, the second loses its lock, and the third reads a key that it has not locked.
+#[test]
+fn pessimistic_transaction_misses_no_write() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (cluster, engine) = start_with_regions(&[]);
+    let rival = cluster.engine("shop");
+
+    let mut run = 0;
+    let join = |view: &storage_tikv::View| {
+        run += 1;
+        let inputs: &[&'static [u8]] = if run < 3 { &[b"x"] } else { &[b"x", b"y"] };
+        let values = view.multi_get(inputs)?;
+
+        match run {
+            1 => rival.put(b"x", b"1")?,
+            2 => {
+                assert_eq!(runtime.block_on(locks(&cluster)).len(), 1);
+                runtime.block_on(lose_locks(&cluster));
+                rival.put(b"x", b"2")?;
+            }
+            3 => rival.put(b"y", b"3")?,
+            _ => {}
+        }
+
+        let joined = values.into_iter().flatten().flatten().collect();
+        let changes = Changes {
+            writes: [("joined".into(), Some(joined))].into(),
+            locks: inputs.iter().map(|&key| key.into()).collect(),
+        };
+        Ok::<_, Error>(((), changes))
+    };
+
+    engine.transact(&[], join).unwrap();
+    assert_eq!(engine.get(b"joined").unwrap().unwrap(), "23");
+    assert_eq!(runtime.block_on(locks(&cluster)), []);
 }
 
 /// `MSET a 1 n 1` locks `a`, and then waits, because the region of `n` has no leader. Heartbeats
@@ -390,7 +447,7 @@ async fn commit_of_long_keys_leaves_no_locks() {
     let (cluster, engine) = start_with_regions(&[]);
     let keys = Vec::from_iter((0..1300).map(|number| format!("{number:04096}")));
     engine.write(&batch_of(&keys)).unwrap();
-    assert_eq!(lock_count(&cluster).await, 0);
+    assert_eq!(locks(&cluster).await.len(), 0);
 }
 
 /// The gRPC call succeeds, and only the header of the reply contains the error.
