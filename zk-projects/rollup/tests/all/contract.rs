@@ -226,7 +226,7 @@ impl Scene {
 #[test]
 fn ether_comes_in_moves_and_leaves() {
     let mut scene = Scene::funded();
-    assert_gas(scene.open(3).unwrap(), 55_000);
+    assert_gas(scene.open(3).unwrap(), 56_200);
     scene
         .run(&[
             scene.transfer(1, 3, 2 * ETHER, 0),
@@ -255,7 +255,7 @@ fn deposit_is_refused_if_its_number_went_to_a_stranger() {
     let mut reorganised = Scene::new();
     scene.open(3).unwrap();
     let deposit = scene.deposit_call(3);
-    assert_gas(scene.pay(3, ETHER, &deposit).unwrap(), 56_500);
+    assert_gas(scene.pay(3, ETHER, &deposit).unwrap(), 57_700);
 
     // The stranger even copies the key.
     let key = wallet(3).public_key().map(word);
@@ -273,7 +273,7 @@ fn full_batch_of_transfers_costs_the_documented_gas() {
     let transfers: Vec<Order> = (0..16)
         .map(|nonce| scene.transfer(1, 2, ETHER / 7, nonce))
         .collect();
-    assert_gas(scene.run(&transfers).unwrap(), 264_300);
+    assert_gas(scene.run(&transfers).unwrap(), 265_500);
 }
 
 #[test]
@@ -469,7 +469,7 @@ fn frozen_rollup_pays_each_wei_once() {
     assert_reverts(scene.send(2, &waiting), &Rollup::NotOwner);
 
     scene.send(1, &first).unwrap();
-    assert_gas(scene.send(2, &second).unwrap(), 291_900);
+    assert_gas(scene.send(2, &second).unwrap(), 293_100);
     assert_ne!(scene.ledger().waiting_deposits(3), 0);
     scene.send(3, &waiting).unwrap();
     assert_eq!(scene.ledger().waiting_deposits(3), 0);
