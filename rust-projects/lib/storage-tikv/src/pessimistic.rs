@@ -139,10 +139,8 @@ impl PessimisticTransaction {
                 copies_sent.fetch_add(1, Relaxed);
                 let request = kv::PessimisticLockRequest {
                     wait_timeout: QUEUE_WAIT_MS,
-                    // With these, TiKV and `kvs-node`, respectively, hand the lock over even though
-                    // its holder has committed after `for_update_ts`.
+                    // Take the lock over even if its holder commits after `for_update_ts`.
                     wake_up_mode: PessimisticLockWakeUpMode::ForceLock.into(),
-                    return_values: true,
                     ..self.request(session, &route, std::slice::from_ref(key))
                 };
                 async move { route.store().kv_pessimistic_lock(request).await }

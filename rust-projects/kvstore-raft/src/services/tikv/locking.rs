@@ -40,6 +40,17 @@ impl Drop for Permit {
     }
 }
 
+/// Whether a request for a single key accepts a commit after its `for_update_ts`. If it does, a
+/// waiter gets the lock straight from its predecessor, instead of racing for it again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NewerCommit {
+    Conflicts,
+    /// The client continues with the returned value, but may have sent the request twice.
+    AcceptedOnPrimary,
+    /// The client has asked for TiKV's `ForceLock` mode, and guards against late copies itself.
+    Accepted,
+}
+
 /// The result of an attempt to acquire locks.
 enum Attempt {
     /// The locks were acquired; contains the values of the keys.
@@ -51,22 +62,19 @@ impl Store {
     /// Acquires pessimistic locks, and returns the values of their keys. If other transactions hold
     /// the locks, waits until `deadline`, or until the client cancels the request.
     ///
-    /// With `takes_newest`, the client continues with the returned values. A commit of the primary
-    /// after the client's timestamp is then not a conflict.
-    ///
     /// # Errors
     /// [`Failure`].
     pub(super) async fn acquire(
         self: &Arc<Self>,
         mut request: Acquire,
-        takes_newest: bool,
+        newer_commit: NewerCommit,
         epoch: Epoch,
         deadline: Instant,
     ) -> Result<Vec<Option<Bytes>>, Failure> {
         let mut permit = None;
         loop {
             match self
-                .attempt(&mut request, takes_newest, epoch, deadline, permit)
+                .attempt(&mut request, newer_commit, epoch, deadline, permit)
                 .await?
             {
                 Attempt::Locked(values) => return Ok(values),
@@ -83,7 +91,7 @@ impl Store {
     async fn attempt(
         self: &Arc<Self>,
         request: &mut Acquire,
-        takes_newest: bool,
+        newer_commit: NewerCommit,
         epoch: Epoch,
         deadline: Instant,
         mut permit: Option<Permit>,
@@ -95,15 +103,8 @@ impl Store {
                     reason: ConflictReason::Pessimistic,
                     conflict_commit_ts,
                     ..
-                })) if takes_newest
-                    && request.keys == std::slice::from_ref(&request.primary)
-                    && Instant::now() < deadline =>
-                {
-                    // This may be a late copy of a request whose lock was granted and removed, so
-                    // that its client has read an older value. Only for the
-                    // primary does the request show how long the lock was safe from removal.
-                    let now_ms = self.next_timestamp().await?.physical_ms();
-                    if now_ms.saturating_sub(request.start_ts.physical_ms()) >= request.ttl_ms {
+                })) if Instant::now() < deadline => {
+                    if !self.accepts(request, newer_commit).await? {
                         break (held, term, effects);
                     }
                     request.accepts_up_to = conflict_commit_ts;
@@ -131,6 +132,20 @@ impl Store {
         // Join the queue while the latch is held, so that the lock cannot be released in between.
         let permit = self.wait_for(request, &locks, held.ticket)?;
         Ok(Attempt::Wait(permit))
+    }
+
+    async fn accepts(&self, request: &Acquire, newer_commit: NewerCommit) -> Result<bool, Failure> {
+        match (newer_commit, &request.keys[..]) {
+            (NewerCommit::Accepted, [_]) => Ok(true),
+            // This may be a late copy of a request whose lock was granted and removed, so that its
+            // client has read an older value. Only for the primary does the request show how long
+            // the lock was safe from removal.
+            (NewerCommit::AcceptedOnPrimary, [key]) if *key == request.primary => {
+                let now_ms = self.next_timestamp().await?.physical_ms();
+                Ok(now_ms.saturating_sub(request.start_ts.physical_ms()) < request.ttl_ms)
+            }
+            _ => Ok(false),
+        }
     }
 
     fn wait_for(

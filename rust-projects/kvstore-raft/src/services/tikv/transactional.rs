@@ -19,6 +19,7 @@ use super::convert::{ascending, direction, pair, read_at};
 use super::failure::Failure;
 use super::imitation;
 use super::limits::{MAX_CHANGE_BYTES, MAX_REPLY_BYTES};
+use super::locking::NewerCommit;
 use super::refusal::key_errors;
 use super::route::{self, Admission};
 use super::store::Store;
@@ -368,6 +369,7 @@ pub(super) async fn lock(
     request: pb::PessimisticLockRequest,
 ) -> Result<pb::PessimisticLockResponse> {
     let context = request.context.as_ref();
+    let newer_commit = newer_commit_rule(&request);
     let mutations = request.mutations;
     let epoch = admit_locks(store, context, &mutations, &request.primary_lock)?.epoch();
     let acquire = Acquire {
@@ -384,14 +386,10 @@ pub(super) async fn lock(
     store.check_not_in_future(acquire.highest_ts()).await?;
 
     let deadline = Instant::now() + lock_wait_timeout(request.wait_timeout);
-    // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go
-    // client lets the application choose this timestamp, so it must learn about newer commits.
-    // Only the Go client sets `min_commit_ts`.
-    let takes_newest = request.return_values && request.min_commit_ts == 0;
     let lock_all = async {
         let mut values = vec![None; mutations.len()];
         for (positions, group) in by_assertion(&acquire, &mutations) {
-            let found = store.acquire(group, takes_newest, epoch, deadline).await?;
+            let found = store.acquire(group, newer_commit, epoch, deadline).await?;
             for (position, value) in positions.into_iter().zip(found) {
                 values[position] = value;
             }
@@ -413,6 +411,18 @@ pub(super) async fn lock(
         Err(failure) => return Err(failure),
     }
     Ok(response)
+}
+
+fn newer_commit_rule(request: &pb::PessimisticLockRequest) -> NewerCommit {
+    // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go
+    // client lets the application choose this timestamp, so it must learn about newer commits.
+    // Only the Go client sets `min_commit_ts`.
+    match request.wake_up_mode() {
+        _ if request.min_commit_ts != 0 => NewerCommit::Conflicts,
+        pb::PessimisticLockWakeUpMode::ForceLock => NewerCommit::Accepted,
+        _ if request.return_values => NewerCommit::AcceptedOnPrimary,
+        _ => NewerCommit::Conflicts,
+    }
 }
 
 /// Returns the time to wait for a lock. 0 means the default, a negative number means not to wait.

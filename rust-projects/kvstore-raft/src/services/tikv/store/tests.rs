@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::services::tikv::fake::{self, World};
+use crate::services::tikv::locking::NewerCommit;
 use crate::services::tikv::work::LONG_READ_THREADS;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -205,10 +206,10 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
 
     // The oldest transaction takes the lock. The others join the queue out of order.
     let deadline = Instant::now() + test_support::DEADLINE;
-    let takes_newest = false;
+    let newer_commit = NewerCommit::Conflicts;
     let first = world
         .store
-        .acquire(acquire(starts[0]), takes_newest, epoch, deadline);
+        .acquire(acquire(starts[0]), newer_commit, epoch, deadline);
     first.await.unwrap();
     let (sender, mut granted) = mpsc::unbounded_channel();
     for (waiting, at) in [4, 1, 5, 3, 2].into_iter().enumerate() {
@@ -217,7 +218,7 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
         let start_ts = starts[at];
         let acquire = acquire(start_ts);
         tokio::spawn(async move {
-            let locked = store.acquire(acquire, takes_newest, epoch, deadline).await;
+            let locked = store.acquire(acquire, newer_commit, epoch, deadline).await;
             locked.unwrap();
             sender.send(start_ts).unwrap();
         });
@@ -229,7 +230,7 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
     // If a waiting request is cancelled, the next one takes its place.
     let mut gone = Box::pin(world.store.acquire(
         acquire(starts[0].next()),
-        takes_newest,
+        newer_commit,
         epoch,
         deadline,
     ));
