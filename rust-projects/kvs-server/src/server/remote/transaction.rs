@@ -25,7 +25,10 @@ pub(super) const FULL_KEYS: usize = 1024;
 pub(super) const FULL_BYTES: usize = 1 << 20;
 /// Once scripts and other slow requests have run this long, a transaction takes no further request.
 /// The others mostly wait for the cluster, and smaller transactions would make it even slower.
-const FULL_TIME: Duration = Duration::from_millis(50);
+///
+/// The time includes a script's round trips. It leaves room for several scripts to share a commit,
+/// and ends well before other servers stop waiting for the locks: see [`SHORT_WAITS`].
+const FULL_TIME: Duration = Duration::from_millis(300);
 /// Time for which the jobs of [`Lane::Contended`] wait for a lock. Under contention, they make more
 /// progress together than in many small transactions.
 const CONTENDED_WAIT: Duration = Duration::from_secs(2);
