@@ -26,7 +26,8 @@ const KILL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Checks kvs-server on a TiKV test cluster while regions split, merge and change their leaders.
 ///
-/// Changes only the keys and regions of a new namespace, and leaves them in the cluster. Needs curl.
+/// Changes only the keys and regions of a new namespace, and leaves them in the cluster. Needs
+/// curl.
 #[derive(Parser)]
 #[command(name = "check-tikv")]
 struct Arguments {

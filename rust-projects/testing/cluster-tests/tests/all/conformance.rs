@@ -1,5 +1,5 @@
-//! A differential test of the transactional API: plays the same random requests on `kvs-node` and on
-//! the cluster in `TEST_STORE`, and compares the transcripts. `docs/tikv.md` explains the known
+//! A differential test of the transactional API: plays the same random requests on `kvs-node` and
+//! on the cluster in `TEST_STORE`, and compares the transcripts. `docs/tikv.md` explains the known
 //! differences.
 
 mod player;
