@@ -45,8 +45,8 @@ pub struct Args {
     #[arg(long, alias = "dir", value_name = "DIR", default_value = "kvs-data")]
     pub data_dir: PathBuf,
 
-    /// Experimental: keep the data in a cluster that several servers can share. Tested with
-    /// kvs-node, never with a real TiKV. Needs the build of `cargo xtask install`
+    /// Experimental: keep the data in a cluster that several servers can share. Needs the
+    /// build of `cargo xtask install`
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
         conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "cache_mib"])]
     #[arg(help_heading = "External store (experimental)")]

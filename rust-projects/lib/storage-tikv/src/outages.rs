@@ -4,29 +4,18 @@
 //! fail at once, until a probe in the background gets a reply.
 
 use std::collections::HashMap;
-use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
 use storage::{Error, KeyRange, Result};
 
 /// A region that does not serve requests.
 #[derive(Clone)]
 pub(crate) struct Outage {
-    range: KeyRange,
-    cause: String,
+    pub(crate) range: KeyRange,
+    pub(crate) cause: String,
 }
 
 impl Outage {
-    /// Describes an outage of the keys from `start` to `end`, which is empty in the last region.
-    pub(crate) fn new(start: &Bytes, end: &Bytes, cause: String) -> Self {
-        let mut range = KeyRange::half_open(start.clone(), end.clone());
-        if end.is_empty() {
-            range.end = Bound::Unbounded;
-        }
-        Self { range, cause }
-    }
-
     pub(crate) fn to_error(&self) -> Error {
         Error::RangeUnavailable {
             range: Box::new(self.range.clone()),
@@ -48,6 +37,12 @@ impl Outages {
     /// the region, and call [`Self::end`].
     pub(crate) fn begin(&self, region: u64, outage: Outage) -> bool {
         self.by_region().insert(region, outage).is_none()
+    }
+
+    pub(crate) fn resize(&self, region: u64, range: KeyRange) {
+        if let Some(outage) = self.by_region().get_mut(&region) {
+            outage.range = range;
+        }
     }
 
     pub(crate) fn end(&self, region: u64) {

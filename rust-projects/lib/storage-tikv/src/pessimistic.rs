@@ -21,6 +21,7 @@ use storage::{Error, Result};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::locks::are_young;
 use crate::retry::ATTEMPT_TIMEOUT;
 use crate::routes::{Route, in_parallel};
 use crate::session::{MAX_KEYS, Session, check_not_refused};
@@ -97,6 +98,10 @@ impl PessimisticTransaction {
         let mut in_use = keys.len();
 
         while next < keys.len() {
+            if Instant::now() >= session.until {
+                return Ok(false);
+            }
+
             if next == in_use {
                 if !self.queue_for(session, &keys[next], max_wait).await? {
                     return Ok(false);
@@ -107,12 +112,20 @@ impl PessimisticTransaction {
                 continue;
             }
 
+            let session = &session.extended(ATTEMPT_TIMEOUT);
             let wanted = &keys[next..in_use];
             let (count, errors) = self.try_lock(session, wanted).await?;
             if errors.is_empty() {
                 next += count;
                 continue;
             }
+
+            // The locks of a dead client need no wait.
+            let locks = Vec::from_iter(errors.iter().filter_map(|error| error.locked.clone()));
+            if !are_young(&locks, self.for_update_ts) && session.resolve(locks).await?.is_none() {
+                continue;
+            }
+
             match conflicting_key(&errors).map(|key| wanted.binary_search(&key)) {
                 Some(Ok(position)) => in_use = next + position,
                 _ => return Ok(false),

@@ -13,7 +13,7 @@ use proto::tikv::pdpb::{self as pd, pd_client::PdClient};
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use proto::tikv::{errorpb, metapb};
 use rand::seq::IteratorRandom;
-use storage::Result;
+use storage::{Error, KeyRange, Result};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
@@ -24,7 +24,7 @@ use crate::retry::{ATTEMPT_TIMEOUT, Attempt, Backoff, Failure, check_header, wit
 const MAX_REPLY_BYTES: usize = 64 << 20;
 /// Number of regions to which one operation sends requests at the same time.
 const PARALLEL_REGIONS: usize = 32;
-/// Time after which the probe of an unavailable region lets ordinary requests try again.
+/// Time after which the probe of an unavailable region starts again with short pauses.
 const PROBE_TIME: Duration = Duration::from_secs(30);
 
 /// A region and the connection to its leader.
@@ -41,6 +41,14 @@ pub(crate) struct Route {
 impl Route {
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         self.start <= key && (self.end.is_empty() || key < self.end)
+    }
+
+    fn range(&self) -> KeyRange {
+        let mut range = KeyRange::half_open(self.start.clone(), self.end.clone());
+        if self.end.is_empty() {
+            range.end = Unbounded;
+        }
+        range
     }
 
     /// Returns up to `max` keys from the beginning of `keys` that lie in the region.
@@ -197,7 +205,10 @@ impl Routes {
         };
 
         let region = route.context.region_id;
-        let outage = Outage::new(&route.start, &route.end, failure.to_string());
+        let outage = Outage {
+            range: route.range(),
+            cause: failure.to_string(),
+        };
         if self.outages.begin(region, outage.clone()) {
             self.start_probe(region, Bytes::copy_from_slice(key), breaker.version);
         }
@@ -209,6 +220,9 @@ impl Routes {
         let routes = self.with_breaker(None);
         tokio::spawn(async move {
             let send = |route: Route| {
+                // The region may have split since the failed request looked it up.
+                routes.outages.resize(region, route.range());
+
                 let request = kv::BatchGetRequest {
                     context: route.context(version),
                     keys: vec![key.clone()],
@@ -216,7 +230,8 @@ impl Routes {
                 };
                 async move { route.store().kv_batch_get(request).await }
             };
-            let _ = routes.call(&key, Instant::now() + PROBE_TIME, send).await;
+            let probe = || routes.call(&key, Instant::now() + PROBE_TIME, send);
+            while matches!(probe().await, Err(Error::Unreachable { .. })) {}
             routes.outages.end(region);
         });
     }

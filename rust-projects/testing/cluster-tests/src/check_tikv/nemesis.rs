@@ -183,7 +183,7 @@ impl Nemesis {
         match (change, follower, spare) {
             (Change::Merge, ..) => self.regions.merge(region, &pair[1 - side])?,
             (Change::TransferLeader, Some(&store), _) => {
-                self.regions.transfer_leader(region, store)?
+                self.regions.transfer_leader(region, store)?;
             }
             (Change::MoveReplica, _, Some(&store)) => self.regions.move_replica(region, store)?,
             _ => return Ok(false),

@@ -93,7 +93,7 @@ impl Player {
             // An async commit is decided once all its keys are prewritten.
             9 if !(is_async && is_prewritten) => self.rollback(txn, 1),
             10 | 11 if is_async && txn.keys.len() > 1 && txn.prewritten.contains(&txn.keys[0]) => {
-                self.check_secondaries(txn)
+                self.check_secondaries(txn);
             }
             12 if txn.for_update > 0 && txn.prewritten.is_empty() => {
                 self.unlock(txn, txn.for_update);
