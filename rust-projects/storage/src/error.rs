@@ -199,13 +199,15 @@ pub enum Error {
         /// Number of attempts to write the batch.
         attempts: u32,
     },
-    /// A running transaction has locked a key of a remote engine, and the caller did not wait for it.
+    /// A running transaction has locked a key of a remote engine, and the caller did not wait for
+    /// it.
     #[error("another transaction has locked a key: try again")]
     KeyLocked {
         /// The locked key.
         key: Bytes,
     },
-    /// A part of a remote engine is down, and the operation did not wait for it. Nothing was written.
+    /// A part of a remote engine is down, and the operation did not wait for it. Nothing was
+    /// written.
     #[error("a range of keys is unavailable ({cause}): try again")]
     RangeUnavailable {
         /// The affected keys. Operations on others can succeed.

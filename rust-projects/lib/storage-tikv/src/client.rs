@@ -27,8 +27,8 @@ const KEYSPACE_END: &[u8] = b"x\0\0\x01";
 /// batches independent work can then continue with the other keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WaitLimits {
-    /// The wait for another transaction's lock, which ends with [`Error::KeyLocked`]. Reads compare
-    /// it with the age of that transaction.
+    /// The wait for another transaction's lock, which ends with [`Error::KeyLocked`]. Reads
+    /// compare it with the age of that transaction.
     pub lock: Duration,
     /// The wait for a failing region, which ends with [`Error::RangeUnavailable`]. Further
     /// operations with wait limits then get this error at once, until the region recovers.

@@ -41,9 +41,9 @@
 //! # How it works
 //!
 //! `engine` and `view` implement the traits, and run each operation on the thread of `client`.
-//! `read` reads, `write` commits, `pessimistic` queues for contended keys, `locks` resolves the locks
-//! of other transactions, and `gc` moves the safe point. Below them, `routes` sends requests to
-//! region leaders, `cluster` and `timestamps` talk to the placement driver (PD), and `retry` and
+//! `read` reads, `write` commits, `pessimistic` queues for contended keys, `locks` resolves the
+//! locks of other transactions, and `gc` moves the safe point. Below them, `routes` sends requests
+//! to region leaders, `cluster` and `timestamps` talk to the placement driver (PD), and `retry` and
 //! `outages` decide what follows a failure.
 
 mod address;

@@ -6,8 +6,8 @@
 //! 1. It locks the keys that it expects to use, in key order, which rules out deadlocks. For a key
 //!    that is in use, it joins the store's wait queue, which serves the oldest transaction first.
 //! 2. It reads at `for_update_ts`, a timestamp from after the last wait.
-//! 3. It locks any further keys that it has used. This step does not wait, and fails if one of
-//!    them has changed since `for_update_ts`.
+//! 3. It locks any further keys that it has used. This step does not wait, and fails if one of them
+//!    has changed since `for_update_ts`.
 //! 4. It commits. The prewrite fails if a lock was lost and its key has changed.
 
 use std::collections::BTreeSet;

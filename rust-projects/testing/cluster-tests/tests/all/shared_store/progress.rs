@@ -143,7 +143,8 @@ fn request_for_a_region_that_stays_down_has_no_effect() {
     assert_eq!(engine.get(b"rk").unwrap(), None);
 }
 
-/// The placement driver keeps naming a dead store as the leader, as it does for a hibernated region.
+/// The placement driver keeps naming a dead store as the leader, as it does for a hibernated
+/// region.
 #[test]
 fn other_peers_are_tried_if_the_supposed_leader_does_not_answer() {
     let mut cluster = TikvCluster::imitation(3, Vec::new());
