@@ -16,7 +16,7 @@ use resp_server::connect::Credentials;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
 use storage::{Engine, Identity, Limits, Reader};
-use storage_tikv::{Location, TikvEngine, Timestamp, View};
+use storage_tikv::{CachedView, Location, TikvEngine, Timestamp, View};
 
 use super::json_file::{JsonReader, STANDARD_STREAM};
 use super::parts::Request;
@@ -355,10 +355,11 @@ impl OpenEndpoint {
             Self::Server(server) => server.transaction(requests)?,
             Self::Directory(engine, local, _) => {
                 let now = StoreTime::load(engine)?.resume(wall_ms());
-                execute(engine, now, local, requests)?
+                execute(engine, None, now, local, requests)?
             }
             Self::Cluster(engine, local, _) => {
-                execute(engine, time_of(&engine.view()?), local, requests)?
+                let view = engine.view()?;
+                execute(engine, Some(&view), time_of(&view), local, requests)?
             }
             Self::Rdb(_) | Self::Json(_) => unreachable!("a file is never opened as a target"),
         };
@@ -374,13 +375,28 @@ impl OpenEndpoint {
     }
 }
 
-/// Does the work of a server for one transaction.
+/// Does the work of a server for one transaction. Reads `cluster_view`, if there is one, in
+/// batches.
 fn execute(
     engine: &dyn Engine,
+    cluster_view: Option<&View>,
     now: StoreTime,
     local: &LocalState,
     requests: &[Request],
 ) -> Result<Reply, Failure> {
+    let request =
+        executor::Request::transaction(Database::default(), requests.to_vec(), Vec::new());
+    let request = match request {
+        Ok(request) => request,
+        Err(refusal) => return Ok(refusal),
+    };
+
+    let cached = cluster_view.map(|view| CachedView::new(view, request.keys()));
+    let reader: &dyn Reader = match &cached {
+        Some(cached) => cached,
+        None => engine,
+    };
+
     let limits = engine.limits();
     // A long string is stored in chunks, so the engine's limit on values does not apply.
     // It may fill seven eighths of a batch, as in `kvs-server --store`.
@@ -398,17 +414,11 @@ fn execute(
     let scripts = Interpreter::new(executor::coarse_time);
     let view = executor::View {
         scripts: Some(&scripts),
-        ..executor::View::new(engine, now, local)
+        ..executor::View::new(reader, now, local)
     };
 
     let mut effects = Effects::default();
-    let request =
-        executor::Request::transaction(Database::default(), requests.to_vec(), Vec::new());
-    let reply = match request {
-        Ok(request) => executor::execute(&request, &view, &budget, &mut effects)?,
-        Err(refusal) => refusal,
-    };
-
+    let reply = executor::execute(&request, &view, &budget, &mut effects)?;
     if !effects.batch.is_empty() {
         engine.write(&effects.batch)?;
     }

@@ -267,3 +267,26 @@ fn cluster_token_is_not_sent_unencrypted_to_another_machine() {
     let output = crate::support::run(&["cluster", "status", "--addr", "192.0.2.1:2379"]);
     assert_failure(&output, 1, "--tls-cert");
 }
+
+#[test]
+fn copy_to_tikv_needs_no_round_trip_for_each_key() {
+    let mut cluster = Cluster::new(sibling_program(ADMIN, "kvs-node"), 1, 1);
+    cluster.start_all("--imitate-tikv");
+    let fill = "for job = 1, 1000 do
+        redis.call('HSET', job, 'name', 'mail')
+        redis.call('ZADD', 'delayed', job, job)
+        redis.call('XADD', 'events', '*', 'added', job)
+    end";
+    cluster.ask(1, &["EVAL", fill, "0"]);
+
+    let from = format!("redis://{}", cluster.addr(1));
+    let to = format!("tikv://{}/shop", cluster.peer_addr(1));
+    let output = crate::copy::copy(&from, &to).output().unwrap();
+    assert_eq!(crate::copy::report(&output)["keys"], 1002);
+
+    let metrics = cluster.metrics(1);
+    for kind in ["batch_get", "scan"] {
+        let requests = metrics.tikv_requests(kind, "answered");
+        assert!(requests < 200.0, "{requests} of {kind}");
+    }
+}

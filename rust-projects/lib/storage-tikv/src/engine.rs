@@ -25,9 +25,9 @@ use crate::retry::Backoff;
 use crate::view::{Fetch, View, failed};
 use crate::write::{Commit, CommitOutcome, LockOwner};
 
-/// Longest key in bytes. TiKV's limit is 8 KiB for the encoded key, which is longer and includes
-/// the namespace.
-pub const MAX_KEY_BYTES: usize = 4 << 10;
+/// Longest key in bytes: 4 KiB, plus room for the caller's prefix. TiKV's limit is 8 KiB for the
+/// encoded key, which is longer and includes the namespace.
+pub const MAX_KEY_BYTES: usize = (4 << 10) + 16;
 /// Longest value in bytes: a pair must fit in a reply, which is shorter than 4 MiB.
 const MAX_VALUE_BYTES: usize = 3 << 20;
 /// Largest batch in bytes. The client keeps it in memory, and must commit it before its locks

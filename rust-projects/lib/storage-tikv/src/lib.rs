@@ -47,6 +47,7 @@
 //! `outages` decide what follows a failure.
 
 mod address;
+mod cached_view;
 mod client;
 mod cluster;
 mod engine;
@@ -65,6 +66,7 @@ mod view;
 mod write;
 
 pub use address::{Address, AddressError};
+pub use cached_view::CachedView;
 pub use client::WaitLimits;
 pub use engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine};
 pub use location::{Location, LocationError};

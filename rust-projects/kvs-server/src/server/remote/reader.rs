@@ -6,7 +6,7 @@
 //! - It can *guess* that a key does not exist, and check many guesses with one request. Scripts
 //!   build the names of keys as they run, so nothing can announce them. Most of them do not exist.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -14,34 +14,27 @@ use bytes::Bytes;
 use commands::{Database, keyspace};
 use resp_server::prometheus::Counter;
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
-use storage_tikv::{MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
+use storage_tikv::{CachedView, MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
 use super::scanned::ScannedKeys;
 
-/// Maximum number of keys that are fetched together.
-const FETCH_KEYS: usize = 256;
 /// Number of keys that a scan reads ahead.
 const SCAN_KEYS: usize = 64;
-/// Size of the fetched values, in bytes, at which the reader forgets them.
-pub(super) const MAX_CACHED_BYTES: usize = 8 << 20;
 
 pub(super) struct TransactionReader<'a> {
     view: &'a View,
+    values: CachedView<'a>,
     /// Time limit for counting the keys of a column.
     timeout: Duration,
     /// Counts the fetches and the scans that reach the cluster.
     reads: &'a Counter,
-    state: Mutex<State<'a>>,
+    state: Mutex<State>,
 }
 
-struct State<'a> {
-    cache: HashMap<Bytes, Option<Bytes>>,
-    cached_bytes: usize,
+#[derive(Default)]
+struct State {
     scanned: ScannedKeys,
-    /// Keys that the current command will probably read next.
-    announced: VecDeque<Bytes>,
-    /// The keys that the requests name.
-    declared: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
+    round_trip: Duration,
     /// The metadata keys that were reported as absent without a fetch; `None` if guessing is off.
     guesses: Option<BTreeSet<Bytes>>,
     /// The metadata records that were read. Each change of a key writes its metadata, so locks on
@@ -57,52 +50,46 @@ impl<'a> TransactionReader<'a> {
         timeout: Duration,
         reads: &'a Counter,
     ) -> Self {
-        let state = State {
-            cache: HashMap::new(),
-            cached_bytes: 0,
-            scanned: ScannedKeys::default(),
-            announced: VecDeque::new(),
-            declared: Box::new(declared),
-            guesses: None,
-            metadata_keys: BTreeSet::new(),
-        };
         Self {
             view,
+            values: CachedView::new(view, declared),
             timeout,
             reads,
-            state: Mutex::new(state),
+            state: Mutex::default(),
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State<'a>> {
+    fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the value of `key`, without counting the key as read.
     pub(super) fn fetch(&self, key: &Bytes) -> Result<Option<Bytes>> {
-        let state = &mut *self.state();
-        if !state.cache.contains_key(key) {
-            if state.cached_bytes > MAX_CACHED_BYTES {
-                state.cache = HashMap::new();
-                state.cached_bytes = 0;
-            }
-
-            let announced = std::iter::from_fn(|| state.announced.pop_front());
-            let expected = announced.chain(&mut state.declared);
-            let unknown = expected.filter(|key| !state.cache.contains_key(key));
-            let keys = BTreeSet::from_iter(unknown.take(FETCH_KEYS - 1).chain([key.clone()]));
-
-            self.reads.inc();
-            let values = self
-                .view
-                .multi_get(&Vec::from_iter(keys.iter().map(AsRef::as_ref)))?;
-            for (key, value) in keys.into_iter().zip(values) {
-                state.cached_bytes +=
-                    key.len() + value.as_ref().map_or(0, Bytes::len) + size_of::<[Bytes; 2]>();
-                state.cache.insert(key, value);
-            }
+        if self.values.is_cached(key) {
+            return self.values.get(key);
         }
-        Ok(state.cache[key].clone())
+
+        self.reads.inc();
+        let began = Instant::now();
+        let value = self.values.get(key);
+        self.state().round_trip = began.elapsed();
+        value
+    }
+
+    /// Returns the duration of the latest fetch that reached the cluster.
+    pub(super) fn round_trip(&self) -> Duration {
+        self.state().round_trip
+    }
+
+    /// Returns true if the metadata `key` may be reported as absent, and notes this guess.
+    fn guess(&self, key: &Bytes) -> bool {
+        match &mut self.state().guesses {
+            Some(guesses) if guesses.contains(key) => true,
+            Some(guesses) if guesses.len() < CachedView::BATCH_KEYS => {
+                !self.values.is_cached(key) && guesses.insert(key.clone())
+            }
+            _ => false,
+        }
     }
 
     /// Calls `work`, and meanwhile reports the keys whose metadata is not fetched yet as absent.
@@ -113,7 +100,7 @@ impl<'a> TransactionReader<'a> {
         let result = work();
 
         let guesses = self.state().guesses.take().unwrap_or_default();
-        self.state().announced = guesses.iter().cloned().collect();
+        self.prefetch(&Vec::from_iter(guesses.iter().map(AsRef::as_ref)));
         let were_right = guesses
             .iter()
             .try_fold(true, |so_far, key| Ok(self.fetch(key)?.is_none() && so_far));
@@ -149,19 +136,6 @@ impl<'a> TransactionReader<'a> {
     }
 }
 
-impl State<'_> {
-    /// Returns true if the metadata `key` may be reported as absent, and notes this guess.
-    fn guess(&mut self, key: &Bytes) -> bool {
-        match &mut self.guesses {
-            Some(guesses) if guesses.contains(key) => true,
-            Some(guesses) if guesses.len() < FETCH_KEYS && !self.cache.contains_key(key) => {
-                guesses.insert(key.clone())
-            }
-            _ => false,
-        }
-    }
-}
-
 impl Reader for TransactionReader<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         // Such a key cannot exist, and keeping it would take memory.
@@ -174,7 +148,7 @@ impl Reader for TransactionReader<'_> {
             return self.fetch(&key);
         }
 
-        let is_guessed = self.state().guess(&key);
+        let is_guessed = self.guess(&key);
         let value = if is_guessed { None } else { self.fetch(&key)? };
 
         let read = &mut self.state().metadata_keys;
@@ -190,8 +164,7 @@ impl Reader for TransactionReader<'_> {
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {
-        let possible = keys.iter().filter(|key| key.len() <= MAX_KEY_BYTES);
-        self.state().announced = possible.map(|key| Bytes::copy_from_slice(key)).collect();
+        self.values.prefetch(keys);
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
@@ -207,9 +180,9 @@ impl Reader for TransactionReader<'_> {
 
         let announce = |page: &Vec<Result<Bytes>>| {
             let keys = page.iter().flatten().filter_map(keyspace::metadata_key_of);
-            let keys = VecDeque::from_iter(keys);
+            let keys = Vec::from_iter(keys);
             if !keys.is_empty() {
-                self.state().announced = keys;
+                self.prefetch(&Vec::from_iter(keys.iter().map(AsRef::as_ref)));
             }
         };
         Box::new(pages.inspect(announce).flatten())

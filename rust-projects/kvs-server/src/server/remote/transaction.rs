@@ -14,9 +14,9 @@ use executor::{Body, Budget, Effects, Interpreter, Request, Result, Version, Wat
 use resp::Reply;
 use resp_server::Refusal;
 use storage::{Batch, Error, Op, Reader};
-use storage_tikv::{Changes, Timestamp, ValueHash, View, WaitLimits};
+use storage_tikv::{CachedView, Changes, Timestamp, ValueHash, View, WaitLimits};
 
-use super::reader::{MAX_CACHED_BYTES, TransactionReader};
+use super::reader::TransactionReader;
 use super::{GC_AGE, SHORT_WAITS, Store, relay};
 
 /// Number of keys at which a transaction takes no further request.
@@ -25,10 +25,10 @@ pub(super) const FULL_KEYS: usize = 1024;
 pub(super) const FULL_BYTES: usize = 1 << 20;
 /// Once scripts and other slow requests have run this long, a transaction takes no further request.
 /// The others mostly wait for the cluster, and smaller transactions would make it even slower.
-///
-/// The time includes a script's round trips. It leaves room for several scripts to share a commit,
-/// and ends well before other servers stop waiting for the locks: see [`SHORT_WAITS`].
 const FULL_TIME: Duration = Duration::from_millis(300);
+/// On a slow cluster, [`FULL_TIME`] is extended to this many round trips. Otherwise each script
+/// would need a commit of its own just when commits are most expensive.
+const FULL_ROUND_TRIPS: u32 = 128;
 /// Time for which the jobs of [`Lane::Contended`] wait for a lock. Under contention, they make more
 /// progress together than in many small transactions.
 const CONTENDED_WAIT: Duration = Duration::from_secs(2);
@@ -75,7 +75,8 @@ pub(super) enum JobOutcome {
     Replies(Vec<Reply>),
     /// Such replies, which must wait until the messages of their requests are delivered.
     Published(Vec<Reply>, relay::Delivery),
-    /// Nothing was done, because of [`Error::KeyLocked`] or [`Error::RangeUnavailable`].
+    /// The job had no effect, because a key is locked ([`Error::KeyLocked`]) or a region is down
+    /// ([`Error::RangeUnavailable`]). The caller retries it in another [`Lane`].
     Blocked(Error),
     /// Nothing was done: the first request empties these databases, which have too many keys for
     /// one transaction.
@@ -263,10 +264,14 @@ struct Transaction<'a, 'view> {
 
 impl Transaction<'_, '_> {
     fn is_full(&self) -> bool {
+        // Other servers wait for our locks, and need their turn well within the timeout.
+        let extended_time =
+            (FULL_ROUND_TRIPS * self.reader.round_trip()).min(self.store.timeout / 16);
+
         let Changes { writes, locks } = &self.attempt.changes;
         self.written_bytes >= FULL_BYTES
-            || self.read_bytes >= 2 * MAX_CACHED_BYTES
-            || self.slow_time >= FULL_TIME
+            || self.read_bytes >= 2 * CachedView::MAX_BYTES
+            || self.slow_time >= FULL_TIME.max(extended_time)
             || writes.len() + locks.len() >= FULL_KEYS
     }
 

@@ -1,5 +1,5 @@
 //! `--imitate-tikv`: makes this node as strict, and as careless, as TiKV 8.5 with its default
-//! configuration. The behaviour was taken from TiKV's source, not observed. `docs/testing.md` lists
+//! configuration. The behaviour was taken from TiKV's source. `docs/testing.md` lists
 //! the differences and the faults.
 
 use std::sync::Arc;

@@ -40,8 +40,11 @@ impl Drop for Permit {
     }
 }
 
-/// Whether a request for a single key accepts a commit after its `for_update_ts`. If it does, a
-/// waiter gets the lock straight from its predecessor, instead of racing for it again.
+/// What a lock request for a single key does if the key was committed after its `for_update_ts`.
+///
+/// This is the usual case after a wait: B asks at timestamp 5, and waits for A, which commits at 7.
+/// If that is a conflict, B must ask again, and C may get there first. If it is accepted, B takes
+/// the lock over directly.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NewerCommit {
     Conflicts,

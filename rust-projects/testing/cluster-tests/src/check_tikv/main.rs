@@ -30,6 +30,7 @@ const KILL_INTERVAL: Duration = Duration::from_secs(60);
 /// curl.
 #[derive(Parser)]
 #[command(name = "check-tikv")]
+#[command(after_help = "Example:\n  check-tikv tikv://127.0.0.1:2379 --seconds 600")]
 struct Arguments {
     /// Address of PD, as for kvs-server --store, such as tikv://127.0.0.1:2379
     store: Address,

@@ -48,6 +48,17 @@ fn reports_commit_ts(cluster: &TikvCluster, key: &[u8]) -> bool {
 }
 
 #[test]
+fn key_of_4_kib_can_have_a_ttl() {
+    let cluster = TikvCluster::any_tikv(Vec::new());
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+
+    let key = "k".repeat(4 << 10);
+    assert_eq!(call(client, &["SET", &key, "1", "EX", "1000"]), Reply::OK);
+    assert_eq!(call(client, &["INCR", &key]), Reply::Integer(2));
+}
+
+#[test]
 fn watch_sees_changes_through_another_server() {
     let cluster = TikvCluster::any_tikv(Vec::new());
     let servers = [server(&cluster), server(&cluster)];

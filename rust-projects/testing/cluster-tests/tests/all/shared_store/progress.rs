@@ -50,6 +50,26 @@ fn producer_does_not_starve_a_consumer_on_another_server() {
     });
 }
 
+/// Each script reads an undeclared key, which takes a slow round trip.
+#[test]
+fn scripts_share_commits_on_a_slow_cluster() {
+    const SCRIPTS: u64 = 8;
+    let (cluster, _) = start_with_regions(&[]);
+    let (_server, port) = server_with(&cluster, &[NO_TIMEOUT]);
+    let commits = || request_count(&cluster, "prewrite", "answered");
+    reply_to(port, "GET job");
+    let commits_before = commits();
+    cluster.inject("kv_batch_get delay 350");
+
+    let script = "return(redis.call('INCR',ARGV[1]))";
+    let requests =
+        String::from_iter((0..SCRIPTS).map(|job| format!("EVAL \"{script}\" 0 {job}\r\n")));
+    let replies = exchange(port, &format!("{requests}QUIT\r\n"));
+
+    assert_eq!(replies.matches(":1").count() as u64, SCRIPTS);
+    assert!(commits() - commits_before <= SCRIPTS / 2);
+}
+
 #[test]
 fn writes_that_need_an_unavailable_region_do_not_delay_their_neighbours() {
     let (cluster, _) = start_with_regions(&["e".into(), "f".into()]);

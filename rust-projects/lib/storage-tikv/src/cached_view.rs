@@ -1,0 +1,96 @@
+//! Turns the point reads of a transaction into batch reads.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use storage::{Direction, Entries, KeyRange, Keys, Reader, Result};
+
+use crate::{MAX_KEY_BYTES, View};
+
+/// A [`View`] that caches values. A cache miss also fetches the keys that are expected next: first
+/// those of the last [`Reader::prefetch`], then the declared ones. Scans are not cached.
+pub struct CachedView<'a> {
+    view: &'a View,
+    cache: Mutex<Cache<'a>>,
+}
+
+struct Cache<'a> {
+    values: HashMap<Bytes, Option<Bytes>>,
+    bytes: usize,
+    announced: VecDeque<Bytes>,
+    declared: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
+}
+
+impl<'a> CachedView<'a> {
+    /// Maximum number of keys that are fetched together.
+    pub const BATCH_KEYS: usize = 256;
+    /// Size of the cache, in bytes, at which it is cleared.
+    pub const MAX_BYTES: usize = 8 << 20;
+
+    /// Creates an empty cache. `declared` has the keys that will probably be read, in that order.
+    pub fn new(view: &'a View, declared: impl Iterator<Item = Bytes> + Send + 'a) -> Self {
+        let cache = Mutex::new(Cache {
+            values: HashMap::new(),
+            bytes: 0,
+            announced: VecDeque::new(),
+            declared: Box::new(declared),
+        });
+        Self { view, cache }
+    }
+
+    /// Returns true if reading `key` needs no request.
+    pub fn is_cached(&self, key: &[u8]) -> bool {
+        self.cache().values.contains_key(key)
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache<'a>> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Reader for CachedView<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        let cache = &mut *self.cache();
+        if let Some(value) = cache.values.get(key) {
+            return Ok(value.clone());
+        }
+
+        if cache.bytes > Self::MAX_BYTES {
+            cache.values = HashMap::new();
+            cache.bytes = 0;
+        }
+
+        let announced = std::iter::from_fn(|| cache.announced.pop_front());
+        let expected = announced.chain(&mut cache.declared);
+        let unknown = expected.filter(|key| !cache.values.contains_key(key));
+        let mut keys = BTreeSet::from_iter(unknown.take(Self::BATCH_KEYS - 1));
+        keys.insert(Bytes::copy_from_slice(key));
+
+        let slices = Vec::from_iter(keys.iter().map(AsRef::as_ref));
+        let values = self.view.multi_get(&slices)?;
+        for (key, value) in keys.into_iter().zip(values) {
+            cache.bytes +=
+                key.len() + value.as_ref().map_or(0, Bytes::len) + size_of::<[Bytes; 2]>();
+            cache.values.insert(key, value);
+        }
+        Ok(cache.values[key].clone())
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
+        keys.iter().map(|key| self.get(key)).collect()
+    }
+
+    fn prefetch(&self, keys: &[&[u8]]) {
+        let possible = keys.iter().filter(|key| key.len() <= MAX_KEY_BYTES);
+        self.cache().announced = possible.map(|key| Bytes::copy_from_slice(key)).collect();
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        self.view.scan(range, direction)
+    }
+
+    fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
+        self.view.scan_keys(range, direction)
+    }
+}
