@@ -219,9 +219,10 @@ impl TikvEngine {
     /// Runs `decide` on the current content, commits the changes that it returns, and returns its
     /// result.
     ///
-    /// The first attempt is optimistic. After a conflict, the transaction queues for locks on its
-    /// keys, and runs `decide` again. It does so from the start if one of the `expected` keys has
-    /// recently been contended. These are only a hint, and `decide` may use others.
+    /// The first attempt is optimistic. After a conflict, the transaction queues for locks on the
+    /// `expected` keys, and runs `decide` again. It does so from the start if one of them has
+    /// recently been contended. `decide` may use other keys, which are locked after a further
+    /// conflict.
     ///
     /// # Errors
     /// [`Error::Undetermined`] if the outcome is unknown. After [`Error::Contended`],
@@ -272,7 +273,14 @@ impl TikvEngine {
                         return Err(Error::KeyLocked { key }.into());
                     }
                     conflicts.insert(key);
-                    to_lock = &read_keys | &conflicts;
+
+                    // The other keys may depend on the data, like a queue's next job. Holding its
+                    // lock while we wait for the queue would abort the worker whose turn it is.
+                    to_lock = if to_lock.is_empty() && !expected.is_empty() {
+                        expected.iter().cloned().collect()
+                    } else {
+                        &read_keys | &conflicts
+                    };
                 }
             }
 
@@ -326,20 +334,22 @@ impl TikvEngine {
         let begin = |session| PessimisticTransaction::begin(session, cluster_keys, max_wait);
         let begun = match client.run(begin) {
             Err(Error::KeyLocked { .. }) if client.wait_limits.is_none() => None,
+            Err(Error::KeyLocked { key }) => {
+                self.hot_keys.insert(key.clone());
+                return Err(Error::KeyLocked { key }.into());
+            }
             result => result?,
         };
         let Some(transaction) = begun else {
             return Ok(CommitOutcome::Aborted(None));
         };
-        for key in &transaction.contended {
-            self.hot_keys.insert(client.namespace.strip(key));
-        }
+        let contended = transaction.contended.clone();
 
         let view = View {
             asked_at,
             ..self.view_at(transaction.for_update_ts)
         };
-        match decide(&view) {
+        let outcome = match decide(&view) {
             Ok(mut changes) if !changes.writes.is_empty() => {
                 changes.locks.extend(keys.iter().cloned());
                 let mutations = self.mutations(changes);
@@ -349,7 +359,13 @@ impl TikvEngine {
                 client.run(|session| transaction.release(session).map(Ok))?;
                 nothing_to_write.map(|_| CommitOutcome::Committed)
             }
+        };
+
+        // Only now, or the keys could cool down during a long transaction.
+        for key in &contended {
+            self.hot_keys.insert(client.namespace.strip(key));
         }
+        outcome
     }
 
     /// Returns the mutations of a prewrite, sorted by key. A write replaces a lock on the same key.

@@ -122,8 +122,18 @@ impl RemoteBackend {
 
             group.lane = lane;
             group.region = None;
-            // The other requests of the pipeline may not need the key.
-            count = 1;
+
+            // Keep together only the requests that would each have to wait anyway.
+            let is_blocked = |request: &&Request| {
+                request
+                    .keys()
+                    .any(|key| transaction::blocks(&obstacle, &key))
+            };
+            count = requests[..count]
+                .iter()
+                .take_while(is_blocked)
+                .count()
+                .max(1);
             sleep(pause).await;
         }
     }

@@ -347,6 +347,50 @@ fn pessimistic_transaction_misses_no_write() {
     assert_eq!(runtime.block_on(locks(&cluster)), []);
 }
 
+/// A worker reads a queue and its next job, which a rival takes first. The retry will use another
+/// job, so a lock on the old one would only obstruct the rival.
+#[test]
+fn first_retry_locks_only_the_expected_keys() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (cluster, engine) = start_with_regions(&[]);
+    let rival = cluster.engine("shop");
+
+    let take_job = |view: &storage_tikv::View| {
+        if view.get(b"queue")?.is_none() {
+            rival.write(&batch_of(&["job".into(), "queue".into()]))?;
+        }
+
+        let changes = Changes {
+            writes: [("queue".into(), None)].into(),
+            locks: ["job".into(), "queue".into()].into(),
+        };
+        Ok::<_, Error>((runtime.block_on(locks(&cluster)), changes))
+    };
+
+    let held = engine.transact(&["queue".into()], take_job).unwrap();
+    let keys = Vec::from_iter(held.into_iter().map(|lock| lock.key));
+    assert_eq!(keys, [stored_key("queue")]);
+}
+
+/// The lock lives longer than the pipeline's first wait for it.
+#[tokio::test(flavor = "multi_thread")]
+async fn pipeline_on_a_locked_key_still_shares_one_commit() {
+    let (cluster, engine) = start_with_regions(&[]);
+    let (_server, port) = server(&cluster);
+    call(&mut connect(port), &["GET", "k"]);
+    prewrite(&cluster, &["rk"], now(&engine), 2000).await;
+    let commits_before = request_count(&cluster, "prewrite", "answered");
+
+    assert_eq!(
+        pipeline(&mut connect(port), &["INCR k"; 8]),
+        Some(Reply::Integer(8))
+    );
+    assert_eq!(
+        request_count(&cluster, "prewrite", "answered"),
+        commits_before + 1
+    );
+}
+
 /// `MSET a 1 n 1` locks `a`, and then waits, because the region of `n` has no leader. Heartbeats
 /// must keep the lock alive, and writes to the other regions must continue.
 #[test]
