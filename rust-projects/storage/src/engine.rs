@@ -375,6 +375,12 @@ pub trait Durability: Engine {
     /// the result was read.
     fn latest(&self) -> &dyn Reader;
 
+    /// Returns a snapshot of [`Durability::latest`], under the same rule for its results. Returns
+    /// `None` if the engine has no snapshots, or if an open one would stall writers.
+    fn latest_snapshot(&self) -> Option<Box<dyn Reader + Send + Sync>> {
+        None
+    }
+
     /// Returns the position of the last batch applied.
     fn applied(&self) -> Seq;
 

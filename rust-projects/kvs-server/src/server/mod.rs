@@ -20,7 +20,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
-use executor::RunningScripts;
+use executor::{Readers, RunningScripts};
 use resp_server::http::Monitored;
 use resp_server::{Backend, Client, Clients, Server};
 use storage::EngineKind;
@@ -138,7 +138,7 @@ fn runtime(config: &Config) -> io::Result<Runtime> {
         Builder::new_multi_thread()
     };
     if config.store.is_none() {
-        builder.max_blocking_threads(local::DISK_READERS);
+        builder.max_blocking_threads(local::DISK_READERS + Readers::default_threads());
     }
     builder.worker_threads(config.threads).enable_all().build()
 }

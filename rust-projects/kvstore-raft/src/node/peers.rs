@@ -570,7 +570,7 @@ impl Peer for Service {
     ) -> Result<Response<pb::KillScriptReply>, Status> {
         let request = request.get_ref();
         self.check_member(&request.cluster, request.from)?;
-        let has_killed = self.inbox.running_scripts().kill();
+        let has_killed = self.inbox.running_scripts().kill_oldest();
         Ok(Response::new(pb::KillScriptReply { has_killed }))
     }
 

@@ -138,8 +138,9 @@ impl Supervisor {
         let incoming = Arc::clone(&self.incoming);
         let memory_bytes = config.clients.client_memory_bytes();
         let budget = executor::Budget::within(memory_bytes, storage::Limits::default());
-        let mut replica = redis_replica::RedisReplica::new(replica, budget)?;
-        replica.running_scripts = inbox.running_scripts().clone();
+        let read_threads = executor::Readers::default_threads();
+        let scripts = inbox.running_scripts().clone();
+        let replica = redis_replica::RedisReplica::new(replica, budget, read_threads, scripts)?;
         let disk = (log, self.states.clone());
         Node::new(replica, disk, peers, shared, inbox, incoming, started)?.run(ever_applied)
     }

@@ -164,7 +164,8 @@ impl Node {
     ) -> Result<Self, NodeError> {
         let metrics = Arc::clone(inbox.metrics());
         let mut node = Self {
-            workers: Workers::start(&inbox).map_err(NodeError::ScriptThread)?,
+            workers: Workers::start(replica.max_tasks(), &inbox)
+                .map_err(NodeError::ScriptThread)?,
             observer: Observer::new(replica.core(), metrics),
             last_at_start: replica.core().last(),
             replica,

@@ -8,9 +8,6 @@ use redis_replica::{Finished, Task};
 
 use super::request_queue::{NodeHandle, NodeRequest};
 
-/// A replica has at most this many tasks at a time.
-const THREADS: usize = 2;
-
 /// The threads of one replica. They end when this value is dropped, so a replica that starts after
 /// a repair never gets their results.
 pub(super) struct Workers {
@@ -19,12 +16,12 @@ pub(super) struct Workers {
 }
 
 impl Workers {
-    pub(super) fn start(inbox: &NodeHandle) -> std::io::Result<Self> {
+    pub(super) fn start(threads: usize, inbox: &NodeHandle) -> std::io::Result<Self> {
         let (tasks, queue) = mpsc::channel::<Task>();
         let (done, results) = mpsc::channel();
         let queue = Arc::new(Mutex::new(queue));
 
-        for _ in 0..THREADS {
+        for _ in 0..threads {
             let queue = Arc::clone(&queue);
             let done = done.clone();
             let inbox = inbox.clone();

@@ -467,6 +467,10 @@ impl Durability for FjallEngine {
         &self.latest
     }
 
+    fn latest_snapshot(&self) -> Option<Box<dyn Reader + Send + Sync>> {
+        Some(Box::new(View::latest(&self.latest.store)))
+    }
+
     fn applied(&self) -> Seq {
         self.flusher.applied()
     }

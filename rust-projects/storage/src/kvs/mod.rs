@@ -515,7 +515,7 @@ impl Snapshots for LogEngine {
         let shared = Arc::clone(&self.shared);
         Ok(Box::new(View {
             shared,
-            position: Position::Pinned(pin),
+            position: Position::Pinned { pin, columns: None },
         }))
     }
 }
@@ -534,6 +534,17 @@ impl Durability for LogEngine {
 
     fn latest(&self) -> &dyn Reader {
         &*self.latest
+    }
+
+    fn latest_snapshot(&self) -> Option<Box<dyn Reader + Send + Sync>> {
+        // The counters match `applied` only under the writer's lock.
+        let writer = self.shared.writer.lock();
+        let position = Position::Pinned {
+            pin: Pin::new(&self.shared, || self.shared.applied()),
+            columns: Some(writer.columns.clone()),
+        };
+        let shared = Arc::clone(&self.shared);
+        Some(Box::new(View { shared, position }))
     }
 
     fn applied(&self) -> Seq {

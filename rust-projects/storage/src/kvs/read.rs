@@ -9,7 +9,7 @@ use super::cache::{self, Allowance};
 use super::format::put_len;
 use super::index::{Found, Scan, ValueLocation, Version, Visibility};
 use super::segment::segment_path;
-use super::shared::EngineInner;
+use super::shared::{Columns, EngineInner};
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
 /// Number of keys that are prefetched together. Each key borrows a leaf from arc-swap, which has
@@ -124,7 +124,11 @@ pub(super) enum Position {
     Applied,
     /// All batches up to a fixed position are visible. Compaction keeps their versions while the
     /// [`Pin`] exists.
-    Pinned(Pin),
+    Pinned {
+        pin: Pin,
+        /// The counters at this position. Without them, [`Reader::usage`] may have to count.
+        columns: Option<Columns>,
+    },
 }
 
 /// A [`Reader`] that sees the engine's content up to a certain batch.
@@ -139,7 +143,7 @@ impl View {
         match &self.position {
             Position::Visible => self.shared.visible(),
             Position::Applied => self.shared.applied(),
-            Position::Pinned(pin) => pin.seq,
+            Position::Pinned { pin, .. } => pin.seq,
         }
     }
 
@@ -219,6 +223,14 @@ impl Reader for View {
     }
 
     fn usage(&self, column: u8) -> Result<Usage> {
+        if let Position::Pinned {
+            columns: Some(columns),
+            ..
+        } = &self.position
+        {
+            return Ok(columns.get(column));
+        }
+
         let writer = self.shared.writer.lock();
         if self.at() == self.shared.applied() {
             return Ok(writer.columns.get(column));

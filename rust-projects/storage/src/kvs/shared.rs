@@ -107,7 +107,7 @@ pub(super) struct Writer {
 }
 
 /// The number and size of the pairs for each first byte of a key.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Columns(Box<[Usage; 256]>);
 
 impl Columns {

@@ -56,7 +56,14 @@ impl Cluster {
             clock: || Time::ZERO,
             ..Default::default()
         };
-        let replica = RedisReplica::new(replica, budget).map_err(must_stop(id))?;
+        let read_threads = 2;
+        let replica = RedisReplica::new(
+            replica,
+            budget,
+            read_threads,
+            executor::RunningScripts::default(),
+        )
+        .map_err(must_stop(id))?;
         node.running = Some(Running { replica, summary });
 
         self.note(id, || "start".to_owned());

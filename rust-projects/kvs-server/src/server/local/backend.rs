@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use commands::CommandId;
 use commands::keyspace::PREFETCH_KEYS;
 use executor::{Budget, Effects, Request, View, Watch, coarse_time};
 use resp::Reply;
@@ -31,6 +32,9 @@ pub(crate) struct LocalBackend {
     /// True if the client's last script was long. The next one then gets its own thread at once,
     /// because job queues repeat such scripts in a loop.
     expects_long_script: bool,
+    /// The first command of the client's last long read. Reads that begin with it skip the attempt
+    /// under the lock, until one of them is short.
+    long_read: Option<CommandId>,
 }
 
 impl LocalBackend {
@@ -40,6 +44,7 @@ impl LocalBackend {
             client,
             durations: Vec::new(),
             expects_long_script: false,
+            long_read: None,
         }
     }
 
@@ -51,8 +56,16 @@ impl LocalBackend {
             replies.push(self.read_records(first));
             return 0;
         }
-        if self.expects_long_script && first.can_be_slow() {
+        if self.expects_long_script && first.can_be_slow() && !first.is_read_only() {
             return self.run_long_script(first, replies).await;
+        }
+
+        if self.long_read.is_some()
+            && self.long_read == first_command(first)
+            && first.is_read_only()
+            && let Some(position) = Box::pin(self.read_snapshot(first, replies)).await
+        {
+            return position;
         }
 
         let store = Arc::clone(&self.store);
@@ -70,6 +83,11 @@ impl LocalBackend {
             match retry {
                 _ if !replies.is_empty() => return position,
                 Some(RetryReason::Time) => return self.run_long_script(first, replies).await,
+                Some(RetryReason::LongRead) => {
+                    if let Some(position) = Box::pin(self.read_snapshot(first, replies)).await {
+                        return position;
+                    }
+                }
                 Some(RetryReason::Disk) => {
                     let next = requests.iter().take(WARM_UP_REQUESTS).cloned().collect();
                     store.warm_up(next).await;
@@ -78,6 +96,27 @@ impl LocalBackend {
                 None => self.client.wait_for_memory().await,
             }
         }
+    }
+
+    /// Executes a long read without the lock. Returns the position that must be durable before the
+    /// reply is sent; `None` if the read needs a turn after all.
+    async fn read_snapshot(&mut self, request: &Request, replies: &mut Vec<Reply>) -> Option<Seq> {
+        let client = Arc::clone(&self.client);
+        let mut read = self.store.read_snapshot(request.clone(), client).await?;
+        self.long_read = first_command(request).filter(|_| read.was_long);
+        self.durations.push(read.duration);
+
+        if let Some(follow_up) = read.follow_up {
+            let _gate_guard = self.store.gate.read().await;
+            let mut locked = LockedStore::with_full_time(&self.store);
+            let mut outcome = Vec::new();
+            locked.execute(&follow_up.request, Reads::MayWait, &mut outcome);
+            read.position = read.position.max(locked.finish(&mut outcome));
+            follow_up.finish(outcome.first(), &mut read.reply);
+        }
+
+        replies.push(read.reply);
+        Some(read.position)
     }
 
     /// Reads users or settings from the acknowledged data, without a turn. So a client can log in
@@ -104,7 +143,7 @@ impl LocalBackend {
 
         let run = move || {
             let mut replies = Vec::new();
-            let mut locked = LockedStore::for_long_script(&store);
+            let mut locked = LockedStore::with_full_time(&store);
             locked.execute(&request, Reads::MayWait, &mut replies);
             let position = locked.finish(&mut replies);
             drop(closed_gate);
@@ -200,7 +239,7 @@ impl Backend for LocalBackend {
     }
 
     async fn kill_script(&mut self) -> Result<bool, Reply> {
-        while !self.store.running_scripts.kill() {
+        while !self.store.running_scripts.kill_oldest() {
             let gate_guard = tokio::time::timeout(KILL_INTERVAL, self.store.gate.read());
             if gate_guard.await.is_ok() {
                 return Ok(false);
@@ -214,4 +253,8 @@ impl Backend for LocalBackend {
             lock(&self.store.state).executor.unwatch(watches);
         }
     }
+}
+
+fn first_command(request: &Request) -> Option<CommandId> {
+    request.calls().first().map(|call| call.id)
 }

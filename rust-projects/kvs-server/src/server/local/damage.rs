@@ -6,11 +6,24 @@
 
 use bytes::Bytes;
 use commands::{Database, keyspace};
+use executor::Request;
 use storage::{Direction, Entries, KeyRange, Keys, Reader, Result, Usage};
 
 /// A reader that shows a [stand-in](keyspace::stand_in) for damaged metadata. Its values must never
 /// be sent to a client.
 pub(super) struct DamagedAsEmpty<'a>(pub(super) &'a dyn Reader);
+
+impl DamagedAsEmpty<'_> {
+    /// Returns this reader if `request` ignores values, and otherwise the exact one.
+    #[inline]
+    pub(super) fn for_request(&self, request: &Request) -> &dyn Reader {
+        if request.ignores_values() {
+            self
+        } else {
+            self.0
+        }
+    }
+}
 
 impl Reader for DamagedAsEmpty<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {

@@ -53,6 +53,8 @@ pub(super) enum RetryReason {
     Disk,
     /// It takes more than [`SHORT_SCRIPT_TIME`].
     Time,
+    /// It only reads, and exceeds a [short budget](Budget::shortened).
+    LongRead,
 }
 
 /// The store while its lock is held. The requests of one such *turn* all see the same time.
@@ -95,8 +97,8 @@ impl<'a> LockedStore<'a> {
         }
     }
 
-    /// Begins a turn on a thread of its own, in which a script may use all its time.
-    pub(super) fn for_long_script(store: &'a Store) -> Self {
+    /// Begins a turn in which a script or a transaction may use all its time.
+    pub(super) fn with_full_time(store: &'a Store) -> Self {
         Self {
             shortens_scripts: false,
             ..Self::new(store)
@@ -139,6 +141,9 @@ impl<'a> LockedStore<'a> {
             }
             Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => {
                 return Some(RetryReason::Disk);
+            }
+            Err(error) if error.exceeds_budget() && self.can_use_snapshot(request) => {
+                return Some(RetryReason::LongRead);
             }
             Err(Error::Timeout(time)) if time < self.budget.scripts.time => {
                 return Some(RetryReason::Time);
@@ -218,9 +223,15 @@ impl<'a> LockedStore<'a> {
         Ok(effects.has_more)
     }
 
+    #[inline]
+    fn can_use_snapshot(&self, request: &Request) -> bool {
+        request.is_read_only() && self.store.has_snapshots && !self.has_failed
+    }
+
     /// Executes `request`, and leaves its effects in the state for the caller to submit.
     #[inline(always)]
     fn run(&mut self, request: &Request, reads: Reads) -> Result<Reply> {
+        let can_use_snapshot = self.can_use_snapshot(request);
         let State {
             executor,
             effects,
@@ -232,15 +243,14 @@ impl<'a> LockedStore<'a> {
         let latest = PendingReader { engine, pending };
         let exact: &dyn Reader = if self.has_failed { engine } else { &latest };
         let tolerant = DamagedAsEmpty(exact);
-        let reader = if request.ignores_values() {
-            &tolerant
-        } else {
-            exact
-        };
+        let reader = tolerant.for_request(request);
         effects.clear();
 
         let mut short_budget;
-        let budget = if request.can_be_slow() && self.shortens_scripts {
+        let budget = if can_use_snapshot {
+            short_budget = self.budget.shortened(request);
+            &short_budget
+        } else if request.can_be_slow() && self.shortens_scripts {
             short_budget = self.budget;
             short_budget.scripts.time = SHORT_SCRIPT_TIME;
             &short_budget

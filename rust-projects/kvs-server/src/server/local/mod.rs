@@ -7,7 +7,9 @@
 //! - A read that needs the disk discards its request. Another thread loads the data into the
 //!   caches, and the request is executed again.
 //!
-//! A script that does not end quickly is discarded too, and runs again on another thread. The other
+//! A long read is discarded too, and runs again without the lock (`snapshot_reads`).
+//!
+//! A long script that may write runs again on another thread, but under the lock. The other
 //! requests wait at the [gate](Store::gate), so the server can still receive SCRIPT KILL.
 
 mod backend;
@@ -17,6 +19,7 @@ mod damage;
 mod locked_store;
 mod outbox;
 mod pending;
+mod snapshot_reads;
 #[cfg(test)]
 mod tests;
 
@@ -42,6 +45,7 @@ use backend::LocalBackend;
 use clock::ClockUpdater;
 use locked_store::{LockedStore, Reads, State};
 use outbox::Outbox;
+use snapshot_reads::ReaderPool;
 
 /// Maximum number of threads that load data from the disk.
 pub(super) const DISK_READERS: usize = 32;
@@ -57,6 +61,9 @@ pub(super) struct Store {
     /// others for reading. So no thread that serves connections blocks during a long script.
     gate: Arc<RwLock<()>>,
     state: Mutex<State>,
+    /// False if the engine has no cheap snapshots, so that long reads must keep the lock.
+    has_snapshots: bool,
+    pool: ReaderPool,
     running_scripts: RunningScripts,
     outbox: Outbox,
     committing: Mutex<Option<JoinHandle<()>>>,
@@ -133,6 +140,8 @@ impl Store {
 
         let store = Self {
             budget: budget(config, engine.limits()),
+            has_snapshots: engine.latest_snapshot().is_some(),
+            pool: ReaderPool::new(&running_scripts),
             host: Arc::new(ServerHost {
                 backups: Backups::new(opened.checkpoint, &config.data_dir),
                 clock: Arc::clone(&time.clock),

@@ -22,6 +22,7 @@ mod damage;
 mod full_disk;
 mod pipelines;
 mod power_cuts;
+mod snapshot_reads;
 mod wakeups;
 
 /// Number of keys in one step of expiry.

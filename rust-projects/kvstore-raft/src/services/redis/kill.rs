@@ -13,14 +13,18 @@ use crate::node::request_queue::NodeHandle;
 /// Time for which a follower waits for the leader's answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Kills the script on the leader. Returns false if none runs. The error is the reply for the
-/// client.
+/// Kills the oldest script on this node, or else on the leader. Returns false if none runs. The
+/// error is the reply for the client.
 pub(super) async fn kill_script(shared: &Shared, inbox: &NodeHandle) -> Result<bool, Reply> {
+    if inbox.running_scripts().kill_oldest() {
+        return Ok(true);
+    }
+
     let (channel, request) = {
         let view = shared.read();
         let leader = view.leadership.leader;
         if leader == Some(view.identity.node) {
-            return Ok(inbox.running_scripts().kill());
+            return Ok(false);
         }
 
         let address = leader.and_then(|leader| view.addresses(&view.registry).remove(&leader));

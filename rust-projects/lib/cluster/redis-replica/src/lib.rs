@@ -13,8 +13,8 @@
 //!
 //! # Limits
 //!
-//! A request can write at most [`MAX_EFFECT_BYTES`]. A slow script delays all writes. Only the
-//! leader knows the watched keys, so a leader change aborts watched transactions.
+//! A request can write at most [`MAX_EFFECT_BYTES`]. A slow script that may write delays all
+//! writes. Only the leader knows the watched keys, so a leader change aborts watched transactions.
 //!
 //! # How it works
 //!
@@ -23,7 +23,8 @@
 //!                              '----slow---> Task::run ------+--> effects --> log --> replies
 //!
 //!   read --> Readable --short--> this thread --.
-//!               '-------long---> Task::run ----+--> replies, or a barrier if a key has just expired
+//!               |-----script---> a shared Task +
+//!               '-------long---> its own Task -+--> replies, or a barrier if a key has just expired
 //! ```
 
 mod reads;

@@ -1,10 +1,11 @@
 //! Requests that only read. Every server executes them on its applied data.
 
-use std::time::Duration;
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use commands::{Database, LocalState};
-use executor::{Budget, Effects, Request, View, execute};
+use executor::{Budget, Effects, FollowUp, MAX_WAIT, Readers, Request, View, execute};
+use raft::Time;
 use replica::{Client, MAX_ATTESTED_BYTES};
 use resp::Reply;
 use storage::Reader;
@@ -12,11 +13,8 @@ use storage::clock::StoreTime;
 
 use crate::snapshot::error_reply;
 
-/// A request is short if it reads and returns at most this many bytes. A client's further requests
-/// wait once the earlier ones have reached this amount together.
-pub(crate) const SHORT_BYTES: usize = 1 << 20;
-/// The same for the time of a request that scans keys.
-const SHORT_TIME: Duration = Duration::from_millis(5);
+/// A client's further requests wait once the earlier ones have read and returned this many bytes.
+pub(crate) const SHORT_BYTES: usize = Budget::SHORT_BYTES;
 
 /// The consecutive reads of one client.
 #[derive(Debug)]
@@ -28,18 +26,21 @@ pub(crate) struct Read {
     pub(crate) steady_ms: u64,
 }
 
-/// The limit on a read, which depends on the thread that executes it.
+/// The place where a read runs. A read that is too much for one tier moves on to the next.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ReadLimit {
-    /// The thread that runs Raft executes only short requests.
-    Short,
-    /// On another thread, a request may use its whole budget.
-    WholeBudget,
+pub(crate) enum Tier {
+    /// The thread that runs Raft executes short reads, but no scripts: their time limit is not
+    /// exact.
+    Inline,
+    /// One task at a time executes the short reads of many clients.
+    Batch,
+    /// Each read has a task of its own, and its whole budget.
+    Long,
 }
 
 pub(crate) enum ReadOutcome {
-    /// The replies to the first requests.
-    Replies(Vec<Reply>),
+    /// The replies to the first requests, and the follow-up of the last of them.
+    Replies(Vec<Reply>, Option<FollowUp>),
     /// A key has expired after the last applied entry: see [`replica::Answer::Readable`].
     NeedsBarrier,
     /// The first request is not short.
@@ -52,25 +53,28 @@ impl Read {
     pub(crate) fn run(
         &self,
         applied: View<'_>,
-        mut budget: Budget,
-        limit: ReadLimit,
+        readers: &Readers,
+        budget: &Budget,
+        tier: Tier,
         work_bytes: &mut usize,
     ) -> storage::Result<ReadOutcome> {
-        let must_be_short = limit == ReadLimit::Short;
         let mut view = applied;
         view.now.steady_ms = view.now.steady_ms.max(self.steady_ms);
 
         let mut effects = Effects::default();
         let mut reply_bytes = 0;
+        let mut follow_up = None;
         let mut replies = Vec::with_capacity(self.requests.len());
         for request in &self.requests {
-            if must_be_short {
-                budget.reply_bytes = budget.reply_bytes.min(SHORT_BYTES);
-                budget.read_bytes = SHORT_BYTES;
-                budget.read_time = request.can_be_slow().then_some(SHORT_TIME);
-            }
-            let reply = match execute(request, &view, &budget, &mut effects) {
-                Err(commands::Error::OverBudget(_)) if must_be_short => break,
+            let result = match tier {
+                Tier::Inline if request.has_script() => break,
+                Tier::Inline | Tier::Batch => {
+                    readers.execute(request, &view, &budget.shortened(request), &mut effects)
+                }
+                Tier::Long => readers.execute_long(request, &view, budget, &mut effects),
+            };
+            let reply = match result {
+                Err(error) if error.exceeds_budget() && tier != Tier::Long => break,
                 result => result.or_else(error_reply)?,
             };
 
@@ -80,7 +84,9 @@ impl Read {
                 reply_bytes += SHORT_BYTES / 8;
             }
             replies.push(reply);
-            if reply_bytes + effects.read_bytes >= SHORT_BYTES {
+
+            follow_up = FollowUp::of(request, &effects);
+            if follow_up.is_some() || reply_bytes + effects.read_bytes >= SHORT_BYTES {
                 break;
             }
         }
@@ -92,8 +98,60 @@ impl Read {
         } else if self.checks_expiry && effects.expired_from_ms > applied.now.steady_ms {
             ReadOutcome::NeedsBarrier
         } else {
-            ReadOutcome::Replies(replies)
+            ReadOutcome::Replies(replies, follow_up)
         })
+    }
+}
+
+/// Reads in the order of their arrival, each with the time at which it is refused.
+pub(crate) type WaitingReads = VecDeque<(Time, Read)>;
+
+/// The reads that wait for a task of one [`Tier`].
+pub(crate) struct ReadQueue {
+    waiting: WaitingReads,
+    tasks: usize,
+    pub(crate) max_tasks: usize,
+}
+
+impl ReadQueue {
+    pub(crate) fn new(max_tasks: usize) -> Self {
+        Self {
+            waiting: WaitingReads::new(),
+            tasks: 0,
+            max_tasks,
+        }
+    }
+
+    pub(crate) fn push(&mut self, now: Time, read: Read) {
+        self.waiting.push_back((now + MAX_WAIT, read));
+    }
+
+    /// Removes a read that has waited for [`MAX_WAIT`].
+    pub(crate) fn pop_overdue(&mut self, now: Time) -> Option<Read> {
+        let (_, read) = self
+            .waiting
+            .pop_front_if(|(deadline, _)| *deadline <= now)?;
+        Some(read)
+    }
+
+    /// Returns true if a read waits, and another task may start.
+    pub(crate) fn is_ready(&self) -> bool {
+        !self.waiting.is_empty() && self.tasks < self.max_tasks
+    }
+
+    /// Takes the reads for a new task.
+    pub(crate) fn start_task(&mut self, max_reads: usize) -> WaitingReads {
+        self.tasks += 1;
+        let count = max_reads.min(self.waiting.len());
+        self.waiting.drain(..count).collect()
+    }
+
+    /// Ends a task. The reads that it has not reached stay ahead of those that came later.
+    pub(crate) fn finish_task(&mut self, rest: WaitingReads) {
+        self.tasks -= 1;
+        for read in rest.into_iter().rev() {
+            self.waiting.push_front(read);
+        }
     }
 }
 

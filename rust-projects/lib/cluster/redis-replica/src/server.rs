@@ -1,21 +1,23 @@
 //! Passes the jobs and the reads of a replica to the executor.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use commands::eviction::MemoryLimit;
 use commands::{Host, KeyspaceEvents, LocalState, ScriptLimits};
-use executor::{Budget, Executor, MAX_WAIT, Request, RunningScripts, View};
+use executor::{Budget, Executor, FollowUp, Readers, Request, RunningScripts, View};
 use raft::{Refused, Time};
 use replica::{
     Actions, Client, Event, Job, JobResult, Now, PeerMessage, Replica, StateMachineError,
 };
 use resp::Reply;
 
-use crate::reads::{Read, ReadLimit, ReadOutcome, SHORT_BYTES};
-use crate::snapshot::{error_reply, with_usage};
-use crate::writes::{LongRequests, Removed, Writer, can_be_slow, decode_replies, write_budget};
+use crate::reads::{Read, ReadOutcome, ReadQueue, SHORT_BYTES, Tier, WaitingReads};
+use crate::snapshot::{applied_snapshot, error_reply};
+use crate::writes::{
+    LongRequests, Removed, Writer, can_be_slow, decode_replies, encode, write_budget,
+};
 
 /// Number of bytes that the reads between two calls of [`RedisReplica::take_work`], or those of one
 /// [`Task`], may read and return together.
@@ -30,8 +32,6 @@ const EPOCH_COUNTER_BITS: u32 = 32;
 pub type Answer = replica::Answer<Vec<Reply>>;
 
 type Result<T> = std::result::Result<T, StateMachineError>;
-/// Long reads, each with the time at which it is refused.
-type LongReads = VecDeque<(Time, Read)>;
 
 /// Something that the caller must do for a [`RedisReplica`].
 #[derive(Debug)]
@@ -39,7 +39,7 @@ type LongReads = VecDeque<(Time, Read)>;
 pub enum Work {
     /// Pass this event to [`RedisReplica::step`].
     Step(Event),
-    /// Run this task on another thread. At most two tasks exist at a time.
+    /// Run this task on another thread. At most [`RedisReplica::max_tasks`] exist at a time.
     Run(Task),
 }
 
@@ -53,7 +53,11 @@ enum Done {
     /// A job's result, with the executor and its epoch.
     Job(JobResult, Box<Writer>, u64),
     /// The executed reads, and those that must wait for the next task.
-    Reads(Vec<(Read, storage::Result<ReadOutcome>)>, LongReads),
+    Reads(
+        Tier,
+        Vec<(Read, storage::Result<ReadOutcome>)>,
+        WaitingReads,
+    ),
 }
 
 impl Task {
@@ -79,14 +83,14 @@ pub struct RedisReplica {
     pub memory_limit: Option<MemoryLimit>,
     /// The keyspace notifications that this server publishes as the leader.
     pub keyspace_events: KeyspaceEvents,
-    /// The limits on the scripts that this server runs as the leader.
+    /// The limits on the scripts that this server runs.
     pub script_limits: ScriptLimits,
-    /// The list of these scripts. Set it before the first step.
-    pub running_scripts: RunningScripts,
     /// While this is true, no long read begins, for example because earlier replies fill the
     /// memory.
     pub pauses_long_reads: bool,
     budget: Budget,
+    running_scripts: RunningScripts,
+    readers: Arc<Readers>,
     local: Arc<LocalState>,
     /// The leader's executor, unless a task has it.
     executor: Option<Executor>,
@@ -95,10 +99,12 @@ pub struct RedisReplica {
     has_job_task: bool,
     /// True if the next job begins with a request that has turned out to be long.
     is_next_job_long: bool,
-    has_read_task: bool,
     /// The reads that wait for [`replica::Answer::Readable`].
     reads: BTreeMap<Client, Read>,
-    long_reads: LongReads,
+    batched_reads: ReadQueue,
+    long_reads: ReadQueue,
+    /// The replies to reads that wait for the answer to their follow-up.
+    held_replies: BTreeMap<Client, (Vec<Reply>, FollowUp)>,
     round_bytes: usize,
     answers: Vec<(Client, Answer)>,
     work: Vec<Work>,
@@ -122,27 +128,35 @@ impl std::ops::Deref for RedisReplica {
 }
 
 impl RedisReplica {
-    /// Wraps a replica that was just opened. `budget` limits each request.
+    /// Wraps a replica that was just opened. `budget` limits each request. Up to `read_threads`
+    /// long reads run at a time. All scripts are listed in `running_scripts`.
     ///
     /// # Errors
     /// The engine cannot be read.
-    pub fn new(replica: Replica, budget: Budget) -> Result<Self> {
+    pub fn new(
+        replica: Replica,
+        budget: Budget,
+        read_threads: usize,
+        running_scripts: RunningScripts,
+    ) -> Result<Self> {
         Ok(Self {
             local: load_local_state(&replica)?,
             replica,
             memory_limit: None,
             keyspace_events: KeyspaceEvents::default(),
             script_limits: budget.scripts,
-            running_scripts: RunningScripts::default(),
+            readers: Arc::new(Readers::new(read_threads, &running_scripts)),
+            running_scripts,
             pauses_long_reads: false,
             budget,
             executor: None,
             epoch: 0,
             has_job_task: false,
             is_next_job_long: false,
-            has_read_task: false,
             reads: BTreeMap::new(),
-            long_reads: VecDeque::new(),
+            batched_reads: ReadQueue::new(1),
+            long_reads: ReadQueue::new(read_threads),
+            held_replies: BTreeMap::new(),
             round_bytes: 0,
             answers: Vec::new(),
             work: Vec::new(),
@@ -150,6 +164,12 @@ impl RedisReplica {
             now: Time::ZERO,
             next_report: Time::ZERO,
         })
+    }
+
+    /// Returns the maximum number of concurrent [`Task`]s: the reads, and one job.
+    #[must_use]
+    pub fn max_tasks(&self) -> usize {
+        self.batched_reads.max_tasks + self.long_reads.max_tasks + 1
     }
 
     /// Calls [`LocalState::set_host`]. A snapshot replaces the state, so repeat it before requests
@@ -190,7 +210,7 @@ impl RedisReplica {
             self.executor = None;
             // The result of a former leader's script would be dropped.
             if self.has_job_task {
-                self.running_scripts.kill();
+                self.running_scripts.kill_writers();
             }
             actions.messages.extend(self.report_used_keys());
         }
@@ -205,7 +225,7 @@ impl RedisReplica {
                 (Some(_), replica::Answer::Unknown) => {
                     self.answers.push((client, Answer::NoLeader));
                 }
-                (_, answer) => self.answers.push((client, answer.and_then(decode))),
+                (_, answer) => self.finish_write(client, answer.and_then(decode)),
             }
         }
         Ok(actions)
@@ -274,12 +294,14 @@ impl RedisReplica {
     /// As [`Self::step`].
     pub fn take_work(&mut self) -> Result<Vec<Work>> {
         self.round_bytes = 0;
-        while let Some((_, read)) = self.long_reads.pop_front_if(|(at, _)| *at <= self.now) {
-            self.answers
-                .push((read.client, Answer::Refused(Refused::Busy)));
+        for queue in [&mut self.batched_reads, &mut self.long_reads] {
+            while let Some(read) = queue.pop_overdue(self.now) {
+                self.answers
+                    .push((read.client, Answer::Refused(Refused::Busy)));
+            }
         }
 
-        if self.can_start_reads() {
+        while self.can_start_reads() {
             self.start_reads()?;
         }
         if let Some(job) = self.replica.take_job()? {
@@ -298,11 +320,11 @@ impl RedisReplica {
                 self.has_job_task = false;
                 self.finish_job(result, *writer, epoch);
             }
-            Done::Reads(executed, mut rest) => {
-                // The reads that the task did not reach stay ahead of those that came later.
-                rest.append(&mut self.long_reads);
-                self.long_reads = rest;
-                self.has_read_task = false;
+            Done::Reads(tier, executed, rest) => {
+                match tier {
+                    Tier::Long => self.long_reads.finish_task(rest),
+                    Tier::Inline | Tier::Batch => self.batched_reads.finish_task(rest),
+                }
                 for (read, outcome) in executed {
                     self.finish_read(read, outcome?);
                 }
@@ -360,10 +382,7 @@ impl RedisReplica {
             return Ok(());
         }
 
-        let snapshot = match self.memory_limit {
-            Some(_) => with_usage(&**engine)?,
-            None => engine.snapshot()?,
-        };
+        let snapshot = applied_snapshot(&**engine)?;
         let run = move || Done::Job(job.run(&*snapshot, &mut writer), Box::new(writer), epoch);
         self.has_job_task = true;
         self.work.push(Work::Run(Task(Box::new(run))));
@@ -381,51 +400,93 @@ impl RedisReplica {
         self.work.push(Work::Step(Event::Executed(result)));
     }
 
+    /// Passes `answer` to `client`. For a follow-up, passes the replies to its read instead.
+    fn finish_write(&mut self, client: Client, answer: Answer) {
+        let Some((mut replies, follow_up)) = self.held_replies.remove(&client) else {
+            return self.answers.push((client, answer));
+        };
+
+        let outcome = match &answer {
+            Answer::Replies(outcomes) => outcomes.first(),
+            _ => None,
+        };
+        let reply = replies.last_mut().expect("a follow-up belongs to a reply");
+        follow_up.finish(outcome, reply);
+        self.answers.push((client, Answer::Replies(replies)));
+    }
+
     fn read(&mut self, read: Read) -> Result<()> {
         let mut bytes = self.round_bytes;
-        let outcome = if bytes < ROUND_BYTES || read.requests.is_empty() {
-            read.run(self.view(), self.budget, ReadLimit::Short, &mut bytes)?
-        } else {
-            ReadOutcome::TooLong
-        };
+        if let Some(first) = read.requests.first()
+            && (first.has_script() || bytes >= ROUND_BYTES)
+        {
+            self.batched_reads.push(self.now, read);
+            return Ok(());
+        }
+
+        let budget = self.read_budget();
+        let outcome = read.run(
+            self.view(),
+            &self.readers,
+            &budget,
+            Tier::Inline,
+            &mut bytes,
+        )?;
         self.round_bytes = bytes;
         self.finish_read(read, outcome);
         Ok(())
     }
 
-    fn can_start_reads(&self) -> bool {
-        !self.long_reads.is_empty() && !self.has_read_task && !self.pauses_long_reads
+    fn read_budget(&self) -> Budget {
+        Budget {
+            scripts: self.script_limits,
+            ..self.budget
+        }
     }
 
+    fn can_start_reads(&self) -> bool {
+        !self.pauses_long_reads && (self.batched_reads.is_ready() || self.long_reads.is_ready())
+    }
+
+    /// Starts a task for all batched reads, or else for one long read.
     fn start_reads(&mut self) -> Result<()> {
-        let snapshot = self.machine().engine().snapshot()?;
+        let snapshot = applied_snapshot(&**self.machine().engine())?;
         let time = self.machine().time();
         let local = Arc::clone(&self.local);
-        let budget = self.budget;
-        let mut reads = std::mem::take(&mut self.long_reads);
+        let readers = Arc::clone(&self.readers);
+        let budget = self.read_budget();
+        let (tier, mut reads) = if self.batched_reads.is_ready() {
+            (Tier::Batch, self.batched_reads.start_task(usize::MAX))
+        } else {
+            (Tier::Long, self.long_reads.start_task(1))
+        };
 
         let run = move || {
             let mut executed = Vec::new();
             let mut bytes = 0;
             while let Some((_, read)) = reads.pop_front_if(|_| bytes < ROUND_BYTES) {
                 let view = View::new(&*snapshot, time, &local);
-                let outcome = read.run(view, budget, ReadLimit::WholeBudget, &mut bytes);
+                let outcome = read.run(view, &readers, &budget, tier, &mut bytes);
                 executed.push((read, outcome));
             }
-            Done::Reads(executed, reads)
+            Done::Reads(tier, executed, reads)
         };
-
-        self.has_read_task = true;
         self.work.push(Work::Run(Task(Box::new(run))));
         Ok(())
     }
 
     fn finish_read(&mut self, mut read: Read, outcome: ReadOutcome) {
         match outcome {
-            ReadOutcome::Replies(replies) => {
+            ReadOutcome::Replies(replies, None) => {
                 self.answers.push((read.client, Answer::Replies(replies)));
             }
-            ReadOutcome::TooLong => self.long_reads.push_back((self.now + MAX_WAIT, read)),
+            ReadOutcome::Replies(replies, Some(follow_up)) => {
+                let write = encode(std::slice::from_ref(&follow_up.request));
+                self.work
+                    .push(Work::Step(Event::Write(vec![(read.client, write)])));
+                self.held_replies.insert(read.client, (replies, follow_up));
+            }
+            ReadOutcome::TooLong => self.long_reads.push(self.now, read),
             ReadOutcome::NeedsBarrier => {
                 let barrier = vec![(read.client, replica::Request::Barrier)];
                 self.work.push(Work::Step(Event::Write(barrier)));

@@ -1,4 +1,4 @@
-//! Requests that the leader executes: writes, scripts and WATCH.
+//! Requests that the leader executes: writes, scripts that may write, and WATCH.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -112,6 +112,14 @@ impl Error {
         Reply::error(format!("ERR {self}"))
     }
 
+    /// Returns true if the request has exceeded a limit, so it may succeed with a larger budget.
+    pub fn exceeds_budget(&self) -> bool {
+        matches!(
+            self,
+            Self::OverBudget(_) | Self::Timeout(_) | Self::ScriptStopped(_)
+        )
+    }
+
     /// See [`storage::Error::damaged_value`].
     pub(crate) fn damaged_value(&self) -> Option<&bytes::Bytes> {
         match self {

@@ -9,6 +9,11 @@ use commands::clock::StoreTime;
 use commands::{Error, Result, ScriptLimits, keyspace};
 use storage::{Direction, Entries, KeyRange, Keys, Limits, Reader, Usage};
 
+use crate::Request;
+
+/// Maximum memory of a script in a short read, in bytes. It includes the garbage of earlier
+/// scripts.
+const SHORT_SCRIPT_BYTES: usize = 16 << 20;
 /// Number of bytes added to each record that is read, because even a small record takes time.
 const RECORD_BYTES: usize = 256;
 
@@ -47,6 +52,11 @@ impl Default for Budget {
 }
 
 impl Budget {
+    /// Maximum number of bytes that a short read reads, and that it returns.
+    pub const SHORT_BYTES: usize = 1 << 20;
+    /// Maximum time of a short read whose work is not proportional to its bytes.
+    pub const SHORT_TIME: Duration = Duration::from_millis(5);
+
     /// Returns the budget of a server whose clients may use `memory_bytes` together. A reply may
     /// take half of that, because the server needs a copy of it. One more MiB is added, so that a
     /// value of this size fits together with its key.
@@ -59,6 +69,24 @@ impl Budget {
             reply_bytes: memory_bytes / 2 + (1 << 20),
             advice: " (--max-client-memory-mib raises this limit, for changes up to about 1 GiB)",
             ..Self::default()
+        }
+    }
+
+    /// Returns the part of this budget that `read` may use while other clients wait for it. If it
+    /// [exceeds](Error::exceeds_budget) this part, it is a long read.
+    #[inline]
+    #[must_use]
+    pub fn shortened(&self, read: &Request) -> Self {
+        Self {
+            reply_bytes: self.reply_bytes.min(Self::SHORT_BYTES),
+            read_bytes: Self::SHORT_BYTES,
+            read_time: read.can_be_slow().then_some(Self::SHORT_TIME),
+            scripts: ScriptLimits {
+                time: self.scripts.time.min(Self::SHORT_TIME),
+                memory_bytes: self.scripts.memory_bytes.min(SHORT_SCRIPT_BYTES),
+                ..self.scripts
+            },
+            ..*self
         }
     }
 

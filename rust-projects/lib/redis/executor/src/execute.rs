@@ -30,14 +30,14 @@ pub struct View<'a> {
     pub now: StoreTime,
     /// The state that this server keeps in memory for the data.
     pub local: &'a LocalState,
-    /// The interpreter. Only requests that may write need it.
+    /// The interpreter. Without it, scripts get an error reply.
     pub scripts: Option<&'a dyn Scripts>,
     /// The record of writes. Without it, every watched key counts as changed.
     pub watcher: Option<&'a dyn Watcher>,
 }
 
 impl<'a> View<'a> {
-    /// Creates a view without scripts and WATCH, which is enough for [`crate::Access::Read`].
+    /// Creates a view without scripts and WATCH.
     pub fn new(reader: &'a dyn Reader, now: StoreTime, local: &'a LocalState) -> Self {
         Self {
             reader,

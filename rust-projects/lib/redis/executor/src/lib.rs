@@ -28,12 +28,14 @@
 //!
 //! A backend knows no command names. If it is the only writer of its data, it calls [`execute`]
 //! through an [`Executor`], which also keeps the watched keys and plans expiry and eviction.
+//! Read-only requests can run beside it on snapshots, through [`Readers`].
 
 mod blocking;
 mod budget;
 mod clock;
 mod codec;
 mod execute;
+mod readers;
 mod request;
 mod scripting;
 mod serial;
@@ -47,6 +49,7 @@ pub use commands::{Error, Result};
 #[cfg(debug_assertions)]
 pub use execute::TEST_CLOCK;
 pub use execute::{Effects, View, execute, warm_up};
+pub use readers::{FollowUp, Readers};
 pub use request::{Access, Body, Call, Request};
 pub use scripting::{Interpreter, NOT_BUSY, RunningScripts, stored_libraries};
 pub use serial::{EXPIRY_INTERVAL, Executor, MAX_WAIT};

@@ -20,6 +20,7 @@ pub struct Request {
     /// `None` allows everything.
     pub(crate) user: Option<Arc<User>>,
     pub(crate) access: Access,
+    pub(crate) has_script: bool,
     /// The id of the connection, if it tracks keys and wants no invalidations for its own changes.
     pub(crate) noloop_id: Option<u64>,
 }
@@ -43,6 +44,17 @@ pub enum Body {
     Evict,
     /// See [`Request::reclaim`].
     Reclaim,
+}
+
+impl Body {
+    #[inline]
+    fn calls(&self) -> &[Call] {
+        match self {
+            Self::Command(call) | Self::Blocking(call, _) => std::slice::from_ref(call),
+            Self::Transaction(calls, _) => calls,
+            _ => &[],
+        }
+    }
 }
 
 /// A parsed command that owns its arguments.
@@ -74,8 +86,8 @@ pub enum Access {
     StaleRead,
     /// It only reads, and must see all acknowledged writes.
     Read,
-    /// It only reads, but needs a [`Watcher`](crate::Watcher). In a cluster, the leader executes
-    /// it.
+    /// It only starts or validates watches, so it needs a [`Watcher`](crate::Watcher). In a
+    /// cluster, the leader executes it.
     Watch,
     /// It may write.
     Write,
@@ -85,11 +97,14 @@ impl Request {
     /// Creates a request of the default user.
     #[inline(always)]
     pub fn new(database: Database, body: Body) -> Self {
-        let writes = |call: &Call| call.command().is_write();
+        let writes =
+            |call: &Call| call.command().is_write() && !call.command().is_read_only_script();
         let access = match &body {
             Body::Command(call) if writes(call) => Access::Write,
             Body::Transaction(calls, _) if calls.iter().any(writes) => Access::Write,
-            Body::Transaction(_, watches) if !watches.is_empty() => Access::Watch,
+            Body::Transaction(calls, watches) if calls.is_empty() && !watches.is_empty() => {
+                Access::Watch
+            }
             Body::Command(_) | Body::Transaction(..) => Access::Read,
             Body::Blocking(call, Stage::Retry) if writes(call) => Access::Write,
             Body::Blocking(_, Stage::LastIds | Stage::Probe) => Access::Read,
@@ -99,7 +114,9 @@ impl Request {
             Body::Expire | Body::ExpireEntries(_) | Body::Evict | Body::Reclaim => Access::Write,
         };
 
+        let is_script = |call: &Call| call.command().kind() == CommandKind::Script;
         Self {
+            has_script: body.calls().iter().any(is_script),
             body,
             database,
             user: None,
@@ -116,10 +133,10 @@ impl Request {
         self.noloop_id = noloop_id;
     }
 
-    /// Lets the request see outdated data, if it only reads.
+    /// Lets the request see outdated data, if it only reads and watches no keys.
     #[inline]
     pub fn allow_stale_reads(&mut self) {
-        if self.access == Access::Read {
+        if self.access == Access::Read && self.watched().is_empty() {
             self.access = Access::StaleRead;
         }
     }
@@ -202,9 +219,31 @@ impl Request {
         self.access
     }
 
-    /// Returns true if the request may write.
+    /// Returns true if the request may write. Even a read-only script may add to the script cache.
+    #[inline]
     pub fn writes(&self) -> bool {
-        self.access == Access::Write
+        self.access == Access::Write || self.has_script
+    }
+
+    /// Returns true if the request changes no key, and [`Readers`](crate::Readers) can execute it.
+    #[inline]
+    pub fn is_read_only(&self) -> bool {
+        matches!(self.access, Access::Read | Access::StaleRead)
+    }
+
+    /// Returns true if the request needs the Lua interpreter.
+    #[inline]
+    pub fn has_script(&self) -> bool {
+        self.has_script
+    }
+
+    /// Returns the keys that must be unchanged for this transaction to run.
+    #[inline]
+    pub(crate) fn watched(&self) -> &[Watch] {
+        match &self.body {
+            Body::Transaction(_, watches) => watches,
+            _ => &[],
+        }
     }
 
     /// Returns true if the request runs a script, or works on all keys.
@@ -325,11 +364,8 @@ impl Request {
     }
 
     /// Returns the client's commands in this request.
+    #[inline]
     pub fn calls(&self) -> &[Call] {
-        match &self.body {
-            Body::Command(call) | Body::Blocking(call, _) => std::slice::from_ref(call),
-            Body::Transaction(calls, _) => calls,
-            _ => &[],
-        }
+        self.body.calls()
     }
 }

@@ -60,7 +60,7 @@ pub trait Watcher {
     fn any_written(&self, watches: &[Watch]) -> Result<bool>;
 }
 
-/// A watcher that lets every transaction run, for results that are discarded.
+/// A watcher that lets every transaction run, for results that are discarded or validated later.
 pub(crate) struct Unchanged;
 
 impl Watcher for Unchanged {

@@ -1,5 +1,5 @@
 //! The commands about the server that scripts may call. They describe the server that executes the
-//! script, which is the leader in a cluster.
+//! script.
 
 use bytes::Bytes;
 use commands::keyspace::Summary;

@@ -14,6 +14,7 @@ macro_rules! tests {
             batches_are_numbered_in_order,
             batches_of_concurrent_writers_have_different_numbers,
             refused_batch_gets_no_number,
+            latest_snapshot_shows_exactly_the_applied_batches,
         );
     };
 }
@@ -75,4 +76,23 @@ pub(crate) fn refused_batch_gets_no_number<S: Subject<Engine: Durability>>() {
     assert_eq!(engine.applied(), 0);
     assert_eq!(engine.submit(&batch("a", "")).unwrap(), 1);
     assert_eq!(engine.poisoned(), None);
+}
+
+pub(crate) fn latest_snapshot_shows_exactly_the_applied_batches<S: Subject<Engine: Durability>>() {
+    let (_dir, engine) = fresh::<S>();
+    engine.submit(&batch("a", "old")).unwrap();
+    let Some(snapshot) = engine.latest_snapshot() else {
+        return;
+    };
+
+    // These are enough versions for an index to discard those that it considers unused.
+    for number in 0..1000 {
+        let mut later = batch("a", "new");
+        engine.submit(later.put(format!("a{number}"), "")).unwrap();
+        if number == 500 {
+            engine.commit().unwrap();
+        }
+        assert_eq!(snapshot.get(b"a").unwrap().unwrap(), "old");
+    }
+    assert_eq!(snapshot.usage(b'a').unwrap().keys, 1);
 }

@@ -6,7 +6,7 @@ use redis_replica::{Answer, encode};
 use replica::{AdminCommand, Client, Event, Space};
 use resp::Reply;
 
-use crate::support::{Cluster, transaction};
+use crate::support::{Cluster, READ_THREADS, arguments, transaction};
 
 const INCREMENT: &str = "EVAL return(redis.call('incr','n')) 0";
 
@@ -271,4 +271,74 @@ fn full_disk_refuses_only_the_scripts_that_add_data() {
         Some(Answer::Refused(Refused::DiskFull))
     );
     assert_eq!(integer_reply(&mut cluster, clients[1]), 1);
+}
+
+#[test]
+fn each_long_read_gets_a_task_up_to_the_limit() {
+    let (mut cluster, leader, follower) = with_slow_scripts();
+    cluster.write(leader, "SETRANGE large 2000000 x");
+
+    let reads = [(); READ_THREADS + 1].map(|()| cluster.read(follower, "GET large"));
+    cluster.advance_ms(100);
+    assert_eq!(cluster.tasks.as_ref().unwrap().len(), READ_THREADS);
+
+    // A short script does not queue behind them.
+    let held = cluster.tasks.take();
+    assert_eq!(
+        cluster.read_stale(follower, "FCALL_RO absent 0"),
+        Reply::error("ERR Function not found")
+    );
+
+    cluster.tasks = held;
+    cluster.release_tasks();
+    for read in reads {
+        assert!(matches!(cluster.reply(read), Reply::Bulk(_)));
+    }
+}
+
+#[test]
+fn read_only_script_does_not_delay_writes() {
+    let (mut cluster, leader, _) = with_slow_scripts();
+    let script = cluster.read(leader, "EVAL_RO return(redis.call('get','n')) 0");
+    let write = cluster.write(leader, "INCR n");
+    assert_eq!(integer_reply(&mut cluster, write), 1);
+
+    cluster.release_tasks();
+    assert_eq!(cluster.reply(script), Reply::Null);
+}
+
+#[test]
+fn read_only_script_needs_the_log_only_to_be_cached() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    let first = cluster.read(follower, "EVAL_RO return(7) 0");
+    assert_eq!(integer_reply(&mut cluster, first), 7);
+
+    (1..=3).for_each(|node| cluster.hold_disk(node));
+    for words in [
+        "EVAL_RO return(7) 0",
+        "EVALSHA_RO bc70ae583496ef68242126e5f723b4224435af02 0",
+    ] {
+        let again = cluster.read(leader, words);
+        assert_eq!(integer_reply(&mut cluster, again), 7);
+    }
+}
+
+#[test]
+fn leader_validates_the_watches_of_a_read_on_a_follower() {
+    for (write, expected) in [
+        ("SET other 2", Reply::Array(vec![Reply::bulk("1")])),
+        ("SET n 2", Reply::NullArray),
+    ] {
+        let mut cluster = Cluster::new(|_| {});
+        cluster.write(1, "SET n 1");
+        let watches = watch(&mut cluster);
+        cluster.write(1, write);
+
+        let commands = vec![arguments("GET n")];
+        let request = executor::Request::transaction(Default::default(), commands, watches);
+        let read = cluster.read_request(cluster.follower(), request.unwrap());
+        assert_eq!(cluster.reply(read), expected);
+    }
 }

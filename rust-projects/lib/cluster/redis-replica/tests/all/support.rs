@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use executor::Budget;
+use executor::{Budget, RunningScripts};
 use raft::{Configuration, Entry, Index, Message, NodeId, WriteNumber};
 use redis_replica::{Answer, RedisReplica, Task, Work, attested_value, encode};
 use replica::{
@@ -13,6 +13,9 @@ use replica::{
 };
 use resp::Reply;
 use storage::MemoryEngine;
+
+/// Number of long reads that each server runs at a time.
+pub(crate) const READ_THREADS: usize = 2;
 
 pub(crate) struct Cluster {
     pub(crate) servers: BTreeMap<NodeId, RedisReplica>,
@@ -88,7 +91,7 @@ pub(crate) fn with_redis(replica: Replica) -> RedisReplica {
         clock: || Duration::ZERO,
         ..Budget::within(32 << 20, storage::Limits::default())
     };
-    RedisReplica::new(replica, budget).unwrap()
+    RedisReplica::new(replica, budget, READ_THREADS, RunningScripts::default()).unwrap()
 }
 
 /// Returns the expected answer to a request with a single command: `reply` alone.
@@ -238,9 +241,14 @@ impl Cluster {
 
     /// Sends a linearizable read to a server. Returns the id for [`Cluster::answer`].
     pub(crate) fn read(&mut self, node: NodeId, words: &str) -> Client {
+        self.read_request(node, command(words))
+    }
+
+    /// Like [`Self::read`], for any read-only request.
+    pub(crate) fn read_request(&mut self, node: NodeId, request: executor::Request) -> Client {
         self.clients += 1;
         let client = self.clients;
-        self.server(node).prepare_read(client, vec![command(words)]);
+        self.server(node).prepare_read(client, vec![request]);
         self.step(node, Event::Read(vec![client]));
         self.deliver();
         self.clients

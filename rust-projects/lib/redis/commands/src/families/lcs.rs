@@ -59,6 +59,13 @@ pub(crate) fn lcs(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comma
         );
     }
 
+    // The table counts as memory of the reply. So a short budget also limits the time.
+    let max_bytes = context.max_reply_bytes;
+    if rows * columns * size_of::<u16>() > max_bytes {
+        let reason = format!("LCS would need more than {max_bytes} bytes; compare shorter strings");
+        return Err(crate::Error::OverBudget(reason).into());
+    }
+
     let read = |value: Option<Metadata>, key: &[u8]| {
         value.map_or(Ok(Bytes::new()), |value| {
             value.into_payload(context.reader, key)

@@ -885,6 +885,12 @@ impl<'a> Command<'a> {
         matches!(self.kind(), CommandKind::Write | CommandKind::Script)
     }
 
+    /// Returns true for EVAL_RO, EVALSHA_RO and FCALL_RO.
+    #[inline]
+    pub fn is_read_only_script(&self) -> bool {
+        self.spec.kind == CommandKind::Script && matches!(self.spec.access, KeyAccess::Read)
+    }
+
     /// Returns the arguments, beginning with the name.
     pub fn args(&self) -> &'a [Bytes] {
         self.args

@@ -11,10 +11,14 @@
 
 use bytes::Bytes;
 use commands::keyspace::SCRIPT_COLUMN;
-use storage::{Batch, KeyRange, Reader, Result};
+use storage::{Batch, KeyRange, Op, Reader, Result};
 
 use super::script::Script;
+use crate::Call;
 
+/// The internal subcommand of SCRIPT that caches a script as EVAL does. It is missing from
+/// `syntax.txt`, so clients cannot send it.
+pub(super) const SUBCOMMAND: &[u8] = b"CACHE";
 const MAX_BYTES: u64 = 8 << 20;
 /// Number of bytes added to the size of each script when the cache's size limit is checked. This
 /// also limits the number of scripts.
@@ -83,6 +87,19 @@ pub(super) fn add(
     // Copy the text, because it may keep a large read buffer alive.
     batch.put(script_key, script.text.to_vec());
     Ok(())
+}
+
+/// Returns the commands that cache the scripts which a read has added to `batch`. The batch itself
+/// cannot be committed, because the total size in its snapshot may be outdated.
+pub(crate) fn caching_calls(batch: &Batch) -> Vec<Call> {
+    let total_key = key(Source::Eval, b"");
+    let call = |op: &Op| match op {
+        Op::Put { key, value } if key.strip_prefix(&total_key[..])?.len() == HASH_DIGITS => {
+            Call::parse(vec!["SCRIPT".into(), SUBCOMMAND.into(), value.clone()]).ok()
+        }
+        _ => None,
+    };
+    batch.ops().iter().filter_map(call).collect()
 }
 
 pub(super) fn clear(batch: &mut Batch) {

@@ -64,17 +64,53 @@ impl Limit {
 /// can kill the scripts.
 #[derive(Clone, Debug, Default)]
 pub struct RunningScripts {
-    guards: Arc<Mutex<Vec<Arc<Guard>>>>,
+    /// In the order in which they began.
+    scripts: Arc<Mutex<Vec<RunningScript>>>,
+    /// True if the scripts that this clone adds run beside the writer.
+    adds_reads: bool,
+}
+
+#[derive(Debug)]
+struct RunningScript {
+    guard: Arc<Guard>,
+    is_read: bool,
+}
+
+impl RunningScript {
+    /// Stops the script. Returns false if it is already stopping.
+    fn kill(&self) -> bool {
+        self.guard.exceeded.set(Limit::Killed).is_ok()
+    }
 }
 
 impl RunningScripts {
     /// Stops all running scripts. Returns true if there was one; it will certainly change nothing.
     pub fn kill(&self) -> bool {
         let mut has_killed = false;
-        for guard in self.guards().iter() {
-            has_killed |= guard.exceeded.set(Limit::Killed).is_ok();
+        for script in self.scripts().iter() {
+            has_killed |= script.kill();
         }
         has_killed
+    }
+
+    /// Works like [`Self::kill`], but stops only the script that has run longest.
+    pub fn kill_oldest(&self) -> bool {
+        self.scripts().iter().any(RunningScript::kill)
+    }
+
+    /// Stops all scripts except those of [`Readers`](crate::Readers).
+    pub fn kill_writers(&self) {
+        for script in self.scripts().iter().filter(|script| !script.is_read) {
+            script.kill();
+        }
+    }
+
+    /// Returns a clone whose scripts [`Self::kill_writers`] spares.
+    pub(crate) fn for_reads(&self) -> Self {
+        Self {
+            adds_reads: true,
+            ..self.clone()
+        }
     }
 
     /// Lists the script of `guard` until the result is dropped.
@@ -86,17 +122,20 @@ impl RunningScripts {
 
         impl Drop for Listed<'_> {
             fn drop(&mut self) {
-                let mut guards = self.list.guards();
-                guards.retain(|other| !Arc::ptr_eq(other, self.guard));
+                let mut scripts = self.list.scripts();
+                scripts.retain(|other| !Arc::ptr_eq(&other.guard, self.guard));
             }
         }
 
-        self.guards().push(Arc::clone(guard));
+        self.scripts().push(RunningScript {
+            guard: Arc::clone(guard),
+            is_read: self.adds_reads,
+        });
         Listed { list: self, guard }
     }
 
-    fn guards(&self) -> MutexGuard<'_, Vec<Arc<Guard>>> {
-        self.guards.lock().unwrap_or_else(PoisonError::into_inner)
+    fn scripts(&self) -> MutexGuard<'_, Vec<RunningScript>> {
+        self.scripts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -202,7 +241,7 @@ impl Guard {
         if now_us > self.warning_us.load(Ordering::Relaxed) {
             self.warning_us.store(u64::MAX, Ordering::Relaxed);
             tracing::warn!(
-                "a script has run for {WARNING_TIME:?}, and other clients wait for it: SCRIPT KILL stops it"
+                "a script has run for {WARNING_TIME:?}, and other clients may wait for it: SCRIPT KILL stops it"
             );
         }
         Ok(())

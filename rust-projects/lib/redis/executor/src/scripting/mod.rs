@@ -57,6 +57,7 @@ use limits::Limit;
 use sandbox::{Entry, Sandbox};
 use script::{Flags, Script};
 
+pub(crate) use cache::caching_calls;
 pub use functions::stored_libraries;
 pub use limits::{NOT_BUSY, RunningScripts};
 
@@ -228,6 +229,11 @@ impl Interpreter {
                 cache::add(context.reader, &script, Source::Load, batch)?;
                 Ok(Reply::bulk(script.sha))
             }),
+            (cache::SUBCOMMAND, [text]) => {
+                let script = Script::parse(text.clone())?;
+                cache::add(context.reader, &script, Source::Eval, batch)?;
+                Ok(Reply::OK)
+            }
             (b"EXISTS", _) => {
                 let replies = args.iter().map(|sha| {
                     let exists = cache::contains(context.reader, sha)?;
