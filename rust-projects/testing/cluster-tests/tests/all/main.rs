@@ -16,6 +16,7 @@ mod protocol;
 mod redis_crate;
 mod service;
 mod shared_store;
+mod snapshot_reads;
 mod support;
 
 // The general tests for all storage engines. They look for these names in the root of the crate.
