@@ -1,6 +1,5 @@
 //! Transfer of snapshots. The sender reads from its engine as fast as the peer receives, and the
-//! receiver writes to an engine beside the one in use. Neither keeps more than a few chunks in
-//! memory.
+//! receiver writes to an engine beside the one in use. Neither keeps more than a few MiB in memory.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -21,6 +20,9 @@ use crate::system::on_new_thread;
 
 /// Maximum number of chunks that are read before the consumer takes them.
 const QUEUE: usize = 2;
+/// Maximum number of received chunks that wait for the disk. They keep the sender busy while the
+/// receiver syncs.
+const RECEIVE_QUEUE: usize = 32;
 /// Time without a chunk after which the receiver aborts a transfer.
 const STALLED: Duration = Duration::from_secs(30);
 /// Time for which the sender waits for the receiver's disk. It is long, because every transfer
@@ -120,23 +122,40 @@ pub(super) async fn fetch(
     receive_rest(receiving, response.into_inner()).await
 }
 
+/// Writes the remaining chunks on one thread, while the next ones arrive.
 async fn receive_rest(
     mut receiving: SnapshotReceiver,
-    mut chunks: Streaming<pb::Chunk>,
+    chunks: Streaming<pb::Chunk>,
 ) -> Result<ReceivedSnapshot, Status> {
-    loop {
-        let chunk = tokio::time::timeout(STALLED, chunks.message()).await;
+    let (queue, mut arrived) = mpsc::channel::<Bytes>(RECEIVE_QUEUE);
+    let writing = on_disk(move || {
+        while let Some(data) = arrived.blocking_recv() {
+            receiving.take(&data)?;
+        }
+        receiving.finish()
+    });
+
+    // If the stream breaks, the writer only sees an incomplete snapshot, but not the cause.
+    let (forwarded, written) = tokio::join!(forward(chunks, queue), writing);
+    forwarded.and(written)
+}
+
+/// Passes the data of `chunks` to `queue`, until the stream ends or the writer has failed.
+async fn forward(
+    mut chunks: Streaming<pb::Chunk>,
+    queue: mpsc::Sender<Bytes>,
+) -> Result<(), Status> {
+    while let Ok(slot) = queue.reserve().await {
+        let chunk = tokio::select! {
+            chunk = tokio::time::timeout(STALLED, chunks.message()) => chunk,
+            () = queue.closed() => break,
+        };
         let chunk = chunk
             .map_err(|_| Status::deadline_exceeded("the sender stopped sending the snapshot"))?;
-        let Some(chunk) = chunk? else {
-            return on_disk(move || receiving.finish()).await;
-        };
-        receiving = on_disk(move || {
-            receiving.take(&chunk.data)?;
-            Ok(receiving)
-        })
-        .await?;
+        let Some(chunk) = chunk? else { break };
+        slot.send(chunk.data);
     }
+    Ok(())
 }
 
 /// Runs `work`, which accesses the disk, on another thread.
