@@ -70,7 +70,7 @@ impl FromStr for Endpoint {
             Ok(Self::Rdb(path.into()))
         } else if is_address(text) {
             Err(format!(
-                "this looks like an address: write redis://{text} for a server, or ./{text} for a directory"
+                "this looks like an address: write redis://HOST:PORT for a server, tikv://HOST:PORT/NAMESPACE for TiKV, or ./{text} for a directory"
             ))
         } else {
             text.parse()
@@ -91,10 +91,14 @@ fn host_and_port(addr: &str) -> Result<String, String> {
     }
 }
 
-/// Returns true if `text` has the form HOST:PORT.
+/// Returns true if `text` begins with HOST:PORT, or with a scheme that lacks a slash.
 fn is_address(text: &str) -> bool {
-    let parts = text.rsplit_once(':');
-    parts.is_some_and(|(host, port)| !host.contains('/') && port.parse::<u16>().is_ok())
+    let first = text.split_once('/').map_or(text, |(first, _)| first);
+    match first.rsplit_once(':') {
+        Some((_scheme, "")) => !text.contains("://"),
+        Some((_host, port)) => port.parse::<u16>().is_ok(),
+        None => false,
+    }
 }
 
 impl fmt::Display for Endpoint {
@@ -483,8 +487,11 @@ mod tests {
 
     #[test]
     fn address_without_scheme_is_not_a_directory() {
-        let error = "localhost:4000".parse::<Endpoint>().unwrap_err();
-        assert!(error.contains("redis://localhost:4000"), "{error}");
+        for text in ["localhost:4000", "pd:2379/shop", "tikv:/pd:2379/shop"] {
+            let error = text.parse::<Endpoint>().unwrap_err();
+            assert!(error.contains("looks like an address"), "{error}");
+        }
+
         let endpoint = "./backup:4000".parse();
         assert!(matches!(
             endpoint,

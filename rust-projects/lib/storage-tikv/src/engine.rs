@@ -268,16 +268,21 @@ impl TikvEngine {
                 CommitOutcome::Aborted(None) => {}
                 CommitOutcome::Aborted(Some(key)) => {
                     let key = self.client.namespace.strip(&key);
+                    let was_hot = self.hot_keys.contains_any(std::slice::from_ref(&key));
                     self.hot_keys.insert(key.clone());
                     if conflicts.len() == MAX_CONFLICTS && self.client.wait_limits.is_some() {
                         return Err(Error::KeyLocked { key }.into());
                     }
-                    conflicts.insert(key);
+                    conflicts.insert(key.clone());
 
                     // The other keys may depend on the data, like a queue's next job. Holding its
                     // lock while we wait for the queue would abort the worker whose turn it is.
                     to_lock = if to_lock.is_empty() && !expected.is_empty() {
-                        expected.iter().cloned().collect()
+                        expected
+                            .iter()
+                            .cloned()
+                            .chain(was_hot.then_some(key))
+                            .collect()
                     } else {
                         &read_keys | &conflicts
                     };

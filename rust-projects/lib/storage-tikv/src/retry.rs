@@ -38,7 +38,16 @@ pub(crate) enum Failure {
 
 impl From<Status> for Failure {
     fn from(status: Status) -> Self {
-        let message = status.message().to_owned();
+        // TiKV often leaves the message empty.
+        let message = match (status.message(), status.code()) {
+            ("", Code::Unimplemented) => {
+                "the server does not know this request: pass the address of the placement driver (usually port 2379), not of a store"
+            }
+            ("", code) => code.description(),
+            (message, _) => message,
+        };
+        let message = message.to_owned();
+
         match status.code() {
             Code::OutOfRange => Self::TooLong,
             Code::InvalidArgument
@@ -164,6 +173,13 @@ impl Backoff {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn status_without_a_message_is_explained() {
+        let text = |code| Failure::from(Status::new(code, "")).to_string();
+        assert!(text(Code::Unimplemented).contains("placement driver"));
+        assert_ne!(text(Code::PermissionDenied), "");
+    }
 
     #[test]
     fn busy_store_gets_few_requests() {
