@@ -24,6 +24,7 @@ const MAX_WARM_UPS: usize = 2;
 /// Time between two attempts to kill a script that is about to get its own thread.
 const KILL_INTERVAL: Duration = Duration::from_millis(10);
 
+#[derive(Clone)]
 pub(crate) struct LocalBackend {
     store: Arc<Store>,
     client: Arc<Client>,

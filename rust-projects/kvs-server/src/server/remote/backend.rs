@@ -23,6 +23,7 @@ const CONTENDED_PAUSE: Duration = Duration::from_millis(20);
 const STALLED_PAUSE: Duration = Duration::from_millis(200);
 
 /// One connection's access to the cluster.
+#[derive(Clone)]
 pub(in crate::server) struct RemoteBackend {
     pub(super) store: Arc<Store>,
 }

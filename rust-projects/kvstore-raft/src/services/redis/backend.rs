@@ -28,6 +28,7 @@ const GROUP_REQUESTS: usize = 256;
 const GROUP_BYTES: usize = 1 << 20;
 
 /// One connection's access to the node.
+#[derive(Clone)]
 pub(super) struct NodeBackend {
     /// `None` for the reads of the node itself.
     client: Option<Arc<Client>>,

@@ -15,6 +15,7 @@ use crate::node::cluster_state::{ClusterState, Shared};
 use crate::node::request_queue::NodeHandle;
 
 /// The nodes of the cluster as one client sees them.
+#[derive(Clone)]
 pub(super) struct Failover {
     shared: Shared,
     /// The address at which the client has reached this node.

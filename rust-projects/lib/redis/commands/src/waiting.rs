@@ -8,10 +8,10 @@ use resp::Reply;
 use storage::{Batch, Op};
 
 use crate::error::Stop;
-use crate::keyspace::Kind;
+use crate::keyspace::{Kind, Metadata};
 use crate::table::KeyAccess;
 use crate::types::{Collection, Id, Stream};
-use crate::{Command, Context, Overlay, Result, execute};
+use crate::{Command, Context, Database, Overlay, Result, execute};
 
 /// The clients of a key that compete for the same elements.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +40,22 @@ impl Queue {
             Some(Kind::SortedSet) => Self::SortedSet,
             _ => Self::List,
         }
+    }
+
+    /// Returns the number of elements that this queue's clients can take after `change` to their
+    /// key. Returns `None` if the change does not show it, as for a stream, which keeps the
+    /// entries that it has delivered.
+    pub fn available_after(&self, change: &Op) -> Option<u64> {
+        let (engine_key, record) = match change {
+            Op::Put { .. } if self.kind() == Kind::Stream => return None,
+            Op::Put { key, value } => (key, value),
+            Op::Delete { .. } | Op::DeleteRange { .. } => return Some(0),
+        };
+
+        let (database, key) = Database::of_value_key(engine_key)?;
+        let metadata = Metadata::decode(database, key, record.clone()).ok()?;
+        let collection = metadata.collection().filter(|it| it.kind == self.kind());
+        Some(collection.map_or(0, |collection| collection.len))
     }
 
     fn kind(&self) -> Kind {

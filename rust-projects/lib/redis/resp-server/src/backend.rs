@@ -9,7 +9,9 @@ use resp::Reply;
 use crate::{ServerInfo, Session};
 
 /// One connection's access to the data: the local engine, the Raft log or TiKV.
-pub trait Backend: Send + 'static {
+///
+/// A clone has the same access, for requests that must complete even if the connection closes.
+pub trait Backend: Clone + Send + 'static {
     /// If true, PING and ECHO are submitted as reads, so they fail while the data is unavailable.
     const SUBMITS_PING: bool = false;
     /// If true, a request that may write costs a commit even if it changes nothing. Blocking

@@ -12,14 +12,14 @@ use commands::waiting::{self, Queue};
 use executor::{Body, Call, Request, Stage};
 use resp::Reply;
 
-use crate::clients::Waiter;
+use crate::clients::{SlotGuard, Waiter};
 use crate::state::Session;
 use crate::{Backend, Client, Refusal};
 
 /// Maximum number of keys for which one command can wait.
 const MAX_KEYS: usize = 1 << 16;
 /// Approximate memory for waiting for a key, without the key itself, in bytes.
-const KEY_OVERHEAD_BYTES: usize = 768;
+const KEY_OVERHEAD_BYTES: usize = 1024;
 
 /// A blocking command that has no reply yet.
 pub(crate) struct Blocked {
@@ -79,22 +79,25 @@ impl Blocked {
                 return Some(reply);
             }
 
+            let retry = Body::Blocking(self.call.clone(), Stage::Retry);
+            waiter.lock_slot().await.retry = Some(request(retry, session));
             waiter.block();
             self.waiter = Some(waiter);
             return None;
         };
 
-        if waiter.take_wake_up() {
-            let retry = Body::Blocking(self.call.clone(), Stage::Retry);
-            let reply = attempt(&self.call, Stage::RetryProbe, retry, session, backend).await;
-            // After all other errors, and above all after an unknown outcome, the client decides.
+        let mut slot = waiter.lock_slot().await;
+        if slot.reply.is_none() && waiter.take_wake_up() {
+            let reply = retry(&self.call, waiter, session, backend).await;
             if Refusal::is_temporary(&reply) {
                 waiter.retry_later();
-            } else if !waiting::is_nothing(&reply) {
-                return Some(reply);
             }
+            slot.reply = Some(reply).filter(ends_wait);
         }
-        waiter.final_reply()
+
+        let reply = slot.reply.take().or_else(|| waiter.final_reply())?;
+        slot.retry = None;
+        Some(reply)
     }
 
     fn register(&self, client: &Arc<Client>, session: &Session) -> Waiter {
@@ -121,31 +124,103 @@ impl Blocked {
             }
         }
 
-        let first = Body::Command(self.call.clone());
-        attempt(&self.call, Stage::Probe, first, session, backend).await
+        match probe(&self.call, Stage::Probe, session, backend).await {
+            Some(reply) => reply,
+            None => submit(Body::Command(self.call.clone()), session, backend).await,
+        }
     }
 }
 
-/// Submits `body`, unless the `probe` for it shows that it would write nothing.
-async fn attempt<B: Backend>(
+/// Makes another attempt, in one batch with the clients behind `waiter`. Returns its own reply.
+async fn retry(
     call: &Call,
-    probe: Stage,
-    body: Body,
+    waiter: &Waiter,
     session: &Session,
-    backend: &mut B,
+    backend: &mut impl Backend,
 ) -> Reply {
-    if B::COMMITS_EMPTY_WRITES && call.command().is_write() {
-        let reply = submit(Body::Blocking(call.clone(), probe), session, backend).await;
-        // A probe replies OK if the command would write. Any other reply is that of the command.
-        if reply != Reply::OK {
-            return reply;
+    let mut batch = waiter.begin_batch();
+    if let Some(reply) = probe(call, Stage::RetryProbe, session, backend).await {
+        return reply;
+    }
+
+    let own = request(Body::Blocking(call.clone(), Stage::Retry), session);
+    let followers = std::mem::take(&mut batch.followers);
+    let outcome = if followers.is_empty() {
+        submit_batch(own, followers, backend).await
+    } else {
+        // The server may abort this connection's task, which must not lose the followers' elements.
+        let mut backend = backend.clone();
+        let task = tokio::spawn(async move { submit_batch(own, followers, &mut backend).await });
+        match task.await {
+            Ok(outcome) => outcome,
+            Err(_) => return Refusal::Unknown("the request was interrupted".into()).to_reply(),
+        }
+    };
+
+    if let Some(count) = outcome.served {
+        waiter.extend_streak(&batch, count);
+    }
+    outcome.own_reply
+}
+
+struct BatchOutcome {
+    own_reply: Reply,
+    /// Number of clients that got their replies; `None` if an attempt has failed.
+    served: Option<usize>,
+}
+
+/// Submits `own` and the attempts of the `followers`, and hands them their replies. Those whose
+/// attempts the backend does not reach keep waiting.
+async fn submit_batch(
+    own: Request,
+    followers: Vec<(Arc<Client>, SlotGuard)>,
+    backend: &mut impl Backend,
+) -> BatchOutcome {
+    let mut requests = vec![own];
+    for (_, slot) in &followers {
+        requests.push(slot.retry.clone().expect("a claimed client is waiting"));
+    }
+    let mut replies = Vec::new();
+    backend.submit(&requests, &mut replies).await;
+
+    let served = replies.iter().all(ends_wait).then_some(replies.len());
+    let own_reply = replies.remove(0);
+    for ((client, mut slot), reply) in followers.into_iter().zip(replies) {
+        if ends_wait(&reply) {
+            slot.reply = Some(reply);
+            client.has_event.notify_one();
         }
     }
-    submit(body, session, backend).await
+    BatchOutcome { own_reply, served }
+}
+
+/// Returns true if the client must get this reply to a retry. That includes most errors: after an
+/// unknown outcome above all, only the client can decide whether to try again.
+fn ends_wait(reply: &Reply) -> bool {
+    !waiting::is_nothing(reply) && !Refusal::is_temporary(reply)
+}
+
+/// Makes an attempt as a read, if that can save a commit. Returns the command's reply if it would
+/// write nothing.
+async fn probe<B: Backend>(
+    call: &Call,
+    stage: Stage,
+    session: &Session,
+    backend: &mut B,
+) -> Option<Reply> {
+    if !B::COMMITS_EMPTY_WRITES || !call.command().is_write() {
+        return None;
+    }
+    let reply = submit(Body::Blocking(call.clone(), stage), session, backend).await;
+    (reply != Reply::OK).then_some(reply)
 }
 
 async fn submit(body: Body, session: &Session, backend: &mut impl Backend) -> Reply {
+    crate::backend::submit_one(backend, request(body, session)).await
+}
+
+fn request(body: Body, session: &Session) -> Request {
     let mut request = Request::new(session.database(), body);
     session.configure(&mut request);
-    crate::backend::submit_one(backend, request).await
+    request
 }

@@ -77,6 +77,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
             self.report_memory();
             self.client.wait_for_memory().await;
 
+            let was_stopping = self.client.clients.stopping.initialized();
             let was_restricted = self.requests.is_restricted;
             let mut next = self
                 .handler
@@ -107,8 +108,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
                 next = Next::Again;
             }
             // Check this here as well: a client that sends requests without a pause must not
-            // prevent the server from stopping.
-            if self.client.clients.stopping.initialized() {
+            // prevent the server from stopping. A blocked client needs one pass that begins after
+            // the stop, because another client's batch may have taken an element for it.
+            if was_stopping || (self.client.clients.stopping.initialized() && !self.is_blocked()) {
                 next = Next::Close;
             }
 
@@ -122,6 +124,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
                 Next::Close => return self.linger().await,
             }
         }
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.handler
+            .pipeline()
+            .and_then(Pipeline::blocked)
+            .is_some()
     }
 
     /// Does the work that must wait until the handler has executed all requests that it can take.
@@ -163,7 +172,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
     }
 
     /// Waits for bytes from the client, or for a message to it. Returns false at the end of the
-    /// stream, or when the server stops.
+    /// stream, or when the server stops and the client is idle.
     async fn receive(&mut self, stopped: Pin<&mut impl Future>) -> io::Result<bool> {
         let monitor = &self.client.monitor;
         let pipeline = self.handler.pipeline();
@@ -177,7 +186,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         let received = tokio::select! {
             biased;
             received = poll_fn(|context| self.poll_receive(context)) => received?,
-            _ = stopped => return Ok(false),
+            _ = stopped => return Ok(self.is_blocked()),
             () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
             () = event => return Ok(true),
         };

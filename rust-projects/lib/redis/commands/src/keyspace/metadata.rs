@@ -192,7 +192,7 @@ impl Metadata {
 
     /// Decodes the metadata of `key`. Only error messages use `key`.
     #[inline]
-    pub(super) fn decode(database: Database, key: &[u8], envelope: Bytes) -> Result<Self> {
+    pub(crate) fn decode(database: Database, key: &[u8], envelope: Bytes) -> Result<Self> {
         let len = envelope.len();
         let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS | FLAG_COLLECTION)?;
 

@@ -45,8 +45,8 @@ use waiters::WaitState;
 
 pub use subscriber_counts::CensusReport;
 pub(crate) use survey::{Query, invalid_query};
-pub(crate) use waiters::Waiter;
 pub use waiters::Waiters;
+pub(crate) use waiters::{SlotGuard, Waiter};
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and
 /// replies takes no lock.

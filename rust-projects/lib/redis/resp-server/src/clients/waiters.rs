@@ -6,32 +6,37 @@
 //! - If it finds nothing, the others would not either. It stays the oldest.
 //! - If it leaves, with an element or for any other reason, it wakes the next client.
 //!
+//! Clients that take turns would need one commit each. So if the key has several elements, the
+//! oldest client also submits the attempts of the clients behind it, in FIFO order and as one
+//! [`Batch`]. This is known as *flat combining*. A batch only adds attempts to the rules above, so
+//! a wrong estimate of its size cannot lose a wake-up.
+//!
 //! A waiting client holds no lock and no snapshot, and only its own server knows it.
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::waiting::Queue;
+use executor::Request;
 use resp::Reply;
 use storage::Op;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use crate::{Client, lock};
 
 /// Pause after an attempt that the backend has refused, for example during an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-/// The clients of one key, by their queue and their order of arrival.
-type WaitList = BTreeMap<(Queue, u64), Arc<Client>>;
+/// Maximum number of attempts in a [`Batch`].
+const MAX_BATCH: u64 = 256;
 
 /// The waiting clients of a server. The backend must report each change of the data.
 #[derive(Debug, Default)]
 pub struct Waiters {
-    /// The clients by the engine key of the awaited metadata.
-    lists: Mutex<BTreeMap<Bytes, WaitList>>,
+    /// One list for each queue, by the engine key of the awaited metadata. No list is empty.
+    lists: Mutex<BTreeMap<Bytes, Vec<WaitList>>>,
     /// True if there is a wait list. Without one, writes take no lock.
     exist: AtomicBool,
     next_ticket: AtomicU64,
@@ -47,16 +52,17 @@ impl Waiters {
             return;
         }
 
-        let lists = lock(&self.lists);
+        let mut lists = lock(&self.lists);
         for change in changes {
+            let wake = |list: &mut WaitList| list.wake(list.queue.available_after(change));
             match change {
                 Op::Put { key, .. } | Op::Delete { key } => {
-                    lists.get(key).into_iter().for_each(wake_list);
+                    lists.get_mut(key).into_iter().flatten().for_each(wake);
                 }
                 Op::DeleteRange { range } if range.is_empty() => {}
                 Op::DeleteRange { range } => {
-                    let covered = lists.range::<[u8], _>(range.as_slices());
-                    covered.for_each(|(_, list)| wake_list(list));
+                    let covered = lists.range_mut::<[u8], _>(range.as_slices());
+                    covered.flat_map(|(_, of_key)| of_key).for_each(wake);
                 }
             }
         }
@@ -64,16 +70,18 @@ impl Waiters {
 
     /// Wakes the clients that wait for one of these engine keys.
     pub fn wake_keys(&self, keys: &[Bytes]) {
-        let lists = lock(&self.lists);
-        keys.iter()
-            .filter_map(|key| lists.get(key))
-            .for_each(wake_list);
+        let mut lists = lock(&self.lists);
+        for key in keys {
+            for list in lists.get_mut(key).into_iter().flatten() {
+                list.wake(None);
+            }
+        }
     }
 
     /// Returns the awaited engine keys, each with the first of its queues.
     pub fn keys(&self) -> Vec<(Bytes, Queue)> {
-        let first = |(key, list): (&Bytes, &WaitList)| {
-            let (queue, _) = list.keys().next()?;
+        let first = |(key, of_key): (&Bytes, &Vec<WaitList>)| {
+            let queue = of_key.iter().map(|list| &list.queue).min()?;
             Some((key.clone(), queue.clone()))
         };
         lock(&self.lists).iter().filter_map(first).collect()
@@ -81,23 +89,89 @@ impl Waiters {
 
     /// Wakes the clients of all keys, because the backend does not know which keys have changed.
     pub(crate) fn wake_all(&self) {
-        lock(&self.lists).values().for_each(wake_list);
+        for list in lock(&self.lists).values_mut().flatten() {
+            list.wake(None);
+        }
     }
 }
 
-/// Wakes the oldest client of each queue in `list`, and every client of [`Queue::Stream`].
-fn wake_list(list: &WaitList) {
-    let mut next = list.first_key_value();
-    while let Some(((queue, ticket), client)) = next {
-        client.wake();
-        // Continuing after the highest possible ticket skips the rest of this queue.
-        let last = match queue {
-            Queue::Stream => *ticket,
-            _ => u64::MAX,
+/// The clients that wait in one queue of one key.
+#[derive(Debug)]
+struct WaitList {
+    queue: Queue,
+    /// The clients by their ticket, which gives the order of arrival.
+    members: BTreeMap<u64, Member>,
+    /// Number of elements to take, if a change since the last batch has shown it.
+    available: Option<u64>,
+    /// Number of consecutive attempts that have succeeded.
+    streak: u64,
+}
+
+#[derive(Debug)]
+struct Member {
+    client: Arc<Client>,
+    slot: Arc<AsyncMutex<Slot>>,
+}
+
+impl WaitList {
+    /// Wakes the oldest client, or every client of [`Queue::Stream`].
+    fn wake(&mut self, available: Option<u64>) {
+        self.available = available;
+
+        let count = match self.queue {
+            Queue::Stream => usize::MAX,
+            _ => 1,
         };
-        let rest = (Excluded((queue.clone(), last)), Unbounded);
-        next = list.range(rest).next();
+        for member in self.members.values().take(count) {
+            member.client.wake();
+        }
     }
+
+    /// Returns the number of attempts for the next batch. If the number of elements is unknown,
+    /// batches double while they succeed, so at most half of all attempts are wasted.
+    fn batch_size(&self) -> usize {
+        self.available.unwrap_or(self.streak).clamp(1, MAX_BATCH) as usize
+    }
+
+    /// Returns true if the clients compete for elements, and `ticket` is the oldest one's.
+    fn is_led_by(&self, ticket: u64) -> bool {
+        self.queue != Queue::Stream && self.members.keys().next() == Some(&ticket)
+    }
+}
+
+impl Member {
+    /// Locks the slot for another client's batch. Returns `None` if this client is busy or leaving.
+    fn claim(&self) -> Option<SlotGuard> {
+        let slot = Arc::clone(&self.slot).try_lock_owned().ok()?;
+        let is_leaving = slot.reply.is_some()
+            || self.client.is_closing()
+            || self.client.clients.stopping.initialized()
+            || lock(&self.client.wait_state).final_reply.is_some();
+        (slot.retry.is_some() && !is_leaving).then_some(slot)
+    }
+}
+
+/// The state of a blocking command. The task that makes an attempt holds its lock throughout, so
+/// the command is never executed twice, and cannot time out after it has taken an element.
+#[derive(Debug, Default)]
+pub(crate) struct Slot {
+    /// The request for further attempts; `None` before and after the wait.
+    pub(crate) retry: Option<Request>,
+    /// The reply that another client's batch has produced.
+    pub(crate) reply: Option<Reply>,
+}
+
+pub(crate) type SlotGuard = OwnedMutexGuard<Slot>;
+
+/// The attempts that the oldest client of a wait list submits after its own.
+#[derive(Default)]
+pub(crate) struct Batch {
+    /// The next clients in the list, the oldest first.
+    pub(crate) followers: Vec<(Arc<Client>, SlotGuard)>,
+    /// The key of the list; `None` if the client is not the oldest of any list.
+    key: Option<Bytes>,
+    /// The list's streak before this batch.
+    streak: u64,
 }
 
 /// The part of a connection that other tasks change while it waits.
@@ -114,7 +188,9 @@ pub(crate) struct WaitState {
 pub(crate) struct Waiter {
     client: Arc<Client>,
     keys: Vec<Bytes>,
-    position: (Queue, u64),
+    queue: Queue,
+    ticket: u64,
+    slot: Arc<AsyncMutex<Slot>>,
     deadline: Option<Instant>,
     retry_at: Option<Instant>,
 }
@@ -128,12 +204,25 @@ impl Waiter {
         timeout: Option<Duration>,
     ) -> Self {
         let waiters = client.clients.waiters();
-        let position = (queue, waiters.next_ticket.fetch_add(1, Relaxed));
+        let ticket = waiters.next_ticket.fetch_add(1, Relaxed);
+        let slot = Arc::default();
 
         let mut lists = lock(&waiters.lists);
         for key in &keys {
-            let list = lists.entry(key.clone()).or_default();
-            list.insert(position.clone(), Arc::clone(&client));
+            let member = Member {
+                client: Arc::clone(&client),
+                slot: Arc::clone(&slot),
+            };
+            let of_key = lists.entry(key.clone()).or_default();
+            match of_key.iter_mut().find(|list| list.queue == queue) {
+                Some(list) => drop(list.members.insert(ticket, member)),
+                None => of_key.push(WaitList {
+                    queue: queue.clone(),
+                    members: [(ticket, member)].into(),
+                    available: None,
+                    streak: 0,
+                }),
+            }
         }
         waiters.exist.store(!lists.is_empty(), Relaxed);
         drop(lists);
@@ -143,8 +232,57 @@ impl Waiter {
             retry_at: None,
             client,
             keys,
-            position,
+            queue,
+            ticket,
+            slot,
         }
+    }
+
+    /// Waits until no batch contains this client, and keeps it out of further ones.
+    pub(crate) async fn lock_slot(&self) -> SlotGuard {
+        Arc::clone(&self.slot).lock_owned().await
+    }
+
+    /// Claims the clients that can probably be served together with this one.
+    pub(crate) fn begin_batch(&self) -> Batch {
+        let mut lists = lock(&self.client.clients.waiters().lists);
+        let size = |key: &&Bytes| self.led_list(&mut lists, key).map(|list| list.batch_size());
+        let key = self.keys.iter().max_by_key(size);
+        let Some(list) = key.and_then(|key| self.led_list(&mut lists, key)) else {
+            return Batch::default();
+        };
+
+        // Stop at a client that cannot be claimed, because later ones must not overtake it.
+        let next = list.members.values().take(list.batch_size()).skip(1);
+        let claimed = next.map_while(|member| Some((Arc::clone(&member.client), member.claim()?)));
+        let followers = claimed.collect();
+
+        list.available = None;
+        Batch {
+            followers,
+            key: key.cloned(),
+            streak: std::mem::take(&mut list.streak),
+        }
+    }
+
+    /// Records that `batch` has served `count` clients, and that no attempt has failed.
+    pub(crate) fn extend_streak(&self, batch: &Batch, count: usize) {
+        let mut lists = lock(&self.client.clients.waiters().lists);
+        if let Some(key) = &batch.key
+            && let Some(list) = self.led_list(&mut lists, key)
+        {
+            list.streak = batch.streak + count as u64;
+        }
+    }
+
+    /// Returns the list of `key` in which this client is the oldest.
+    fn led_list<'a>(
+        &self,
+        lists: &'a mut BTreeMap<Bytes, Vec<WaitList>>,
+        key: &Bytes,
+    ) -> Option<&'a mut WaitList> {
+        let mut of_key = lists.get_mut(key)?.iter_mut();
+        of_key.find(|list| list.is_led_by(self.ticket))
     }
 
     /// Counts the client as blocked. Call it once, when the first attempt has found nothing.
@@ -180,25 +318,24 @@ impl Waiter {
 impl Drop for Waiter {
     fn drop(&mut self) {
         let waiters = self.client.clients.waiters();
-        let (queue, _) = &self.position;
 
         let mut lists = lock(&waiters.lists);
         for key in &self.keys {
-            let Some(list) = lists.get_mut(key) else {
+            let Some(of_key) = lists.get_mut(key) else {
                 continue;
             };
-            list.remove(&self.position);
-            if list.is_empty() {
+            if let Some(list) = of_key.iter_mut().find(|list| list.queue == self.queue) {
+                let was_oldest = list.is_led_by(self.ticket);
+                list.members.remove(&self.ticket);
+                // Changes have woken only this client, and elements may be left for the next one.
+                if was_oldest {
+                    list.wake(list.available);
+                }
+            }
+
+            of_key.retain(|list| !list.members.is_empty());
+            if of_key.is_empty() {
                 lists.remove(key);
-            } else if *queue != Queue::Stream
-                && let Some((oldest, next)) = list
-                    .range((queue.clone(), 0)..(queue.clone(), u64::MAX))
-                    .next()
-                && *oldest > self.position
-            {
-                // This client was the oldest of its queue, so changes have woken only it. Elements
-                // may be left for the next one.
-                next.wake();
             }
         }
         waiters.exist.store(!lists.is_empty(), Relaxed);

@@ -30,6 +30,10 @@ pub(crate) struct Store {
     /// [`Effects::needs_space`] of the last request.
     pub(crate) needs_space: bool,
     pub(crate) clients: Arc<Clients>,
+    /// Number of requests in each call of [`Backend::submit`].
+    pub(crate) batches: Vec<usize>,
+    /// A test locks this to delay the replies, as a slow commit does.
+    pub(crate) commit: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Store {
@@ -45,6 +49,8 @@ impl Store {
             local,
             needs_space: false,
             clients: without_sockets(ClientOptions::default()),
+            batches: Vec::new(),
+            commit: Arc::default(),
         }))
     }
 
@@ -66,6 +72,7 @@ impl Store {
             .executor
             .execute(&request, reader, self.now, budget, &mut effects);
         self.data.write(&effects.batch).unwrap();
+        self.clients.waiters().wake(effects.batch.ops());
         self.needs_space = effects.needs_space;
 
         let reply = result.unwrap_or_else(|error| error.to_reply());
@@ -75,6 +82,7 @@ impl Store {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct TestBackend {
     store: Arc<Mutex<Store>>,
     clients: Arc<Clients>,
@@ -125,11 +133,18 @@ impl Backend for TestBackend {
     }
 
     async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
-        let mut store = self.store.lock().unwrap();
-        while let Some(step) = store.executor.next_maintenance() {
-            store.run(&step, &self.budget);
-        }
-        replies.push(store.run(&requests[0], &self.budget));
+        let commit = {
+            let mut store = self.store.lock().unwrap();
+            store.batches.push(requests.len());
+            for request in requests {
+                while let Some(step) = store.executor.next_maintenance() {
+                    store.run(&step, &self.budget);
+                }
+                replies.push(store.run(request, &self.budget));
+            }
+            Arc::clone(&store.commit)
+        };
+        drop(commit.lock().await);
     }
 
     fn unwatch(&mut self, watches: &[Watch]) {
