@@ -3,7 +3,7 @@
 use resp::Reply;
 use test_support::tracking::check_tracking;
 use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
-use test_support::{ask, info_number, wait_until};
+use test_support::{ask, connect, info_number, wait_until};
 
 use crate::support::start_cluster;
 
@@ -92,4 +92,23 @@ fn waiting_for_an_empty_list_adds_no_log_entries() {
     let before = info_number(port, "raft_applied");
     Players::new([port; 2]).play(&"a1 BLPOP q 0.001 => *-1\n".repeat(CALLS as usize));
     assert!(info_number(port, "raft_applied") < before + CALLS / 2);
+}
+
+#[test]
+fn pipelined_subscriptions_share_log_entries() {
+    const CHANNELS: u64 = 500;
+    let cluster = start_cluster(3, "");
+    let port = cluster.port(cluster.leader());
+    let before = info_number(port, "raft_applied");
+
+    let mut subscriber = connect(port);
+    for channel in 1..=CHANNELS {
+        subscriber
+            .send(&[b"SUBSCRIBE", channel.to_string().as_bytes()])
+            .unwrap();
+    }
+    for _ in 1..=CHANNELS {
+        assert!(matches!(subscriber.receive(), Ok(Reply::Array(_))));
+    }
+    assert!(info_number(port, "raft_applied") < before + CHANNELS / 2);
 }

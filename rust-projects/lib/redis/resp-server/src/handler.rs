@@ -54,7 +54,12 @@ impl<B: Backend> ClientHandler<B> {
         if !self.pipeline.has_requests() {
             self.client.take_messages(&self.pipeline.session, replies);
         }
-        self.execute(requests, replies).await
+
+        let next = self.execute(requests, replies).await;
+        if self.pipeline.is_in_run() {
+            Box::pin(self.pipeline.finish_run()).await;
+        }
+        next
     }
 
     /// Moves commands to the pipeline. Returns true if no complete command is left.
@@ -113,10 +118,11 @@ impl<B: Backend> ClientHandler<B> {
                 return Next::Close;
             } else if has_taken_all {
                 return Next::Read;
-            } else if replies.len() >= MAX_UNSENT_BYTES
-                || coarse_time() >= deadline
-                || self.client.has_messages()
-            {
+            }
+
+            // Sending would end a run, and the next one would wait for the other servers again.
+            let is_due = coarse_time() >= deadline || self.client.has_messages();
+            if replies.len() >= MAX_UNSENT_BYTES || (is_due && !pipeline.is_in_run()) {
                 return Next::Again;
             }
         }

@@ -3,6 +3,9 @@
 //! Their requests go to the backend together, so that they share a commit. A *barrier* is a command
 //! whose result can change how later commands are handled, such as HELLO, SELECT or WATCH. No
 //! command is added behind it until it has its reply. A blocking command is a barrier too.
+//!
+//! Consecutive commands that subscribe or unsubscribe form a *run*. In a cluster, a run needs one
+//! exchange with the other nodes instead of one for each command.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, LazyLock};
@@ -10,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::{CommandKind, LocalState};
+use commands::{CommandId, CommandKind, LocalState};
 use executor::{Body, Budget, Call, Effects, Request, View, Watch, coarse_time, execute};
 use resp::{Protocol, Reply};
 use storage::MemoryEngine;
@@ -43,6 +46,8 @@ pub(crate) struct Pipeline<B: Backend> {
     /// buffer.
     copied_bytes: usize,
     watched: Watched,
+    /// The distinct commands in the current run.
+    run: Vec<CommandId>,
     has_barrier: bool,
     is_closed: bool,
 }
@@ -73,6 +78,7 @@ impl<B: Backend> Pipeline<B> {
             replies: Vec::new(),
             copied_bytes: 0,
             watched: Watched::default(),
+            run: Vec::new(),
             has_barrier: false,
             is_closed: false,
         }
@@ -165,9 +171,31 @@ impl<B: Backend> Pipeline<B> {
         self.steps.push_back((step, self.session.reply_protocol()));
     }
 
+    /// Returns true if the latest replies must not reach the client before [`Self::finish_run`].
+    pub(crate) fn is_in_run(&self) -> bool {
+        !self.run.is_empty()
+    }
+
+    /// Waits until the subscriptions of the current run are in effect on all servers.
+    pub(crate) async fn finish_run(&mut self) {
+        self.run.clear();
+        self.client
+            .confirm_messages(&self.session, &mut self.backend)
+            .await;
+    }
+
+    /// Returns true if a run is open, and the next command does not belong to it.
+    fn is_at_end_of_run(&self) -> bool {
+        self.is_in_run()
+            && !matches!(self.steps.front(), Some((Step::Connection(call), _)) if is_subscription(call))
+    }
+
     /// Submits the waiting requests once, and passes the replies that are then known to `send`.
     /// Repeat it until the pipeline is empty.
     pub(crate) async fn advance(&mut self, mut send: impl FnMut(&Reply, Protocol) + Send) {
+        if self.is_at_end_of_run() {
+            Box::pin(self.finish_run()).await;
+        }
         if self.blocked().is_some() {
             Box::pin(self.advance_blocked()).await;
         }
@@ -350,7 +378,7 @@ impl<B: Backend> Pipeline<B> {
         self.client
             .record_duration(&self.session, &call.args, 0, coarse_time() - began);
 
-        if call.command().changes_messages() {
+        if call.command().changes_messages() && !self.is_in_run() {
             self.client
                 .confirm_messages(&self.session, &mut self.backend)
                 .await;
@@ -360,8 +388,14 @@ impl<B: Backend> Pipeline<B> {
 
     async fn execute(&mut self, call: &Call) -> Reply {
         let command = call.command();
-        if let Some(reply) = self.backend.prepare(&command, &self.session).await {
-            return reply;
+        // All commands of a run have arrived before it began, so they can share a preparation.
+        if !self.run.contains(&call.id) {
+            if let Some(reply) = self.backend.prepare(&command, &self.session).await {
+                return reply;
+            }
+            if is_subscription(call) {
+                self.run.push(call.id);
+            }
         }
 
         let reply = self.session.execute(&command, self.backend.server());
@@ -436,6 +470,11 @@ async fn kill_script(backend: &mut impl Backend) -> Reply {
         Ok(false) => Reply::error(executor::NOT_BUSY),
         Err(refusal) => refusal,
     }
+}
+
+/// Returns true for SUBSCRIBE, UNSUBSCRIBE and their variants.
+fn is_subscription(call: &Call) -> bool {
+    call.command().name().ends_with("SUBSCRIBE")
 }
 
 fn is_about_connection(call: &Call) -> bool {
