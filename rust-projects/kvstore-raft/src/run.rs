@@ -93,8 +93,8 @@ impl Drop for ClientRuntime {
     }
 }
 
-/// Runs a node until `stop` completes or the node fails. A leader hands over leadership before it
-/// stops.
+/// Runs a node until `stop` completes or the node fails. Before it stops, it hands over leadership
+/// and drains its Redis connections.
 ///
 /// # Errors
 /// [`RunError`].
@@ -112,6 +112,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         tasks: JoinSet::new(),
         shared: shared.clone(),
         inbox: inbox.clone(),
+        stop_redis: Arc::default(),
     };
 
     // Health checks and Redis clients get answers while the node waits for DNS or loads its data.
@@ -131,7 +132,6 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
     services.serve_grpc(&config, listeners, peer, &tikv.handle);
     tracing::info!(id = config.id, %addr, peer_addr = %config.peer_addr, tikv_addr = config.tikv_addr, "listening");
-    let mut services = services.tasks;
 
     let member = tokio::select! {
             () = &mut stop => return Ok(()),
@@ -159,21 +159,25 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         inbox: inbox.clone(),
         incoming: Arc::new(incoming),
     };
-    supervisor.spawn_watchers(&mut services);
+    supervisor.spawn_watchers(&mut services.tasks);
     let mut ended = std::pin::pin!(on_new_thread(|| supervisor.run()));
-    services.spawn(serve_committee(shared.clone(), inbox.clone()));
+    let committee = serve_committee(shared.clone(), inbox.clone());
+    services.tasks.spawn(committee);
 
     // The services keep running until the node has handed over leadership.
     let failed = tokio::select! {
         () = stop => None,
-        served = services.join_next() => Some(RunError::Service(format!("{served:?}"))),
+        served = services.tasks.join_next() => Some(RunError::Service(format!("{served:?}"))),
         () = shared.until(|view| view.is_expected_elsewhere), if starts_alone => Some(record_conflict(&config.data_dir).into()),
         joined = &mut ended => return ended_with(joined, config.id),
     };
 
+    if failed.is_none() {
+        services.drain(config.election_timeout).await;
+    }
     inbox.stop();
     let ended = ended_with(ended.await, config.id);
-    services.shutdown().await;
+    services.tasks.shutdown().await;
     ended.and(failed.map_or(Ok(()), Err))
 }
 

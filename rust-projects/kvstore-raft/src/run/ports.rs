@@ -1,14 +1,19 @@
 //! Decides which services each port of a node has, and starts them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
+use redis_replica::Answer;
+use replica::AdminCommand;
 use resp_server::Server;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::service::Routes;
 
@@ -27,12 +32,19 @@ use crate::transport::request_memory::Budget;
 
 /// Maximum number of connections of nodes, operators and TiKV clients, if `ulimit -n` allows it.
 const MAX_CONNECTIONS: usize = 2048;
+/// Time for which a stopping node still accepts connections after it has handed over leadership.
+/// A client may have been given its address just before.
+const LAME_DUCK_PERIOD: Duration = Duration::from_millis(250);
+/// Maximum time for the handover, in election timeouts: one for the transfer, one for the election.
+const HANDOVER_TIMEOUTS: u32 = 2;
 
 /// The tasks that serve the ports of a node. They are aborted when `tasks` is dropped.
 pub(super) struct Services {
     pub(super) tasks: JoinSet<()>,
     pub(super) shared: Shared,
     pub(super) inbox: NodeHandle,
+    /// Ends the task of the Redis service.
+    pub(super) stop_redis: Arc<Notify>,
 }
 
 impl Services {
@@ -64,8 +76,25 @@ impl Services {
             self.shared.clone(),
             self.inbox.clone(),
             config.election_timeout,
+            Arc::clone(&self.stop_redis).notified_owned(),
         ));
         Ok(addresses)
+    }
+
+    /// Hands over leadership, and then drains the Redis connections, so that their clients find the
+    /// new leader at once. The replica must keep running meanwhile: a stopping one refuses
+    /// requests, and client libraries do not retry after an error reply.
+    pub(super) async fn drain(&mut self, election_timeout: Duration) {
+        // A follower refuses the transfer, and so does a leader without a successor.
+        let transfer = self.inbox.admin_command(AdminCommand::Transfer(None));
+        let answer = timeout(HANDOVER_TIMEOUTS * election_timeout, transfer).await;
+        if matches!(answer, Ok(Answer::Done(_))) {
+            sleep(LAME_DUCK_PERIOD).await;
+        }
+
+        // The other tasks end only if they fail.
+        self.stop_redis.notify_one();
+        self.tasks.join_next().await;
     }
 
     /// Serves `--metrics-addr`, if it is set.

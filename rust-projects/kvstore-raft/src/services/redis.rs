@@ -30,12 +30,13 @@ pub(crate) fn limits() -> Limits {
     }
 }
 
-/// Serves Redis clients. Never completes.
+/// Serves Redis clients until `stop` completes, and then drains their connections.
 pub(crate) async fn serve(
     server: Server,
     shared: Shared,
     inbox: NodeHandle,
     election_timeout: Duration,
+    stop: impl Future<Output = ()>,
 ) {
     let clients = inbox
         .redis_clients()
@@ -63,13 +64,11 @@ pub(crate) async fn serve(
         }
     };
 
-    tokio::join!(
-        server.serve(ready, close_on_stalls),
-        records,
-        leaders,
-        contact,
-        census
-    );
+    let background = async { tokio::join!(close_on_stalls, records, leaders, contact, census) };
+    tokio::select! {
+        () = server.serve(ready, stop) => {}
+        _ = background => {}
+    }
 }
 
 #[cfg(test)]

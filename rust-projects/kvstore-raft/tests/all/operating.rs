@@ -8,7 +8,7 @@ use kvstore_raft::messages::StatusReply;
 use kvstore_raft::messages::command_request::AdminCommand;
 use kvstore_raft::{AdminError, Credentials, Operator, Token};
 use resp::Reply;
-use test_support::{Cluster, size, until, wait_until};
+use test_support::{Cluster, connect, size, until, wait_until};
 
 use crate::cluster::{Hints, assert_repaired, damage_value};
 use crate::support::{
@@ -170,6 +170,53 @@ fn stopped_leader_transfers_leadership_and_can_restart() {
     assert_eq!(after, term + 1, "expected exactly one election");
     cluster.run(first, cluster.command(first, ""));
     assert_all_there(&cluster, first);
+}
+
+/// Increments `key` until the node closes the connection. Returns the last acknowledged number.
+fn count_until_closed(port: u16, key: &str) -> i64 {
+    let mut client = connect(port);
+    let mut acknowledged = 0;
+    while let Ok(reply) = client.call(&[b"INCR", key.as_bytes()]) {
+        acknowledged += 1;
+        assert_eq!(reply, Reply::Integer(acknowledged));
+    }
+    acknowledged
+}
+
+#[test]
+fn stopping_node_answers_what_it_executes_and_sends_no_error() {
+    const KEYS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let mut cluster = start_cluster(3, "");
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+
+    // Half of the clients stay on the follower while the leader restarts.
+    let mut ports = [leader, follower]
+        .map(|id| cluster.port(id))
+        .into_iter()
+        .cycle();
+    let writers = KEYS.map(|key| {
+        let port = ports.next().unwrap();
+        test_support::ask(port, &["DEL", key]);
+        let writer = std::thread::spawn(move || count_until_closed(port, key));
+        wait_until("the client writes", || {
+            cluster.ask(leader, &["GET", key]) != Reply::Null
+        });
+        writer
+    });
+    for id in [leader, follower] {
+        cluster.stop(id);
+        cluster.restart(id);
+        cluster.ask(id, &["SET", "has", "started"]);
+    }
+
+    for (key, writer) in KEYS.into_iter().zip(writers) {
+        let acknowledged = writer.join().unwrap().to_string();
+        assert_eq!(
+            cluster.ask(leader, &["GET", key]),
+            Reply::bulk(acknowledged)
+        );
+    }
 }
 
 #[test]

@@ -1,5 +1,10 @@
 //! One client connection: executes the requests that have arrived, sends the replies, and waits for
 //! more requests.
+//!
+//! When the server stops, each executed request still gets its reply, so a client can resend the
+//! others. Many clients never resend a request, but check a pooled connection before they use it.
+//! So a connection closes when no request is likely to be under way: together with the reply that
+//! ends an exchange, or after a silence.
 
 use std::future::poll_fn;
 use std::io;
@@ -15,10 +20,11 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 
 use crate::handler::Next;
+use crate::listener::Stream;
 use crate::loading::LoadingHandler;
 use crate::pipeline::Pipeline;
 use crate::requests::{MAX_READ_BYTES, Requests};
-use crate::{Backend, Client, Memory, lock};
+use crate::{Backend, Client, Clients, Memory, lock};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
@@ -33,9 +39,13 @@ const BUSY_BUFFER_BYTES: usize = 2 << 20;
 /// Number of bytes, received and sent, at which the server closes a connection that has not
 /// authenticated. This bounds its work, its memory and its guesses.
 const UNAUTHENTICATED_BYTES: usize = 32 << 10;
+/// Silence after which a stopping server closes a connection.
+const STOP_SILENCE: Duration = Duration::from_millis(500);
+/// Time after which a stopping server no longer waits for the end of an exchange.
+const STOP_GRACE: Duration = Duration::from_secs(2);
 
-pub(crate) struct Connection<'a, S, B: Backend> {
-    stream: S,
+pub(crate) struct Connection<'a, B: Backend> {
+    stream: Box<dyn Stream>,
     handler: LoadingHandler<B>,
     client: &'a Client,
     requests: Requests,
@@ -43,11 +53,17 @@ pub(crate) struct Connection<'a, S, B: Backend> {
     read_size: ReadSize,
     /// Number of bytes received and sent before the client has authenticated.
     restricted_bytes: usize,
+    /// True once [`STOP_SILENCE`] has passed.
+    has_gone_silent: bool,
 }
 
-impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
+impl<'a, B: Backend> Connection<'a, B> {
     /// Creates a connection whose handshake is complete.
-    pub(crate) fn new(stream: S, handler: LoadingHandler<B>, client: &'a Arc<Client>) -> Self {
+    pub(crate) fn new(
+        stream: Box<dyn Stream>,
+        handler: LoadingHandler<B>,
+        client: &'a Arc<Client>,
+    ) -> Self {
         let requests = Requests::new(Arc::clone(client));
         if !requests.is_restricted {
             client.set_authenticated();
@@ -61,23 +77,30 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
             output: Vec::new(),
             read_size: ReadSize(IDLE_BUFFER_BYTES),
             restricted_bytes: 0,
+            has_gone_silent: false,
         }
     }
 
     /// Serves the client until it closes the connection, the server stops, or an error occurs.
     pub(crate) async fn run(mut self) {
-        let stopping = &self.client.clients.stopping;
-        if let Err(error) = self.serve(pin!(stopping.wait())).await {
+        if let Err(error) = self.serve().await {
             tracing::debug!(peer = %self.client.peer, %error, "connection closed");
         }
     }
 
-    async fn serve(&mut self, mut stopped: Pin<&mut impl Future>) -> io::Result<()> {
+    async fn serve(&mut self) -> io::Result<()> {
+        let clients = &*self.client.clients;
+        let mut silence = pin!(silence_after_stop(clients, Instant::now()));
+
         loop {
             self.report_memory();
             self.client.wait_for_memory().await;
 
-            let was_stopping = self.client.clients.stopping.initialized();
+            // A client that sends requests without a pause must not keep the server from stopping.
+            let is_overdue = |began: &Instant| began.elapsed() > STOP_GRACE;
+            let is_last_pass =
+                self.has_gone_silent || clients.stopping.get().is_some_and(is_overdue);
+
             let was_restricted = self.requests.is_restricted;
             let mut next = self
                 .handler
@@ -89,6 +112,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
 
             if next == Next::Read {
                 next = self.finish_requests();
+            }
+            if clients.stopping.initialized() && (is_last_pass || self.ends_exchange(next)) {
+                // The client must see the end of the stream before it can send another request.
+                self.stream.cork();
+                next = Next::Close;
             }
             if self.requests.is_restricted {
                 self.restricted_bytes += self.output.len();
@@ -107,16 +135,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
             if next == Next::Read && self.requests.input.len() > received {
                 next = Next::Again;
             }
-            // Check this here as well: a client that sends requests without a pause must not
-            // prevent the server from stopping. A blocked client needs one pass that begins after
-            // the stop, because another client's batch may have taken an element for it.
-            if was_stopping || (self.client.clients.stopping.initialized() && !self.is_blocked()) {
-                next = Next::Close;
+            if clients.stopping.initialized() {
+                silence.set(silence_after_stop(clients, Instant::now()));
             }
 
             match next {
                 Next::Read => {
-                    if !self.receive(stopped.as_mut()).await? {
+                    if !self.receive(silence.as_mut()).await? {
                         return Ok(());
                     }
                 }
@@ -124,6 +149,18 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
                 Next::Close => return self.linger().await,
             }
         }
+    }
+
+    /// Returns true if the output answers all that the client has begun: no request, pipeline or
+    /// transaction is incomplete.
+    fn ends_exchange(&self, next: Next) -> bool {
+        let Requests { parser, input, .. } = &self.requests;
+        let is_busy = |pipeline: &Pipeline<B>| !pipeline.is_empty() || pipeline.expects_more();
+
+        next == Next::Read
+            && !self.output.is_empty()
+            && parser.is_between_requests(input)
+            && !self.handler.pipeline().is_some_and(is_busy)
     }
 
     fn is_blocked(&self) -> bool {
@@ -173,7 +210,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
 
     /// Waits for bytes from the client, or for a message to it. Returns false at the end of the
     /// stream, or when the server stops and the client is idle.
-    async fn receive(&mut self, stopped: Pin<&mut impl Future>) -> io::Result<bool> {
+    async fn receive(&mut self, silence: Pin<&mut impl Future>) -> io::Result<bool> {
         let monitor = &self.client.monitor;
         let pipeline = self.handler.pipeline();
         let is_waiting = pipeline.is_some_and(Pipeline::is_waiting);
@@ -186,7 +223,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         let received = tokio::select! {
             biased;
             received = poll_fn(|context| self.poll_receive(context)) => received?,
-            _ = stopped => return Ok(self.is_blocked()),
+            _ = silence => {
+                // Another client's batch may have taken an element for a blocked one, which
+                // therefore needs a last pass.
+                self.has_gone_silent = true;
+                return Ok(self.is_blocked());
+            }
             () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
             () = event => return Ok(true),
         };
@@ -305,6 +347,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, B: Backend> Connection<'a, S, B> {
         let _ = time::timeout(LINGER_TIMEOUT, discard).await;
         Ok(())
     }
+}
+
+/// Waits until [`STOP_SILENCE`] has passed since both `last_active` and the server's stop.
+async fn silence_after_stop(clients: &Clients, last_active: Instant) {
+    let stopped = *clients.stopping.wait().await;
+    time::sleep_until((stopped.max(last_active) + STOP_SILENCE).into()).await;
 }
 
 /// The event that ended a wait for the client.

@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixSocket, UnixStream};
+use tokio_rustls::server::TlsStream;
 
 /// Number of connections that the operating system queues until they are accepted.
 const BACKLOG: i32 = 4096;
@@ -178,9 +179,28 @@ impl Drop for Bound {
 }
 
 /// A connection of any kind, with or without TLS.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {
+    /// Holds back the last bytes of further writes until the shutdown, so that they arrive in one
+    /// TCP segment with the end of the stream. Does nothing where `TCP_CORK` is unavailable.
+    fn cork(&self) {}
+}
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+impl Stream for TcpStream {
+    #[cfg(target_os = "linux")]
+    fn cork(&self) {
+        // After a failure, the end of the stream merely arrives a moment later.
+        let _ = sockopt::set_tcp_cork(self, true);
+    }
+}
+
+impl Stream for UnixStream {}
+
+impl Stream for TlsStream<Box<dyn Stream>> {
+    fn cork(&self) {
+        let (socket, _session) = self.get_ref();
+        socket.cork();
+    }
+}
 
 /// The client's and the server's address of a TCP connection; `None` for a Unix socket.
 pub(crate) type Ends = Option<(SocketAddr, SocketAddr)>;

@@ -74,8 +74,14 @@ impl<B: Backend> LoadingHandler<B> {
         let host = LoadingServer {
             clients: &self.client.clients,
         };
-        let is_possible =
-            Command::parse(args).is_ok_and(|command| command.is_allowed_while_loading());
+
+        // After an error reply, some libraries do not ask the next sentinel.
+        let command = Command::parse(args);
+        if command.as_ref().is_ok_and(|it| it.name() == "SENTINEL") {
+            return Next::Close;
+        }
+
+        let is_possible = command.is_ok_and(|command| command.is_allowed_while_loading());
         if !is_possible || session.needs_records(args) {
             session.refuse_next(Reply::error(LOADING));
         }

@@ -89,6 +89,19 @@ impl<B: Backend> Pipeline<B> {
         self.steps.is_empty()
     }
 
+    /// Returns true if the client will probably send more before it returns the connection to its
+    /// pool: it is in a transaction, or has only prepared or checked the connection.
+    pub(crate) fn expects_more(&self) -> bool {
+        const PREPARATIONS: [&str; 8] = [
+            "AUTH", "CLIENT", "HELLO", "INFO", "PING", "ROLE", "SCRIPT", "SELECT",
+        ];
+        let is_preparation = |id: CommandId| PREPARATIONS.contains(&id.name());
+
+        self.session.transaction.is_some()
+            || !self.watched.keys.is_empty()
+            || self.session.last_command.is_some_and(is_preparation)
+    }
+
     /// Returns true if requests wait for the backend.
     pub(crate) fn has_requests(&self) -> bool {
         !self.requests.is_empty()

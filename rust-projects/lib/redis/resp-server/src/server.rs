@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{SetOnce, oneshot};
@@ -131,8 +131,7 @@ impl Server {
         &self.clients
     }
 
-    /// Serves clients until `stop` completes, then lets every connection finish the requests that
-    /// it is executing.
+    /// Serves clients until `stop` completes, then stops listening and drains the connections.
     ///
     /// `ready` returns the function that makes the backend of a connection. Until then, commands
     /// that need the data get the error `LOADING`.
@@ -147,8 +146,9 @@ impl Server {
             tls: self.tls,
             make_backend: Arc::default(),
         });
+        let mut listeners = JoinSet::new();
         for socket in self.sockets {
-            tasks.spawn(Arc::clone(&acceptor).accept_all(socket));
+            listeners.spawn(Arc::clone(&acceptor).accept_all(socket));
         }
 
         let mut stop = pin!(stop);
@@ -160,8 +160,9 @@ impl Server {
             }
         }
 
-        tasks.shutdown().await;
+        listeners.shutdown().await;
         drain(&acceptor.clients).await;
+        tasks.shutdown().await;
     }
 
     fn background_tasks(&self) -> JoinSet<()> {
@@ -298,7 +299,7 @@ impl Drop for ClientGuard {
 
 /// Waits until all connections are closed, for at most [`DRAIN_TIMEOUT`].
 async fn drain(clients: &Clients) {
-    let _ = clients.stopping.set(());
+    let _ = clients.stopping.set(Instant::now());
     let connected = || clients.stats.connected.load(Ordering::Acquire);
     tracing::info!(
         connections = connected(),

@@ -96,8 +96,8 @@ pub struct Clients {
     pub(crate) trackers: Trackers,
     waiters: Waiters,
     pub(crate) http_log: Mutex<LogLimit>,
-    /// Set when the server stops.
-    pub(crate) stopping: SetOnce<()>,
+    /// The time at which the server has begun to drain its connections.
+    pub(crate) stopping: SetOnce<Instant>,
     /// Notified when no connection is left.
     pub(crate) last_closed: Notify,
     next_id: AtomicU64,

@@ -10,16 +10,16 @@ use command_line::secrets;
 use resp::{Limits, Protocol, Reply, encode_request};
 
 use super::support::{Store, TestBackend};
-use crate::{ClientOptions, Server, StartError, Stats};
+use crate::{ClientOptions, Clients, Server, StartError};
 
 const VALUE_BYTES: usize = 8 << 20;
 
 /// Starts a server on a thread that runs until the test's process ends.
-fn start(max_connections: u32) -> (SocketAddr, Arc<Stats>) {
+fn start(max_connections: u32) -> (SocketAddr, Arc<Clients>) {
     start_with(max_connections, false)
 }
 
-fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc<Stats>) {
+fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc<Clients>) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("password");
     secrets::write_new(&path, b"secret").unwrap();
@@ -29,8 +29,8 @@ fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc
         password_file: requires_password.then_some(path),
         ..ClientOptions::default()
     };
-    let stats = Arc::<Stats>::default();
-    let server = Server::bind(&options, Limits::default(), Arc::clone(&stats), 0).unwrap();
+    let server = Server::bind(&options, Limits::default(), Arc::default(), 0).unwrap();
+    let clients = Arc::clone(server.clients());
     let addr = server.tcp_addr().unwrap();
 
     let store = Store::new();
@@ -45,7 +45,7 @@ fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc
             .unwrap()
             .block_on(server.serve(ready(make_backend), pending()));
     });
-    (addr, stats)
+    (addr, clients)
 }
 
 fn connect(addr: SocketAddr) -> TcpStream {
@@ -74,6 +74,28 @@ fn client_can_send_large_requests_before_it_reads_any_reply() {
         client.read_exact(&mut reply).unwrap();
         assert!(reply == expected, "another reply");
     }
+}
+
+#[test]
+fn draining_server_closes_only_after_a_whole_exchange() {
+    let (addr, clients) = start(10);
+    let mut client = test_support::connect(addr.port());
+    // A time in the future keeps the timeouts of the stop out of reach.
+    let began = std::time::Instant::now() + 10 * test_support::DEADLINE;
+    clients.stopping.set(began).unwrap();
+
+    for request in [
+        "SELECT 1",
+        "SCRIPT EXISTS 0",
+        "WATCH k",
+        "GET k",
+        "MULTI",
+        "INCR k",
+        "EXEC",
+    ] {
+        test_support::call(&mut client, &Vec::from_iter(request.split(' ')));
+    }
+    assert!(matches!(client.receive(), Err(resp::ClientError::Closed)));
 }
 
 #[test]
@@ -144,7 +166,7 @@ fn clients_without_the_password_do_not_use_up_the_connections() {
 
 #[test]
 fn malformed_input_is_answered_after_earlier_requests() {
-    let (addr, stats) = start(10);
+    let (addr, clients) = start(10);
     let mut client = connect(addr);
     client.write_all(b"PING\r\n*1\r\n+wrong\r\n").unwrap();
     let mut text = String::new();
@@ -153,7 +175,7 @@ fn malformed_input_is_answered_after_earlier_requests() {
         text,
         "+PONG\r\n-ERR Protocol error: expected '$', got '+'\r\n"
     );
-    let errors = stats.protocol_errors.load(Ordering::Relaxed);
+    let errors = clients.stats.protocol_errors.load(Ordering::Relaxed);
     assert_eq!(errors, 1);
 }
 
