@@ -1,4 +1,5 @@
-//! Reads a value that is too large for DUMP with the commands of its type.
+//! Reads a value with the ordinary commands of its type, for when DUMP fails or its payload is
+//! unknown.
 
 use std::collections::BTreeMap;
 
@@ -34,14 +35,12 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
             "string" => Value::String(pages.string()?),
             "list" => Value::List(pages.list()?),
             "set" => Value::Set(pages.scan("SSCAN", |[member]| string(member))?),
-            "hash" => Value::Hash(pages.scan("HSCAN", |[field, value]| {
-                Ok((string(field)?, string(value)?))
-            })?),
+            "hash" => Value::Hash(pages.hash()?),
             "zset" => Value::SortedSet(pages.scan("ZSCAN", |[member, score]| {
                 Ok((string(member)?, parse(score, |text| text.parse().ok())?))
             })?),
             "stream" => Value::Stream(Box::new(pages.stream()?)),
-            _ => return Err(rdb::Error::Unsupported("values of modules").into()),
+            other => return Err(Error::UnsupportedType(other.to_owned())),
         },
         other => return Err(Error::from_reply(other)),
     };
@@ -107,6 +106,25 @@ impl Pages<'_> {
             }
             all.extend(page);
         }
+    }
+
+    /// Reads a hash. Fails if a field has its own expiry, which the copy would silently drop.
+    fn hash(&mut self) -> Result<BTreeMap<Bytes, Bytes>> {
+        let fields: BTreeMap<_, _> = self.scan("HSCAN", |[field, value]| {
+            Ok((string(field)?, string(value)?))
+        })?;
+
+        for names in Vec::from_iter(fields.keys().cloned()).chunks(self.count) {
+            let args = [&["FIELDS".into(), text(names.len())], names].concat();
+            // A server without this feature rejects the command.
+            let Reply::Array(ttls) = self.call("HPTTL", &args)? else {
+                break;
+            };
+            if ttls.iter().any(|ttl| matches!(ttl, Reply::Integer(0..))) {
+                return Err(rdb::Error::Unsupported("hash fields with their own expiry").into());
+            }
+        }
+        Ok(fields)
     }
 
     /// Reads a collection whose elements are `N` items of a reply.
@@ -183,9 +201,12 @@ impl Pages<'_> {
     }
 
     fn group(&mut self, name: &Bytes, info: &Reply) -> Result<Group> {
-        // The server reports idle times, but a group stores points in time.
+        // The server reports idle times, but a group stores points in time. An entry that XNACK has
+        // released has the idle time -1, and can be claimed at once.
         let now_ms = time_ms(&self.connection.call(&[b"TIME"])?)?;
-        let ago = |idle_ms: &Reply| number(idle_ms).map(|ms| now_ms.saturating_sub(ms));
+        let ago = |idle_ms: &Reply| {
+            optional_number(idle_ms).map(|idle| idle.map_or(0, |ms| now_ms.saturating_sub(ms)))
+        };
 
         let args = |start, count| vec![name.clone(), start, "+".into(), count];
         let pending = self.by_id("XPENDING", args, |entry| {
@@ -200,7 +221,7 @@ impl Pages<'_> {
 
         let consumers = self.call("XINFO CONSUMERS", std::slice::from_ref(name))?;
         let consumer = |info| Ok((string(field(info, "name")?)?, ago(field(info, "idle")?)?));
-        Ok(Group {
+        let mut group = Group {
             last_id: id(field(info, "last-delivered-id")?)?,
             entries_read: optional_number(field(info, "entries-read")?)?,
             consumers: items(&consumers)?
@@ -208,7 +229,9 @@ impl Pages<'_> {
                 .map(consumer)
                 .collect::<Result<_>>()?,
             pending,
-        })
+        };
+        group.adopt_released_entries();
+        Ok(group)
     }
 }
 

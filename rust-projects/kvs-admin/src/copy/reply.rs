@@ -20,6 +20,9 @@ pub(super) enum Error {
     /// A reply does not have the form that Redis documents.
     #[error("unexpected reply from the server: {0:.200}")]
     Unexpected(String),
+    /// The value has a type that keyproof lacks, such as that of a module.
+    #[error("values of the type {0} are not supported")]
+    UnsupportedType(String),
     /// The reply of DUMP cannot be decoded.
     #[error(transparent)]
     Payload(#[from] rdb::Error),

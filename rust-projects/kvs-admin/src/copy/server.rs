@@ -167,16 +167,19 @@ impl Server {
             let (group, later) = keys.split_at(self.send_group(keys, is_before_redis_7)?);
             keys = later;
 
-            let mut refused = Vec::new();
+            let mut undumped = Vec::new();
             for key in group {
                 match self.receive_dump(is_before_redis_7) {
-                    Err(Error::Refused(_)) => refused.push(key),
+                    Err(
+                        Error::Refused(_)
+                        | Error::Payload(rdb::Error::UnknownType(_) | rdb::Error::Damaged(_)),
+                    ) => undumped.push(key),
                     found => finish(key, found)?,
                 }
             }
 
-            // Probably, these values are too large for one reply.
-            for key in refused {
+            // These values are too large for one reply, or have an encoding that we do not know.
+            for key in undumped {
                 finish(key, pages::read(&mut self.connection, key))?;
             }
         }

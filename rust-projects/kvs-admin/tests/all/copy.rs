@@ -1,7 +1,7 @@
 //! Tests of `kvs-admin copy` between directories, the Redis port of a node, namespaces of its TiKV
 //! keys, Redis, and RDB files.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -259,6 +259,46 @@ fn all_types_travel_from_redis_and_back() {
         ask(last, &["FCALL", "greet", "0", "you"]),
         Reply::bulk("hello you")
     );
+    runtime.shutdown_background();
+}
+
+/// Starts a proxy for one connection to `port`, which plays a future Redis: each DUMP in a
+/// transaction returns a payload of the unknown type 99.
+fn start_future_redis(port: u16) -> SocketAddr {
+    const PAYLOAD: &[u8] = b"\x63\x63\x00\x3f\x37\x95\x3e\x56\x15\xa6\xa4";
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap();
+
+    std::thread::spawn(move || {
+        let (socket, _) = listener.accept().unwrap();
+        let mut client = resp::Connection::new(socket, resp::Limits::default());
+        let mut server = test_support::connect(port);
+        while let Ok(Some(request)) = client.read_request() {
+            let args = Vec::from_iter(request.args.iter().map(AsRef::as_ref));
+            let mut reply = server.call(&args).unwrap();
+            if let (b"EXEC", Reply::Array(replies)) = (args[0], &mut reply) {
+                *replies.last_mut().unwrap() = Reply::bulk(PAYLOAD);
+            }
+            client.write_reply(&reply).unwrap();
+        }
+    });
+    addr
+}
+
+#[test]
+fn unknown_payloads_are_read_with_ordinary_commands() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let (runtime, [addr, _]) = start_node(&path("node"));
+    let original = report(
+        &copy(&rdb_file(), &format!("redis://{addr}"))
+            .output()
+            .unwrap(),
+    );
+
+    let source = format!("redis://{}", start_future_redis(addr.port()));
+    let copied = report(&copy(&source, &path("target")).output().unwrap());
+    assert_eq!(copied["ranges"], original["ranges"]);
     runtime.shutdown_background();
 }
 

@@ -13,7 +13,7 @@
 //!
 //! # What it guarantees
 //!
-//! It reads the encodings of Redis 5 to 7.4 and of Valkey, and writes encodings that Redis 7.0
+//! It reads the encodings of Redis 5 to 8.8 and of Valkey, and writes encodings that Redis 7.0
 //! reads. Damaged input gives an [`Error`], never a panic. No length in the input allocates memory
 //! before its bytes have been read.
 //!
@@ -55,7 +55,9 @@ pub enum Error {
     #[error("{0} are not supported")]
     Unsupported(&'static str),
     /// The input has a type that this version does not know.
-    #[error("type {0} is unknown: the formats of Redis 5 to 7.4 and of Valkey are supported")]
+    #[error(
+        "type {0} is unknown: the formats of Redis 5 to 8.8 and of Valkey are supported, except arrays; for a later version, copy from the running server"
+    )]
     UnknownType(u8),
     /// The value needs more memory than the caller allows.
     #[error("the value is too large")]

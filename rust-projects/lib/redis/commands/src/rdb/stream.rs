@@ -1,13 +1,16 @@
-//! Streams. There are three versions of their encoding; `[2: x]` exists from version 2 on.
+//! Streams. There are five versions of their encoding; `[2: x]` exists from version 2 on.
 //!
 //! ```text
-//!   stream     nodes, length, last id, [2: first id, max deleted id, entries added], groups
+//!   stream     nodes, length, last id, [2: first id, max deleted id, entries added], groups,
+//!                [4: two settings, producers, two counters]
 //!   node       base id, a listpack of:
 //!                live entries, deleted entries, common fields, 0, entry ...
 //!   entry      flags, id minus base id, values or (fields and values), number of these items
-//!   group      name, last id, [2: entries read], pending entries, consumers
+//!   group      name, last id, [2: entries read], pending entries, consumers,
+//!                [5: ids of the pending entries that XNACK has released]
 //!   pending    id, delivery time, deliveries
 //!   consumer   name, seen time, [3: active time], ids of its pending entries
+//!   producer   name, (idempotency key, id) ...
 //! ```
 
 use std::collections::BTreeMap;
@@ -104,6 +107,16 @@ impl Stream {
     }
 }
 
+impl Group {
+    /// Creates the consumer with the empty name if it has pending entries. Redis 8.8 reports this
+    /// name for the entries that XNACK has released, but here each entry needs a real owner.
+    pub fn adopt_released_entries(&mut self) {
+        if self.pending.values().any(|entry| entry.consumer.is_empty()) {
+            self.consumers.entry(Bytes::new()).or_default();
+        }
+    }
+}
+
 /// The items of a node that have not been read yet.
 struct Items<'a> {
     rest: &'a [Bytes],
@@ -154,7 +167,28 @@ impl Input<'_> {
             let group = self.group(version)?;
             ensure(stream.groups.insert(name, group).is_none(), INVALID_GROUP)?;
         }
+        if version >= 4 {
+            self.skip_producers()?;
+        }
         Ok(stream)
+    }
+
+    /// Skips the state with which `XADD IDMP` detects duplicates. keyproof lacks this option.
+    fn skip_producers(&mut self) -> Result<()> {
+        let _retention_seconds = self.length()?;
+        let _max_keys = self.length()?;
+
+        for _ in 0..self.length()? {
+            let _producer = self.string()?;
+            for _ in 0..self.length()? {
+                let _idempotency_key = self.string()?;
+                let _entry = self.id()?;
+            }
+        }
+
+        let _added = self.length()?;
+        let _duplicates = self.length()?;
+        Ok(())
     }
 
     fn id(&mut self) -> Result<StreamId> {
@@ -218,8 +252,12 @@ impl Input<'_> {
         let mut unowned = BTreeMap::new();
         for _ in 0..self.length()? {
             let id = StreamId::from_bytes(self.bytes.array()?);
-            let delivery = (self.time()?, within_i64(self.length()?)?);
-            ensure(unowned.insert(id, delivery).is_none(), INVALID_GROUP)?;
+            let entry = PendingEntry {
+                consumer: Bytes::new(),
+                delivered_ms: self.time()?,
+                deliveries: within_i64(self.length()?)?,
+            };
+            ensure(unowned.insert(id, entry).is_none(), INVALID_GROUP)?;
         }
 
         for _ in 0..self.length()? {
@@ -229,27 +267,37 @@ impl Input<'_> {
                 let _active_ms = self.bytes.signed(8)?;
             }
 
-            for _ in 0..self.length()? {
-                let id = StreamId::from_bytes(self.bytes.array()?);
-                let delivery = unowned.remove(&id);
-                let (delivered_ms, deliveries) = delivery.ok_or(Error::Damaged(INVALID_GROUP))?;
-                self.charge(name.len())?;
-                let pending = PendingEntry {
-                    consumer: name.clone(),
-                    delivered_ms,
-                    deliveries,
-                };
-                group.pending.insert(id, pending);
-            }
-
+            self.assign_pending(&name, &mut unowned, &mut group)?;
             ensure(
                 group.consumers.insert(name, seen_ms).is_none(),
                 INVALID_GROUP,
             )?;
         }
 
+        if version >= 5 {
+            self.assign_pending(&Bytes::new(), &mut unowned, &mut group)?;
+            group.adopt_released_entries();
+        }
+
         ensure(unowned.is_empty(), INVALID_GROUP)?;
         Ok(group)
+    }
+
+    /// Reads a list of ids, and moves these entries from `unowned` to `consumer` in `group`.
+    fn assign_pending(
+        &mut self,
+        consumer: &Bytes,
+        unowned: &mut BTreeMap<StreamId, PendingEntry>,
+        group: &mut Group,
+    ) -> Result<()> {
+        for _ in 0..self.length()? {
+            let id = StreamId::from_bytes(self.bytes.array()?);
+            let mut entry = unowned.remove(&id).ok_or(Error::Damaged(INVALID_GROUP))?;
+            self.charge(consumer.len())?;
+            entry.consumer = consumer.clone();
+            group.pending.insert(id, entry);
+        }
+        Ok(())
     }
 }
 

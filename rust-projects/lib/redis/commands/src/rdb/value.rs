@@ -27,6 +27,8 @@ const SET_AS_LISTPACK: u8 = 20;
 const STREAM_3: u8 = 21;
 const FIRST_EXPIRING_HASH: u8 = 22;
 const LAST_EXPIRING_HASH: u8 = 25;
+const STREAM_4: u8 = 26;
+const STREAM_5: u8 = 27;
 
 const DUPLICATE: &str = "an element occurs twice";
 
@@ -153,6 +155,8 @@ impl Input<'_> {
             STREAM_1 => self.stream(1).map(Value::Stream),
             STREAM_2 => self.stream(2).map(Value::Stream),
             STREAM_3 => self.stream(3).map(Value::Stream),
+            STREAM_4 => self.stream(4).map(Value::Stream),
+            STREAM_5 => self.stream(5).map(Value::Stream),
             MODULE => Err(Error::Unsupported("values of modules")),
             FIRST_EXPIRING_HASH..=LAST_EXPIRING_HASH => {
                 Err(Error::Unsupported("hash fields with their own expiry"))

@@ -9,10 +9,11 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 /// The results of `files/fill.lua`. Only the first one has streams without counters.
-const FILES: [&[u8]; 4] = [
+const FILES: [&[u8]; 5] = [
     include_bytes!("../rdb/redis-6.2.rdb"),
     include_bytes!("../rdb/redis-7.0.rdb"),
     include_bytes!("../rdb/redis-7.4.rdb"),
+    include_bytes!("../rdb/redis-8.8.rdb"),
     include_bytes!("../rdb/valkey-9.1.rdb"),
 ];
 
@@ -109,6 +110,18 @@ fn files_of_all_versions_give_the_same_values() {
         }
         assert_eq!(expected, BTreeMap::new());
     }
+}
+
+#[test]
+fn entries_that_redis_8_has_released_stay_pending() {
+    // The DUMP of three entries. XNACK has released two, and `XADD IDMP` has added the third.
+    let value = Value::from_payload(include_bytes!("../rdb/redis-8.8-stream.dump"), usize::MAX);
+    let Ok(value @ Value::Stream(stream)) = &value else {
+        panic!("{value:?}");
+    };
+    assert_eq!(stream.entries.len(), 3);
+    assert_eq!(stream.groups[&b"g"[..]].pending.len(), 2);
+    check_round_trip(value);
 }
 
 #[test]
