@@ -5,6 +5,10 @@
 //! keys of its latest cursors. For another cursor, it searches the key with this hash. If the key
 //! no longer exists, the scan starts again: Redis allows SCAN to return a key twice, but not to
 //! miss one.
+//!
+//! In sorted order, new keys with ascending names all arrive ahead of the cursor, and a slow client
+//! would chase them forever. So the pages of a long scan grow until it outruns the writers. A fixed
+//! end of the range would not suffice, because such keys can also arrive in its middle.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -23,31 +27,54 @@ const KEY_COST_BYTES: usize = 128;
 /// about 30,000 short keys.
 const SEARCH_BYTES: usize = 4 << 20;
 
+/// Number of pages after which the pages of a scan begin to grow.
+const FIXED_PAGES: usize = 100;
+/// Number of further pages for each additional key. A scan of n keys thus ends with pages that
+/// exceed COUNT by at most the square root of n/2.
+const PAGES_PER_EXTRA_KEY: usize = 4;
+
 /// Number of bits in a cursor. JavaScript clients would round a larger number.
 const CURSOR_BITS: u32 = 53;
 
 /// The latest cursors of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors {
-    /// The engine key of each cursor. During the search for a cursor's key, it is the key at which
-    /// the search continues.
-    keys: BTreeMap<u64, Bytes>,
-    /// The cursors in `keys`, the oldest first.
+    positions: BTreeMap<u64, Position>,
+    /// The cursors in `positions`, the oldest first.
     order: VecDeque<u64>,
     bytes: usize,
     /// The engine key of the last cursor that the server returned.
     latest: Option<Bytes>,
 }
 
+#[derive(Debug)]
+struct Position {
+    /// The cursor's engine key, or the key at which the search for it continues.
+    key: Bytes,
+    /// Number of pages that the latest scan has needed on this server to get here.
+    pages: usize,
+}
+
 impl Cursors {
-    /// Returns the cursor for a scan that continues at `engine_key`.
-    pub(crate) fn open(&mut self, engine_key: &[u8]) -> u64 {
+    /// Returns the cursor for a scan that was at `previous`, and continues at `engine_key`.
+    pub(crate) fn open(&mut self, previous: u64, engine_key: &[u8]) -> u64 {
         // Copy the key, because it may share a large buffer.
         let key = Bytes::copy_from_slice(engine_key);
         let cursor = cursor_of(&key);
         self.latest = Some(key.clone());
-        self.remember(cursor, key);
+        self.remember(cursor, key, self.pages(previous) + 1);
         cursor
+    }
+
+    /// Returns the number of keys that the page at `cursor` examines in addition to COUNT.
+    pub(crate) fn extra_keys(&self, cursor: u64) -> usize {
+        self.pages(cursor).saturating_sub(FIXED_PAGES) / PAGES_PER_EXTRA_KEY
+    }
+
+    fn pages(&self, cursor: u64) -> usize {
+        self.positions
+            .get(&cursor)
+            .map_or(0, |position| position.pages)
     }
 
     /// Returns the part of `range` that a scan at `cursor` has not visited yet. Returns `None` if
@@ -59,7 +86,7 @@ impl Cursors {
         cursor: u64,
     ) -> Result<Option<KeyRange>> {
         let is_wanted = |key: &Bytes| cursor_of(key) == cursor;
-        let reached = match self.keys.get(&cursor) {
+        let reached = match self.positions.get(&cursor).map(|position| &position.key) {
             _ if cursor == 0 => None,
             Some(key) if is_wanted(key) => Some(key.clone()),
             // An earlier call has paused the search at this key.
@@ -78,7 +105,7 @@ impl Cursors {
             return Ok(Some(range.clone()));
         };
         let rest = is_wanted(&key).then(|| starting_at(range, &key));
-        self.remember(cursor, key);
+        self.remember(cursor, key, self.pages(cursor));
         Ok(rest)
     }
 
@@ -96,17 +123,20 @@ impl Cursors {
         }
     }
 
-    fn remember(&mut self, cursor: u64, key: Bytes) {
+    fn remember(&mut self, cursor: u64, key: Bytes, pages: usize) {
         self.bytes += cost(&key);
-        match self.keys.insert(cursor, key) {
-            Some(old) => self.bytes -= cost(&old),
+        match self.positions.insert(cursor, Position { key, pages }) {
+            Some(old) => self.bytes -= cost(&old.key),
             None => self.order.push_back(cursor),
         }
 
         while self.bytes > MAX_BYTES
             && let Some(oldest) = self.order.pop_front()
         {
-            self.bytes -= self.keys.remove(&oldest).map_or(0, |key| cost(&key));
+            self.bytes -= self
+                .positions
+                .remove(&oldest)
+                .map_or(0, |old| cost(&old.key));
         }
     }
 }
@@ -151,8 +181,12 @@ mod tests {
     #[test]
     fn memory_for_cursors_is_limited() {
         let mut cursors = Cursors::default();
-        let ids: Vec<_> = (0..200).map(|byte| cursors.open(&[byte; 60_000])).collect();
-        assert_eq!(cursors.keys.len(), MAX_BYTES / 60_128);
-        assert!(!cursors.keys.contains_key(&ids[0]) && cursors.keys.contains_key(&ids[199]));
+        let ids: Vec<_> = (0..200)
+            .map(|byte| cursors.open(0, &[byte; 60_000]))
+            .collect();
+        assert_eq!(cursors.positions.len(), MAX_BYTES / 60_128);
+        assert!(
+            !cursors.positions.contains_key(&ids[0]) && cursors.positions.contains_key(&ids[199])
+        );
     }
 }

@@ -58,7 +58,7 @@ pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
     let range = context.database.value_range(&prefix.unwrap_or_default());
     let rest = lock(&context.local.cursors).resume(context.reader, &range, cursor)?;
     let (next, keys) = match rest {
-        Some(rest) => read_page(context, &options, &rest)?,
+        Some(rest) => read_page(context, &options, cursor, &rest)?,
         // The search for the cursor's key has paused. It continues with the client's next call.
         None => (cursor, Vec::new()),
     };
@@ -162,16 +162,20 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
-/// Examines up to `count` keys of `range`. Returns the next cursor and the matching keys. Reads
-/// the metadata of matching keys only if their type matters, or if they may have expired.
+/// Examines the page at `cursor`, which is the start of `range`. Returns the next cursor and the
+/// matching keys. Reads the metadata of matching keys only if their type matters, or if they may
+/// have expired.
 fn read_page(
     context: &Context<'_>,
     options: &ScanOptions<'_>,
+    cursor: u64,
     range: &KeyRange,
 ) -> Result<(u64, Vec<Reply>)> {
     let pattern = options
         .pattern
         .map(|pattern| Pattern::new(pattern, Case::Sensitive));
+    let extra_keys = lock(&context.local.cursors).extra_keys(cursor);
+    let max_keys = options.count.saturating_add(extra_keys);
     let max_bytes = context.max_reply_bytes.min(MAX_PAGE_BYTES);
     // In a shared store, reading the metadata also locks the key against other servers.
     let needs_metadata = options.type_name.is_some()
@@ -186,8 +190,8 @@ fn read_page(
         let engine_key = engine_key?;
         // COUNT is a hint: a page ends early if it has read too much, or if matching would take too
         // long.
-        if examined == options.count || bytes >= max_bytes || extra_steps >= MAX_EXTRA_STEPS {
-            return Ok((lock(&context.local.cursors).open(&engine_key), keys));
+        if examined == max_keys || bytes >= max_bytes || extra_steps >= MAX_EXTRA_STEPS {
+            return Ok((lock(&context.local.cursors).open(cursor, &engine_key), keys));
         }
 
         let mut key = engine_key;
@@ -254,7 +258,7 @@ mod tests {
         let scan = ["SCAN", "0", "COUNT", "10", "MATCH"].map(Bytes::from);
         let page = execute([&scan[..], &[pattern]].concat());
         let second = Database::default().value_key(&[&[1][..], &[b'a'; 60_000]].concat());
-        let cursor = Reply::bulk(lock(&local.cursors).open(&second).to_string());
+        let cursor = Reply::bulk(lock(&local.cursors).open(0, &second).to_string());
         assert_eq!(page, Reply::Array(vec![cursor, Reply::Array(Vec::new())]));
     }
 }

@@ -77,6 +77,30 @@ fn scan_can_alternate_between_two_servers() {
 }
 
 #[test]
+fn scan_ends_although_ascending_keys_arrive_faster() {
+    const JOBS: usize = 100;
+    const ARRIVALS_PER_PAGE: usize = 5;
+    let job = |number: usize| format!("500:{number:09}");
+    let mut store = Store::new();
+    store.call("MSET 000 before 999 behind");
+    for number in 0..JOBS {
+        store.run(&["SET", &job(number), "v"]);
+    }
+
+    let mut cursor = 0;
+    let mut oldest = 0..;
+    let last_page = (0..1000).find_map(|_| {
+        for number in oldest.by_ref().take(ARRIVALS_PER_PAGE) {
+            store.run(&["RENAME", &job(number), &job(number + JOBS)]);
+        }
+        let (next, keys) = scan(&mut store, cursor, 2);
+        cursor = next;
+        (cursor == 0).then_some(keys)
+    });
+    assert_eq!(last_page.expect("the scan ends").last(), Some(&999));
+}
+
+#[test]
 fn randomkey_can_return_every_key() {
     let mut store = Store::new();
     let keys = ["", "a", "user:1", "user:10", "user:2", "zz"];
