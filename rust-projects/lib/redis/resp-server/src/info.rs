@@ -81,19 +81,28 @@ impl Info<'_> {
         }
     }
 
+    /// Adds a size in bytes, and the same size for people as `name_human`.
+    fn set_memory(&mut self, name: &str, bytes: u64) {
+        self.set("Memory", name, bytes);
+        self.set("Memory", &format!("{name}_human"), human_size(bytes));
+    }
+
     /// Adds the memory and the processor time of the process, if the system reports them.
     fn set_process(&mut self) {
         if let Some(usage) = Usage::read() {
-            self.set("Memory", "used_memory", usage.resident_bytes);
-            self.set("Memory", "used_memory_rss", usage.resident_bytes);
-            self.set("Memory", "used_memory_peak", usage.peak_resident_bytes);
+            self.set_memory("used_memory", usage.resident_bytes);
+            self.set_memory("used_memory_rss", usage.resident_bytes);
+            self.set_memory("used_memory_peak", usage.peak_resident_bytes);
             // Redis defines this as `used_memory_rss` divided by `used_memory`.
             self.set("Memory", "mem_fragmentation_ratio", "1.00");
             self.set("CPU", "used_cpu_sys", usage.system_seconds);
             self.set("CPU", "used_cpu_user", usage.user_seconds);
+            // The server never forks.
+            self.set("CPU", "used_cpu_sys_children", 0);
+            self.set("CPU", "used_cpu_user_children", 0);
         }
         if let Some(bytes) = system_memory_bytes() {
-            self.set("Memory", "total_system_memory", bytes);
+            self.set_memory("total_system_memory", bytes);
         }
     }
 
@@ -125,11 +134,9 @@ impl Clients {
         info.set("Server", "os", std::env::consts::OS);
         info.set("Server", "process_id", std::process::id());
         info.set("Server", "tcp_port", self.port());
-        info.set(
-            "Server",
-            "uptime_in_seconds",
-            self.started.elapsed().as_secs(),
-        );
+        let uptime_s = self.started.elapsed().as_secs();
+        info.set("Server", "uptime_in_seconds", uptime_s);
+        info.set("Server", "uptime_in_days", uptime_s / (24 * 60 * 60));
 
         info.set(
             "Clients",
@@ -148,7 +155,10 @@ impl Clients {
             stats.memory_bytes.load(Relaxed),
         );
         let policy = settings.show(Setting::MaxMemoryPolicy);
-        info.set("Memory", "maxmemory", settings.show(Setting::MaxMemory));
+        info.set_memory(
+            "maxmemory",
+            settings.get(Setting::MaxMemory).cast_unsigned(),
+        );
         info.set("Memory", "maxmemory_policy", policy);
 
         info.set("Persistence", "loading", 0);
@@ -214,6 +224,20 @@ impl Clients {
     }
 }
 
+/// Formats a size as Redis does, such as `1.50M`.
+fn human_size(bytes: u64) -> String {
+    let units = [
+        ('T', 1_u64 << 40),
+        ('G', 1 << 30),
+        ('M', 1 << 20),
+        ('K', 1 << 10),
+    ];
+    match units.into_iter().find(|&(_, size)| bytes >= size) {
+        Some((unit, size)) => format!("{:.2}{unit}", bytes as f64 / size as f64),
+        None => format!("{bytes}B"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -228,6 +252,14 @@ mod tests {
         info.set("Commandstats", "b", 2);
         info.set("Server", "a", "two\nlines");
         info.into_text()
+    }
+
+    #[test]
+    fn sizes_for_people_use_binary_units() {
+        assert_eq!(
+            [0, 1023, 1024, 3 << 19].map(human_size),
+            ["0B", "1023B", "1.00K", "1.50M"]
+        );
     }
 
     #[test]

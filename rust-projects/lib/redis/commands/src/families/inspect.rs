@@ -108,7 +108,9 @@ pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Co
         b"ENCODING" => Ok(Reply::bulk(encoding(&metadata))),
         // Keys never share a value.
         b"REFCOUNT" => Ok(Reply::Integer(1)),
-        _ => refuse("ERR this server does not record when or how often a key is used"),
+        // Key browsers fail without a number. With 0, no cleanup job takes a key for unused.
+        b"IDLETIME" => Ok(Reply::Integer(0)),
+        _ => refuse("ERR this server does not record how often a key is used"),
     }
 }
 
