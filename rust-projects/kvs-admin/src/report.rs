@@ -79,8 +79,8 @@ impl fmt::Display for Finding {
         )?;
 
         match self.batches_lost {
-            Some(1) => write!(f, " (1 batch lost)"),
-            Some(lost) if lost > 0 => write!(f, " ({lost} batches lost)"),
+            Some(1) => write!(f, " (1 batch affected)"),
+            Some(lost) if lost > 0 => write!(f, " ({lost} batches affected)"),
             _ => Ok(()),
         }
     }
@@ -350,7 +350,7 @@ impl fmt::Display for Repaired {
         if self.dropped.iter().any(|dropped| dropped.kind != torn) {
             writeln!(
                 f,
-                "keys whose last change was in the dropped bytes have their earlier values again"
+                "the records in these bytes that are provably intact are kept; other keys whose last change was there have their earlier values again"
             )?;
         }
 

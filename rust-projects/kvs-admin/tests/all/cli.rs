@@ -16,8 +16,8 @@ use test_support::{SmallDisk, skip, stderr, stdout};
 
 use crate::support::{assert_code, run};
 
-/// An offset in the segment of [`sample_data`] that belongs to the write of `greeting`.
-const IN_FIRST_WRITE: usize = 70;
+/// An offset in the segment of [`sample_data`] that belongs to the value of `greeting`.
+const IN_FIRST_WRITE: usize = 78;
 
 fn json(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))

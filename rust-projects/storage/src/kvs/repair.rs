@@ -2,23 +2,23 @@
 //!
 //! # What it is
 //!
-//! [`repair`] makes a directory openable again. It moves the intact frames of each damaged segment
+//! [`repair`] makes a directory openable again. It moves the intact records of each damaged segment
 //! to a new file with the same name, cuts a torn tail as opening would, and removes unusable hint
 //! files. On a [`crate::file::ScratchFs`], it only shows what it would do.
 //!
 //! # What it guarantees
 //!
-//! Afterwards [`super::LogEngine::open`] succeeds and serves every record of every intact frame.
-//! The report lists everything that was dropped, with file, offset and length. Damaged files are
-//! kept under a name that ends in `.damaged`, which opening ignores. A sound directory is not
-//! changed. If the repair is interrupted by a crash, it can be run again.
+//! Afterwards [`super::LogEngine::open`] succeeds and serves every record of every intact frame,
+//! and every value that it could read before. The report lists everything that was dropped, with
+//! file, offset and length. Damaged files are kept under a name that ends in `.damaged`, which
+//! opening ignores. A sound directory is not changed. If the repair is interrupted by a crash, it
+//! can be run again.
 //!
 //! # Limits
 //!
-//! A frame contains a batch under one checksum: one flipped bit loses the whole batch. After
-//! compaction, a frame contains some hundred records, of which the hint file saves all but the
-//! damaged values. Keys that a lost batch set or deleted show their older values again, if these
-//! are still on disk.
+//! A damaged value is dropped alone, so a batch can survive in part. Other damage loses the whole
+//! frame (a batch, or some hundred compacted records), unless a valid hint file lists its records.
+//! A key whose change is lost shows its older value again, if that is still on disk.
 //!
 //! # How it works
 //!
@@ -28,13 +28,15 @@
 //!   0000000007.segment.damaged  hard link to the damaged file; then `segment-new` is renamed to `segment`
 //! ```
 
-use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::format::{Change, FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, Record, SegmentKind};
+use super::format::{
+    CHECK_LEN, Change, FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, PlacedRecord, Record,
+    SegmentKind, value_check,
+};
 use super::hint::{Hint, hint_path};
 use super::inspect::{Access, Inspection, Remedy, inspect, read_hint};
 use super::output::Output;
@@ -96,7 +98,7 @@ pub enum Action {
         /// Path of the new segment.
         path: PathBuf,
     },
-    /// The intact frames of a segment were moved to a new file of the same name.
+    /// The intact records of a segment were moved to a new file of the same name.
     Rebuilt {
         /// Path of the segment.
         path: PathBuf,
@@ -273,16 +275,11 @@ impl Repairer<'_> {
         let mut output =
             Output::create(self.files, &reserve, self.dir, header.id, self.entropy, len)?;
 
-        let mut saved = HashSet::new();
-        let push = |record: &Record<'_>| {
-            saved.extend(key_of(record).map(|key| (key.to_vec(), record.seq)));
-            output.push(record).map(drop)
-        };
-        // A batch must stay whole or be lost whole, so only a compacted segment is read record by
-        // record.
-        let salvaged = match (&hint, header.kind) {
-            (Some(hint), SegmentKind::Compacted) => salvage_listed(&bytes, hint, push),
-            _ => salvage_frames(&bytes, &header, until, push),
+        let push = |record: &Record<'_>| output.push(record).map(drop);
+        let lost = &mut self.lost_changes;
+        let salvaged = match &hint {
+            Some(hint) => salvage_listed(&bytes, hint, push, lost),
+            None => salvage_frames(&bytes, &header, until, push, lost),
         };
         let records = match salvaged.and_then(|records| self.keep(path, &kept).map(|()| records)) {
             Ok(records) => records,
@@ -292,13 +289,6 @@ impl Repairer<'_> {
             }
         };
         output.replace_old()?;
-
-        let mut changes = match &hint {
-            Some(hint) => listed_changes(hint),
-            None => guess_changes(&bytes, &header, until),
-        };
-        changes.retain(|change| !saved.contains(&(change.key.to_vec(), change.seq)));
-        self.lost_changes.append(&mut changes);
 
         self.actions.push(Action::Rebuilt {
             path: path.to_owned(),
@@ -347,30 +337,43 @@ impl Repairer<'_> {
     }
 }
 
-fn key_of<'a>(record: &Record<'a>) -> Option<&'a [u8]> {
+/// Returns the report on a dropped `record`; `None` for a range deletion, which names no key.
+fn loss_of(record: &Record<'_>) -> Option<LostChange> {
     match record.change {
-        Change::Put { key, .. } | Change::Delete { key } => Some(key),
+        Change::Put { key, .. } | Change::Delete { key } => Some(LostChange {
+            key: Bytes::copy_from_slice(key),
+            seq: record.seq,
+        }),
         Change::DeleteRange { .. } => None,
     }
 }
 
-fn listed_changes(hint: &Hint) -> Vec<LostChange> {
-    let changes = hint.records().map(|listed| LostChange {
-        key: Bytes::copy_from_slice(listed.key),
-        seq: listed.version.seq,
-    });
-    changes.collect()
+/// Returns a copy of a segment in which the values of damaged frames match their checksums.
+///
+/// A frame of the copy is valid again if the damage was confined to its puts' keys, values and
+/// checksums, which vouches for its other records. This works because frames and values use the
+/// same CRC: all byte strings of one length that end with their own CRC have the same effect on
+/// the CRC around them.
+fn mask_damaged_values(bytes: &[u8], header: &Header, until: u64) -> Vec<u8> {
+    let mut masked = bytes.to_vec();
+    for placed in guess_records(bytes, header, until) {
+        if let Change::Put { key, value } = placed.record.change {
+            let end = placed.value_offset as usize + value.len();
+            masked[end..end + CHECK_LEN].copy_from_slice(&value_check(key, value).to_le_bytes());
+        }
+    }
+    masked
 }
 
-/// Returns the changes in the damaged frames below the offset `until`. Reads each gap between the
+/// Returns the records in the damaged frames below the offset `until`. Reads each gap between the
 /// intact frames as one frame, as far as this is possible.
-fn guess_changes(bytes: &[u8], header: &Header, until: u64) -> Vec<LostChange> {
+fn guess_records<'a>(bytes: &'a [u8], header: &Header, until: u64) -> Vec<PlacedRecord<'a>> {
     let kind = match header.kind {
         SegmentKind::Log => FrameKind::Batch,
         SegmentKind::Compacted => FrameKind::Moved,
     };
 
-    let mut changes = Vec::new();
+    let mut records = Vec::new();
     let mut read_gap = |start: usize, end: usize, seq: Seq| {
         let frame = Frame {
             kind,
@@ -380,11 +383,7 @@ fn guess_changes(bytes: &[u8], header: &Header, until: u64) -> Vec<LostChange> {
             offset: start as u64,
             payload: bytes.get(start + FRAME_LEN..end).unwrap_or_default(),
         };
-        for placed in frame.records().map_while(std::result::Result::ok) {
-            let key = key_of(&placed.record).map(Bytes::copy_from_slice);
-            let seq = placed.record.seq;
-            changes.extend(key.map(|key| LostChange { key, seq }));
-        }
+        records.extend(frame.records().map_while(std::result::Result::ok));
     };
 
     let mut end = HEADER_LEN;
@@ -399,15 +398,16 @@ fn guess_changes(bytes: &[u8], header: &Header, until: u64) -> Vec<LostChange> {
         }
     });
     read_gap(end, bytes.len().min(until as usize), Seq::MAX);
-    changes
+    records
 }
 
-/// Calls `push` for each record that `hint` lists, except for damaged values. Returns the number of
-/// these records.
+/// Calls `push` for each record that `hint` lists, except for damaged values, which it adds to
+/// `lost`. Returns the number of pushed records.
 fn salvage_listed(
     bytes: &[u8],
     hint: &Hint,
     mut push: impl FnMut(&Record<'_>) -> Result<()>,
+    lost: &mut Vec<LostChange>,
 ) -> Result<u64> {
     let key_records = hint.records().filter_map(|listed| {
         let key = listed.key;
@@ -416,10 +416,13 @@ fn salvage_listed(
         let change = match listed.version.value_len() {
             None => Change::Delete { key },
             Some(len) => {
-                let value = bytes.get(offset as usize..)?.get(..len)?;
-                if !value_is_sound(bytes, offset.into(), key, value) {
+                let start = offset as usize;
+                let is_sound = |value: &&[u8]| value_is_sound(bytes, offset.into(), key, value);
+                let Some(value) = bytes.get(start..start + len).filter(is_sound) else {
+                    let key = Bytes::copy_from_slice(key);
+                    lost.push(LostChange { key, seq });
                     return None;
-                }
+                };
                 Change::Put { key, value }
             }
         };
@@ -443,29 +446,37 @@ fn salvage_listed(
     Ok(records.len() as u64)
 }
 
-/// Calls `push` for each undamaged record of the intact frames with an offset below `until`.
-/// Returns the number of these records.
+/// Works like [`salvage_listed`] without a hint file, for the frames below the offset `until`.
 fn salvage_frames(
     bytes: &[u8],
     header: &Header,
     until: u64,
     mut push: impl FnMut(&Record<'_>) -> Result<()>,
+    lost: &mut Vec<LostChange>,
 ) -> Result<u64> {
+    let masked = mask_damaged_values(bytes, header, until);
+    for placed in guess_records(&masked, header, until) {
+        lost.extend(loss_of(&placed.record));
+    }
+
     let mut records = 0;
     let mut outcome = Ok(());
-    segment::scan(bytes, header, AtDamage::Continue, |frame| {
+    segment::scan(&masked, header, AtDamage::Continue, |frame| {
         if frame.offset >= until {
             return;
         }
 
         for placed in frame.records().map_while(std::result::Result::ok) {
+            // Only the original bytes show which values are damaged.
             let sound = match placed.record.change {
                 Change::Put { key, value } => {
                     value_is_sound(bytes, placed.value_offset, key, value)
                 }
                 Change::Delete { .. } | Change::DeleteRange { .. } => true,
             };
-            if sound && outcome.is_ok() {
+            if !sound {
+                lost.extend(loss_of(&placed.record));
+            } else if outcome.is_ok() {
                 outcome = push(&placed.record);
                 records += 1;
             }

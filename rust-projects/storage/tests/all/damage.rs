@@ -243,12 +243,21 @@ fn check_flip(
 
     // The repair may lose the damaged frame, and in a torn tail also all later frames.
     let torn = findings.iter().any(|f| f.kind == FindingKind::TornTail);
-    let exempt = match path.extension().and_then(|e| e.to_str()) {
+    let mut exempt = match path.extension().and_then(|e| e.to_str()) {
         Some("segment") => keys_touched(original, |start, end| {
             (start..end).contains(&offset) || (torn && start > offset)
         }),
         _ => BTreeSet::new(),
     };
+
+    // It must not change a key that the engine can still read correctly.
+    if let Ok(engine) = open(&fs.fork()) {
+        exempt.retain(|key| {
+            !engine
+                .get(key)
+                .is_ok_and(|value| value.as_ref() == expected.get(key))
+        });
+    }
 
     let repaired = repair(fs).unwrap();
     assert_eq!(repaired.before, report, "{context}");
@@ -280,7 +289,7 @@ fn disk_change_count(fs: &FaultFs) -> usize {
 }
 
 #[test]
-fn flipped_bit_loses_exactly_one_batch() {
+fn damaged_value_is_dropped_without_the_rest_of_its_batch() {
     let fs = FaultFs::new();
     let engine = open_roomy(&fs);
     for number in 0..5 {
@@ -294,8 +303,8 @@ fn flipped_bit_loses_exactly_one_batch() {
 
     let path = segments(&fs).pop().unwrap();
     let (start, end) = frame_bounds(&fs.read(&path).unwrap())[2];
-    // The last byte of the frame belongs to the checksum of its last value.
-    fs.flip_bit(&path, end - 1, 0);
+    // The frame ends with its last value and a checksum of 4 bytes.
+    fs.flip_bit(&path, end - 5, 0);
     let engine = open(&fs.fork()).unwrap();
     assert!(matches!(engine.get(b"2c"), Err(Error::Corrupt { .. })));
     let neighbour = engine.get(b"2b").unwrap();
@@ -305,14 +314,19 @@ fn flipped_bit_loses_exactly_one_batch() {
         "the neighbouring batch is still readable"
     );
 
-    let report = repair(&fs).unwrap();
-    let dropped: Vec<_> = report.dropped().collect();
-    assert_eq!(dropped.len(), 1);
-    assert_eq!((dropped[0].offset, dropped[0].bytes), (start, end - start));
-    assert_eq!(dropped[0].batches, Some(1));
-    let left = pairs(&fs);
-    assert_eq!(left.len(), 12);
-    assert!(left.keys().all(|key| !key.starts_with(b"2")));
+    let without_hint = fs.fork();
+    without_hint.remove(&path.with_extension("hint")).unwrap();
+    for fs in [fs, without_hint] {
+        let report = repair(&fs).unwrap();
+        let dropped: Vec<_> = report.dropped().collect();
+        assert_eq!(dropped.len(), 1);
+        assert_eq!((dropped[0].offset, dropped[0].bytes), (start, end - start));
+        assert_eq!(dropped[0].batches, Some(1));
+
+        let lost = Vec::from_iter(report.lost_changes.iter().map(|change| &change.key));
+        assert_eq!(lost, ["2c"]);
+        assert_eq!(pairs(&fs).len(), 14);
+    }
 }
 
 #[test]

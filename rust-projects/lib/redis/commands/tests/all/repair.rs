@@ -501,7 +501,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn repair_succeeds_after_any_lost_batches(
+    fn repair_succeeds_after_any_lost_writes(
         steps in prop::collection::vec((prop::sample::select(&CHANGES[..]), 0..300_u32, 0..4_u8), 1..30)
     ) {
         let mut store = Store::new();
@@ -511,9 +511,12 @@ proptest! {
             let command = change.replace('#', &number.to_string()).replace('*', &many.join(" "));
             let (_, batch) = store.run(&words(&command));
 
-            // The damaged store loses one batch in four.
-            if chance > 0 {
-                damaged.data.write(&batch).unwrap();
+            // The damaged store loses one batch in four, and one value of another.
+            for (index, op) in batch.ops().iter().enumerate() {
+                let is_hit = index == number as usize % batch.len() && matches!(op, storage::Op::Put { .. });
+                if chance > 1 || (chance == 1 && !is_hit) {
+                    damaged.data.write(&[op.clone()].into_iter().collect()).unwrap();
+                }
             }
         }
         prop_assert_eq!(repair(&store), []);
