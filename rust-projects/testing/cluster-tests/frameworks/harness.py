@@ -114,6 +114,13 @@ class Machine:
         while_down()
         self.processes = [self.run.start(*program) for program in self.programs]
 
+    def restart(self):
+        for process in self.processes:
+            process.terminate()
+        for process in self.processes:
+            process.wait(TIMEOUT_S)
+        self.processes = [self.run.start(*program) for program in self.programs]
+
 
 def wait_for_writes(address):
     until(f"{address} accepts a write", lambda: call(address, "SET ready 1") == "+OK\r\n")

@@ -1,5 +1,5 @@
 // `produce` adds a job for each id on its standard input, and prints the id when the server has acknowledged the job.
-// `work` runs jobs, and prints their ids.
+// `work` runs jobs, and prints their ids. Both print `failed` for each failure.
 
 const { createInterface } = require("node:readline");
 const { setTimeout } = require("node:timers/promises");
@@ -9,6 +9,11 @@ const sentinels = process.env.SENTINELS.split(",").map((address) => ({ host: add
 const connection = { name: "keyproof", sentinels, failoverDetector: true, sentinelCommandTimeout: 5000 };
 const report = (error) => console.error(error.message);
 
+function fail(error) {
+  report(error);
+  console.log("failed");
+}
+
 async function add(queue, id) {
   for (;;) {
     try {
@@ -16,7 +21,7 @@ async function add(queue, id) {
       await queue.add("job", {}, { jobId: id, delay: id.startsWith("delayed") ? 5000 : 0 });
       return console.log(id);
     } catch (error) {
-      report(error);
+      fail(error);
       await setTimeout(200);
     }
   }
@@ -27,5 +32,6 @@ if (process.argv[2] === "produce") {
   createInterface({ input: process.stdin }).on("line", (id) => add(queue, id));
 } else {
   // A job stalls if the reply that hands it to the worker is lost. By default, the second stall fails the job.
-  new Worker("jobs", async (job) => console.log(job.id), { connection, concurrency: 8, maxStalledCount: 20 }).on("error", report);
+  const worker = new Worker("jobs", async (job) => console.log(job.id), { connection, concurrency: 8, maxStalledCount: 20 });
+  worker.on("error", report).on("failed", (job, error) => fail(error));
 }
