@@ -13,6 +13,7 @@ mod cluster;
 #[cfg(feature = "async")]
 mod connection;
 mod console;
+pub mod costs;
 pub mod differential;
 mod disk;
 mod libraries;

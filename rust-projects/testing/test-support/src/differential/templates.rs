@@ -6,6 +6,8 @@ use std::rc::Rc;
 
 use fastrand::Rng;
 
+use crate::costs::split_arguments;
+
 /// A command, and how its replies are compared.
 #[derive(Default)]
 pub(super) struct Request {
@@ -68,6 +70,11 @@ impl Templates {
                     let old = templates.definitions.insert(name.into(), text.into());
                     assert!(old.is_none(), "{name} is defined twice");
                 }
+                ("for", rest) => {
+                    let (values, template) = rest.split_once(": ").expect("for values: template");
+                    let lines = values.split(' ').map(|value| template.replace('@', value));
+                    templates.lines.extend(lines);
+                }
                 ("reworded", start) => reworded.push(start.into()),
                 ("finally", template) => templates.reads.push(template.into()),
                 _ => templates.lines.push(line.into()),
@@ -94,17 +101,8 @@ impl Templates {
 
         let parse = |command: &str| {
             let (command, marks) = command.split_once(" -- ").unwrap_or((command, ""));
-            let mut words = Vec::new();
-            // Every second part stands between quotes, and is one word.
-            for (index, part) in unescape(command).split('\'').enumerate() {
-                if index % 2 == 1 {
-                    words.push(part.to_owned());
-                } else {
-                    words.extend(part.split_ascii_whitespace().map(String::from));
-                }
-            }
             Request {
-                words,
+                words: split_arguments(&unescape(command)),
                 marks: marks.split_whitespace().map(String::from).collect(),
                 reworded: Rc::clone(&self.reworded),
             }
@@ -119,15 +117,14 @@ impl Templates {
             let (choices, rest) = split_placeholder(&template[start + 1..]);
             let choice = choices[random.usize(..choices.len())];
 
-            // The cases are `{count:text}`, `<a|b>`, `<low..high>` and `<name>`.
+            // The cases are `{count:text}`, `<a|b>`, `<~number>`, `<low..high>` and `<name>`.
             if template[start..].starts_with('{') {
-                let (count, text) = choice.split_once(':').expect("{count:text}");
-                let count = number_in(count, random).or(count.parse().ok());
-                for _ in 0..count.expect("a number or a range before the colon") {
-                    self.expand(text, random, out);
-                }
+                self.repeat(choice, random, out);
             } else if choices.len() > 1 {
                 self.expand(choice, random, out);
+            } else if let Some(threshold) = choice.strip_prefix('~') {
+                let threshold = self.number(threshold, random);
+                out.push_str(&near(threshold, random).to_string());
             } else if let Some(number) = number_in(choice, random) {
                 out.push_str(&number.to_string());
             } else {
@@ -138,6 +135,29 @@ impl Templates {
             template = rest;
         }
         out.push_str(template);
+    }
+
+    /// Appends the expansion of `{count:text}` or `{count}`, given without the braces.
+    fn repeat(&self, repetition: &str, random: &mut Rng, out: &mut String) {
+        if let Some((count, text)) = repetition.split_once(':') {
+            for _ in 0..self.number(count, random) {
+                self.expand(text, random, out);
+            }
+            return;
+        }
+
+        // A prime period reveals bytes that were shifted by a page or a chunk.
+        let period = String::from_iter((0..31).map(|_| random.lowercase()));
+        let len = self.number(repetition, random) as usize;
+        out.push_str(&period.repeat(len.div_ceil(period.len()))[..len]);
+    }
+
+    /// Expands `template` to a number or a range, and returns a number from it.
+    fn number(&self, template: &str, random: &mut Rng) -> i64 {
+        let mut text = String::new();
+        self.expand(template, random, &mut text);
+        let number = number_in(&text, random).or(text.parse().ok());
+        number.unwrap_or_else(|| panic!("{template} is not a number or a range"))
     }
 }
 
@@ -168,6 +188,17 @@ fn split_placeholder(text: &str) -> (Vec<&str>, &str) {
 fn number_in(range: &str, random: &mut Rng) -> Option<i64> {
     let (low, high) = range.split_once("..")?;
     Some(random.i64(low.parse::<i64>().ok()?..=high.parse().ok()?))
+}
+
+/// Returns `threshold`, one of its neighbours, or a number that differs from it by about the size
+/// of a header. The result is not negative.
+fn near(threshold: i64, random: &mut Rng) -> i64 {
+    let distance = match random.u8(..3) {
+        0 => 0,
+        1 => random.i64(-1..=1),
+        _ => random.i64(-32..=8),
+    };
+    (threshold + distance).max(0)
 }
 
 fn unescape(text: &str) -> String {

@@ -1,4 +1,4 @@
-//! Runs each collection command at two sizes, and compares the growth of its work with the order in
+//! Runs each data command at two sizes, and compares the growth of its work with the order in
 //! `tests/costs.txt`. The work is counted in records and bytes, so the result needs no clock.
 
 use std::collections::BTreeSet;
@@ -6,13 +6,16 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Engine, MemoryEngine};
+use test_support::costs::{Order, Scenarios, expand};
 
-use super::{Command, SYNTAX, execute};
+use super::{COMMANDS, Command, execute};
 use crate::types::visits;
-use crate::{Context, LocalState, keyspace};
+use crate::{CommandKind, Context, LocalState, keyspace};
 
-const CASES: &str = include_str!("../../tests/costs.txt");
-const GROUPS: [&str; 6] = ["hash", "list", "set", "sorted-set", "stream", "geo"];
+/// The commands that use no keys, and DELEX, which Valkey lacks.
+const WITHOUT_CASE: [&str; 8] = [
+    "DELEX", "ECHO", "FUNCTION", "PING", "PUBLISH", "SCRIPT", "SPUBLISH", "TIME",
+];
 const SMALL: usize = 1000;
 const FACTOR: usize = 8;
 
@@ -23,112 +26,93 @@ struct Work {
     written_bytes: usize,
 }
 
-/// One collection of each type, as `costs.txt` describes them.
+/// The keys of `costs.txt`, each with `len` elements.
 struct Sample {
     data: MemoryEngine,
     len: usize,
 }
 
 impl Sample {
-    fn new(len: usize) -> Self {
+    fn new(scenarios: &Scenarios, len: usize) -> Self {
         let data = MemoryEngine::new();
         let sample = Self { data, len };
-        let write = |line: &str| sample.data.write(&sample.effects(line)).unwrap();
-
-        let all = |text: &str| String::from_iter((1..=len).map(|number| numbered(text, number)));
-        write(&format!("HSET h{}", all(" # #")));
-        write(&format!("RPUSH l{}", all(" #")));
-        write(&format!("SADD s{}", all(" #")));
-        write(&format!("ZADD z{}", all(" # #")));
-        write(&format!("ZADD e{}", all(" 0 #")));
-        write(&format!("ZADD w{}", all(" 0 {long}#")));
-        write(&format!("GEOADD g{}", all(" #e-2 0 #")));
-        write("SADD t 1 2 3");
-
-        for id in 1..=len {
-            write(&numbered("XADD x # job #", id));
+        for key in &scenarios.keys {
+            for command in expand(&key.creation, len, 0) {
+                sample.data.write(&sample.effects(command)).unwrap();
+            }
         }
-        write("XGROUP CREATE x g 0");
-        write("XREADGROUP GROUP g c COUNT {half} STREAMS x >");
         sample
     }
 
     fn measure(&self, line: &str) -> Work {
         visits::take();
-        let batch = self.effects(line);
+        let batch = self.effects(expand(line, self.len, 0).remove(0));
         Work {
             visited_records: visits::take(),
             written_bytes: batch.ops().iter().map(keyspace::op_bytes).sum(),
         }
     }
 
-    /// Returns the changes of a line of `costs.txt`, which must not fail.
-    fn effects(&self, line: &str) -> Batch {
-        let mut text = line.replace("{half}", &(self.len / 2).to_string());
-        text = text.replace("{last}", &self.len.to_string());
-        text = text.replace("{long}", &"x".repeat(300));
-        if let Some((start, repeated)) = text.split_once("{many:") {
-            let elements = (1..=self.len).step_by(2);
-            let many = elements.map(|number| numbered(repeated.trim_end_matches('}'), number));
-            text = start.to_owned() + &String::from_iter(many);
-        }
-        let args = Vec::from_iter(text.split(' ').map(|word| Bytes::from(word.to_owned())));
-
+    /// Returns the changes of `command`, which must not fail.
+    fn effects(&self, command: Vec<String>) -> Batch {
+        let args = Vec::from_iter(command.into_iter().map(Bytes::from));
         let local = LocalState::default();
         let context = Context::unlimited(&self.data, &local);
         let mut batch = Batch::new();
         let reply = execute(&Command::parse(&args).unwrap(), &context, &mut batch).unwrap();
-        assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
+        assert!(
+            !matches!(reply, Reply::Error(_)),
+            "{:?}: {reply:?}",
+            args[0]
+        );
         batch
     }
 }
 
-fn numbered(text: &str, number: usize) -> String {
-    text.replace('#', &number.to_string())
-}
-
-/// Returns the order of the time, the order of the changes, and the command of each case.
-fn cases() -> impl Iterator<Item = [&'static str; 3]> {
-    let lines = CASES
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.map(|line| Vec::from_iter(line.splitn(3, ' ')).try_into().unwrap())
-}
-
 /// Returns true if work that grows from `small` to `large` has this `order`. A factor of 2 allows
 /// for a logarithm, and `constant` for pages that are not equally full.
-fn has_order(order: &str, small: usize, large: usize, constant: usize) -> bool {
-    let growth = if order == "N" { FACTOR } else { 1 };
-    large <= 2 * growth * small + constant
+fn has_order(order: Order, small: usize, large: usize, constant: usize) -> bool {
+    match order {
+        Order::Zero => large == 0,
+        Order::Constant => large <= 2 * small + constant,
+        Order::Linear => large <= 2 * FACTOR * small + constant,
+    }
 }
 
 #[test]
-fn each_collection_command_has_a_case() {
-    let tested = BTreeSet::from_iter(cases().filter_map(|[_, _, line]| line.split(' ').next()));
-    for command in SYNTAX
-        .iter()
-        .filter(|command| GROUPS.contains(&command.group))
-    {
+fn each_data_command_has_a_case() {
+    let cases = Scenarios::read().cases;
+    let commands = cases.iter().flat_map(|case| expand(&case.command, 2, 0));
+    let tested = BTreeSet::from_iter(commands.map(|mut args| args.remove(0)));
+
+    for spec in COMMANDS {
+        let name = spec.name;
+        let needs_case = spec.kind != CommandKind::Connection && !WITHOUT_CASE.contains(&name);
         assert!(
-            tested.contains(command.name),
-            "add {} to costs.txt",
-            command.name
+            !needs_case || tested.contains(name),
+            "add {name} to costs.txt"
         );
     }
 }
 
 #[test]
 fn work_has_the_documented_order() {
-    let small_sample = Sample::new(SMALL);
-    let large_sample = Sample::new(FACTOR * SMALL);
+    let scenarios = Scenarios::read();
+    let small_sample = Sample::new(&scenarios, SMALL);
+    let large_sample = Sample::new(&scenarios, FACTOR * SMALL);
 
     let mut failures = Vec::new();
-    for [time, changes, line] in cases() {
+    for case in scenarios
+        .cases
+        .iter()
+        .filter(|case| !case.is_benchmark_only)
+    {
+        let line = &case.command;
         let small = small_sample.measure(line);
         let large = large_sample.measure(line);
 
-        if !has_order(time, small.visited_records, large.visited_records, 10)
-            || !has_order(changes, small.written_bytes, large.written_bytes, 4096)
+        if !has_order(case.time, small.visited_records, large.visited_records, 10)
+            || !has_order(case.changes, small.written_bytes, large.written_bytes, 4096)
         {
             failures.push(format!("{line}: from {small:?} to {large:?}"));
         }
