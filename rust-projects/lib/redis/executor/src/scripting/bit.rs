@@ -1,45 +1,44 @@
 //! The library `bit` of Redis (Lua BitOp): operations on integers with 32 bits.
 
-use mlua::{Lua, Result, Table, Variadic};
+use std::ffi::c_int;
 
-type Binary = fn(i32, i32) -> i32;
+use super::bridge::{Bridge, Native};
+use super::stack::Stack;
 
-pub(super) fn library(lua: &Lua) -> Result<Table> {
-    let library = lua.create_table()?;
-    for (name, operation) in [
-        ("tobit", (|x| x) as fn(i32) -> i32),
-        ("bnot", |x| !x),
-        ("bswap", i32::swap_bytes),
-    ] {
-        let body = move |_: &Lua, x| Ok(operation(to_bits(x)));
-        library.raw_set(name, lua.create_function(body)?)?;
-    }
+pub(super) const FUNCTIONS: &[(&str, Native)] = &[
+    ("tobit", |stack, _| unary(stack, |x| x)),
+    ("bnot", |stack, _| unary(stack, |x| !x)),
+    ("bswap", |stack, _| unary(stack, i32::swap_bytes)),
+    ("lshift", |stack, _| shift(stack, i32::wrapping_shl)),
+    ("rshift", |stack, _| shift(stack, logical_shift_right)),
+    ("arshift", |stack, _| shift(stack, i32::wrapping_shr)),
+    ("rol", |stack, _| shift(stack, i32::rotate_left)),
+    ("ror", |stack, _| shift(stack, i32::rotate_right)),
+    ("band", |stack, _| fold(stack, |x, y| x & y)),
+    ("bor", |stack, _| fold(stack, |x, y| x | y)),
+    ("bxor", |stack, _| fold(stack, |x, y| x ^ y)),
+    ("tohex", to_hex),
+];
 
-    for (name, operation) in [
-        ("lshift", (|x, n| x.wrapping_shl(n as u32)) as Binary),
-        ("rshift", |x, n| (x as u32).wrapping_shr(n as u32) as i32),
-        ("arshift", |x, n| x.wrapping_shr(n as u32)),
-        ("rol", |x, n| x.rotate_left(n as u32)),
-        ("ror", |x, n| x.rotate_right(n as u32)),
-    ] {
-        let body = move |_: &Lua, (x, n)| Ok(operation(to_bits(x), to_bits(n)));
-        library.raw_set(name, lua.create_function(body)?)?;
-    }
+/// Applies `operation` to the first argument.
+fn unary(stack: Stack<'_>, operation: impl FnOnce(i32) -> i32) -> c_int {
+    stack.push_number(operation(to_bits(stack.number(1))).into());
+    1
+}
 
-    for (name, operation) in [
-        ("band", (|x, y| x & y) as Binary),
-        ("bor", |x, y| x | y),
-        ("bxor", |x, y| x ^ y),
-    ] {
-        let body = move |_: &Lua, (first, others): (f64, Variadic<f64>)| {
-            let others = others.into_iter().map(to_bits);
-            Ok(others.fold(to_bits(first), operation))
-        };
-        library.raw_set(name, lua.create_function(body)?)?;
-    }
+/// Applies `operation` to the first argument, with the second one as the distance.
+fn shift(stack: Stack<'_>, operation: fn(i32, u32) -> i32) -> c_int {
+    unary(stack, |x| operation(x, to_bits(stack.number(2)) as u32))
+}
 
-    library.raw_set("tohex", lua.create_function(to_hex)?)?;
-    Ok(library)
+/// Combines all arguments with `operation`.
+fn fold(stack: Stack<'_>, operation: fn(i32, i32) -> i32) -> c_int {
+    let others = (2..=stack.len()).map(|position| to_bits(stack.number(position)));
+    unary(stack, |first| others.fold(first, operation))
+}
+
+fn logical_shift_right(x: i32, distance: u32) -> i32 {
+    (x as u32).wrapping_shr(distance) as i32
 }
 
 /// Rounds `number`, and returns its lowest 32 bits.
@@ -51,14 +50,21 @@ fn to_bits(number: f64) -> i32 {
     (number + ROUNDING_BIAS).to_bits() as i32
 }
 
-/// Returns the last `digits` hexadecimal digits of `x`, in capitals if `digits` is negative.
-fn to_hex(_: &Lua, (x, digits): (f64, Option<f64>)) -> Result<String> {
-    let x = to_bits(x);
-    let digits = digits.map_or(8, to_bits);
-    let mut text = if digits < 0 {
-        format!("{x:08X}")
+/// `bit.tohex(x [, digits])`: returns the last hexadecimal digits, in capitals if `digits` is
+/// negative.
+fn to_hex(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    let x = to_bits(stack.number(1));
+    let digits = stack.optional_number(2).map_or(8, to_bits);
+    let alphabet = if digits < 0 {
+        b"0123456789ABCDEF"
     } else {
-        format!("{x:08x}")
+        b"0123456789abcdef"
     };
-    Ok(text.split_off(8 - digits.unsigned_abs().min(8) as usize))
+
+    let places = (0..digits.unsigned_abs().min(8)).rev();
+    bridge
+        .buffer
+        .extend(places.map(|place| alphabet[(x >> (4 * place) & 0xf) as usize]));
+    stack.push_string(&bridge.buffer);
+    1
 }

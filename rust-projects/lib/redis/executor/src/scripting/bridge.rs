@@ -1,40 +1,43 @@
-//! `redis.call` and its relatives, as functions of Lua's C interface.
-//!
-//! With a limit on memory, `mlua` wraps each new string or table in a protected call, and keeps
-//! each argument in a second stack. A job queue makes dozens of calls for each job, so these
-//! functions use Lua's stack directly.
-//!
-//! # Safety
-//!
-//! Lua raises an error with `longjmp`, for example when its memory is used up. That skips
-//! destructors. So while a function here calls Lua, its frame holds only references and numbers.
-//! All else belongs to the [`Bridge`], which lives outside of the protected call that runs the
-//! script.
-//!
-//! Lua calls none of these functions while another one is active: scripts cannot create finalizers,
-//! and the pushes here use no metamethods.
+//! Connects a running script to Rust: `redis.call` and its relatives, and the state that they share
+//! with the libraries. All of them follow the rules of [`super::stack`].
 
 #![allow(unsafe_code, reason = "the safe interface is too slow for job queues")]
 
 use std::any::Any;
 use std::cell::Cell;
-use std::ffi::{CStr, c_int};
+use std::ffi::{c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::ptr::NonNull;
 
 use bytes::{Bytes, BytesMut};
-use mlua::{Lua, Table, ffi, lua_CFunction, lua_State};
+use mlua::{Function, Lua, Table, ffi, lua_State};
 use resp::{Protocol, Reply};
 
 use super::calls::Calls;
+use super::convert;
 use super::limits::{Guard, ITEM_BYTES, Limit};
+use super::stack::{Stack, Value, as_integer};
+use super::standard::Random;
 
 const INVALID_ARGUMENT: &str = "ERR Lua redis lib command arguments must be strings or integers";
-/// Number of stack slots for one level of a reply: two tables, a key and a value.
-const SLOTS_PER_LEVEL: c_int = 4;
+/// Number of values that a library converts between two checks of the time.
+const CHECK_STEPS: u64 = 64;
 /// Length in bytes from which an argument gets memory of its own. A change can keep such an
 /// argument, and must not keep more memory than the limits count.
 const LONG_ARGUMENT_BYTES: usize = 128;
+
+/// A function that a script can call. It pushes its results, and returns their number.
+pub(super) type Native = fn(Stack<'_>, &mut Bridge<'_, '_>) -> c_int;
+
+/// The functions of this module, for the table `host` of `sandbox.lua`.
+pub(super) const FUNCTIONS: &[(&str, Native)] = &[
+    ("call", call),
+    ("pcall", pcall),
+    ("acl_check_cmd", acl_check_cmd),
+    ("inputs", inputs),
+    ("set_result", set_result),
+    ("use_resp3", use_resp3),
+];
 
 thread_local! {
     /// The bridge of the script that runs on this thread.
@@ -52,38 +55,42 @@ pub(super) struct Bridge<'a, 'data> {
     /// The arguments of the current command, and the memory that the short ones share.
     args: Vec<Bytes>,
     arg_bytes: BytesMut,
-    /// The reply to the current command.
+    /// The reply to the current command, and finally that of the script.
     reply: Reply,
-    /// The text of the number that is being pushed.
-    digits: Vec<u8>,
+    /// The string that a function is building. It is empty at the start of each call.
+    pub(super) buffer: Vec<u8>,
+    pub(super) random: Random,
+    /// Number of calls of [`Bridge::step`].
+    steps: u64,
     /// A panic of a command. It continues once Lua has returned.
     panic: Option<Box<dyn Any + Send>>,
 }
 
-/// Adds the functions of this module to the table `host` of `sandbox.lua`.
-pub(super) fn register(lua: &Lua, host: &Table) -> mlua::Result<()> {
-    let functions: [(&str, lua_CFunction); 5] = [
-        ("call", call),
-        ("pcall", pcall),
-        ("acl_check_cmd", acl_check_cmd),
-        ("inputs", inputs),
-        ("use_resp3", use_resp3),
-    ];
-    for (name, function) in functions {
-        // SAFETY: each of these functions follows the rules of Lua's C interface.
-        host.raw_set(name, unsafe { lua.create_c_function(function) }?)?;
+/// Returns a table of `functions`. They work only during [`connect`].
+pub(super) fn library(lua: &Lua, functions: &[(&str, Native)]) -> mlua::Result<Table> {
+    let library = lua.create_table()?;
+    for &(name, body) in functions {
+        // SAFETY: the stack has a free slot, and the upvalue has the type that `dispatch` expects.
+        let function: Function = unsafe {
+            lua.exec_raw((), |state| {
+                ffi::lua_pushlightuserdata(state, body as *mut c_void);
+                ffi::lua_pushcclosure(state, dispatch, 1);
+            })
+        }?;
+        library.raw_set(name, function)?;
     }
-    Ok(())
+    Ok(library)
 }
 
 /// Calls `script` while the functions of this module work on `calls`. Returns its result, and the
-/// protocol that it has chosen.
+/// reply for the value that it has passed to `set_result`.
 pub(super) fn connect<T>(
     calls: &mut Calls<'_>,
     guard: &Guard,
     inputs: [&[Bytes]; 2],
+    random: Random,
     script: impl FnOnce() -> T,
-) -> (T, Protocol) {
+) -> (T, Reply) {
     /// Takes the bridge away again, also after a panic.
     struct Connection;
     impl Drop for Connection {
@@ -100,7 +107,9 @@ pub(super) fn connect<T>(
         args: Vec::new(),
         arg_bytes: BytesMut::with_capacity(1 << 10),
         reply: Reply::Null,
-        digits: Vec::new(),
+        buffer: Vec::new(),
+        random,
+        steps: 0,
         panic: None,
     };
 
@@ -112,13 +121,11 @@ pub(super) fn connect<T>(
     if let Some(panic) = bridge.panic {
         resume_unwind(panic);
     }
-    (result, bridge.protocol)
+    (result, bridge.reply)
 }
 
 /// `redis.call`: executes a command. Raises an error reply as a Lua error.
-unsafe extern "C-unwind" fn call(state: *mut lua_State) -> c_int {
-    // SAFETY: Lua has called this function with its state.
-    let (stack, bridge) = unsafe { enter(state) };
+fn call(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
     bridge.execute(stack, Calls::call);
     bridge.push_reply(stack, bridge.protocol);
 
@@ -129,18 +136,14 @@ unsafe extern "C-unwind" fn call(state: *mut lua_State) -> c_int {
 }
 
 /// `redis.pcall`: executes a command. Returns an error reply as a value.
-unsafe extern "C-unwind" fn pcall(state: *mut lua_State) -> c_int {
-    // SAFETY: Lua has called this function with its state.
-    let (stack, bridge) = unsafe { enter(state) };
+fn pcall(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
     bridge.execute(stack, Calls::call);
     bridge.push_reply(stack, bridge.protocol);
     1
 }
 
 /// `redis.acl_check_cmd`: returns true if the user may send a command.
-unsafe extern "C-unwind" fn acl_check_cmd(state: *mut lua_State) -> c_int {
-    // SAFETY: Lua has called this function with its state.
-    let (stack, bridge) = unsafe { enter(state) };
+fn acl_check_cmd(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
     bridge.execute(stack, |calls, args, _| Some(calls.is_permitted(args)));
     // Only RESP3 keeps a truth value.
     bridge.push_reply(stack, Protocol::Resp3);
@@ -152,9 +155,7 @@ unsafe extern "C-unwind" fn acl_check_cmd(state: *mut lua_State) -> c_int {
 }
 
 /// Returns the tables `KEYS` and `ARGV`.
-unsafe extern "C-unwind" fn inputs(state: *mut lua_State) -> c_int {
-    // SAFETY: Lua has called this function with its state.
-    let (stack, bridge) = unsafe { enter(state) };
+fn inputs(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
     for strings in bridge.inputs {
         stack.push_list(strings.len(), strings, |text| stack.push_string(text));
     }
@@ -162,38 +163,63 @@ unsafe extern "C-unwind" fn inputs(state: *mut lua_State) -> c_int {
 }
 
 /// Chooses RESP3 for the following replies if its argument is true, and otherwise RESP2.
-unsafe extern "C-unwind" fn use_resp3(state: *mut lua_State) -> c_int {
-    // SAFETY: Lua has called this function with its state.
-    let (_, bridge) = unsafe { enter(state) };
-    // SAFETY: the index 1 is acceptable in each C function.
-    bridge.protocol = match unsafe { ffi::lua_toboolean(state, 1) } {
-        0 => Protocol::Resp2,
-        _ => Protocol::Resp3,
+fn use_resp3(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    bridge.protocol = match stack.get(1) {
+        Value::Boolean(true) => Protocol::Resp3,
+        _ => Protocol::Resp2,
     };
     0
 }
 
-/// Returns the stack and the bridge of a call from Lua. Raises an error if no script runs.
-///
-/// # Safety
-/// Lua must have called the caller with `state`. The results must not outlive this call.
-unsafe fn enter<'a>(state: *mut lua_State) -> (Stack, &'a mut Bridge<'a, 'a>) {
-    let stack = Stack(state);
-    let Some(bridge) = CURRENT.get() else {
-        stack.push_string(b"no script is running");
-        stack.raise();
+/// Converts its argument to the reply of the script.
+fn set_result(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    stack.reserve(convert::STACK_SLOTS);
+    // After a failure, the guard knows the exceeded limit, whose error replaces the reply.
+    bridge.reply =
+        convert::to_reply(stack.get(1), bridge.protocol, bridge.guard).unwrap_or(Reply::Null);
+    0
+}
+
+/// Calls the [`Native`] function in the upvalue. Raises an error if no script runs.
+unsafe extern "C-unwind" fn dispatch(state: *mut lua_State) -> c_int {
+    // SAFETY: Lua has called this function with its state.
+    let stack = unsafe { Stack::new(state) };
+    let Some(mut bridge) = CURRENT.get() else {
+        stack.fail(format_args!("no script is running"));
     };
-    // SAFETY: `connect` keeps the bridge alive and does not use it meanwhile, and no other function
-    // of this module is active.
-    (stack, unsafe { bridge.cast().as_mut() })
+
+    // SAFETY: `library` has stored such a function, and scripts cannot change upvalues.
+    let body: Native =
+        unsafe { std::mem::transmute(ffi::lua_touserdata(state, ffi::lua_upvalueindex(1))) };
+    // SAFETY: `connect` keeps the bridge alive and does not use it meanwhile. No other call is
+    // active, because these functions run no Lua code.
+    let bridge = unsafe { bridge.as_mut() };
+    bridge.buffer.clear();
+    body(stack, bridge)
 }
 
 impl<'data> Bridge<'_, 'data> {
+    /// Counts a value that a library converts. Raises an error if the time is over, or if the
+    /// buffer is too large: a small table can contain the same string or table many times.
+    #[inline]
+    pub(super) fn step(&mut self, stack: Stack<'_>) {
+        let is_too_large = self.buffer.len() > self.guard.max_bytes();
+        if is_too_large {
+            self.guard.stop(Limit::Memory);
+        }
+
+        self.steps += 1;
+        let is_late = self.steps.is_multiple_of(CHECK_STEPS) && self.guard.check().is_err();
+        if is_too_large || is_late {
+            stack.fail(format_args!("the script was stopped"));
+        }
+    }
+
     /// Passes the arguments on the stack to `command`, and keeps its reply. Raises an error if the
     /// script must stop, which `command` says with `None`.
     fn execute(
         &mut self,
-        stack: Stack,
+        stack: Stack<'_>,
         command: fn(&mut Calls<'data>, &[Bytes], &Guard) -> Option<Reply>,
     ) {
         let run = AssertUnwindSafe(|| {
@@ -215,22 +241,22 @@ impl<'data> Bridge<'_, 'data> {
         };
 
         // A command can have so many arguments that the stack has no room for its reply.
-        stack.clear();
+        // SAFETY: the arguments were copied.
+        unsafe { stack.truncate(0) };
         if !may_continue {
-            stack.push_string(b"the script was stopped");
-            stack.raise();
+            stack.fail(format_args!("the script was stopped"));
         }
     }
 
     /// Copies the arguments from the stack. Returns false unless all are strings or numbers, and
     /// `None` if the script must stop. Calls nothing in Lua that can raise an error.
-    fn read_arguments(&mut self, stack: Stack) -> Option<bool> {
+    fn read_arguments(&mut self, stack: Stack<'_>) -> Option<bool> {
         self.guard.check().ok()?;
         self.args.clear();
 
         let mut bytes = 0;
         for index in 1..=stack.len() {
-            let Some(arg) = stack.copy_text(index, &mut self.arg_bytes) else {
+            let Some(arg) = copy_text(stack.get(index), &mut self.arg_bytes) else {
                 return Some(false);
             };
 
@@ -244,10 +270,10 @@ impl<'data> Bridge<'_, 'data> {
         Some(true)
     }
 
-    fn push_reply(&mut self, stack: Stack, protocol: Protocol) {
+    fn push_reply(&mut self, stack: Stack<'_>, protocol: Protocol) {
         let mut converter = Converter {
             stack,
-            digits: &mut self.digits,
+            digits: &mut self.buffer,
         };
         match protocol {
             Protocol::Resp2 => converter.push_resp2(&self.reply),
@@ -258,7 +284,7 @@ impl<'data> Bridge<'_, 'data> {
 
 /// Pushes replies as Lua values, by the rules of Redis.
 struct Converter<'a> {
-    stack: Stack,
+    stack: Stack<'a>,
     digits: &'a mut Vec<u8>,
 }
 
@@ -339,122 +365,23 @@ fn pair_items((first, second): &(Reply, Reply)) -> [&Reply; 2] {
     [first, second]
 }
 
-/// The stack of the running C function. Only [`enter`] creates it.
-///
-/// Lua gives each C function 20 free slots, and each new table reserves those for its contents. A
-/// method that pushes can raise an error: see the [module](self).
-#[derive(Clone, Copy)]
-struct Stack(*mut lua_State);
-
-impl Stack {
-    fn len(self) -> c_int {
-        // SAFETY: the state is valid.
-        unsafe { ffi::lua_gettop(self.0) }
-    }
-
-    fn clear(self) {
-        // SAFETY: the state is valid.
-        unsafe { ffi::lua_settop(self.0, 0) }
-    }
-
-    /// Returns the text of the value at `index`; `None` unless it is a string or a number. A short
-    /// text takes its memory from `shared`.
-    fn copy_text(self, index: c_int, shared: &mut BytesMut) -> Option<Bytes> {
-        let mut copy = |text: &[u8]| {
-            if text.len() >= LONG_ARGUMENT_BYTES {
-                return Bytes::copy_from_slice(text);
-            }
-            shared.extend_from_slice(text);
-            shared.split().freeze()
-        };
-
-        // SAFETY: the caller passes an index on the stack. A string is not converted, so nothing is
-        // allocated, and it stays on the stack while it is copied.
-        unsafe {
-            match ffi::lua_type(self.0, index) {
-                ffi::LUA_TSTRING => {
-                    let mut len = 0;
-                    let text = ffi::lua_tolstring(self.0, index, &raw mut len);
-                    Some(copy(std::slice::from_raw_parts(text.cast(), len)))
-                }
-                ffi::LUA_TNUMBER => Some(with_digits(ffi::lua_tonumber(self.0, index), copy)),
-                _ => None,
-            }
+/// Returns the text of `value`; `None` unless it is a string or a number. A short text takes its
+/// memory from `shared`.
+fn copy_text(value: Value<'_>, shared: &mut BytesMut) -> Option<Bytes> {
+    let mut copy = |text: &[u8]| {
+        if text.len() >= LONG_ARGUMENT_BYTES {
+            return Bytes::copy_from_slice(text);
         }
-    }
+        shared.extend_from_slice(text);
+        shared.split().freeze()
+    };
 
-    fn push_nil(self) {
-        // SAFETY: the stack has a free slot.
-        unsafe { ffi::lua_pushnil(self.0) }
-    }
-
-    fn push_boolean(self, is_true: bool) {
-        // SAFETY: the stack has a free slot.
-        unsafe { ffi::lua_pushboolean(self.0, is_true.into()) }
-    }
-
-    fn push_number(self, number: f64) {
-        // SAFETY: the stack has a free slot.
-        unsafe { ffi::lua_pushnumber(self.0, number) }
-    }
-
-    fn push_string(self, text: &[u8]) {
-        // SAFETY: the stack has a free slot, and Lua copies the bytes.
-        unsafe { ffi::lua_pushlstring(self.0, text.as_ptr().cast(), text.len()) };
-    }
-
-    /// Pushes a table with room for `list_len` items and `map_len` other keys.
-    fn push_table(self, list_len: usize, map_len: usize) {
-        let [list_len, map_len] = [list_len, map_len].map(|len| len.try_into().unwrap_or(0));
-        // SAFETY: the first call makes room on the stack, or raises an error.
-        unsafe {
-            ffi::luaL_checkstack(self.0, SLOTS_PER_LEVEL, std::ptr::null());
-            ffi::lua_createtable(self.0, list_len, map_len);
-        }
-    }
-
-    /// Pushes a list of `len` items. `push` must push one value for each of them.
-    fn push_list<T>(self, len: usize, items: impl IntoIterator<Item = T>, mut push: impl FnMut(T)) {
-        self.push_table(len, 0);
-        for (position, item) in (1..).zip(items) {
-            push(item);
-            // SAFETY: the table lies below the new value.
-            unsafe { ffi::lua_rawseti(self.0, -2, position) };
-        }
-    }
-
-    /// Pushes a table. `push` must push a key and a value for each of `entries`.
-    fn push_map<'a, T>(self, entries: &'a [T], mut push: impl FnMut(&'a T)) {
-        self.push_table(0, entries.len());
-        for entry in entries {
-            push(entry);
-            // SAFETY: the table lies below the new key and value.
-            unsafe { ffi::lua_rawset(self.0, -3) };
-        }
-    }
-
-    /// Pushes a table whose only key names the type of the one value that `push` pushes.
-    fn push_tagged(self, tag: &CStr, push: impl FnOnce()) {
-        self.push_table(0, 1);
-        push();
-        // SAFETY: the table lies below the new value, and has no metatable.
-        unsafe { ffi::lua_setfield(self.0, -2, tag.as_ptr()) };
-    }
-
-    /// Raises the value on top of the stack as an error.
-    fn raise(self) -> ! {
-        // SAFETY: each caller has pushed a value.
-        unsafe { ffi::lua_error(self.0) }
-    }
-}
-
-/// Passes the decimal text of `number` to `copy`.
-fn with_digits(number: f64, copy: impl FnOnce(&[u8]) -> Bytes) -> Bytes {
-    // The cast gives `i64::MAX` for 2^63, which converts back to the same number.
-    let integer = number as i64;
-    if (integer as f64).to_bits() == number.to_bits() && integer != i64::MAX {
-        copy(itoa::Buffer::new().format(integer).as_bytes())
-    } else {
-        copy(number.to_string().as_bytes())
+    match value {
+        Value::String(text) => Some(copy(text)),
+        Value::Number(number) => Some(match as_integer(number) {
+            Some(integer) => copy(itoa::Buffer::new().format(integer).as_bytes()),
+            None => copy(number.to_string().as_bytes()),
+        }),
+        _ => None,
     }
 }

@@ -1,6 +1,7 @@
 -- The library `cjson`: its settings, around the encoder and the decoder in json.rs.
 
-local encode, decode, null, max_depth = ...
+local codec, null, max_depth = ...
+local encode, decode = codec.encode, codec.decode
 
 local DEFAULTS = {
   converts_sparse = false, sparse_ratio = 2, sparse_safe = 10, precision = 14, keeps_buffer = true,

@@ -1,10 +1,14 @@
 //! The library `cjson`. Lua strings are bytes, so unlike `serde_json` it does not require UTF-8.
 
+use std::ffi::c_int;
+use std::fmt::Display;
 use std::io::Write;
 
-use mlua::{Error, FromLua, Function, Lua, LuaString, Result, Table, Value};
+use super::bridge::{Bridge, Native};
+use super::stack::{Stack, Table, Value, as_integer, write_number};
 
-use super::limits::Guard;
+/// The functions that `cjson.lua` wraps. Their second argument has the changed settings.
+pub(super) const FUNCTIONS: &[(&str, Native)] = &[("encode", encode), ("decode", decode)];
 
 /// Maximum nesting of arrays and objects. Each level needs about 2 kB of stack.
 pub(super) const MAX_DEPTH: usize = 128;
@@ -17,7 +21,7 @@ const ESCAPE_LETTERS: &[u8] = b"\"\\/bfnrt";
 
 /// The settings that a script can change: see `cjson.lua`.
 #[derive(Clone, Copy)]
-pub(super) struct Settings {
+struct Settings {
     /// True if a sparse array becomes an object, instead of causing an error.
     converts_sparse: bool,
     /// An array is sparse if its length exceeds its number of items times this ratio. 0 means
@@ -42,244 +46,244 @@ enum InvalidNumbers {
     Null,
 }
 
-impl FromLua for Settings {
-    /// Reads the table of settings. Nil stands for the defaults.
-    fn from_lua(value: Value, _: &Lua) -> Result<Self> {
-        let Value::Table(table) = value else {
-            return Ok(Self {
-                converts_sparse: false,
-                sparse_ratio: 2,
-                sparse_safe: 10,
-                precision: LUA_PRECISION,
-                encode_depth: MAX_DEPTH,
-                decode_depth: MAX_DEPTH,
-                encodes_invalid: InvalidNumbers::Refuse,
-                decodes_invalid: true,
-            });
+impl Settings {
+    /// Returns the defaults, apart from the settings in the table `changed`, which may be nil.
+    fn new(changed: Value<'_>) -> Self {
+        let mut settings = Self {
+            converts_sparse: false,
+            sparse_ratio: 2,
+            sparse_safe: 10,
+            precision: LUA_PRECISION,
+            encode_depth: MAX_DEPTH,
+            decode_depth: MAX_DEPTH,
+            encodes_invalid: InvalidNumbers::Refuse,
+            decodes_invalid: true,
         };
+        if let Value::Table(changed) = changed {
+            changed.for_each(|name, value| settings.set(name, value));
+        }
+        settings
+    }
 
-        Ok(Self {
-            converts_sparse: table.get("converts_sparse")?,
-            sparse_ratio: table.get("sparse_ratio")?,
-            sparse_safe: table.get("sparse_safe")?,
-            precision: table.get("precision")?,
-            encode_depth: MAX_DEPTH.min(table.get("encode_depth")?),
-            decode_depth: MAX_DEPTH.min(table.get("decode_depth")?),
-            encodes_invalid: match table.get("encodes_invalid")? {
-                Value::Boolean(false) => InvalidNumbers::Refuse,
-                Value::Boolean(true) => InvalidNumbers::Print,
-                _ => InvalidNumbers::Null,
-            },
-            decodes_invalid: table.get("decodes_invalid")?,
-        })
+    fn set(&mut self, name: Value<'_>, value: Value<'_>) {
+        use Value::{Boolean, Number, String};
+
+        let String(name) = name else { return };
+        match (name, value) {
+            (b"converts_sparse", Boolean(is_on)) => self.converts_sparse = is_on,
+            (b"sparse_ratio", Number(ratio)) => self.sparse_ratio = ratio as i64,
+            (b"sparse_safe", Number(length)) => self.sparse_safe = length as i64,
+            (b"precision", Number(digits)) => self.precision = digits as u8,
+            (b"encode_depth", Number(depth)) => self.encode_depth = MAX_DEPTH.min(depth as usize),
+            (b"decode_depth", Number(depth)) => self.decode_depth = MAX_DEPTH.min(depth as usize),
+            (b"encodes_invalid", Boolean(true)) => self.encodes_invalid = InvalidNumbers::Print,
+            (b"encodes_invalid", String(_)) => self.encodes_invalid = InvalidNumbers::Null,
+            (b"decodes_invalid", Boolean(is_on)) => self.decodes_invalid = is_on,
+            _ => {}
+        }
     }
 }
 
-/// `cjson.encode`. Calls no metamethods.
-pub(super) fn encode(
-    lua: &Lua,
-    (value, settings): (Value, Settings),
-    guard: &Guard,
-) -> Result<LuaString> {
+/// `cjson.encode`.
+fn encode(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    let settings = Settings::new(stack.get(2));
     let mut encoder = Encoder {
-        lua,
-        guard,
+        stack,
+        bridge,
         settings,
-        text: Vec::with_capacity(256),
     };
-    encoder.value(value, 0)?;
-    lua.create_string(encoder.text)
+    encoder.value(stack.get(1), 0);
+    stack.push_string(&bridge.buffer);
+    1
 }
 
-struct Encoder<'a> {
-    lua: &'a Lua,
-    guard: &'a Guard,
+/// Writes JSON to the buffer of the bridge.
+struct Encoder<'a, 'run, 'data> {
+    stack: Stack<'a>,
+    bridge: &'a mut Bridge<'run, 'data>,
     settings: Settings,
-    text: Vec<u8>,
 }
 
-impl Encoder<'_> {
-    fn value(&mut self, value: Value, depth: usize) -> Result<()> {
-        self.guard.check_output(&self.text)?;
+impl Encoder<'_, '_, '_> {
+    fn value(&mut self, value: Value<'_>, depth: usize) {
+        self.bridge.step(self.stack);
         match value {
+            Value::Nil | Value::Null => self.write("null"),
+            Value::Boolean(true) => self.write("true"),
+            Value::Boolean(false) => self.write("false"),
+            Value::Number(number) => self.number(number),
+            Value::String(text) => self.string(text),
             Value::Table(_) if depth == self.settings.encode_depth => {
-                Err(Error::runtime("Cannot serialise, excessive nesting"))
+                self.stack
+                    .fail(format_args!("Cannot serialise, excessive nesting"));
             }
-            Value::Table(table) => match array_length(&table, &self.settings)? {
+            Value::Table(table) => match self.array_length(table) {
                 // An empty table also becomes an object.
-                0 => self.object(&table, depth + 1),
-                length => self.array(&table, length, depth + 1),
+                0 => self.object(table, depth + 1),
+                length => self.array(table, length, depth + 1),
             },
-            other => self.scalar(other),
+            Value::Function | Value::Thread => self.reject(value, "type not supported"),
         }
     }
 
-    fn scalar(&mut self, value: Value) -> Result<()> {
-        match value {
-            Value::Nil | Value::LightUserData(_) => self.text.extend(b"null"),
-            Value::Boolean(is_true) => write!(self.text, "{is_true}")?,
-            Value::String(text) => self.string(&text.as_bytes())?,
-            Value::Integer(number)
-                if number.unsigned_abs() < 10_u64.pow(self.settings.precision.into()) =>
-            {
-                write!(self.text, "{number}")?;
+    fn number(&mut self, number: f64) {
+        let precision = self.settings.precision;
+        match (as_integer(number), self.settings.encodes_invalid) {
+            (Some(integer), _) if integer.unsigned_abs() < 10_u64.pow(precision.into()) => {
+                self.write(itoa::Buffer::new().format(integer));
             }
-            Value::Number(number) if !number.is_finite() => match self.settings.encodes_invalid {
-                InvalidNumbers::Refuse => {
-                    return Err(unserialisable(&value, "must not be NaN or Inf"));
-                }
-                InvalidNumbers::Print => self.number(value)?,
-                InvalidNumbers::Null => self.text.extend(b"null"),
-            },
-            Value::Integer(_) | Value::Number(_) => self.number(value)?,
-            other => return Err(unserialisable(&other, "type not supported")),
+            (_, InvalidNumbers::Refuse) if !number.is_finite() => {
+                self.reject(Value::Number(number), "must not be NaN or Inf");
+            }
+            (_, InvalidNumbers::Null) if !number.is_finite() => self.write("null"),
+            _ => write_number(number, precision, &mut self.bridge.buffer),
         }
-        Ok(())
     }
 
-    fn number(&mut self, number: Value) -> Result<()> {
-        let digits = match self.settings.precision {
-            LUA_PRECISION => LuaString::from_lua(number, self.lua)?,
-            precision => {
-                let strings: Table = self.lua.globals().raw_get("string")?;
-                let format: Function = strings.raw_get("format")?;
-                format.call((format!("%.{precision}g"), number))?
-            }
-        };
-        self.text.extend_from_slice(&digits.as_bytes());
-        Ok(())
-    }
-
-    fn string(&mut self, mut rest: &[u8]) -> Result<()> {
+    fn string(&mut self, mut rest: &[u8]) {
         let is_special = |byte: &u8| matches!(byte, ..b' ' | b'"' | b'\\' | b'/' | 0x7f);
-        self.text.push(b'"');
+        let text = &mut self.bridge.buffer;
+        text.push(b'"');
         while let Some(at) = rest.iter().position(is_special) {
-            self.text.extend_from_slice(&rest[..at]);
+            text.extend_from_slice(&rest[..at]);
             match ESCAPED.iter().position(|&byte| byte == rest[at]) {
-                Some(index) => self.text.extend([b'\\', ESCAPE_LETTERS[index]]),
-                None => write!(self.text, "\\u{:04x}", rest[at])?,
+                Some(index) => text.extend([b'\\', ESCAPE_LETTERS[index]]),
+                None => write!(text, "\\u{:04x}", rest[at]).expect("a vector accepts all bytes"),
             }
             rest = &rest[at + 1..];
         }
-        self.text.extend_from_slice(rest);
-        self.text.push(b'"');
-        Ok(())
+        text.extend_from_slice(rest);
+        text.push(b'"');
     }
 
-    fn array(&mut self, table: &Table, length: i64, depth: usize) -> Result<()> {
-        for index in 1..=length {
-            self.text.push(if index == 1 { b'[' } else { b',' });
-            self.value(table.raw_get(index)?, depth)?;
+    fn array(&mut self, table: Table<'_>, length: c_int, depth: usize) {
+        for position in 1..=length {
+            self.write(if position == 1 { "[" } else { "," });
+            table.with_item(position, |item| self.value(item, depth));
         }
-        self.text.push(b']');
-        Ok(())
+        self.write("]");
     }
 
-    fn object(&mut self, table: &Table, depth: usize) -> Result<()> {
-        self.text.push(b'{');
+    fn object(&mut self, table: Table<'_>, depth: usize) {
+        self.write("{");
         table.for_each(|key, value| {
-            self.key(key)?;
-            self.value(value, depth)?;
-            self.text.push(b',');
-            Ok(())
-        })?;
-        self.text.pop_if(|last| *last == b',');
-        self.text.push(b'}');
-        Ok(())
+            self.key(key);
+            self.value(value, depth);
+            self.write(",");
+        });
+        self.bridge.buffer.pop_if(|last| *last == b',');
+        self.write("}");
     }
 
-    fn key(&mut self, key: Value) -> Result<()> {
-        let quote: &[u8] = match key {
-            Value::String(_) => b"",
-            Value::Integer(_) | Value::Number(_) => b"\"",
-            _ => return Err(unserialisable(&key, "table key must be a number or string")),
-        };
+    fn key(&mut self, key: Value<'_>) {
+        match key {
+            Value::String(text) => self.string(text),
+            Value::Number(number) => {
+                self.write("\"");
+                self.number(number);
+                self.write("\"");
+            }
+            _ => self.reject(key, "table key must be a number or string"),
+        }
+        self.write(":");
+    }
 
-        self.text.extend(quote);
-        self.scalar(key)?;
-        self.text.extend(quote);
-        self.text.push(b':');
-        Ok(())
+    /// Returns the highest key if `table` is encoded as an array, and otherwise 0.
+    fn array_length(&self, table: Table<'_>) -> c_int {
+        let mut length = 0;
+        let mut count = 0;
+        let other_key = table.find_map(|key, _| {
+            let Some(position) = key.as_position() else {
+                return Some(());
+            };
+            length = length.max(position);
+            count += 1;
+            None
+        });
+
+        let Settings {
+            sparse_ratio,
+            sparse_safe,
+            converts_sparse,
+            ..
+        } = self.settings;
+        let is_sparse = sparse_ratio > 0 && length > sparse_safe.max(sparse_ratio * count);
+        match c_int::try_from(length) {
+            _ if other_key.is_some() => 0,
+            Ok(length) if !is_sparse => length,
+            _ if converts_sparse => 0,
+            _ => self.reject(Value::Table(table), "excessively sparse array"),
+        }
+    }
+
+    #[inline]
+    fn write(&mut self, text: &str) {
+        self.bridge.buffer.extend_from_slice(text.as_bytes());
+    }
+
+    fn reject(&self, value: Value<'_>, reason: &str) -> ! {
+        let name = value.type_name();
+        self.stack
+            .fail(format_args!("Cannot serialise {name}: {reason}"))
     }
 }
 
-fn unserialisable(value: &Value, reason: &str) -> Error {
-    Error::runtime(format!("Cannot serialise {}: {reason}", value.type_name()))
-}
-
-/// Returns the highest key if `table` is encoded as an array, and otherwise 0.
-fn array_length(table: &Table, settings: &Settings) -> Result<i64> {
-    let mut length = 0;
-    let mut count = 0;
-    // Only the keys matter, and every Lua value converts to a `bool`.
-    for pair in table.pairs::<Value, bool>() {
-        let (Value::Integer(index @ 1..), _) = pair? else {
-            return Ok(0);
-        };
-        length = length.max(index);
-        count += 1;
-    }
-
-    let is_sparse = settings.sparse_ratio > 0
-        && length > settings.sparse_safe.max(settings.sparse_ratio * count);
-    match (is_sparse, settings.converts_sparse) {
-        (false, _) => Ok(length),
-        (true, true) => Ok(0),
-        (true, false) => Err(Error::runtime(
-            "Cannot serialise table: excessively sparse array",
-        )),
-    }
-}
-
-/// `cjson.decode`. It creates the Lua values directly, so Lua's limit on memory covers them.
-pub(super) fn decode(lua: &Lua, (text, settings): (LuaString, Settings)) -> Result<Value> {
-    let text = text.as_bytes();
+/// `cjson.decode`.
+fn decode(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    let text = stack.string(1);
     let mut decoder = Decoder {
-        lua,
-        settings,
+        stack,
+        settings: Settings::new(stack.get(2)),
+        unescaped: &mut bridge.buffer,
         length: text.len(),
-        rest: &text,
+        rest: text,
     };
 
-    let value = decoder.value(0)?;
-    match decoder.rest.trim_ascii_start() {
-        [] => Ok(value),
-        _ => Err(decoder.expected("the end")),
+    decoder.value(0);
+    if !decoder.rest.trim_ascii_start().is_empty() {
+        decoder.expected("the end");
     }
+    1
 }
 
+/// Pushes each value as it reads it, so Lua's limit on memory covers the result.
 struct Decoder<'a> {
-    lua: &'a Lua,
+    stack: Stack<'a>,
     settings: Settings,
+    /// The beginning of the current string, if it has escape sequences.
+    unescaped: &'a mut Vec<u8>,
     /// Length of the whole text, for the position in an error.
     length: usize,
     rest: &'a [u8],
 }
 
 impl Decoder<'_> {
-    fn value(&mut self, depth: usize) -> Result<Value> {
+    fn value(&mut self, depth: usize) {
         if self.accept(b'"') {
-            self.string().map(Value::String)
+            self.string();
         } else if self.accept(b'[') {
-            self.table(b']', depth + 1).map(Value::Table)
+            self.table(b']', depth + 1);
         } else if self.accept(b'{') {
-            self.table(b'}', depth + 1).map(Value::Table)
+            self.table(b'}', depth + 1);
         } else {
-            self.literal().ok_or_else(|| self.expected("a value"))
+            self.literal();
         }
     }
 
-    fn literal(&mut self) -> Option<Value> {
-        let belongs = |byte: &&u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
+    fn literal(&mut self) {
+        let belongs =
+            |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.');
         let length = self.rest.iter().take_while(belongs).count();
-        let value = match &self.rest[..length] {
-            b"null" => Value::NULL,
-            b"true" => Value::Boolean(true),
-            b"false" => Value::Boolean(false),
-            digits => Value::Number(self.number(digits)?),
-        };
+        match &self.rest[..length] {
+            b"null" => self.stack.push_null(),
+            b"true" => self.stack.push_boolean(true),
+            b"false" => self.stack.push_boolean(false),
+            digits => match self.number(digits) {
+                Some(number) => self.stack.push_number(number),
+                None => self.expected("a value"),
+            },
+        }
         self.rest = &self.rest[length..];
-        Some(value)
     }
 
     fn number(&self, text: &[u8]) -> Option<f64> {
@@ -289,63 +293,62 @@ impl Decoder<'_> {
             [b'1'..=b'9', ..] | [b'0'] | [b'0', b'.' | b'e' | b'E', ..] => text.parse().ok(),
             _ if !self.settings.decodes_invalid => None,
             [b'0', b'x' | b'X', ..] => {
-                let text = Value::String(self.lua.create_string(text).ok()?);
-                self.lua.coerce_number(text).ok()?
+                self.stack.push_string(text.as_bytes());
+                self.stack.pop_number()
             }
             _ => text.parse().ok(),
         }
     }
 
     /// Reads the rest of an array or an object, up to the bracket `end`.
-    fn table(&mut self, end: u8, depth: usize) -> Result<Table> {
+    fn table(&mut self, end: u8, depth: usize) {
+        let stack = self.stack;
         if depth > self.settings.decode_depth {
-            return Err(Error::runtime("Found too many nested data structures"));
+            stack.fail(format_args!("Found too many nested data structures"));
         }
 
-        let table = self.lua.create_table()?;
-        let mut count = 0;
-        while !self.accept(end) {
+        stack.push_entries(|count| {
+            if self.accept(end) {
+                return false;
+            }
             if count > 0 {
-                self.expect(b',')?;
+                self.expect(b',');
             }
-            count += 1;
-            if end == b']' {
-                table.raw_seti(count, self.value(depth)?)?;
-            } else {
-                table.raw_set(self.key()?, self.value(depth)?)?;
-            }
-        }
-        Ok(table)
-    }
 
-    fn key(&mut self) -> Result<LuaString> {
-        self.expect(b'"')?;
-        let key = self.string()?;
-        self.expect(b':')?;
-        Ok(key)
+            if end == b']' {
+                stack.push_number((count + 1).into());
+            } else {
+                self.expect(b'"');
+                self.string();
+                self.expect(b':');
+            }
+            self.value(depth);
+            true
+        });
     }
 
     /// Reads the rest of a string, after its first quotation mark.
-    fn string(&mut self) -> Result<LuaString> {
-        let mut text = Vec::new();
+    fn string(&mut self) {
+        self.unescaped.clear();
         while let Some(at) = memchr::memchr2(b'"', b'\\', self.rest) {
             let plain = &self.rest[..at];
             let is_end = self.rest[at] == b'"';
             self.rest = &self.rest[at + 1..];
 
             // A string without escapes needs no intermediate copy.
-            if is_end && text.is_empty() {
-                return self.lua.create_string(plain);
+            if is_end && self.unescaped.is_empty() {
+                return self.stack.push_string(plain);
             }
-            text.extend_from_slice(plain);
+            self.unescaped.extend_from_slice(plain);
             if is_end {
-                return self.lua.create_string(text);
+                return self.stack.push_string(self.unescaped);
             }
 
-            let escaped = self.escape().ok_or_else(|| self.expected("an escape"))?;
-            write!(text, "{escaped}")?;
+            let escaped = self.escape().unwrap_or_else(|| self.expected("an escape"));
+            self.unescaped
+                .extend(escaped.encode_utf8(&mut [0; 4]).bytes());
         }
-        Err(self.expected("the end of the string"))
+        self.expected("the end of the string")
     }
 
     /// Reads the rest of an escape sequence, after its backslash.
@@ -379,15 +382,16 @@ impl Decoder<'_> {
         self.rest.first() == Some(&byte) && self.rest.split_off_first().is_some()
     }
 
-    fn expect(&mut self, byte: u8) -> Result<()> {
-        if self.accept(byte) {
-            return Ok(());
+    fn expect(&mut self, byte: u8) {
+        if !self.accept(byte) {
+            self.expected(format_args!("'{}'", char::from(byte)));
         }
-        Err(self.expected(&format!("'{}'", char::from(byte))))
     }
 
-    fn expected(&self, token: &str) -> Error {
+    fn expected(&self, token: impl Display + Copy) -> ! {
         let at = self.length - self.rest.len() + 1;
-        Error::runtime(format!("invalid JSON: expected {token} at character {at}"))
+        self.stack.fail(format_args!(
+            "invalid JSON: expected {token} at character {at}"
+        ))
     }
 }

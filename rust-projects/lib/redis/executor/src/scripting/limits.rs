@@ -207,15 +207,6 @@ impl Guard {
         }
         Ok(())
     }
-
-    /// Checks the time, and the size of a string that a library is building. A small table can
-    /// contain the same string or table many times.
-    pub(super) fn check_output(&self, output: &[u8]) -> mlua::Result<()> {
-        if output.len() > self.max_bytes() {
-            return Err(self.stop(Limit::Memory));
-        }
-        self.check()
-    }
 }
 
 fn micros(time: Duration) -> u64 {

@@ -25,7 +25,7 @@
 //! - `bridge` passes the Redis commands of a script to `calls`, which executes them, and passes
 //!   their replies back. `convert` turns the script's result into a reply.
 //! - `json`, `msgpack`, `structs` and `bit` are the libraries `cjson`, `cmsgpack`, `struct` and
-//!   `bit`.
+//!   `bit`. Like `bridge` and `standard`, they work directly on Lua's `stack`.
 //! - `lua_changes.h` lets the time limit interrupt Lua's pattern matching.
 
 mod bit;
@@ -39,6 +39,8 @@ mod limits;
 mod msgpack;
 mod sandbox;
 mod script;
+mod stack;
+mod standard;
 mod structs;
 #[cfg(test)]
 mod tests;

@@ -1,168 +1,191 @@
 //! The library `cmsgpack`, which converts between Lua values and MessagePack. As in Redis, it does
 //! not know the types `bin` and `ext`.
 
-use mlua::{Error, Lua, LuaString, MultiValue, Result, Table, Value};
+use std::ffi::c_int;
+
 use rmp::{Marker, decode, encode};
 
-use super::limits::Guard;
+use super::bridge::{Bridge, Native};
+use super::stack::{SLOTS_PER_LEVEL, Stack, Table, Value, as_integer};
 
 /// As in Redis, a table inside this many other tables is packed as nil.
 const MAX_PACKED_DEPTH: usize = 16;
 /// Maximum nesting of the arrays and maps that are unpacked.
 const MAX_UNPACKED_DEPTH: usize = 128;
 
-/// `cmsgpack.pack`. Calls no metamethods.
-pub(super) fn pack(lua: &Lua, values: MultiValue, guard: &Guard) -> Result<LuaString> {
-    if values.is_empty() {
-        return Err(Error::runtime("MessagePack pack needs input."));
+pub(super) const FUNCTIONS: &[(&str, Native)] = &[
+    ("pack", pack),
+    ("unpack", |stack, bridge| unpack(stack, bridge, 0.0, None)),
+    ("unpack_one", |stack, bridge| {
+        unpack(stack, bridge, 1.0, stack.optional_number(2))
+    }),
+    ("unpack_limit", |stack, bridge| {
+        unpack(stack, bridge, stack.number(2), stack.optional_number(3))
+    }),
+];
+
+/// `cmsgpack.pack(value ...)`.
+fn pack(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    if stack.len() == 0 {
+        stack.fail(format_args!("MessagePack pack needs input."));
     }
-    let mut bytes = Vec::new();
-    for value in values {
-        write(&mut bytes, value, 0, guard)?;
+    for position in 1..=stack.len() {
+        write(stack, bridge, stack.get(position), 0);
     }
-    lua.create_string(bytes)
+    stack.push_string(&bridge.buffer);
+    1
 }
 
-fn write(bytes: &mut Vec<u8>, value: Value, depth: usize, guard: &Guard) -> Result<()> {
-    guard.check_output(bytes)?;
+/// Appends `value` to the buffer of `bridge`. Writing to a vector cannot fail.
+fn write(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>, value: Value<'_>, depth: usize) {
+    bridge.step(stack);
+    let bytes = &mut bridge.buffer;
     match value {
-        Value::Boolean(is_true) => encode::write_bool(bytes, is_true)?,
-        Value::Integer(number) => {
-            encode::write_sint(bytes, number).map_err(Error::external)?;
-        }
-        // Use the shorter form if it loses nothing.
-        Value::Number(number) if f64::from(number as f32).to_bits() == number.to_bits() => {
-            encode::write_f32(bytes, number as f32).map_err(Error::external)?;
-        }
-        Value::Number(number) => encode::write_f64(bytes, number).map_err(Error::external)?,
+        Value::Boolean(is_true) => drop(encode::write_bool(bytes, is_true)),
+        // Use the shortest form that loses nothing.
+        Value::Number(number) => match as_integer(number) {
+            Some(integer) => drop(encode::write_sint(bytes, integer)),
+            None if f64::from(number as f32).to_bits() == number.to_bits() => {
+                drop(encode::write_f32(bytes, number as f32));
+            }
+            None => drop(encode::write_f64(bytes, number)),
+        },
         Value::String(text) => {
-            let text = text.as_bytes();
-            encode::write_str_len(bytes, text.len() as u32).map_err(Error::external)?;
-            bytes.extend_from_slice(&text);
+            drop(encode::write_str_len(bytes, text.len() as u32));
+            bytes.extend_from_slice(text);
         }
         Value::Table(table) if depth < MAX_PACKED_DEPTH => {
-            write_table(bytes, &table, depth + 1, guard)?;
+            write_table(stack, bridge, table, depth + 1)
         }
-        _ => encode::write_nil(bytes)?,
+        _ => drop(encode::write_nil(bytes)),
     }
-    Ok(())
 }
 
 /// Writes an array if the keys of `table` are 1 to n, and otherwise a map.
-fn write_table(bytes: &mut Vec<u8>, table: &Table, depth: usize, guard: &Guard) -> Result<()> {
+fn write_table(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>, table: Table<'_>, depth: usize) {
     // Keys are distinct, so n positive integers are 1 to n exactly if the highest one is n. Any
     // other key sets `highest` to a value that no count can reach.
     let mut count = 0_u32;
     let mut highest = 0;
-    table.for_each(|key: Value, _: bool| {
+    table.for_each(|key, _| {
         count += 1;
-        highest = match key {
-            Value::Integer(index @ 1..) => index.max(highest),
-            _ => i64::MAX,
-        };
-        Ok(())
-    })?;
+        highest = key.as_position().unwrap_or(i64::MAX).max(highest);
+    });
 
     if highest == i64::from(count) {
-        encode::write_array_len(bytes, count).map_err(Error::external)?;
-        return (1..=count).try_for_each(|index| write(bytes, table.raw_get(index)?, depth, guard));
+        drop(encode::write_array_len(&mut bridge.buffer, count));
+        for position in 1..=count as c_int {
+            table.with_item(position, |item| write(stack, bridge, item, depth));
+        }
+    } else {
+        drop(encode::write_map_len(&mut bridge.buffer, count));
+        table.for_each(|key, value| {
+            write(stack, bridge, key, depth);
+            write(stack, bridge, value, depth);
+        });
     }
-
-    encode::write_map_len(bytes, count).map_err(Error::external)?;
-    table.for_each(|key, value| {
-        write(bytes, key, depth, guard)?;
-        write(bytes, value, depth, guard)
-    })
 }
 
-/// Unpacks at most `limit` values, which begin `offset` bytes into `bytes`. Returns a table of the
-/// values, their number, and the offset of the next value or -1.
-pub(super) fn unpack(
-    lua: &Lua,
-    (bytes, limit, offset): (LuaString, usize, usize),
-    guard: &Guard,
-) -> Result<(Table, usize, i64)> {
-    let bytes = bytes.as_bytes();
-    let Some(rest) = bytes.get(offset..) else {
-        return Err(Error::runtime(format!(
-            "Start offset {offset} greater than input length {}.",
-            bytes.len()
-        )));
+/// Unpacks at most `limit` values, which begin `offset` bytes into the first argument. The results
+/// are the offset of the next value or -1, and the values. As in Redis, they are just all values if
+/// both numbers are 0.
+fn unpack(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>, limit: f64, offset: Option<f64>) -> c_int {
+    let bytes = stack.string(1);
+    let len = bytes.len();
+    let limit = limit as c_int;
+    let offset = offset.unwrap_or(0.0) as isize;
+    if limit < 0 || offset < 0 {
+        stack.fail(format_args!(
+            "The limit and the offset must not be negative."
+        ));
+    }
+    let Some(rest) = bytes.get(offset as usize..) else {
+        stack.fail(format_args!(
+            "Start offset {offset} greater than input length {len}."
+        ));
     };
 
-    let mut decoder = Decoder { lua, guard, rest };
-    let values = lua.create_table()?;
+    let takes_all = limit == 0 && offset == 0;
+    let mut decoder = Decoder {
+        stack,
+        bridge,
+        rest,
+    };
     let mut count = 0;
-    while count < limit && !decoder.rest.is_empty() {
+    while (takes_all || count < limit) && !decoder.rest.is_empty() {
+        stack.reserve(SLOTS_PER_LEVEL);
+        decoder.value(0);
         count += 1;
-        values.raw_seti(count, decoder.value(0)?)?;
+    }
+    if takes_all {
+        return count;
     }
 
     let next = match decoder.rest.len() {
-        0 => -1,
-        left => (bytes.len() - left) as i64,
+        0 => -1.0,
+        left => (len - left) as f64,
     };
-    Ok((values, count, next))
+    stack.insert_number(next, count);
+    count + 1
 }
 
-/// Creates the Lua values directly, so Lua's limit on memory covers them. It reserves no memory for
-/// the lengths that the input announces.
-struct Decoder<'a> {
-    lua: &'a Lua,
-    guard: &'a Guard,
+/// Pushes each value as it reads it, so Lua's limit on memory covers the result. It reserves no
+/// memory for the lengths that the input announces.
+struct Decoder<'a, 'run, 'data> {
+    stack: Stack<'a>,
+    bridge: &'a mut Bridge<'run, 'data>,
     rest: &'a [u8],
 }
 
-impl Decoder<'_> {
-    fn value(&mut self, depth: usize) -> Result<Value> {
+impl<'a> Decoder<'a, '_, '_> {
+    fn value(&mut self, depth: usize) {
         use Marker::{Array16, Array32, FixArray, FixMap, FixNeg, FixPos, FixStr, Map16, Map32};
         use Marker::{F32, F64, False, I8, I16, I32, I64, Null, True, U8, U16, U32, U64};
         use Marker::{Str8, Str16, Str32};
 
-        self.guard.check()?;
-        let rest = &mut self.rest;
-        Ok(match Marker::from_u8(*complete(rest.first())?) {
-            Null => complete(decode::read_nil(rest).ok()).map(|()| Value::Nil)?,
-            True | False => Value::Boolean(complete(decode::read_bool(rest).ok())?),
+        let stack = self.stack;
+        self.bridge.step(stack);
+        match Marker::from_u8(self.read(|rest| rest.first().copied().ok_or(()))) {
+            Null => {
+                self.read(decode::read_nil);
+                stack.push_nil();
+            }
+            True | False => stack.push_boolean(self.read(decode::read_bool)),
             FixPos(_) | FixNeg(_) | U8 | U16 | U32 | U64 | I8 | I16 | I32 | I64 => {
                 // As in Redis, a number from 2^63 on becomes negative.
-                let number: i128 = complete(decode::read_int(rest).ok())?;
-                Value::Number(number as i64 as f64)
+                let number: i128 = self.read(decode::read_int);
+                stack.push_number(number as i64 as f64);
             }
-            F32 => Value::Number(complete(decode::read_f32(rest).ok())?.into()),
-            F64 => Value::Number(complete(decode::read_f64(rest).ok())?),
+            F32 => stack.push_number(self.read(decode::read_f32).into()),
+            F64 => stack.push_number(self.read(decode::read_f64)),
             FixStr(_) | Str8 | Str16 | Str32 => {
-                let length = complete(decode::read_str_len(rest).ok())?;
-                let text = complete(rest.split_off(..length as usize))?;
-                Value::String(self.lua.create_string(text)?)
+                let len = self.read(decode::read_str_len) as usize;
+                stack.push_string(self.read(|rest| rest.split_off(..len).ok_or(())));
             }
             _ if depth == MAX_UNPACKED_DEPTH => {
-                return Err(Error::runtime("Too many nested tables in input."));
+                stack.fail(format_args!("Too many nested tables in input."))
             }
-            FixArray(_) | Array16 | Array32 => Value::Table(self.array(depth + 1)?),
-            FixMap(_) | Map16 | Map32 => Value::Table(self.map(depth + 1)?),
-            _ => return Err(Error::runtime("Bad data format in input.")),
-        })
-    }
-
-    fn array(&mut self, depth: usize) -> Result<Table> {
-        let table = self.lua.create_table()?;
-        for index in 1..=complete(decode::read_array_len(&mut self.rest).ok())? {
-            table.raw_seti(index as usize, self.value(depth)?)?;
+            FixArray(_) | Array16 | Array32 => {
+                let len = self.read(decode::read_array_len);
+                stack.push_list(0, 0..len, |_| self.value(depth + 1));
+            }
+            FixMap(_) | Map16 | Map32 => {
+                let len = self.read(decode::read_map_len);
+                stack.push_entries(|count| {
+                    if count < len {
+                        self.value(depth + 1);
+                        self.value(depth + 1);
+                    }
+                    count < len
+                });
+            }
+            _ => stack.fail(format_args!("Bad data format in input.")),
         }
-        Ok(table)
     }
 
-    fn map(&mut self, depth: usize) -> Result<Table> {
-        let table = self.lua.create_table()?;
-        for _ in 0..complete(decode::read_map_len(&mut self.rest).ok())? {
-            table.raw_set(self.value(depth)?, self.value(depth)?)?;
-        }
-        Ok(table)
+    /// Returns what `take` reads. Raises an error if the input ends too early.
+    fn read<T, E>(&mut self, take: impl FnOnce(&mut &'a [u8]) -> Result<T, E>) -> T {
+        let taken = take(&mut self.rest).ok();
+        taken.unwrap_or_else(|| self.stack.fail(format_args!("Missing bytes in input.")))
     }
-}
-
-/// Returns what was read, or the error for an input that ends too early.
-fn complete<T>(read: Option<T>) -> Result<T> {
-    read.ok_or_else(|| Error::runtime("Missing bytes in input."))
 }

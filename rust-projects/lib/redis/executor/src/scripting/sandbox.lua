@@ -1,13 +1,12 @@
 -- Everything that a script can call. A script never sees the real global variables, only `globals` and `libraries` below.
 
-local host, bit, cjson, reset_cjson = ...
-local floor, format, sort = math.floor, string.format, table.sort
+local host, cjson, reset_cjson = ...
+local format, sort = string.format, table.sort
 local pcall, rawset, setfenv, setmetatable, unpack, xpcall = pcall, rawset, setfenv, setmetatable, unpack, xpcall
 
 local function expect(value, wanted, name)
-  if wanted == "string" and type(value) == "number" then return tostring(value) end
-  if wanted == "number" and tonumber(value) then return (math.modf(value)) end
   if type(value) == wanted then return value end
+  if wanted == "string" and type(value) == "number" then return tostring(value) end
   error(format("bad argument to '%s' (%s expected, got %s)", name, wanted, type(value)), 3)
 end
 
@@ -91,15 +90,6 @@ end
 
 -- Tables -------------------------------------------------------------------------------------------------------------
 
--- Lua's unpack overflows when it computes the length of a huge range (CVE-2025-46817).
-local function safe_unpack(list, first, last)
-  if not (first or last) then return unpack(list) end
-  expect(list, "table", "unpack")
-  first, last = expect(first or 1, "number", "unpack"), expect(last or #list, "number", "unpack")
-  if not (math.abs(first) < 2 ^ 29 and math.abs(last) < 2 ^ 29) then error("too many results to unpack", 2) end
-  return unpack(list, first, last)
-end
-
 function table.sort(list, is_less)
   -- A sparse table can have a length at which the C code overflows.
   if #expect(list, "table", "sort") >= 2 ^ 29 then error("the table is too long to sort", 2) end
@@ -115,53 +105,7 @@ getmetatable("").__metatable = false
 
 -- Numbers ------------------------------------------------------------------------------------------------------------
 
--- POSIX's lrand48, so that a seed gives the same numbers as in Redis. Lua's generator has one state for the whole process, which a script could set for
--- later scripts. The 48 bits are kept in two halves, whose products are exact.
-local HALF, MAX_RANDOM, upper, lower = 2 ^ 24, 2 ^ 31 - 1, 0, 0
-
-local function set_seed(seed)
-  upper, lower = (seed - seed % 256) / 256 % HALF, seed % 256 * 0x10000 + 0x330e
-end
-
-function math.randomseed(seed)
-  set_seed(expect(seed, "number", "randomseed"))
-end
-
-function math.random(low, high)
-  local product = lower * 0xece66d + 11
-  upper, lower = (upper * 0xece66d + lower * 0x5de + floor(product / HALF)) % HALF, product % HALF
-  local fraction = (upper * 2 ^ 7 + floor(lower / 2 ^ 17)) % MAX_RANDOM / MAX_RANDOM
-  if not low then return fraction end
-  if not high then low, high = 1, low end
-  low, high = expect(low, "number", "random"), expect(high, "number", "random")
-  if low > high then error("bad argument to 'random' (interval is empty)", 2) end
-  return low + floor(fraction * (high - low + 1))
-end
-
--- Binary formats -----------------------------------------------------------------------------------------------------
-
--- The host returns unpacked values in a table, because it can refer to only a few thousand Lua values at a time.
-local cmsgpack = { _NAME = "cmsgpack", pack = host.pack_msgpack }
-local struct = { pack = host.pack_struct, size = host.struct_size }
-
-function cmsgpack.unpack(bytes)
-  local values, count = host.unpack_msgpack(bytes, 2 ^ 31, 0)
-  return unpack(values, 1, count)
-end
-
-function cmsgpack.unpack_limit(bytes, limit, offset)
-  if limit == 0 and (offset or 0) == 0 then return cmsgpack.unpack(bytes) end
-  local values, count, next_offset = host.unpack_msgpack(bytes, limit, offset or 0)
-  return next_offset, unpack(values, 1, count)
-end
-
-function cmsgpack.unpack_one(bytes, offset)
-  return cmsgpack.unpack_limit(bytes, 1, offset)
-end
-
-function struct.unpack(layout, bytes, first)
-  return unpack(host.unpack_struct(layout, bytes, first))
-end
+math.random, math.randomseed = host.standard.random, host.standard.randomseed
 
 -- Redis --------------------------------------------------------------------------------------------------------------
 
@@ -181,7 +125,7 @@ function loading_redis.log(level, ...)
 end
 
 local redis = {
-  call = host.call, pcall = host.pcall, acl_check_cmd = host.acl_check_cmd, sha1hex = host.sha1hex,
+  call = host.call, pcall = host.pcall, acl_check_cmd = host.acl_check_cmd, sha1hex = host.standard.sha1hex,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
 }
 for name, value in pairs(loading_redis) do redis[name] = value end
@@ -255,14 +199,16 @@ local globals = {
   _VERSION = _VERSION, assert = assert, error = error, gcinfo = gcinfo, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
   rawequal = rawequal, rawget = rawget, rawset = rawset, select = select, setmetatable = setmetatable,
   tonumber = tonumber, tostring = tostring, type = type,
-  collectgarbage = safe_collectgarbage, load = safe_load, loadstring = safe_loadstring, pcall = safe_pcall, xpcall = safe_xpcall, unpack = safe_unpack,
+  collectgarbage = safe_collectgarbage, load = safe_load, loadstring = safe_loadstring, pcall = safe_pcall, xpcall = safe_xpcall, unpack = host.standard.unpack,
 }
+
+host.cmsgpack._NAME = "cmsgpack"
 
 -- For each library, the metatable through which scripts read it.
 local libraries = {}
 for name, library in pairs({
-  bit = bit, cjson = cjson, cmsgpack = cmsgpack, coroutine = coroutine, math = math, redis = redis, server = redis, string = string, struct = struct,
-  table = table,
+  bit = host.bit, cjson = cjson, cmsgpack = host.cmsgpack, coroutine = coroutine, math = math, redis = redis, server = redis, string = string,
+  struct = host.struct, table = table,
 }) do
   libraries[name] = { __index = library, __metatable = false }
 end
@@ -343,13 +289,19 @@ local function protect(code, variables, body)
   return is_ok, result, line
 end
 
+-- Takes the results of `protect`, and passes a script's result to the host.
+local function finish(is_ok, result, error_line)
+  if not is_ok then return false, result, error_line end
+  host.set_result(result)
+  return true
+end
+
 -- Runs the script `code`. With a `position`, `code` is a library, and this runs one of its functions.
-local function run(code, position, seed)
+local function run(code, position)
   local keys, arguments = host.inputs()
-  set_seed(seed)
   reset_cjson()
-  if not position then return protect(code, { KEYS = keys, ARGV = arguments }, code) end
-  return protect(code, {}, function() return find_function(code, position)(keys, arguments) end)
+  if not position then return finish(protect(code, { KEYS = keys, ARGV = arguments }, code)) end
+  return finish(protect(code, {}, function() return find_function(code, position)(keys, arguments) end))
 end
 
 local function register_functions(library, register)

@@ -16,7 +16,8 @@ use storage::Batch;
 
 use super::calls::Calls;
 use super::limits::{Guard, Limit};
-use super::script::{Kind, Script, sha1_hex};
+use super::script::{Kind, Script};
+use super::standard::{self, Random};
 use super::{Clock, Failure, Result, bit, bridge, convert, json, msgpack, refuse, structs};
 
 /// Number of Lua instructions between two checks of the time.
@@ -51,7 +52,7 @@ pub(super) enum Entry<'a> {
     },
 }
 
-/// The results of `run` and `register_functions` in `sandbox.lua`: true and a value, or false, an
+/// The results of `run` and `register_functions` in `sandbox.lua`: true, or false, an
 /// error and its line.
 type LuaCallResult = (bool, Value, Option<usize>);
 
@@ -79,15 +80,21 @@ impl Sandbox {
         // The pattern matcher calls this function: see `lua_changes.h`.
         lua.set_named_registry_value("check_time", host.raw_get::<Function>("check_time")?)?;
 
-        let encode = function(&lua, &guard, json::encode)?;
-        let decode = lua.create_function(json::decode)?;
+        let codec = bridge::library(&lua, json::FUNCTIONS)?;
         let setup = lua.load(include_str!("cjson.lua")).set_name("=cjson");
         let (cjson, reset_cjson): (Table, Function) =
-            setup.call((encode, decode, Value::NULL, json::MAX_DEPTH))?;
+            setup.call((codec, Value::NULL, json::MAX_DEPTH))?;
 
+        for (name, functions) in [
+            ("bit", bit::FUNCTIONS),
+            ("cmsgpack", msgpack::FUNCTIONS),
+            ("standard", standard::FUNCTIONS),
+            ("struct", structs::FUNCTIONS),
+        ] {
+            host.raw_set(name, bridge::library(&lua, functions)?)?;
+        }
         let setup = lua.load(include_str!("sandbox.lua")).set_name("=library");
-        let (run, register_functions) =
-            setup.call((host, bit::library(&lua)?, cjson, reset_cjson))?;
+        let (run, register_functions) = setup.call((host, cjson, reset_cjson))?;
 
         let triggers = HookTriggers::new().every_nth_instruction(CHECK_INSTRUCTIONS);
         let timer = Arc::clone(&guard);
@@ -194,18 +201,18 @@ impl Sandbox {
             } => (library, Some(position), name, Kind::Library),
         };
 
-        // Hash the seed, so that all its 64 bits affect the 32 that are passed to Lua.
+        // Hash the seed, so that all its 64 bits affect the 32 of the generator.
         let mut hasher = DefaultHasher::new();
         hasher.write_u64(seed);
-        let seed = hasher.finish() as u32;
+        let random = Random::new(hasher.finish() as u32);
 
-        let script = || self.run.call((code, position, seed));
-        let (result, protocol) = bridge::connect(&mut calls, guard, args, script);
+        let script = || self.run.call((code, position));
+        let (result, reply) = bridge::connect(&mut calls, guard, args, random, script);
 
         let changes = calls.finish().map_err(Failure::Data)?;
         let (is_ok, value, line): LuaCallResult = result?;
         if is_ok {
-            return Ok((convert::to_reply(value, protocol, guard)?, changes));
+            return Ok((reply, changes));
         }
 
         let message = self.error_message(value)?;
@@ -229,35 +236,20 @@ impl Sandbox {
 
 /// Returns the table `host` of `sandbox.lua`.
 fn host_functions(lua: &Lua, guard: &Arc<Guard>) -> mlua::Result<Table> {
-    let struct_size =
-        |_: &Lua, format: LuaString, guard: &Guard| structs::size(&format.as_bytes(), guard);
     let check_code = |_: &Lua, code: LuaString, guard: &Guard| {
         let fits = guard.check_text(&code.as_bytes());
         fits.map_err(|limit| guard.stop(limit))?;
         guard.check()
     };
-    let sha1hex = |_: &Lua, text: LuaString| Ok(sha1_hex(&text.as_bytes()));
+    let check_time = |_: &Lua, (), guard: &Guard| guard.check();
+    let line = |lua: &Lua, ()| Ok(current_line(lua));
 
-    let host = lua.create_table_from([
-        ("catch", function(lua, guard, catch)?),
-        (
-            "check_time",
-            function(lua, guard, |_, (), guard| guard.check())?,
-        ),
-        ("check_code", function(lua, guard, check_code)?),
-        ("pack_msgpack", function(lua, guard, msgpack::pack)?),
-        ("unpack_msgpack", function(lua, guard, msgpack::unpack)?),
-        ("pack_struct", function(lua, guard, structs::pack)?),
-        ("unpack_struct", function(lua, guard, structs::unpack)?),
-        ("struct_size", function(lua, guard, struct_size)?),
-        ("sha1hex", lua.create_function(sha1hex)?),
-        (
-            "current_line",
-            lua.create_function(|lua, ()| Ok(current_line(lua)))?,
-        ),
-    ])?;
+    let host = bridge::library(lua, bridge::FUNCTIONS)?;
+    host.raw_set("catch", function(lua, guard, catch)?)?;
+    host.raw_set("check_code", function(lua, guard, check_code)?)?;
+    host.raw_set("check_time", function(lua, guard, check_time)?)?;
+    host.raw_set("current_line", lua.create_function(line)?)?;
     host.raw_set("redis_version", commands::REDIS_VERSION)?;
-    bridge::register(lua, &host)?;
     Ok(host)
 }
 

@@ -126,5 +126,9 @@ fn parse_flags(line: &str) -> Result<Flags> {
 }
 
 pub(super) fn sha1_hex(bytes: &[u8]) -> String {
-    sha1_smol::Sha1::from(bytes).digest().to_string()
+    let digest = sha1_smol::Sha1::from(bytes).digest().bytes();
+    let digits = digest.into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    digits
+        .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
+        .collect()
 }

@@ -12,9 +12,13 @@
 //!   ![n]            the following numbers are aligned to their size, but at most to n or 8 bytes
 //! ```
 
-use mlua::{Error, FromLua, Lua, LuaString, MultiValue, Result, Table, Value};
+use std::ffi::c_int;
 
-use super::limits::Guard;
+use super::bridge::{Bridge, Native};
+use super::stack::{SLOTS_PER_LEVEL, Stack};
+
+pub(super) const FUNCTIONS: &[(&str, Native)] =
+    &[("pack", pack), ("unpack", unpack), ("size", size)];
 
 const MAX_INTEGER_BYTES: usize = 32;
 
@@ -69,26 +73,27 @@ struct Field {
 
 /// The rest of a format, and the settings that its beginning has made.
 struct Format<'a> {
+    stack: Stack<'a>,
     rest: &'a [u8],
     is_big_endian: bool,
     max_alignment: usize,
 }
 
 impl<'a> Format<'a> {
-    fn new(rest: &'a [u8]) -> Self {
+    /// Begins to read the format in the first argument.
+    fn new(stack: Stack<'a>) -> Self {
         Self {
-            rest,
+            stack,
+            rest: stack.string(1),
             is_big_endian: false,
             max_alignment: 1,
         }
     }
 
     /// Returns the next field, if the previous one ends at the position `end`.
-    fn field(&mut self, end: usize) -> Result<Option<Field>> {
-        self.read_settings()?;
-        let Some(&letter) = self.rest.split_off_first() else {
-            return Ok(None);
-        };
+    fn field(&mut self, end: usize) -> Option<Field> {
+        self.read_settings();
+        let letter = *self.rest.split_off_first()?;
 
         let integer = Kind::Number(match letter {
             // Lower-case letters stand for signed integers.
@@ -99,43 +104,45 @@ impl<'a> Format<'a> {
             b'b' | b'B' => (integer, 1),
             b'h' | b'H' => (integer, 2),
             b'l' | b'L' | b'T' => (integer, 8),
-            b'i' | b'I' => match self.count(4)? {
+            b'i' | b'I' => match self.count(4) {
                 size @ 1..=MAX_INTEGER_BYTES => (integer, size),
-                size => {
-                    return fail(format!(
-                        "integral size {size} is not 1 to {MAX_INTEGER_BYTES}"
-                    ));
-                }
+                size => self.stack.fail(format_args!(
+                    "integral size {size} is not 1 to {MAX_INTEGER_BYTES}"
+                )),
             },
             b'f' => (Kind::Number(Number::Single), 4),
             b'd' => (Kind::Number(Number::Double), 8),
-            b'c' => (Kind::Bytes, self.count(1)?),
+            b'c' => (Kind::Bytes, self.count(1)),
             b's' => (Kind::Terminated, 0),
             b'x' => (Kind::Padding, 1),
-            _ => return fail(format!("invalid format option '{}'", letter.escape_ascii())),
+            _ => self.stack.fail(format_args!(
+                "invalid format option '{}'",
+                letter.escape_ascii()
+            )),
         };
 
         let start = match kind {
-            Kind::Number(_) => end.next_multiple_of(alignment(size.min(self.max_alignment))?),
+            Kind::Number(_) => {
+                end.next_multiple_of(alignment(self.stack, size.min(self.max_alignment)))
+            }
             _ => end,
         };
-        Ok(Some(Field { kind, start, size }))
+        Some(Field { kind, start, size })
     }
 
-    fn read_settings(&mut self) -> Result<()> {
+    fn read_settings(&mut self) {
         while let [setting @ (b' ' | b'<' | b'>' | b'!'), rest @ ..] = self.rest {
             self.rest = rest;
             match setting {
-                b'!' => self.max_alignment = alignment(self.count(8)?)?,
+                b'!' => self.max_alignment = alignment(self.stack, self.count(8)),
                 b'<' | b'>' => self.is_big_endian = *setting == b'>',
                 _ => {}
             }
         }
-        Ok(())
     }
 
     /// Reads the number after a letter.
-    fn count(&mut self, default: usize) -> Result<usize> {
+    fn count(&mut self, default: usize) -> usize {
         let length = self
             .rest
             .iter()
@@ -144,54 +151,47 @@ impl<'a> Format<'a> {
         let (digits, rest) = self.rest.split_at(length);
         self.rest = rest;
 
-        match String::from_utf8_lossy(digits).parse::<i32>() {
-            Ok(count) => Ok(count as usize),
-            Err(_) if digits.is_empty() => Ok(default),
-            Err(_) => fail("integral size overflow"),
+        match str::from_utf8(digits).map(str::parse::<i32>) {
+            Ok(Ok(count)) => count as usize,
+            _ if digits.is_empty() => default,
+            _ => self.stack.fail(format_args!("integral size overflow")),
         }
     }
 }
 
-fn alignment(bytes: usize) -> Result<usize> {
+fn alignment(stack: Stack<'_>, bytes: usize) -> usize {
     if !bytes.is_power_of_two() {
-        return fail(format!("alignment {bytes} is not a power of 2"));
+        stack.fail(format_args!("alignment {bytes} is not a power of 2"));
     }
-    Ok(bytes)
+    bytes
 }
 
-fn fail<T>(message: impl Into<String>) -> Result<T> {
-    Err(Error::RuntimeError(message.into()))
-}
+/// `struct.pack(format, value ...)`.
+fn pack(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    let mut format = Format::new(stack);
+    let mut position = 1;
 
-/// `struct.pack`.
-pub(super) fn pack(
-    lua: &Lua,
-    (format, mut values): (LuaString, MultiValue),
-    guard: &Guard,
-) -> Result<LuaString> {
-    let format = format.as_bytes();
-    let mut format = Format::new(&format);
-    let mut record = Vec::new();
-    let mut next_value = || values.pop_front().unwrap_or(Value::Nil);
-
-    while let Some(Field { kind, start, size }) = format.field(record.len())? {
-        guard.check_output(&record)?;
+    while let Some(Field { kind, start, size }) = format.field(bridge.buffer.len()) {
+        bridge.step(stack);
+        let record = &mut bridge.buffer;
         record.resize(start, 0);
         match kind {
             Kind::Number(number) => {
-                record.extend(number.encode(f64::from_lua(next_value(), lua)?));
+                position += 1;
+                record.extend(number.encode(stack.number(position)));
                 record.resize(start + size, 0);
                 if format.is_big_endian {
                     record[start..].reverse();
                 }
             }
             Kind::Bytes | Kind::Terminated => {
-                let text = LuaString::from_lua(next_value(), lua)?.as_bytes();
+                position += 1;
+                let text = stack.string(position);
                 match text.get(..size) {
                     // `s` and `c0` have the size 0, and take the whole string.
-                    Some([]) => record.extend_from_slice(&text),
+                    Some([]) => record.extend_from_slice(text),
                     Some(beginning) => record.extend_from_slice(beginning),
-                    None => return fail("string too short"),
+                    None => stack.fail(format_args!("string too short")),
                 }
             }
             Kind::Padding => {}
@@ -201,41 +201,40 @@ pub(super) fn pack(
         }
     }
 
-    lua.create_string(record)
+    stack.push_string(&bridge.buffer);
+    1
 }
 
-/// Unpacks the record that begins at position `first` of `bytes`, counted from 1. Returns a table
-/// of the values and of the position after the record.
-pub(super) fn unpack(
-    lua: &Lua,
-    (format, bytes, first): (LuaString, LuaString, Option<usize>),
-    guard: &Guard,
-) -> Result<Table> {
-    let format = format.as_bytes();
-    let bytes = bytes.as_bytes();
-    let Some(mut end) = first.unwrap_or(1).checked_sub(1) else {
-        return fail("offset must be 1 or greater");
+/// `struct.unpack(format, bytes [, first])`: returns the values of the record that begins at the
+/// position `first`, counted from 1, and the position after the record.
+fn unpack(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    let mut format = Format::new(stack);
+    let bytes = stack.string(2);
+    // The cast saturates far enough below `usize::MAX` that an alignment cannot overflow.
+    let first @ 1.. = stack.optional_number(3).unwrap_or(1.0) as isize else {
+        stack.fail(format_args!("offset must be 1 or greater"));
     };
 
-    let mut format = Format::new(&format);
-    let values = lua.create_table()?;
-    let too_short = || Error::runtime("data string too short");
-    while let Some(Field { kind, start, size }) = format.field(end)? {
-        guard.check()?;
-        let rest = bytes.get(start..).ok_or_else(too_short)?;
+    let arguments = stack.len();
+    let too_short = || stack.fail(format_args!("data string too short"));
+    let mut end = first as usize - 1;
+    while let Some(Field { kind, start, size }) = format.field(end) {
+        bridge.step(stack);
+        stack.reserve(SLOTS_PER_LEVEL);
+        let rest = bytes.get(start..).unwrap_or_else(too_short);
 
         let size = match (kind, size) {
             (Kind::Terminated, _) => match memchr::memchr(0, rest) {
                 Some(length) => length + 1,
-                None => return fail("unfinished string in data"),
+                None => stack.fail(format_args!("unfinished string in data")),
             },
-            (_, 0) => match values.raw_pop() {
-                Ok(length) => length,
-                Err(_) => return fail("format 'c0' needs a previous size"),
+            (_, 0) => match (stack.len() > arguments).then(|| stack.pop_number()) {
+                Some(Some(length)) if length >= 0.0 => length as usize,
+                _ => stack.fail(format_args!("format 'c0' needs a previous size")),
             },
             _ => size,
         };
-        let field = rest.get(..size).ok_or_else(too_short)?;
+        let field = rest.get(..size).unwrap_or_else(too_short);
 
         match kind {
             Kind::Number(number) => {
@@ -245,29 +244,30 @@ pub(super) fn unpack(
                 } else {
                     field.iter().rfold(0, append)
                 };
-                values.raw_push(number.decode(bits, size))?;
+                stack.push_number(number.decode(bits, size));
             }
-            Kind::Bytes => values.raw_push(lua.create_string(field)?)?,
-            Kind::Terminated => values.raw_push(lua.create_string(&field[..size - 1])?)?,
+            Kind::Bytes => stack.push_string(field),
+            Kind::Terminated => stack.push_string(&field[..size - 1]),
             Kind::Padding => {}
         }
         end = start + size;
     }
 
-    values.raw_push(end + 1)?;
-    Ok(values)
+    stack.push_number((end + 1) as f64);
+    stack.len() - arguments
 }
 
-/// `struct.size`.
-pub(super) fn size(format: &[u8], guard: &Guard) -> Result<usize> {
-    let mut format = Format::new(format);
+/// `struct.size(format)`.
+fn size(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
+    let mut format = Format::new(stack);
     let mut end = 0;
-    while let Some(Field { start, size, .. }) = format.field(end)? {
-        guard.check()?;
+    while let Some(Field { start, size, .. }) = format.field(end) {
+        bridge.step(stack);
         if size == 0 {
-            return fail("the options 's' and 'c0' have no fixed size");
+            stack.fail(format_args!("the options 's' and 'c0' have no fixed size"));
         }
         end = start + size;
     }
-    Ok(end)
+    stack.push_number(end as f64);
+    1
 }

@@ -102,8 +102,8 @@ fn script_cannot_evade_the_time_limit() {
         "xpcall(error, spin)",
         "local function again() return again() end again()",
         "local t = {} for i = 1, 15 do t = {t, t, t} end pcall(cmsgpack.pack, t)",
-        "pcall(cmsgpack.unpack, ('\\192'):rep(1e4))",
-        "pcall(struct.size, ('x'):rep(1e4))",
+        "pcall(cmsgpack.unpack, '\\221\\1\\1\\1\\1' .. ('\\192'):rep(1e5))",
+        "pcall(struct.size, ('x'):rep(1e5))",
         "string.find(('a'):rep(99), ('a*'):rep(50) .. 'b')",
         "local _ = ('a'):rep(99):gsub(('.-'):rep(50) .. 'b', '')",
     ] {
@@ -251,11 +251,14 @@ fn script_cannot_evade_the_memory_limits() {
 
 /// Each error contains the name of the called function, and is stored outside of Lua's memory.
 #[test]
-fn caught_errors_count_towards_the_memory_limit() {
+fn state_with_many_errors_is_not_reused() {
     let name = "f".repeat(30_000);
-    let calls = format!("for i = 1, 3000 do pcall(function() {name}() end) end");
-    let code = format!("local {name} = redis.sha1hex {calls}");
-    Store::new(stopped_clock).expect_stop(&code, Limit::Memory);
+    let code = format!("#!lua name=a\nlocal {name} = redis.register_function {name}()");
+    let mut store = Store::new(stopped_clock);
+    assert!((0..1000).any(|_| {
+        store.send(&["FUNCTION", "LOAD", &code]);
+        store.scripts.sandbox.get_mut().is_none()
+    }));
 }
 
 #[test]
