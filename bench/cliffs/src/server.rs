@@ -17,13 +17,14 @@ use crate::Result;
 #[derive(Default)]
 pub(crate) struct Pipeline {
     encoded: Vec<u8>,
-    requests: usize,
+    /// The offset at which each request ends.
+    ends: Vec<usize>,
 }
 
 impl Pipeline {
     pub(crate) fn push(&mut self, args: &[impl AsRef<[u8]>]) {
         resp::encode_request(args, &mut self.encoded);
-        self.requests += 1;
+        self.ends.push(self.encoded.len());
     }
 }
 
@@ -70,24 +71,32 @@ impl Server {
         })
     }
 
-    /// Sends `pipeline`, and returns the last reply. Fails at an error reply.
-    pub(crate) fn run(&mut self, pipeline: &Pipeline) -> Result<Reply> {
-        self.client.stream().write_all(&pipeline.encoded)?;
-
+    /// Sends `pipeline`, `depth` requests at a time, and returns the last reply. Fails at an error
+    /// reply.
+    pub(crate) fn run(&mut self, pipeline: &Pipeline, depth: usize) -> Result<Reply> {
         let mut last = Reply::Null;
-        for _ in 0..pipeline.requests {
-            last = self.client.receive()?;
-            if let Reply::Error(message) = last {
-                return Err(message.into());
+        let mut start = 0;
+        for ends in pipeline.ends.chunks(depth) {
+            let end = ends[ends.len() - 1];
+            self.client
+                .stream()
+                .write_all(&pipeline.encoded[start..end])?;
+            start = end;
+
+            for _ in ends {
+                last = self.client.receive()?;
+                if let Reply::Error(message) = last {
+                    return Err(message.into());
+                }
             }
         }
         Ok(last)
     }
 
-    /// Returns the CPU time that the server spends on `pipeline`.
-    pub(crate) fn measure(&mut self, pipeline: &Pipeline) -> Result<Duration> {
+    /// Returns the CPU time that the server spends on [`Server::run`].
+    pub(crate) fn measure(&mut self, pipeline: &Pipeline, depth: usize) -> Result<Duration> {
         let before = self.cpu_time()?;
-        self.run(pipeline)?;
+        self.run(pipeline, depth)?;
         Ok(self.cpu_time()?.saturating_sub(before))
     }
 

@@ -53,7 +53,10 @@ impl Input<'_> {
 
         let items = self.items(rest, item)?;
         // The highest count stands for any number of items.
-        ensure(count == u16::MAX || items.len() == count.into(), WRONG_SIZE)?;
+        ensure(
+            count == u16::MAX || items.len() == usize::from(count),
+            WRONG_SIZE,
+        )?;
         Ok(items)
     }
 
