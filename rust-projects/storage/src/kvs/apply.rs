@@ -15,7 +15,7 @@ use super::clearing::{self, Clearing};
 use super::format::{
     CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
 };
-use super::index::Version;
+use super::index::{Cursor, Version, WARM};
 use super::pending::{LogTask, PendingFrame};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
@@ -106,6 +106,7 @@ impl EngineInner {
         let mut step = ApplyStep {
             shared: self,
             writer,
+            cursor: Cursor::new(&self.index),
             seq,
             frame,
         };
@@ -147,10 +148,11 @@ impl EngineInner {
     pub(super) fn set_version(
         &self,
         writer: &mut Writer,
+        cursor: &mut Cursor<'_>,
         key: &[u8],
         version: Version,
     ) -> Option<Version> {
-        let superseded = self.index.set(key, version, || self.positions());
+        let superseded = cursor.set(key, version, || self.positions());
 
         // Update the estimate of the index's memory. A superseded put still counts, as stale: it is
         // loaded from its hint file at the next start.
@@ -176,6 +178,7 @@ impl EngineInner {
 struct ApplyStep<'a> {
     shared: &'a EngineInner,
     writer: &'a mut Writer,
+    cursor: Cursor<'a>,
     seq: Seq,
     frame: FrameWriter,
 }
@@ -210,7 +213,12 @@ impl ApplyStep<'_> {
                 continue;
             }
 
-            self.shared.index.warm(ops, at, op_key);
+            // The processor's cache probably has the current leaf already, and also the keys of a
+            // short batch, which its command has just read.
+            if ops.len() >= 2 * WARM && at.is_multiple_of(WARM) && !self.cursor.keep_for(op_key(op))
+            {
+                self.shared.index.warm(ops, at, op_key);
+            }
             match op {
                 Op::Put { key, value } => self.put(key, value),
                 Op::Delete { key } => self.delete(key),
@@ -232,7 +240,9 @@ impl ApplyStep<'_> {
     }
 
     fn delete(&mut self, key: &[u8]) {
-        if self.shared.version(key, || Seq::MAX).is_some() {
+        self.shared
+            .apply_clearing(self.writer, &mut self.cursor, key);
+        if self.cursor.has_value(key) {
             let offset = self.push_record(Change::Delete { key });
             let version = Version::tombstone(self.seq, self.writer.active.id(), offset);
             self.add_live_bytes(tombstone_len(key.len()));
@@ -304,8 +314,11 @@ impl ApplyStep<'_> {
 
     /// Makes `version` the newest one of `key`, and updates all statistics.
     fn update_index(&mut self, key: &[u8], version: Version) {
-        self.shared.apply_clearing(self.writer, key);
-        let superseded = self.shared.set_version(self.writer, key, version);
+        self.shared
+            .apply_clearing(self.writer, &mut self.cursor, key);
+        let superseded = self
+            .shared
+            .set_version(self.writer, &mut self.cursor, key, version);
 
         let old_len = superseded.and_then(|old| old.value_len());
         self.writer

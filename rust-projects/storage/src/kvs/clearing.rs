@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 
-use super::index::{Scan, ScanPart, Version, Visibility};
+use super::index::{Cursor, Scan, ScanPart, Version, Visibility};
 use super::shared::{EngineInner, Writer};
 use crate::{Direction, KeyRange, Seq};
 
@@ -121,11 +121,11 @@ fn last_clearing(list: &[Clearing], column: u8, seq: Seq) -> Seq {
 impl EngineInner {
     /// Gives `key` its tombstone if a clearing has deleted its newest value.
     #[inline]
-    pub(super) fn apply_clearing(&self, writer: &mut Writer, key: &[u8]) {
+    pub(super) fn apply_clearing(&self, writer: &mut Writer, cursor: &mut Cursor<'_>, key: &[u8]) {
         if self.clearings.exist()
             && let Some(tombstone) = self.missing_tombstone(key)
         {
-            self.set_version(writer, key, tombstone);
+            self.set_version(writer, cursor, key, tombstone);
             writer.cleared_keys -= 1;
         }
     }
@@ -179,8 +179,9 @@ impl EngineInner {
             }
 
             let mut writer = self.writer.lock();
+            let mut cursor = Cursor::new(&self.index);
             for item in slice {
-                self.apply_clearing(&mut writer, &item.key);
+                self.apply_clearing(&mut writer, &mut cursor, &item.key);
             }
             parking_lot::MutexGuard::unlock_fair(writer);
         }

@@ -34,6 +34,7 @@
 //! read began. It may miss later changes, but these are concurrent with the read.
 
 mod builder;
+mod cursor;
 mod head;
 mod leaf;
 mod node;
@@ -49,6 +50,7 @@ use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
 
 pub(super) use self::builder::Builder;
+pub(super) use self::cursor::Cursor;
 pub(super) use self::head::head;
 use self::leaf::{LEAF_MAX, Leaf, Split, fingerprint};
 use self::node::{MAX_KEPT_KEY, Mid, Top};
@@ -65,7 +67,7 @@ const SPLIT_AT: usize = LEAF_MAX - 4;
 
 /// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has
 /// eight fast slots for this per thread.
-const WARM: usize = 4;
+pub(super) const WARM: usize = 4;
 
 /// One of the two bounds of a leaf.
 #[derive(Clone, Copy)]
@@ -243,7 +245,7 @@ impl Index {
         let mid = top.children[mid_at].load();
         let mut leaves = mid.children_within(range);
         let leaf_at = first_non_empty(&mut leaves, Direction::Forward, |at| {
-            mid.children[at].load().shows_nothing(visibility)
+            mid.leaf_shows_nothing(at, visibility)
         });
 
         let next_leaf = leaves.next().map(|at| mid.bound(at));
@@ -264,7 +266,7 @@ impl Index {
         let mid = top.children[mid_at].load();
         let mut leaves = mid.children_within(range);
         let leaf_at = first_non_empty(&mut leaves, Direction::Reverse, |at| {
-            mid.children[at].load().shows_nothing(visibility)
+            mid.leaf_shows_nothing(at, visibility)
         });
 
         // The first leaf below a middle node has the same lower bound as this node.
@@ -277,31 +279,15 @@ impl Index {
 
 /// Methods for the single writer.
 impl Index {
-    /// Makes `version` the newest version of `key` and returns the previous one. Calls `positions`
-    /// only if the leaf is full, to find out which older versions can be dropped.
-    pub(super) fn set(
+    /// Changes one key: see [`Cursor::set`].
+    #[cfg(test)]
+    fn set(
         &self,
         key: &[u8],
         version: Version,
         positions: impl Fn() -> Positions,
     ) -> Option<Version> {
-        let print = fingerprint(key);
-        loop {
-            let top = self.top.load();
-            let mid = top.children[top.child_for(key)].load();
-            let leaf = mid.children[mid.child_for(key)].load();
-
-            let had_values = leaf.has_values();
-            if let Ok(old) = leaf.set(key, print, version) {
-                if leaf.has_values() != had_values {
-                    mid.update_filled(&leaf);
-                }
-                return old;
-            }
-
-            drop((top, mid, leaf));
-            self.make_room(key, &positions());
-        }
+        Cursor::new(self).set(key, version, positions)
     }
 
     /// Changes the location of version `from` of `key`. Returns whether `from` is the key's newest
@@ -579,6 +565,53 @@ mod tests {
             own.chain([top.bound(at).len()])
         };
         (0..top.children.len()).flat_map(of_mid).collect()
+    }
+
+    #[test]
+    fn one_cursor_follows_keys_across_leaves_and_splits() {
+        let index = Index::default();
+        let mut cursor = Cursor::new(&index);
+        let len = 2 * MID_MAX * LEAF_MAX;
+        let key = |number: usize| {
+            format!(
+                "{number:0width$}",
+                width = if number < 500 { 70 } else { 8 }
+            )
+        };
+
+        // Ascend over the even keys, descend over the odd ones, and then delete a run.
+        for number in (0..len).step_by(2).chain((1..len).step_by(2).rev()) {
+            cursor.set(
+                key(number).as_bytes(),
+                Version::put(1, 1, 40, 5),
+                nobody_before(1),
+            );
+        }
+        for number in 300..len - 300 {
+            assert!(cursor.has_value(key(number).as_bytes()), "{number}");
+            cursor.set(
+                key(number).as_bytes(),
+                Version::tombstone(2, 1, 0),
+                nobody_before(1),
+            );
+        }
+        cursor.set(
+            key(len).as_bytes(),
+            Version::put(2, 1, 40, 5),
+            nobody_before(1),
+        );
+
+        let keys = (0..len).map(|number| (key(number).into_bytes(), 1));
+        assert_eq!(all_forward(&index, 1), Vec::from_iter(keys));
+        for (seq, count) in [(1, len), (2, 601)] {
+            let scan = Scan::new(
+                &index,
+                &KeyRange::all(),
+                Direction::Forward,
+                Visibility::up_to(seq),
+            );
+            assert_eq!(scan.count(), count);
+        }
     }
 
     #[test]

@@ -5,12 +5,13 @@ use std::cmp::Ordering;
 use std::ops;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Release};
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 
 use arc_swap::ArcSwap;
 
 use super::head::wide_head_at;
 use super::leaf::Leaf;
+use super::version::Visibility;
 use crate::{KeyRange, Seq};
 
 /// Maximum length in bytes of a removed key that may stay in memory: in its leaf until the leaf is
@@ -33,8 +34,8 @@ pub(super) struct Bounds {
     /// First the end offsets of the bounds, each as a little-endian `u32`. Then the bounds
     /// themselves, which are keys. A bound that is longer than [`MAX_KEPT_KEY`] is empty here.
     bytes: Box<[u8]>,
-    /// The long bounds with their indexes. The copies of a node share them.
-    long: Box<[(usize, Arc<[u8]>)]>,
+    /// The long bounds at their indexes, up to the last one. The copies of a node share them.
+    long: Box<[Option<Arc<[u8]>>]>,
 }
 
 /// The bounds that a search for a key counts.
@@ -90,18 +91,19 @@ fn count_less(heads: &[u128], head: u128) -> usize {
 }
 
 impl Bounds {
+    #[inline]
     fn get(&self, at: usize) -> Bound<'_> {
+        if let Some(Some(long)) = self.long.get(at) {
+            return Bound::Shared(long);
+        }
+
         let (ends, bounds) = self.bytes.split_at(self.heads.len() * 4);
         let (ends, _) = ends.as_chunks::<4>();
         let start = match at {
             0 => 0,
             _ => u32::from_le_bytes(ends[at - 1]) as usize,
         };
-
-        match self.long.binary_search_by_key(&at, |(index, _)| *index) {
-            Ok(found) => Bound::Shared(&self.long[found].1),
-            Err(_) => Bound::Borrowed(&bounds[start..u32::from_le_bytes(ends[at]) as usize]),
-        }
+        Bound::Borrowed(&bounds[start..u32::from_le_bytes(ends[at]) as usize])
     }
 
     /// Returns the number of bounds below `key`.
@@ -157,11 +159,13 @@ impl<'a> FromIterator<Bound<'a>> for Bounds {
         let mut packed = Vec::new();
         let mut long = Vec::new();
         for (index, bound) in bounds.iter().enumerate() {
+            let mut add_long = |bytes| {
+                long.resize(index, None);
+                long.push(Some(bytes));
+            };
             match *bound {
-                Bound::Shared(bytes) => long.push((index, Arc::clone(bytes))),
-                Bound::Borrowed(bytes) if bytes.len() > MAX_KEPT_KEY => {
-                    long.push((index, bytes.into()));
-                }
+                Bound::Shared(bytes) => add_long(Arc::clone(bytes)),
+                Bound::Borrowed(bytes) if bytes.len() > MAX_KEPT_KEY => add_long(bytes.into()),
                 Bound::Borrowed(bytes) => packed.extend_from_slice(bytes),
             }
             ends.push(packed.len() as u32);
@@ -204,6 +208,9 @@ pub(super) struct Node<T> {
     pub(super) children: Box<[ArcSwap<T>]>,
     /// Upper bound for the number of children that have values.
     filled: AtomicU32,
+    /// True for each child that `filled` counts. A queue leaves many empty leaves behind, which a
+    /// scan can pass without loading them.
+    is_filled: Box<[AtomicBool]>,
     /// Position from which readers find no values in the children that `filled` does not count.
     emptied: AtomicU64,
 }
@@ -234,14 +241,23 @@ impl Mid {
         self.filled.load(Acquire) == 0 && self.emptied.load(Acquire) <= seq
     }
 
-    /// Records that `leaf` has got its first value, or has lost its last one.
-    pub(super) fn update_filled(&self, leaf: &Leaf) {
+    /// Returns true if a reader certainly finds no value in the leaf with index `at`.
+    pub(super) fn leaf_shows_nothing(&self, at: usize, visibility: Visibility) -> bool {
+        // The order of these loads is that of `shows_nothing`.
+        let is_empty =
+            !self.is_filled[at].load(Acquire) && self.emptied.load(Acquire) <= visibility.seq;
+        is_empty || self.children[at].load().shows_nothing(visibility)
+    }
+
+    /// Records that `leaf`, which has the index `at`, has got its first value or lost its last one.
+    pub(super) fn update_filled(&self, at: usize, leaf: &Leaf) {
         if let Some(seq) = leaf.empty_since() {
             self.emptied.fetch_max(seq, Release);
             self.filled.fetch_sub(1, Release);
         } else {
             self.filled.fetch_add(1, Release);
         }
+        self.is_filled[at].store(leaf.has_values(), Release);
     }
 }
 
@@ -261,14 +277,20 @@ impl<T: Subtree> Node<T> {
     fn assemble(bounds: Bounds, children: impl Iterator<Item = Arc<T>>) -> Self {
         let mut filled = 0;
         let mut emptied = 0;
-        let children = children.inspect(|child| match child.empty_since() {
-            Some(seq) => emptied = seq.max(emptied),
-            None => filled += 1,
+        let mut is_filled = Vec::with_capacity(bounds.heads.len() + 1);
+        let children = children.inspect(|child| {
+            let empty_since = child.empty_since();
+            is_filled.push(AtomicBool::new(empty_since.is_none()));
+            match empty_since {
+                Some(seq) => emptied = seq.max(emptied),
+                None => filled += 1,
+            }
         });
         Self {
             bounds,
             children: children.map(ArcSwap::new).collect(),
             filled: AtomicU32::new(filled),
+            is_filled: is_filled.into(),
             emptied: AtomicU64::new(emptied),
         }
     }
@@ -286,6 +308,11 @@ impl<T: Subtree> Node<T> {
     /// Returns the index of the child whose range contains `key`.
     pub(super) fn child_for(&self, key: &[u8]) -> usize {
         self.bounds.count_below(key, Count::LessOrEqual)
+    }
+
+    /// Returns true if [`Node::child_for`] would return `at`, without a search.
+    pub(super) fn child_covers(&self, at: usize, key: &[u8]) -> bool {
+        self.bound(at) <= key && (at + 1 == self.children.len() || key < self.bound(at + 1))
     }
 
     /// Returns the indexes of the children that can have keys of `range`; at least one.

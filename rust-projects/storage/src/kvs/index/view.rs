@@ -58,6 +58,12 @@ impl LeafView {
     /// Returns the number of remaining keys that have a value.
     pub(crate) fn count_puts(&self) -> usize {
         let positions = self.remaining.clone();
+        if self
+            .leaf
+            .shows_all(&self.order.cells()[positions.clone()], self.visibility)
+        {
+            return positions.len();
+        }
         positions.filter(|&at| self.put_at(at).is_some()).count()
     }
 

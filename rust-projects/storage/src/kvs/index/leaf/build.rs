@@ -1,15 +1,15 @@
 //! Builds a leaf, from keys in order or from the records of another leaf.
 
-use std::sync::atomic::{AtomicU32, AtomicU64};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
 
-use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 
 use super::super::version::{Positions, Version};
 use super::{
     CELLS, Cell, INLINE_KEY, LONG, Leaf, Links, Order, POSITION_BITS, RECORD_WORDS, RecordAt,
-    ValueLocation, cell_word, fingerprint, probe, record_words, stored_key_words, words_of,
+    ValueLocation, cell_word, fingerprint, long_key_slots, probe, record_words, stored_key_words,
+    words_of,
 };
 use crate::Seq;
 
@@ -102,19 +102,28 @@ impl LeafBuilder {
             key_len: links.key_len,
         };
 
+        let words = stored_key_words(links.key_len);
+        let version = leaf.version(newest);
+        if links.older.is_none() && links.key_len != LONG {
+            // Most keys have one version, and need none of the steps below.
+            let [seq, place, len] = version.words(leaf.stale(newest));
+            let key = &leaf.area[links.key_at as usize..][..words];
+            self.push_words([seq, place, len, kept.word()]);
+            self.push_words(key.iter().map(|word| word.load(Ordering::Relaxed)));
+            return self.push_cell(print, at, version);
+        }
+
         // Order in memory: the key's newest record, the key, and then the records of the older
         // versions.
         let mut older = leaf.visible_older_versions(newest, positions).peekable();
-        let words = stored_key_words(links.key_len);
         let after_key = kept.key_at + words as u32;
         kept.older = older.peek().map(|_| RecordAt(after_key));
 
-        let version = leaf.version(newest);
         self.push_words(version.words(leaf.stale(newest)));
         self.push_words([kept.word()]);
         if links.key_len == LONG {
             self.push_words([self.long_keys.len() as u64]);
-            self.long_keys.push(leaf.long_key(links.key_at));
+            self.long_keys.push(leaf.long_key(links.key_at).clone());
         } else {
             self.push_words((0..words).map(|word| leaf.word(links.key_at + word as u32)));
         }
@@ -149,9 +158,11 @@ impl LeafBuilder {
             cells: self.cells,
             area: self.area.into(),
             order: Mutex::new(self.order),
-            long_keys: ArcSwapOption::from(
-                (!self.long_keys.is_empty()).then(|| Arc::new(self.long_keys)),
-            ),
+            long_keys: if self.long_keys.is_empty() {
+                OnceLock::new()
+            } else {
+                long_key_slots(self.long_keys).into()
+            },
         }
     }
 }

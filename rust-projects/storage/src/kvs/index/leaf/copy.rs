@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::super::separator;
 use super::super::version::Positions;
-use super::{LOADED_KEYS, Leaf, LeafBuilder, RECORD_WORDS, stored_key_words};
+use super::{LEAF_MAX, LOADED_KEYS, Leaf, LeafBuilder, RECORD_WORDS, stored_key_words};
 use crate::mutex::lock;
 
 /// Number of additional keys or versions for which a copy of a leaf has memory.
@@ -57,15 +57,21 @@ impl Leaf {
         let last_left = key_of(left[left_len - 1]);
         let first_right = key_of(right[0]);
 
-        let part = |cells: &[u8]| {
-            let mut part = LeafBuilder::new(cells.len(), self.words(cells), ROOM_AFTER_SPLIT);
+        // Ascending keys will fill their leaf, which would otherwise be copied several times.
+        let right_room = if is_ascending && before > left_len {
+            LEAF_MAX - right.len()
+        } else {
+            ROOM_AFTER_SPLIT
+        };
+        let part = |cells: &[u8], room| {
+            let mut part = LeafBuilder::new(cells.len(), self.words(cells), room);
             self.copy_keys(cells, &mut part, positions);
             part.finish(cells.len())
         };
         Split {
-            left: part(left),
+            left: part(left, ROOM_AFTER_SPLIT),
             bound: separator(&last_left, &first_right).into(),
-            right: part(right),
+            right: part(right, right_room),
         }
     }
 

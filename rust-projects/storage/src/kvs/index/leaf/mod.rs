@@ -33,9 +33,8 @@ mod copy;
 mod order;
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Mutex, OnceLock};
 
-use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 
 pub(super) use self::build::LeafBuilder;
@@ -69,6 +68,23 @@ const LONG: u64 = 0xffff;
 /// version per open snapshot.
 const POSITION_BITS: u32 = 24;
 
+/// Number of long keys that can be added to a leaf before it must be copied.
+const LONG_KEY_ROOM: usize = 32;
+
+/// The slots for the keys of a leaf that are longer than [`INLINE_KEY`].
+type LongKeys = Box<[OnceLock<Bytes>]>;
+
+/// Returns slots with `keys`, and with room for further ones.
+fn long_key_slots(keys: Vec<Bytes>) -> LongKeys {
+    let len = LEAF_MAX.min(keys.len() + LONG_KEY_ROOM);
+    let free = std::iter::repeat_with(OnceLock::new);
+    keys.into_iter()
+        .map(OnceLock::from)
+        .chain(free)
+        .take(len)
+        .collect()
+}
+
 /// An entry of the leaf's hash table. Aligned so that it never spans two cache lines.
 #[derive(Debug, Default)]
 #[repr(align(16))]
@@ -97,7 +113,8 @@ pub(crate) struct Leaf {
     /// Stored inline: a pointer would cost every search another cache miss.
     cells: [Cell; CELLS],
     area: Box<[AtomicU64]>,
-    long_keys: ArcSwapOption<Vec<Bytes>>,
+    /// Filled from the start. Most leaves have no long key, and never allocate the slots.
+    long_keys: OnceLock<LongKeys>,
     /// Point reads do not need it, so they take no lock.
     order: Mutex<Order>,
 }
@@ -257,6 +274,20 @@ impl Leaf {
         (puts == 0 && newest <= visibility.seq) || newest < visibility.cleared_at
     }
 
+    /// Returns true if a reader certainly finds a value in each of `cells`. Reads no record.
+    pub(super) fn shows_all(&self, cells: &[u8], visibility: Visibility) -> bool {
+        let has_location = |&cell: &u8| {
+            self.cells[usize::from(cell)]
+                .location
+                .load(Ordering::Acquire)
+                != 0
+        };
+        // Load `newest` last, as in `Leaf::location`.
+        visibility.cleared_at == 0
+            && cells.iter().all(has_location)
+            && self.newest.load(Ordering::Acquire) <= visibility.seq
+    }
+
     /// Returns true if the newest version of a key may be a value.
     pub(super) fn has_values(&self) -> bool {
         self.puts.load(Ordering::Relaxed) > 0
@@ -327,11 +358,10 @@ impl Leaf {
                 .all(|(word, stored)| word == stored.load(Ordering::Relaxed))
     }
 
-    fn long_key(&self, key_at: u32) -> Bytes {
+    fn long_key(&self, key_at: u32) -> &Bytes {
         let at = self.word(key_at) as usize;
-        let keys = self.long_keys.load();
-        // A long key is stored before its record is published.
-        keys.as_ref().expect("a long key was stored")[at].clone()
+        let key = self.long_keys.get().and_then(|slots| slots[at].get());
+        key.expect("a long key is stored before its record is published")
     }
 
     /// Returns the key of `record`. A long key is shared, not copied.
@@ -340,7 +370,7 @@ impl Leaf {
             key_at, key_len, ..
         } = self.links(record);
         if key_len == LONG {
-            return self.long_key(key_at);
+            return self.long_key(key_at).clone();
         }
 
         let mut buffer = [0; INLINE_KEY];
@@ -426,7 +456,7 @@ impl Leaf {
         self.write(record, version, stale, Links { older, ..links });
         self.publish(at, print, record, version);
         if before.is_put() {
-            self.puts.fetch_sub(1, Ordering::Release);
+            self.add_puts(-1);
         }
         Ok(Some(before))
     }
@@ -441,14 +471,13 @@ impl Leaf {
         let record = self.append(record_words(key.len()))?;
         let key_at = record.0 + RECORD_WORDS as u32;
         let key_len = if key.len() > INLINE_KEY {
-            let mut keys = self
-                .long_keys
-                .load()
-                .as_ref()
-                .map_or_else(Vec::new, |keys| keys.to_vec());
-            self.area[key_at as usize].store(keys.len() as u64, Ordering::Relaxed);
-            keys.push(Bytes::copy_from_slice(key));
-            self.long_keys.store(Some(Arc::new(keys)));
+            let slots = self.long_keys.get_or_init(|| long_key_slots(Vec::new()));
+            let at = slots.partition_point(|slot| slot.get().is_some());
+            slots
+                .get(at)
+                .ok_or(LeafFull)?
+                .get_or_init(|| Bytes::copy_from_slice(key));
+            self.area[key_at as usize].store(at as u64, Ordering::Relaxed);
             LONG
         } else {
             for (at, word) in words_of(key).enumerate() {
@@ -481,15 +510,23 @@ impl Leaf {
         // Keep the order of these stores, because [`Leaf::shows_nothing`] and [`Leaf::location`]
         // read the fields without a lock.
         if version.is_put() {
-            self.puts.fetch_add(1, Ordering::Release);
+            self.add_puts(1);
         }
-        self.newest.fetch_max(version.seq, Ordering::Release);
+        self.newest
+            .store(self.newest().max(version.seq), Ordering::Release);
         self.cells[at]
             .location
             .store(ValueLocation::word(version), Ordering::Release);
         self.cells[at]
             .word
             .store(cell_word(print, record), Ordering::Release);
+    }
+
+    /// Changes `puts`. There is only one writer, so it needs no atomic addition, which is slow.
+    fn add_puts(&self, change: i32) {
+        let puts = self.puts.load(Ordering::Relaxed);
+        self.puts
+            .store(puts.wrapping_add_signed(change), Ordering::Release);
     }
 
     /// Takes `words` words from the unused end of the area.
@@ -556,7 +593,7 @@ impl Leaf {
             .store(cell_word(print, RecordAt::NONE), Ordering::Release);
 
         if self.version(record).is_put() {
-            self.puts.fetch_sub(1, Ordering::Release);
+            self.add_puts(-1);
         }
         self.removed.fetch_add(1, Ordering::Relaxed);
         true

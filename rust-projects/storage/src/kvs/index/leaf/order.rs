@@ -114,7 +114,7 @@ impl Leaf {
         let a = self.links(one);
         let b = self.links(other);
         if b.key_len == LONG {
-            return self.compare_key(one, &self.long_key(b.key_at));
+            return self.compare_key(one, self.long_key(b.key_at));
         }
         if a.key_len == LONG {
             return self.compare_keys(other, one).reverse();
