@@ -255,7 +255,14 @@ pub fn format_double(value: f64) -> Vec<u8> {
 /// exponent.
 fn put_double(out: &mut Vec<u8>, value: f64) {
     let plain = value == 0.0 || (1e-5..1e17).contains(&value.abs());
-    let written = if value.is_nan() {
+    // Many scores are integers, which are much cheaper to format. Up to 2^53, all digits count.
+    let integer = value as i64;
+    let is_integer =
+        (integer as f64).to_bits() == value.to_bits() && integer.unsigned_abs() < 1 << 53;
+
+    let written = if is_integer {
+        out.write_all(itoa::Buffer::new().format(integer).as_bytes())
+    } else if value.is_nan() {
         out.write_all(b"nan")
     } else if plain || value.is_infinite() {
         write!(out, "{value}")

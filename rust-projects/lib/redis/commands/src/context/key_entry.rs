@@ -7,9 +7,11 @@ use crate::error::{CommandResult, WRONG_TYPE, refuse};
 use crate::keyspace::{CHUNK_BYTES, Chunks, Content, Kind, Large, Metadata, Records, encode};
 use crate::{Context, Overlay, Result};
 
-/// Maximum length, in bytes, of a value that is rewritten completely when a part of it or its
+/// Maximum length, in bytes, of a value that is rewritten completely when its name or its
 /// expiry changes. A longer value is moved to chunks at the first such change.
 const MAX_REWRITTEN_BYTES: usize = 16 << 10;
+/// The same for a change of a part of the value, which clients tend to repeat.
+const MAX_PATCHED_BYTES: usize = 4 << 10;
 
 /// A key that a command is about to change, and the metadata that is stored for it.
 pub(crate) struct KeyEntry<'a> {
@@ -110,7 +112,7 @@ impl<'a> KeyEntry<'a> {
         let mut chunks = match content {
             Content::Collection(_) => unreachable!("the entry comes from `read_string`"),
             Content::Chunks(chunks) => *chunks,
-            Content::Inline(old) if len > MAX_REWRITTEN_BYTES => {
+            Content::Inline(old) if len > MAX_PATCHED_BYTES => {
                 // The write below reads the new chunks, which so far exist only in the batch.
                 let before = batch.len();
                 let chunks = self.create_chunks(batch, old)?;
@@ -208,8 +210,8 @@ impl<'a> KeyEntry<'a> {
         Ok(())
     }
 
-    /// Stores the new descriptor of an existing collection, and keeps the expiry.
-    pub(crate) fn update_collection(&self, batch: &mut Batch, content: Content) {
+    /// Stores the new content of an existing key, which keeps its chunks or records and its expiry.
+    pub(crate) fn update_content(&self, batch: &mut Batch, content: Content) {
         let metadata = Metadata {
             expires_at_ms: self.expires_at_ms(),
             content,

@@ -31,10 +31,8 @@ pub(crate) fn hset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
 
     let mut hash = open(context, &args[1])?;
     let before = hash.len();
-    hash.prefetch(pairs.iter().map(|[field, _]| field));
-    for [field, value] in pairs {
-        hash.insert(field, value)?;
-    }
+    let fields = pairs.iter().map(|[field, value]| (&field[..], &value[..]));
+    hash.insert_all(&Vec::from_iter(fields))?;
 
     let added = hash.len() - before;
     hash.collection.save(batch, &["hset"])?;
@@ -49,8 +47,9 @@ pub(crate) fn hmset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 /// `HSETNX key field value`: sets a field unless it exists. Returns 1 if it was set, otherwise 0.
 pub(crate) fn hsetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut hash = open(context, &args[1])?;
-    let is_new = hash.insert_new(&args[2], &args[3])?;
+    let is_new = !hash.contains(&args[2])?;
     if is_new {
+        hash.insert(&args[2], &args[3])?;
         hash.collection.save(batch, &["hset"])?;
     }
     Ok(count(is_new))
@@ -68,13 +67,7 @@ pub(crate) fn remove_names(
     batch: &mut Batch,
     event: &str,
 ) -> CommandResult {
-    let before = table.len();
-    table.prefetch(names.iter());
-    for name in names {
-        table.remove(name)?;
-    }
-
-    let removed = before - table.len();
+    let removed = table.remove_all(names)?;
     table.collection.save(batch, &[event])?;
     Ok(count(removed))
 }
@@ -133,8 +126,7 @@ pub(crate) fn look_up_names(
     names: &[Bytes],
     to_reply: impl Fn(Option<Bytes>) -> Reply,
 ) -> CommandResult {
-    table.prefetch(names.iter());
-    let values = names.iter().map(|name| table.get(name));
+    let values = table.get_all(names);
     let items = Items::from_elements(table.collection.context, values, to_reply)?;
     Ok(items.into_reply())
 }

@@ -60,14 +60,16 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
     };
     let random_below = |end: u64| context.random() % end;
 
-    for _ in 0..MAX_CHOICES {
-        let ends = first_in(&range, Direction::Forward)?.zip(first_in(&range, Direction::Reverse)?);
-        let Some((first, last)) = ends.filter(|(first, last)| first < last) else {
-            break;
-        };
+    let ends = first_in(&range, Direction::Forward)?.zip(first_in(&range, Direction::Reverse)?);
+    let Some((mut first, mut last)) = ends else {
+        return Ok(None);
+    };
 
+    for _ in 0..MAX_CHOICES {
+        if first >= last {
+            break;
+        }
         // Keep the range tight, so that no later step skips the same deleted keys again.
-        range.start = Bound::Included(first.clone());
         range.end = Bound::Included(last.clone());
 
         let common = first.iter().zip(&last).take_while(|(a, b)| a == b).count();
@@ -78,21 +80,23 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
                 break;
             }
             range.start = Bound::Excluded(first);
+            first = first_in(&range, Direction::Forward)?.unwrap_or_else(|| last.clone());
             continue;
         };
 
         // If no key has the chosen byte, take the next byte that occurs. Then narrow the range
         // to the keys that have it.
         let byte = lowest + random_below(u64::from(last[common] - lowest) + 1) as u8;
-        let wanted = Bytes::from([&first[..common], &[byte]].concat());
-        let found = first_in(&starting_at(&range, &wanted), Direction::Forward)?;
-        let found = found.unwrap_or_else(|| last.clone());
-        if found[common] < last[common] {
-            range.end = KeyRange::prefix(&found[..=common]).end;
+        if byte > lowest {
+            range.start = Bound::Included([&first[..common], &[byte]].concat().into());
+            first = first_in(&range, Direction::Forward)?.unwrap_or_else(|| last.clone());
         }
-        range.start = Bound::Included(found);
+        if first[common] < last[common] {
+            let chosen = starting_at(&KeyRange::prefix(&first[..=common]), &first);
+            last = first_in(&chosen, Direction::Reverse)?.unwrap_or_else(|| first.clone());
+        }
     }
-    Ok(first_in(&range, Direction::Forward)?)
+    Ok(Some(first))
 }
 
 /// `OBJECT ENCODING | REFCOUNT | IDLETIME | FREQ key`: describes a value.

@@ -14,7 +14,7 @@ use crate::parse::arguments::integer;
 use crate::parse::options::upper;
 use crate::rdb::{self, Value};
 use crate::types::{
-    Collection, End, Group, Id, List, PendingEntry, SortedSet, Stream, Table, decode_score,
+    Collection, Cut, End, Group, Id, List, PendingEntry, SortedSet, Stream, Table, decode_score,
 };
 use crate::{Context, Database, Error, LocalState, Result};
 
@@ -33,7 +33,31 @@ pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
             "the value takes more than {max} bytes: read it in parts, or use `kvs-admin copy`"
         ))));
     }
-    Ok(Reply::bulk(load(context, &args[1], metadata)?.to_payload()))
+
+    // A `Value` would sort the members by their names, which a payload does not need.
+    let open = |kind| Collection::open(context, &args[1], kind);
+    Ok(Reply::bulk(
+        match metadata.collection().map(|descriptor| descriptor.kind) {
+            Some(Kind::Hash) => {
+                let fields: Vec<_> = load_table(open(Kind::Hash)?, |field| field)?;
+                Value::hash_payload(fields.iter().map(|(name, value)| (name, value)))
+            }
+            Some(Kind::Set) => {
+                let members: Vec<_> = load_table(open(Kind::Set)?, |(member, _)| member)?;
+                Value::set_payload(members.iter())
+            }
+            Some(Kind::SortedSet) => {
+                let set = SortedSet::new(open(Kind::SortedSet)?);
+                let entries: Vec<_> =
+                    Result::from_iter(set.between(Cut::FIRST..Cut::LAST, Direction::Forward))?;
+                if entries.len() as u64 != set.len() {
+                    return Err(set.into_collection().damaged().into());
+                }
+                Value::sorted_set_payload(entries.iter().map(|entry| (&entry.member, &entry.score)))
+            }
+            _ => load(context, &args[1], metadata)?.to_payload(),
+        },
+    ))
 }
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ count]`: stores a result of
@@ -222,23 +246,18 @@ fn store(
         }
         Value::Set(members) => {
             let mut table = Table::new(empty(Kind::Set)?);
-            for member in members {
-                table.insert(member, b"")?;
-            }
+            table.add_members(members)?;
             table.collection
         }
         Value::Hash(fields) => {
             let mut table = Table::new(empty(Kind::Hash)?);
-            for (field, value) in fields {
-                table.insert(field, value)?;
-            }
+            let fields = fields.iter().map(|(field, value)| (&field[..], &value[..]));
+            table.insert_all(&Vec::from_iter(fields))?;
             table.collection
         }
         Value::SortedSet(scores) => {
             let mut set = SortedSet::new(empty(Kind::SortedSet)?);
-            for (member, &score) in scores {
-                set.insert(member, score)?;
-            }
+            set.insert_all(scores.iter().map(|(member, &score)| (&member[..], score)))?;
             set.into_collection()
         }
         Value::Stream(content) => {

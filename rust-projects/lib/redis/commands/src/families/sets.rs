@@ -29,10 +29,7 @@ fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Table<'a>>
 pub(crate) fn sadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut set = open(context, &args[1])?;
     let before = set.len();
-    set.prefetch(args[2..].iter());
-    for member in &args[2..] {
-        set.insert_new(member, b"")?;
-    }
+    set.add_members(&args[2..])?;
 
     let added = set.len() - before;
     set.collection.save(batch, &["sadd"])?;
@@ -52,9 +49,9 @@ pub(crate) fn smove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     }
 
     let mut target = open(context, &args[2])?;
-    let is_member = source.remove(&args[3])?;
+    let is_member = source.remove_all(&args[3..])? > 0;
     if is_member && args[1] != args[2] {
-        target.insert_new(&args[3], b"")?;
+        target.insert(&args[3], b"")?;
         source.collection.save(batch, &["srem"])?;
         target.collection.save(batch, &["sadd"])?;
     }
@@ -70,11 +67,9 @@ pub(crate) fn spop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
     };
 
     let mut set = open(context, &args[1])?;
-    let mut members = Vec::new();
-    for (member, _) in set.sample(wanted.unwrap_or(1))? {
-        set.remove(&member)?;
-        members.push(member);
-    }
+    let fields = set.sample(wanted.unwrap_or(1))?;
+    let mut members = Vec::from_iter(fields.into_iter().map(|(member, _)| member));
+    set.remove_all(&members)?;
     set.collection.save(batch, &["spop"])?;
 
     Ok(match wanted {
@@ -187,7 +182,7 @@ pub(crate) fn intersection_limit(options: &[Bytes]) -> CommandResult<usize> {
 /// Counts the names that are in all `tables`, up to `limit`.
 pub(crate) fn count_intersection(tables: &[Table<'_>], limit: usize) -> CommandResult {
     let mut total = 0;
-    for name in Table::combine(tables, Operation::Intersection)?.take(limit) {
+    for name in Table::combine(tables, Operation::Intersection, |_, _, _| ())?.take(limit) {
         name?;
         total += 1;
     }
@@ -196,8 +191,8 @@ pub(crate) fn count_intersection(tables: &[Table<'_>], limit: usize) -> CommandR
 
 fn combine(args: &[Bytes], context: &Context<'_>, operation: Operation) -> CommandResult {
     let sets = read_all(context, &args[1..])?;
-    let members = Table::combine(&sets, operation)?;
-    Ok(Items::from_elements(context, members, |(member, _)| Reply::Bulk(member))?.into_set())
+    let members = Table::combine(&sets, operation, |_, _, _| ())?;
+    Ok(Items::from_elements(context, members, |(member, ())| Reply::Bulk(member))?.into_set())
 }
 
 fn store(
@@ -209,10 +204,15 @@ fn store(
 ) -> CommandResult {
     let sets = read_all(context, &args[2..])?;
     let mut target = Table::new(Collection::replacing(context, &args[1], Kind::Set)?);
-    for combined in Table::combine(&sets, operation)? {
-        let (member, _) = combined?;
-        target.insert(&member, b"")?;
-        target.collection.check_size()?;
+    let mut members = Vec::new();
+    let mut bytes = 0;
+    for combined in Table::combine(&sets, operation, |_, _, _| ())? {
+        let (member, ()) = combined?;
+        bytes += member.len() + Table::FIELD_OVERHEAD_BYTES;
+        context.check_written(bytes)?;
+        members.push(member);
     }
+
+    target.add_members(&members)?;
     target.collection.save_result(batch, event)
 }

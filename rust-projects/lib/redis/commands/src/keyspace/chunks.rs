@@ -35,6 +35,17 @@ pub(crate) struct Chunks {
     pub(super) len: usize,
     /// Total length of the chunks in bytes. It is less than `len` if the value has gaps.
     stored: usize,
+    /// Set by PFADD, and dropped by any other change. While it is set, each page is a chunk.
+    pub(crate) tally: Option<Tally>,
+}
+
+/// The sums over the registers of a HyperLogLog from which its estimate follows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Tally {
+    /// Number of registers with the value 0.
+    pub(crate) zeros: u64,
+    /// Σ 2^(39 - value) over the other registers.
+    pub(crate) weight: u64,
 }
 
 impl Chunks {
@@ -54,6 +65,7 @@ impl Chunks {
             id,
             len: payload.len(),
             stored: 0,
+            tally: None,
         };
         chunks.put(0, payload, batch);
         Ok(chunks)
@@ -70,6 +82,7 @@ impl Chunks {
             id,
             len: 0,
             stored: 0,
+            tally: None,
         };
 
         for chunk_key in reader.scan_keys(&chunks.keys(0..usize::MAX), Direction::Forward) {
@@ -87,13 +100,55 @@ impl Chunks {
             id: bytes.try_get_u64().ok()?,
             len: bytes.try_get_u64().ok()?.try_into().ok()?,
             stored: bytes.try_get_u64().ok()?.try_into().ok()?,
+            tally: match bytes {
+                [] => None,
+                _ => Some(Tally {
+                    zeros: bytes.try_get_u64().ok()?,
+                    weight: bytes.try_get_u64().ok()?,
+                }),
+            },
         })
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        [self.id, self.len as u64, self.stored as u64]
+        let mut encoded = [self.id, self.len as u64, self.stored as u64]
             .map(u64::to_be_bytes)
-            .concat()
+            .concat();
+        if let Some(Tally { zeros, weight }) = self.tally {
+            encoded.extend([zeros, weight].map(u64::to_be_bytes).as_flattened());
+        }
+        encoded
+    }
+
+    /// Appends `payload` with a chunk for each page. The value must end at the end of a page.
+    pub(crate) fn append_pages(&mut self, payload: &Bytes, batch: &mut Batch) {
+        for page in payload.chunks(PAGE_BYTES) {
+            self.put(self.len, &payload.slice_ref(page), batch);
+            self.len += page.len();
+        }
+    }
+
+    /// Returns the page with this `number`, which must be a chunk. Only error messages use `key`.
+    pub(crate) fn page(&self, reader: &dyn Reader, key: &[u8], number: usize) -> Result<Bytes> {
+        let offset = number * PAGE_BYTES;
+        let len = PAGE_BYTES.min(self.len.saturating_sub(offset));
+        let page = reader
+            .get(&self.key(offset))?
+            .filter(|page| page.len() == len);
+        page.ok_or_else(|| Error::MissingChunk {
+            key: String::from_utf8_lossy(key).into_owned(),
+        })
+    }
+
+    /// Announces calls of [`Chunks::page`], so that a remote store fetches the pages together.
+    pub(crate) fn prefetch_pages(&self, reader: &dyn Reader, numbers: impl Iterator<Item = usize>) {
+        let keys = Vec::from_iter(numbers.map(|number| self.key(number * PAGE_BYTES)));
+        reader.prefetch(&Vec::from_iter(keys.iter().map(AsRef::as_ref)));
+    }
+
+    /// Replaces a result of [`Chunks::page`] by as many other bytes.
+    pub(crate) fn replace_page(&self, number: usize, page: Vec<u8>, batch: &mut Batch) {
+        batch.put(self.key(number * PAGE_BYTES), page);
     }
 
     /// Returns the bytes in `range`. Only error messages use `key`.
@@ -130,6 +185,7 @@ impl Chunks {
         if patch.is_empty() {
             return Ok(());
         }
+        self.tally = None;
 
         // Decide this before the last page is padded. An append may rewrite earlier pages, which it
         // gets from `reader`, and `reader` does not show the padding in `batch`.

@@ -209,7 +209,7 @@ impl Descriptor {
 impl InlineRecords {
     /// Encodes `records`, which must be in the order of their keys.
     pub(crate) fn new<'a>(records: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Self {
-        let mut encoded = Vec::with_capacity(512);
+        let mut encoded = Vec::with_capacity(1 << 10);
         for (key, value) in records {
             put_bytes(key, &mut encoded);
             put_bytes(value, &mut encoded);
@@ -268,13 +268,36 @@ impl Large {
 
     /// Returns the engine key of the record `key`.
     pub(crate) fn engine_key(&self, key: &[u8]) -> Bytes {
-        let id = self.id.to_be_bytes();
-        self.database.engine_key(Column::Records, &id, key)
+        let mut engine_key = Vec::with_capacity(RECORD_PREFIX_BYTES + key.len());
+        engine_key.extend_from_slice(&self.prefix());
+        engine_key.extend_from_slice(key);
+        engine_key.into()
+    }
+
+    /// Passes the engine key of the record `key` to `read`. A short one needs no allocation.
+    #[inline]
+    pub(crate) fn with_engine_key<T>(&self, key: &[u8], read: impl FnOnce(&[u8]) -> T) -> T {
+        let mut buffer = [0; 64];
+        let Some(engine_key) = buffer.get_mut(..RECORD_PREFIX_BYTES + key.len()) else {
+            return read(&self.engine_key(key));
+        };
+
+        engine_key[..RECORD_PREFIX_BYTES].copy_from_slice(&self.prefix());
+        engine_key[RECORD_PREFIX_BYTES..].copy_from_slice(key);
+        read(engine_key)
+    }
+
+    /// Returns the common start of the engine keys of all records.
+    #[inline]
+    pub(crate) fn prefix(&self) -> [u8; RECORD_PREFIX_BYTES] {
+        let mut prefix = [self.database.column(Column::Records); RECORD_PREFIX_BYTES];
+        prefix[1..].copy_from_slice(&self.id.to_be_bytes());
+        prefix
     }
 
     /// Returns the engine keys of all records.
     pub(crate) fn range(&self) -> KeyRange {
-        KeyRange::prefix(&self.engine_key(b""))
+        KeyRange::prefix(&self.prefix())
     }
 
     /// Copies all records to `target`, which has none. Fails if they take more than `max_bytes`.
@@ -313,6 +336,7 @@ pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
 }
 
 /// Takes a result of [`put_number`] from the start of `input`.
+#[inline]
 pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
     let (number, rest) = split_number(input)?;
     input.advance(input.len() - rest.len());
@@ -322,6 +346,11 @@ pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
 /// Returns the result of [`put_number`] at the start of `input`, and the rest.
 #[inline]
 pub(crate) fn split_number(input: &[u8]) -> Option<(u64, &[u8])> {
+    // Most numbers are the lengths of short strings.
+    if let [number @ ..0x80, rest @ ..] = input {
+        return Some((u64::from(*number), rest));
+    }
+
     let mut number = 0;
     for (index, &byte) in input.iter().take(MAX_NUMBER_BYTES).enumerate() {
         number |= u64::from(byte & 0x7f) << (7 * index);
@@ -333,13 +362,14 @@ pub(crate) fn split_number(input: &[u8]) -> Option<(u64, &[u8])> {
 }
 
 /// Appends the length of `bytes`, and `bytes`.
+#[inline]
 pub(crate) fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     put_number(bytes.len() as u64, out);
     out.extend_from_slice(bytes);
 }
 
 /// Takes a result of [`put_bytes`] from the start of `input`.
-pub(crate) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
+fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
     let len = usize::try_from(take_number(input)?).ok()?;
     (len <= input.len()).then(|| input.split_to(len))
 }

@@ -17,8 +17,9 @@
 //!
 //! The content of a metadata record is the value itself. For a large value (`flags & 2`), it is
 //! three `u64`: the id of the chunks, the length of the value, and the total length of the chunks.
-//! The engine key `0xc0` holds the next unused id. For a collection (`flags & 8`), the content is
-//! a descriptor. The column `large` lists the keys that have chunks or records.
+//! Two more can follow, which cache the sums over the registers of a HyperLogLog. The engine key
+//! `0xc0` holds the next unused id. For a collection (`flags & 8`), the content is a descriptor.
+//! The column `large` lists the keys that have chunks or records.
 //!
 //! If the highest bit of `expires_at_ms` is set, the other bits are a Unix time. Otherwise they are
 //! a [steady time](crate::clock).
@@ -46,12 +47,12 @@ use storage::{Batch, Direction, KeyRange, Reader};
 pub(crate) use audit::{Audit, RECOVERED_PREFIX};
 pub use audit::{Fault, Finding};
 use chunks::NEXT_ID_KEY;
-pub(crate) use chunks::{CHUNK_BYTES, Chunks, PAGE_BYTES};
+pub(crate) use chunks::{CHUNK_BYTES, Chunks, PAGE_BYTES, Tally};
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use descriptor::{
     Descriptor, InlineRecords, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number,
-    split_bytes, split_number, take_bytes, take_number,
+    split_bytes, split_number, take_number,
 };
 pub use garbage::{is_garbage, reclaim};
 pub(crate) use header::{Header, Id, OuterPages, PageId, PagePlace};

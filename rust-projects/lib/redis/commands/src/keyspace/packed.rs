@@ -33,7 +33,26 @@ pub(crate) struct PackedField<'a> {
 }
 
 impl Packed {
+    /// Maximum number of fields: each has two lengths.
+    pub(crate) const MAX_FIELDS: usize = MAX_BYTES / 2;
+
+    /// Encodes names with their values. Returns `None` if they are too large.
+    pub(crate) fn new(fields: &[(&[u8], &[u8])]) -> Option<Self> {
+        let mut encoded = Vec::with_capacity(MAX_BYTES);
+        for (name, value) in fields {
+            if encoded.len() + max_field_bytes(name, value) > MAX_BYTES {
+                return None;
+            }
+            put_bytes(name, &mut encoded);
+            put_bytes(value, &mut encoded);
+        }
+
+        let encoded = encoded.into();
+        Some(Self { encoded })
+    }
+
     /// Returns the fields in their order.
+    #[inline]
     pub(crate) fn fields(&self) -> impl Iterator<Item = PackedField<'_>> {
         let mut rest = &self.encoded[..];
         std::iter::from_fn(move || {
@@ -48,7 +67,9 @@ impl Packed {
     }
 
     pub(crate) fn find(&self, name: &[u8]) -> Option<PackedField<'_>> {
-        self.fields().find(|field| field.name == name)
+        // Similar names mostly differ at their ends, which saves the call of `memcmp`.
+        self.fields()
+            .find(|field| field.name.last() == name.last() && field.name == name)
     }
 
     /// Returns `part`, a name or a value of these fields, without copying it.
@@ -64,8 +85,7 @@ impl Packed {
     /// Returns these fields with a new one in the place of `span`, which may be empty. Returns
     /// `None` if the result would be too large.
     pub(crate) fn with(&self, span: Range<usize>, name: &[u8], value: &[u8]) -> Option<Self> {
-        // Each of the two lengths takes at most two bytes.
-        let max_len = self.encoded.len() - span.len() + name.len() + value.len() + 4;
+        let max_len = self.encoded.len() - span.len() + max_field_bytes(name, value);
         if max_len > MAX_BYTES {
             return None;
         }
@@ -86,4 +106,9 @@ impl Packed {
         let encoded = kept.concat().into();
         Self { encoded }
     }
+}
+
+fn max_field_bytes(name: &[u8], value: &[u8]) -> usize {
+    // Each of the two lengths takes at most two bytes.
+    name.len() + value.len() + 4
 }

@@ -35,7 +35,8 @@ pub use libraries::{libraries_from_payload, libraries_to_payload};
 pub use stream::{Group, PendingEntry, Stream, StreamId};
 pub use value::Value;
 
-static CRC: crc::Crc<u64> = crc::Crc::<u64>::new(&crc::CRC_64_REDIS);
+static CRC: crc::Crc<u64, crc::Table<16>> =
+    crc::Crc::<u64, crc::Table<16>>::new(&crc::CRC_64_REDIS);
 
 type Result<T> = std::result::Result<T, Error>;
 

@@ -15,9 +15,16 @@ pub(super) struct Output {
 }
 
 impl Output {
+    /// Begins a value with its type and its length.
+    pub(super) fn begin(kind: u8, len: usize) -> Self {
+        let mut out = Self { bytes: vec![kind] };
+        out.length(len as u64);
+        out
+    }
+
     pub(super) fn length(&mut self, len: u64) {
         match len {
-            0..0x40 => self.bytes.put_u8(len as u8),
+            0..0x40 => self.bytes.push(len as u8),
             0x40..0x4000 => self.bytes.put_u16(0x4000 | len as u16),
             // The byte 0x80, and then the length in four bytes.
             0x4000..0x1_0000_0000 => self.bytes.put_uint(0x80 << 32 | len, 5),

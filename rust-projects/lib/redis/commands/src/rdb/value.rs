@@ -91,46 +91,64 @@ impl Value {
 
     /// Encodes the value for RESTORE. Equal values have equal payloads.
     pub fn to_payload(&self) -> Vec<u8> {
-        let mut out = Output::default();
-        let mut begin = |kind, len: usize| {
-            out.bytes.push(kind);
-            out.length(len as u64);
-        };
-
         match self {
             Self::String(string) => {
-                begin(STRING, string.len());
+                let mut out = Output::begin(STRING, string.len());
                 out.bytes.extend_from_slice(string);
+                out.into_payload()
             }
             Self::List(elements) => {
-                begin(LIST, elements.len());
-                elements.iter().for_each(|element| out.string(element));
+                payload(LIST, elements.iter(), |out, element| out.string(element))
             }
-            Self::Set(members) => {
-                begin(SET, members.len());
-                members.iter().for_each(|member| out.string(member));
-            }
-            Self::Hash(fields) => {
-                begin(HASH, fields.len());
-                for (field, value) in fields {
-                    out.string(field);
-                    out.string(value);
-                }
-            }
-            Self::SortedSet(scores) => {
-                begin(SORTED_SET, scores.len());
-                for (member, score) in scores {
-                    out.string(member);
-                    out.bytes.put_f64_le(*score);
-                }
-            }
+            Self::Set(members) => Self::set_payload(members.iter()),
+            Self::Hash(fields) => Self::hash_payload(fields.iter()),
+            Self::SortedSet(scores) => Self::sorted_set_payload(scores.iter()),
             Self::Stream(stream) => {
+                let mut out = Output::default();
                 out.bytes.push(STREAM_2);
                 out.stream(stream);
+                out.into_payload()
             }
         }
-        out.into_payload()
     }
+
+    /// Returns the payload of a set with these different `members`, in any order.
+    pub(crate) fn set_payload<'a>(members: impl ExactSizeIterator<Item = &'a Bytes>) -> Vec<u8> {
+        payload(SET, members, |out, member| out.string(member))
+    }
+
+    /// Works like [`Value::set_payload`] for a hash.
+    pub(crate) fn hash_payload<'a>(
+        fields: impl ExactSizeIterator<Item = (&'a Bytes, &'a Bytes)>,
+    ) -> Vec<u8> {
+        payload(HASH, fields, |out, (field, value)| {
+            out.string(field);
+            out.string(value);
+        })
+    }
+
+    /// Works like [`Value::set_payload`] for a sorted set.
+    pub(crate) fn sorted_set_payload<'a>(
+        scores: impl ExactSizeIterator<Item = (&'a Bytes, &'a f64)>,
+    ) -> Vec<u8> {
+        payload(SORTED_SET, scores, |out, (member, score)| {
+            out.string(member);
+            out.bytes.put_f64_le(*score);
+        })
+    }
+}
+
+/// Returns the payload of a collection of this `kind`.
+fn payload<T>(
+    kind: u8,
+    elements: impl ExactSizeIterator<Item = T>,
+    write: impl Fn(&mut Output, T),
+) -> Vec<u8> {
+    let mut out = Output::begin(kind, elements.len());
+    for element in elements {
+        write(&mut out, element);
+    }
+    out.into_payload()
 }
 
 impl Input<'_> {

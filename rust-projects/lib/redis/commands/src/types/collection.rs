@@ -24,7 +24,18 @@ const MAX_INLINE_BYTES: usize = 1 << 10;
 /// Number of consecutive records from which one deletion of their range replaces single deletions.
 const MIN_RANGE_RECORDS: usize = 100;
 /// Number of deleted records from which it can be cheaper to copy the others.
-const MIN_ABANDONED_RECORDS: u64 = 1000;
+pub(super) const MIN_ABANDONED_RECORDS: u64 = 1000;
+/// Number of changes from which merging them with the earlier ones is faster than inserting each.
+const MIN_MERGED_CHANGES: usize = 32;
+
+/// A change of one record, for [`Collection::apply`].
+pub(super) struct RecordChange {
+    pub(super) key: Bytes,
+    /// Length of the value so far; `None` if the record is new.
+    pub(super) old_len: Option<usize>,
+    /// `None` deletes the record.
+    pub(super) value: Option<Bytes>,
+}
 
 /// An ordered map of records that hides whether they are stored in the metadata or on their own.
 /// Reads see the earlier changes. Nothing is written before [`Collection::save`].
@@ -187,7 +198,7 @@ impl<'a> Collection<'a> {
         match (self.changes.get(key), &self.large) {
             (Some(value), _) => Ok(value.clone()),
             (None, Some(large)) if !self.is_in_deleted_range(key) => {
-                Ok(self.context.reader.get(&large.engine_key(key))?)
+                Ok(large.with_engine_key(key, |key| self.context.reader.get(key))?)
             }
             (None, _) => Ok(None),
         }
@@ -199,18 +210,28 @@ impl<'a> Collection<'a> {
         match (self.changes.get(key), &self.large) {
             (Some(value), _) => Ok(value.as_ref().map(Bytes::len)),
             (None, Some(large)) if !self.is_in_deleted_range(key) => {
-                Ok(self.context.reader.value_len(&large.engine_key(key))?)
+                Ok(large.with_engine_key(key, |key| self.context.reader.value_len(key))?)
             }
             (None, _) => Ok(None),
         }
     }
 
     /// Announces reads of the records `keys`, so that a remote store fetches them together.
-    pub(crate) fn prefetch(&self, keys: impl Iterator<Item = Bytes>) {
-        if let Some(large) = &self.large {
-            let keys = Vec::from_iter(keys.map(|key| large.engine_key(&key)));
-            let keys = Vec::from_iter(keys.iter().map(AsRef::as_ref));
-            self.context.reader.prefetch(&keys);
+    pub(crate) fn prefetch(&self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
+        let Some(large) = &self.large else {
+            return;
+        };
+
+        let mut joined = Vec::new();
+        let spans = Vec::from_iter(keys.map(|key| {
+            let start = joined.len();
+            joined.extend_from_slice(&large.prefix());
+            joined.extend_from_slice(key.as_ref());
+            start..joined.len()
+        }));
+        let engine_keys = Vec::from_iter(spans.into_iter().map(|span| &joined[span]));
+        if !engine_keys.is_empty() {
+            self.context.reader.prefetch(&engine_keys);
         }
     }
 
@@ -249,6 +270,13 @@ impl<'a> Collection<'a> {
         Box::new(merged.map(|record| record.map(|(key, _)| key)))
     }
 
+    /// Returns true if `range` has a record.
+    pub(super) fn has_record_in(&self, range: &KeyRange) -> Result<bool> {
+        // Queues remove their first records, so a scan from the end passes fewer deleted ones.
+        let last = self.scan_keys(range, Direction::Reverse).next();
+        Ok(last.transpose()?.is_some())
+    }
+
     /// Returns the number of records in `range`.
     pub(crate) fn count(&self, range: &KeyRange) -> Result<u64> {
         if self.has_changes_in(range) {
@@ -266,15 +294,48 @@ impl<'a> Collection<'a> {
 
     /// Adds a record. The caller must know that there is none with this key.
     pub(crate) fn insert(&mut self, key: Bytes, value: Bytes) {
-        let bytes = record_bytes(&key, value.len());
-        if let Some(Large { usage, .. }) = &mut self.large {
-            usage.keys += 1;
-            usage.bytes += bytes;
-        }
-        self.inserted_bytes += bytes;
-
+        self.count_new(&key, value.len());
         self.changes.insert(key, Some(value));
-        self.is_changed = true;
+    }
+
+    /// Makes `changes`, whose keys must differ. This is fastest if they are in order.
+    pub(super) fn apply(&mut self, changes: impl ExactSizeIterator<Item = RecordChange>) {
+        let is_bulk = changes.len() >= MIN_MERGED_CHANGES.max(self.changes.len() / 4);
+        let mut merged = Vec::with_capacity(if is_bulk { changes.len() } else { 0 });
+
+        for RecordChange {
+            key,
+            old_len,
+            value,
+        } in changes
+        {
+            if let Some(old_len) = old_len {
+                self.forget(&key, old_len);
+            }
+            if let Some(value) = &value {
+                self.count_new(&key, value.len());
+            }
+
+            if value.is_none() && self.large.is_none() {
+                self.changes.remove(&key);
+            } else if is_bulk {
+                merged.push((key, value));
+            } else {
+                self.changes.insert(key, value);
+            }
+        }
+        if is_bulk {
+            self.changes.append(&mut BTreeMap::from_iter(merged));
+        }
+    }
+
+    /// Deletes different `records`, each given as for [`Collection::delete`].
+    pub(super) fn delete_all(&mut self, records: impl ExactSizeIterator<Item = (Bytes, usize)>) {
+        self.apply(records.map(|(key, len)| RecordChange {
+            key,
+            old_len: Some(len),
+            value: None,
+        }));
     }
 
     /// Gives a record a new value. The caller must know that it exists, and its length so far.
@@ -295,21 +356,18 @@ impl<'a> Collection<'a> {
 
     /// Deletes `records`, each given as for [`Collection::delete`]. They must be in order, and no
     /// other record may lie between them. However many they are, this writes only a few bytes.
-    pub(crate) fn delete_run(&mut self, records: impl ExactSizeIterator<Item = (Bytes, usize)>) {
-        if self.large.is_none() || records.len() < MIN_RANGE_RECORDS {
-            for (key, value_len) in records {
-                self.delete(key, value_len);
-            }
-            return;
-        }
-
-        let mut range = KeyRange::all();
+    pub(crate) fn delete_run<K: AsRef<[u8]>>(&mut self, records: &[(K, usize)]) {
+        let owned = |key: &K| Bytes::copy_from_slice(key.as_ref());
+        let is_range = self.large.is_some() && records.len() >= MIN_RANGE_RECORDS;
+        let range = match records {
+            [(first, _), .., (last, _)] if is_range => KeyRange {
+                start: Bound::Included(owned(first)),
+                end: Bound::Included(owned(last)),
+            },
+            _ => return self.delete_all(records.iter().map(|(key, len)| (owned(key), *len))),
+        };
         for (key, value_len) in records {
-            self.forget(&key, value_len);
-            if range.start == Bound::Unbounded {
-                range.start = Bound::Included(key.clone());
-            }
-            range.end = Bound::Included(key);
+            self.forget(key.as_ref(), *value_len);
         }
 
         // Changes apply after the deleted ranges, so an earlier change would bring its record back.
@@ -414,7 +472,7 @@ impl<'a> Collection<'a> {
             if self.replaces {
                 self.entry.replace(batch, content, self.expires_at_ms)?;
             } else {
-                self.entry.update_collection(batch, content);
+                self.entry.update_content(batch, content);
             }
         }
 
@@ -425,6 +483,17 @@ impl<'a> Collection<'a> {
             context.notify(batch, Class::Generic, "del", key);
         }
         Ok(())
+    }
+
+    /// Counts a record that is being added.
+    fn count_new(&mut self, key: &[u8], value_len: usize) {
+        let bytes = record_bytes(key, value_len);
+        if let Some(Large { usage, .. }) = &mut self.large {
+            usage.keys += 1;
+            usage.bytes += bytes;
+        }
+        self.inserted_bytes += bytes;
+        self.is_changed = true;
     }
 
     /// Stops counting a record that is being deleted.
@@ -439,8 +508,8 @@ impl<'a> Collection<'a> {
 
     /// Returns false if this command has changed no record in `range`, and has none in memory.
     fn has_changes_in(&self, range: &KeyRange) -> bool {
-        let mut changes = within(&self.changes, range, Direction::Forward);
-        !self.deleted_ranges.is_empty() || changes.next().is_some()
+        let first_change = || within(&self.changes, range, Direction::Forward).next();
+        !self.deleted_ranges.is_empty() || (!self.changes.is_empty() && first_change().is_some())
     }
 
     fn is_in_deleted_range(&self, key: &[u8]) -> bool {

@@ -1,6 +1,7 @@
 //! The consumer groups of a stream. An entry is *pending* from its delivery to a consumer until the
 //! consumer acknowledges it.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
 
@@ -35,6 +36,10 @@ pub(crate) struct Group {
     /// True if this command has removed `first_pending`.
     has_lost_first: bool,
     digest: [u8; DIGEST_BYTES],
+    /// The name and the digest of the consumer that was used last. Most commands use only one.
+    last_consumer: RefCell<Option<(Vec<u8>, [u8; DIGEST_BYTES])>>,
+    /// For each consumer, the change in its number of pending entries that is not stored yet.
+    uncounted: BTreeMap<Bytes, i64>,
 }
 
 /// A member of a consumer group.
@@ -59,10 +64,21 @@ pub(crate) struct PendingEntry {
 impl Group {
     pub(crate) fn new(name: Bytes, last_id: Id, entries_read: Option<u64>) -> Self {
         Self {
-            digest: digest(&name),
-            name,
             last_id,
             entries_read,
+            ..Self::with_digest(digest(&name), name)
+        }
+    }
+
+    /// Returns a group that has received nothing.
+    fn with_digest(digest: [u8; DIGEST_BYTES], name: Bytes) -> Self {
+        Self {
+            digest,
+            name,
+            last_id: Id::MIN,
+            entries_read: None,
+            last_consumer: RefCell::default(),
+            uncounted: BTreeMap::new(),
             consumers: 0,
             pending: 0,
             first_pending: Id::MIN,
@@ -75,8 +91,22 @@ impl Group {
     }
 
     fn consumer_key(&self, tag: u8, consumer: &[u8]) -> Bytes {
-        let parts = [&[tag][..], &self.digest, &digest(consumer)];
-        parts.concat().into()
+        let mut last = self.last_consumer.borrow_mut();
+        last.take_if(|(name, _)| name != consumer);
+        let (_, consumer) = last.get_or_insert_with(|| (consumer.to_vec(), digest(consumer)));
+        [&[tag][..], &self.digest, consumer].concat().into()
+    }
+
+    fn pending_key(&self, id: Id) -> Bytes {
+        [&[PENDING][..], &self.digest, &id.0.to_be_bytes()]
+            .concat()
+            .into()
+    }
+
+    /// Changes the number of pending entries of the group and of `consumer`.
+    fn count_pending(&mut self, consumer: Bytes, change: i64) {
+        self.pending = self.pending.saturating_add_signed(change);
+        *self.uncounted.entry(consumer).or_default() += change;
     }
 
     fn pending_keys(&self, prefix: &[u8], ids: RangeInclusive<Id>) -> KeyRange {
@@ -90,10 +120,11 @@ impl Group {
 
 impl Stream<'_> {
     pub(crate) fn group(&self, name: &[u8]) -> Result<Option<Group>> {
-        let record = self
-            .collection
-            .get(&[&[GROUP][..], &digest(name)].concat())?;
-        record.map(|record| self.decode_group(record)).transpose()
+        let key = [&[GROUP][..], &digest(name)].concat();
+        let record = self.collection.get(&key)?;
+        record
+            .map(|record| self.decode_group(&key, record))
+            .transpose()
     }
 
     /// Returns all groups, in the order of their names.
@@ -101,7 +132,8 @@ impl Stream<'_> {
         let records = self
             .collection
             .scan(&KeyRange::prefix(&[GROUP]), Direction::Forward);
-        let groups = records.map(|record| record.and_then(|(_, value)| self.decode_group(value)));
+        let groups =
+            records.map(|record| record.and_then(|(key, value)| self.decode_group(&key, value)));
         let mut groups: Vec<_> = Result::from_iter(groups)?;
         groups.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(groups)
@@ -109,6 +141,19 @@ impl Stream<'_> {
 
     /// Adds or updates a group. An equal group is not a change.
     pub(crate) fn put_group(&mut self, mut group: Group) -> Result<()> {
+        for (name, change) in std::mem::take(&mut group.uncounted) {
+            let key = group.consumer_key(CONSUMER, &name);
+            let record = self
+                .collection
+                .get(&key)?
+                .ok_or_else(|| self.collection.damaged())?;
+            let old_len = record.len();
+            let old = self.decode_consumer(record)?;
+            let pending = old.pending.saturating_add_signed(change);
+            self.collection
+                .replace(key, old_len, encode([old.seen_ms, pending], &name));
+        }
+
         if group.has_lost_first {
             let keys = group.pending_keys(&group.key(PENDING), Id::ALL);
             let first = self.collection.scan_keys(&keys, Direction::Forward).next();
@@ -130,14 +175,24 @@ impl Stream<'_> {
 
     /// Removes a group with its consumers and its pending entries.
     pub(crate) fn remove_group(&mut self, group: &Group) -> Result<()> {
-        for tag in [GROUP, CONSUMER, OWNER, PENDING] {
-            let keys = KeyRange::prefix(&group.key(tag));
-            let records: Vec<_> =
-                Result::from_iter(self.collection.scan(&keys, Direction::Forward))?;
-            let records = records.into_iter().map(|(key, value)| (key, value.len()));
-            self.collection.delete_run(records);
+        for tag in [GROUP, CONSUMER, PENDING] {
+            let records = self
+                .collection
+                .scan(&KeyRange::prefix(&group.key(tag)), Direction::Forward);
+            let records = records.map(|record| record.map(|(key, value)| (key, value.len())));
+            let records: Vec<_> = Result::from_iter(records)?;
+            self.collection.delete_run(&records);
         }
-        Ok(())
+        self.remove_owners(&KeyRange::prefix(&group.key(OWNER)))
+            .map(drop)
+    }
+
+    /// Removes the owner records in `keys`, and returns their ids.
+    fn remove_owners(&mut self, keys: &KeyRange) -> Result<Vec<Id>> {
+        let keys = self.collection.scan_keys(keys, Direction::Forward);
+        let records: Vec<_> = Result::from_iter(keys.map(|key| key.map(|key| (key, 0))))?;
+        self.collection.delete_run(&records);
+        records.iter().map(|(key, _)| self.id_in(key)).collect()
     }
 
     /// Moves `group` past `ids`, which must be its next entries.
@@ -214,10 +269,19 @@ impl Stream<'_> {
 
     /// Removes a consumer and its pending entries. Returns their number.
     pub(crate) fn remove_consumer(&mut self, group: &mut Group, name: &[u8]) -> Result<usize> {
-        let owned: Vec<_> = Result::from_iter(self.pending(group, Some(name), Id::ALL))?;
-        for pending in &owned {
-            self.remove_pending(group, pending.id)?;
+        let owned =
+            self.remove_owners(&group.pending_keys(&group.consumer_key(OWNER, name), Id::ALL))?;
+        self.prefetch_pending(group, &owned);
+
+        let mut records = Vec::with_capacity(owned.len());
+        for &id in &owned {
+            let key = group.pending_key(id);
+            let len = self.collection.value_len(&key)?;
+            records.push((key, len.ok_or_else(|| self.collection.damaged())?));
         }
+        self.collection.delete_all(records.into_iter());
+        group.pending = group.pending.saturating_sub(owned.len() as u64);
+        group.has_lost_first |= owned.first() == Some(&group.first_pending);
 
         let existed = self.collection.remove(group.consumer_key(CONSUMER, name))?;
         group.consumers = group.consumers.saturating_sub(existed.into());
@@ -225,7 +289,7 @@ impl Stream<'_> {
     }
 
     pub(crate) fn get_pending(&self, group: &Group, id: Id) -> Result<Option<PendingEntry>> {
-        let record = self.collection.get(&id.key(&group.key(PENDING)))?;
+        let record = self.collection.get(&group.pending_key(id))?;
         record
             .map(|value| self.decode_pending(id, value))
             .transpose()
@@ -233,9 +297,10 @@ impl Stream<'_> {
 
     /// Announces reads or changes of the pending entries `ids`.
     pub(crate) fn prefetch_pending(&self, group: &Group, ids: &[Id]) {
-        let prefix = group.key(PENDING);
-        self.collection
-            .prefetch(ids.iter().map(|id| id.key(&prefix)));
+        if ids.len() > 1 {
+            self.collection
+                .prefetch(ids.iter().map(|&id| group.pending_key(id)));
+        }
     }
 
     /// Returns the pending entries in `ids`: those of `consumer`, or those of the whole group.
@@ -274,34 +339,57 @@ impl Stream<'_> {
     pub(crate) fn put_pending(&mut self, group: &mut Group, pending: &PendingEntry) -> Result<()> {
         let id = pending.id;
         let consumer = &pending.consumer;
-        self.remove_pending(group, id)?;
         if group.pending == 0 || id <= group.first_pending {
             group.first_pending = id;
             group.has_lost_first = false;
         }
 
+        let key = group.pending_key(id);
         let record = encode([pending.delivered_ms, pending.deliveries], consumer);
-        self.collection.insert(id.key(&group.key(PENDING)), record);
+        if let Some(old) = self.collection.get(&key)? {
+            self.collection.replace(key, old.len(), record);
+            let old_consumer = self.decode_pending(id, old)?.consumer;
+            if old_consumer == consumer {
+                return self.collection.check_size();
+            }
+            self.collection
+                .delete(id.key(&group.consumer_key(OWNER, &old_consumer)), 0);
+            group.count_pending(old_consumer, -1);
+        } else {
+            self.collection.insert(key, record);
+        }
+
         let owner_key = id.key(&group.consumer_key(OWNER, consumer));
         self.collection.insert(owner_key, Bytes::new());
-        self.count_pending(group, consumer, 1)?;
+        group.count_pending(consumer.clone(), 1);
         self.collection.check_size()
     }
 
-    /// Removes a pending entry. Returns true if it existed.
-    pub(crate) fn remove_pending(&mut self, group: &mut Group, id: Id) -> Result<bool> {
-        let key = id.key(&group.key(PENDING));
-        let Some(record) = self.collection.get(&key)? else {
-            return Ok(false);
-        };
-        self.collection.delete(key, record.len());
+    /// Removes pending entries. Returns how many existed.
+    pub(crate) fn remove_pending(&mut self, group: &mut Group, mut ids: Vec<Id>) -> Result<usize> {
+        ids.sort_unstable();
+        ids.dedup();
+        self.prefetch_pending(group, &ids);
 
-        let consumer = self.decode_pending(id, record)?.consumer;
-        let owner_key = id.key(&group.consumer_key(OWNER, &consumer));
-        self.collection.delete(owner_key, 0);
-        group.has_lost_first |= id == group.first_pending;
-        self.count_pending(group, &consumer, -1)?;
-        Ok(true)
+        let mut records = Vec::new();
+        let mut owner_records = Vec::new();
+        for id in ids {
+            let key = group.pending_key(id);
+            let Some(record) = self.collection.get(&key)? else {
+                continue;
+            };
+            records.push((key, record.len()));
+
+            let consumer = self.decode_pending(id, record)?.consumer;
+            owner_records.push((id.key(&group.consumer_key(OWNER, &consumer)), 0));
+            group.has_lost_first |= id == group.first_pending;
+            group.count_pending(consumer, -1);
+        }
+
+        let removed = records.len();
+        self.collection.delete_all(owner_records.into_iter());
+        self.collection.delete_all(records.into_iter());
+        Ok(removed)
     }
 
     /// Restores the lost records of all groups from the others, and derives their counts.
@@ -328,8 +416,7 @@ impl Stream<'_> {
 
         // The other digests belong to groups whose own records, and so their names, are lost.
         for digest in digests {
-            let mut group = Group::new(Bytes::new(), Id::MIN, None);
-            group.digest = digest;
+            let mut group = Group::with_digest(digest, Bytes::new());
             let (consumers, pending) = self.surviving_records(&group)?;
 
             let mut name = recovered_name(&digest);
@@ -389,37 +476,27 @@ impl Stream<'_> {
         Ok((consumers, pending))
     }
 
-    fn count_pending(&mut self, group: &mut Group, name: &[u8], change: i64) -> Result<()> {
-        group.pending = group.pending.saturating_add_signed(change);
-        let key = group.consumer_key(CONSUMER, name);
-        let record = self
-            .collection
-            .get(&key)?
-            .ok_or_else(|| self.collection.damaged())?;
-        let old = self.decode_consumer(record)?;
-        let pending = old.pending.saturating_add_signed(change);
-        self.update(key, encode([old.seen_ms, pending], name))
-    }
-
     /// Writes a record unless it is already stored.
     fn update(&mut self, key: Bytes, record: Bytes) -> Result<()> {
         match self.collection.get(&key)? {
-            Some(old) if old == record => return Ok(()),
-            Some(old) => self.collection.delete(key.clone(), old.len()),
-            None => {}
+            Some(old) if old == record => {}
+            Some(old) => self.collection.replace(key, old.len(), record),
+            None => self.collection.insert(key, record),
         }
-        self.collection.insert(key, record);
         Ok(())
     }
 
-    fn decode_group(&self, record: Bytes) -> Result<Group> {
+    fn decode_group(&self, key: &[u8], record: Bytes) -> Result<Group> {
+        let digest = *key.last_chunk().ok_or_else(|| self.collection.damaged())?;
         let ([ms, seq, read, consumers, pending, first_ms, first_seq], name) =
             self.split(record)?;
         Ok(Group {
             consumers,
             pending,
             first_pending: Id::new(first_ms, first_seq),
-            ..Group::new(name, Id::new(ms, seq), read.checked_sub(1))
+            last_id: Id::new(ms, seq),
+            entries_read: read.checked_sub(1),
+            ..Group::with_digest(digest, name)
         })
     }
 

@@ -302,15 +302,8 @@ impl<'a> List<'a> {
 
         let finder = memmem::Finder::new(&encoded).into_owned();
         let search = move |(page, (id, start)): (Page, IndexedPage)| {
-            // A search for the bytes is much faster than a comparison of each element.
-            finder.find(&page.encoded)?;
-
-            let elements = (0..).zip(page.elements());
-            let equal = elements.filter(|(_, element)| *element == Some(wanted));
-            let offsets = equal.map(|(offset, _)| offset);
-            let offsets =
-                Vec::from_iter(offsets.filter(|offset| indexes.contains(&(start + offset))));
-
+            let mut offsets = page.find(&finder);
+            offsets.retain(|offset| indexes.contains(&(start + offset)));
             (!offsets.is_empty()).then(|| Match {
                 id,
                 page,

@@ -19,7 +19,6 @@
 //! steps, or after the loss of a reference. Its members are then sorted when they are read.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use storage::{Direction, KeyRange};
@@ -38,6 +37,8 @@ const WINDOW_BYTES: usize = 16;
 /// Length of a step: the side, the offset, the window, and the number of its used bytes.
 const STEP_BYTES: usize = 1 + size_of::<u32>() + WINDOW_BYTES + 1;
 const MAX_STEPS: usize = 32;
+/// Number of possible references from which a scan is cheaper than a lookup of each.
+const MIN_SCANNED_PATHS: usize = 16;
 
 // In this order, a reference's own key sorts between those of the smaller and the greater members.
 const BELOW: u8 = 0;
@@ -84,26 +85,54 @@ pub(super) fn new_group(set: &mut Collection<'_>, start: &[u8], member: &[u8]) -
     }
 }
 
-/// Deletes the references that only `keys` have used. These were just removed from the index.
+/// Deletes the references that only `keys` have used. These are in order, and were just removed
+/// from the index.
 pub(super) fn release_references(set: &mut Collection<'_>, keys: &[Bytes]) -> Result<()> {
-    let mut paths = BTreeSet::new();
+    // Neighbouring keys share their shorter paths. In this order, each path is listed once.
+    let mut paths = Vec::new();
+    let mut previous: &[u8] = &[];
     for group in keys.iter().filter_map(|key| group_in(key)) {
         let lengths = (START_BYTES..group.len()).step_by(STEP_BYTES);
-        paths.extend(lengths.map(|len| &group[..len]));
+        paths.extend(
+            lengths
+                .map(|len| &group[..len])
+                .filter(|path| !previous.starts_with(path)),
+        );
+        previous = group;
+    }
+
+    // Few paths have a reference. If the keys are close to each other, one scan finds these.
+    if let [first, .., last] = paths[..]
+        && paths.len() >= MIN_SCANNED_PATHS
+    {
+        let range = KeyRange::half_open(
+            reference_key(first),
+            storage::successor(&reference_key(last)),
+        );
+        let references = set.scan_keys(&range, Direction::Forward).take(paths.len());
+        let references: Vec<_> = references.collect::<Result<_>>()?;
+        if references.len() < paths.len() {
+            paths.retain(|path| {
+                references
+                    .binary_search_by(|key| key[1..].cmp(path))
+                    .is_ok()
+            });
+        }
     }
 
     set.prefetch(paths.iter().map(|path| reference_key(path)));
-    for path in paths {
-        let key = reference_key(path);
-        let Some(value_len) = set.value_len(&key)? else {
+    let mut used: &[u8] = &[];
+    for path in paths.into_iter().rev() {
+        // A key that uses a reference also uses those before it on its path.
+        if used.starts_with(path) {
             continue;
-        };
+        }
 
-        let remaining_key = set
-            .scan_keys(&KeyRange::prefix(path), Direction::Forward)
-            .next();
-        if remaining_key.transpose()?.is_none() {
-            set.delete(key, value_len);
+        let key = reference_key(path);
+        match set.value_len(&key)? {
+            Some(_) if set.has_record_in(&KeyRange::prefix(path))? => used = path,
+            Some(value_len) => set.delete(key, value_len),
+            None => {}
         }
     }
     Ok(())
@@ -111,8 +140,9 @@ pub(super) fn release_references(set: &mut Collection<'_>, keys: &[Bytes]) -> Re
 
 /// Appends the step from `reference` to `member`, which must differ.
 fn push_step(member: &[u8], reference: &[u8], path: &mut Vec<u8>) {
-    let pairs = member.iter().zip(reference);
-    let common = pairs.take_while(|(own, other)| own == other).count();
+    // Both have the same start.
+    let pairs = member.iter().zip(reference).skip(LONG_MEMBER_BYTES);
+    let common = LONG_MEMBER_BYTES + pairs.take_while(|(own, other)| own == other).count();
 
     // The more bytes a member shares with the reference, the closer to it is its key. Above the
     // reference, closer means smaller, so the offset is inverted.

@@ -42,7 +42,7 @@ pub(crate) mod visits;
 pub(crate) use collection::Collection;
 pub(crate) use groups::{Group, PendingEntry};
 pub(crate) use list::{End, List};
-pub(crate) use sketch::Sketch;
+pub(crate) use sketch::{PagedSketch, Sketch};
 pub(crate) use sorted_set::{Cut, Entry, Side, SortedSet, decode_score};
 pub(crate) use stream::{Stream, Threshold};
 pub(crate) use table::{Operation, Table};
@@ -51,3 +51,22 @@ pub(crate) use crate::keyspace::Id;
 
 /// An iterator over stored items.
 pub(crate) type Stored<'a, T> = Box<dyn Iterator<Item = crate::Result<T>> + 'a>;
+
+/// Sorts `items` stably by a byte string. Comparing the first bytes as a number is several times as
+/// fast as comparing the strings.
+fn sort_by_bytes<T>(items: &mut [T], bytes: impl Fn(&T) -> &[u8]) {
+    if items.is_sorted_by(|one, other| bytes(one) <= bytes(other)) {
+        return;
+    }
+
+    let head = |item: &T| {
+        let bytes = bytes(item);
+        let mut head = [0; size_of::<u128>()];
+        let len = bytes.len().min(head.len());
+        head[..len].copy_from_slice(&bytes[..len]);
+        u128::from_be_bytes(head)
+    };
+    items.sort_by_cached_key(head);
+    // This sort takes linear time if no heads are equal.
+    items.sort_by(|one, other| bytes(one).cmp(bytes(other)));
+}

@@ -10,6 +10,7 @@
 //! [`Page::salvage`]: one damaged element must not take its neighbours with it.
 
 use bytes::Bytes;
+use memchr::memmem;
 
 use super::End;
 use crate::keyspace::{put_number, split_number};
@@ -118,15 +119,41 @@ impl Page {
         encodings(&self.encoded).map(content)
     }
 
-    /// Returns this page without the elements at `indexes`, which must be in order.
-    pub(super) fn without(&self, indexes: &[u64]) -> Self {
-        let mut removed = indexes.iter().peekable();
-        let mut encoded = Vec::with_capacity(self.bytes());
-        for (index, element) in (0..).zip(encodings(&self.encoded)) {
-            if removed.next_if_eq(&&index).is_none() {
-                encoded.extend_from_slice(element);
+    /// Returns the indexes of the elements whose encoding equals the needle of `finder`.
+    pub(super) fn find(&self, finder: &memmem::Finder<'_>) -> Vec<u64> {
+        let mut indexes = Vec::new();
+        let mut elements = (0..).zip(encodings(&self.encoded));
+        let mut offset = 0;
+
+        // A search for the bytes is much faster than a comparison of each element. A match counts
+        // only if an element begins there.
+        while let Some(distance) = finder.find(&self.encoded[offset..]) {
+            let start = offset + distance;
+            while offset <= start {
+                let Some((index, element)) = elements.next() else {
+                    return indexes;
+                };
+                if offset == start {
+                    indexes.push(index);
+                }
+                offset += element.len();
             }
         }
+        indexes
+    }
+
+    /// Returns this page without the elements at `indexes`, which must be in order.
+    pub(super) fn without(&self, indexes: &[u64]) -> Self {
+        let mut encoded = Vec::with_capacity(self.bytes());
+        let mut rest = &self.encoded[..];
+        let mut passed = 0;
+        for &index in indexes {
+            let (kept, from_removed) = rest.split_at(bytes_of_first(rest, index - passed));
+            encoded.extend_from_slice(kept);
+            rest = &from_removed[bytes_of_first(from_removed, 1)..];
+            passed = index + 1;
+        }
+        encoded.extend_from_slice(rest);
 
         Self {
             encoded: encoded.into(),
@@ -136,8 +163,11 @@ impl Page {
 
     /// Returns the first `count` elements, and the others.
     pub(super) fn split_at(&self, count: u64) -> (Self, Self) {
-        let lengths = encodings(&self.encoded).map(<[u8]>::len);
-        let offset: usize = lengths.take(count as usize).sum();
+        let offset = if count == self.len {
+            self.bytes()
+        } else {
+            bytes_of_first(&self.encoded, count)
+        };
 
         let left = Self {
             encoded: self.encoded.slice(..offset),
@@ -162,6 +192,10 @@ impl Page {
 
     /// Returns how many elements at `end` fit into `max_bytes`.
     pub(super) fn count_fitting(&self, end: End, max_bytes: usize) -> u64 {
+        if self.bytes() <= max_bytes {
+            return self.len;
+        }
+
         // Elements can only be decoded from the left. So for the right end, an element fits if the
         // bytes from its start to the end of the page do.
         let mut count = 0;
@@ -193,6 +227,7 @@ impl Page {
 }
 
 /// Returns the elements at the start of `bytes`, each with its length and its checksum.
+#[inline]
 fn encodings(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (number, rest) = split_number(bytes)?;
@@ -200,6 +235,11 @@ fn encodings(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
         let length_bytes = bytes.len() - rest.len();
         bytes.split_off(..length_bytes + content_bytes + CHECKSUM_BYTES)
     })
+}
+
+/// Returns the size of the first `count` elements in `bytes`.
+fn bytes_of_first(bytes: &[u8], count: u64) -> usize {
+    encodings(bytes).take(count as usize).map(<[u8]>::len).sum()
 }
 
 /// Works like [`encodings`], but stops at the first wrong checksum.
@@ -210,6 +250,7 @@ fn intact_elements(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
+#[inline]
 fn content(element: &[u8]) -> Element<'_> {
     let (number, rest) = split_number(element)?;
     (number > 0).then(|| &rest[..rest.len() - CHECKSUM_BYTES])
@@ -218,6 +259,13 @@ fn content(element: &[u8]) -> Element<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn search_ignores_an_encoding_inside_an_element() {
+        let wanted = Page::single(b"a").encoded;
+        let page = Page::new([&wanted[..], b"a", b"a", &wanted].map(Some));
+        assert_eq!(page.find(&memmem::Finder::new(&wanted)), [1, 2]);
+    }
 
     #[test]
     fn one_flipped_bit_damages_only_its_element() {

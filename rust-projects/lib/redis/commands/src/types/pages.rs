@@ -49,7 +49,8 @@ pub(super) fn all<'a>(collection: &'a Collection<'_>, end: End) -> Stored<'a, Pa
     let outer = collection.header.pages;
     let near = end.page(outer).into_iter().chain(end.inner_page(outer));
     let passed = end.inner_page(outer).map_or(end.place(), |page| page.place);
-    Box::new(near.map(Ok).chain(beyond(collection, passed, end)))
+    let far = std::iter::once_with(move || beyond(collection, passed, end));
+    Box::new(near.map(Ok).chain(far.flatten()))
 }
 
 /// Returns the pages that follow `place` on the way inwards from `end`.
@@ -186,6 +187,10 @@ pub(super) fn push(collection: &mut Collection<'_>, end: End, elements: &Page) -
 
 /// Removes `count` elements at `end`. Reads only the page that is partly removed, if there is one.
 pub(super) fn discard(collection: &mut Collection<'_>, end: End, mut count: u64) -> Result<()> {
+    if count == 0 {
+        return Ok(());
+    }
+
     let mut whole = Vec::new();
     let mut partial = None;
     let mut pages = all(collection, end);
@@ -442,7 +447,12 @@ fn erase(collection: &mut Collection<'_>, pages: &[PageId]) -> Result<()> {
         }
     }
 
-    collection.delete_run(pages.iter().map(|&page| (key(page), page.bytes)));
+    match pages {
+        [page] => collection.delete(key(*page), page.bytes),
+        _ => collection.delete_run(&Vec::from_iter(
+            pages.iter().map(|&page| (key(page), page.bytes)),
+        )),
+    }
     if collection.kind == Kind::List {
         for (bucket, len) in bucket_lengths(pages) {
             count_in_bucket(collection, bucket, -len.cast_signed())?;

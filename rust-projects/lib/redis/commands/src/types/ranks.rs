@@ -58,6 +58,7 @@ struct Node<'a> {
 }
 
 /// A bucket or a node, as its parent knows it.
+#[derive(Clone)]
 struct Child<'a> {
     /// Its keys are not less than this bound, and less than that of the next child.
     bound: Cow<'a, [u8]>,
@@ -72,7 +73,8 @@ struct Child<'a> {
 pub(super) struct Change<'a> {
     /// The removed keys, in order.
     pub(super) removed: &'a [Bytes],
-    pub(super) added: Option<&'a [u8]>,
+    /// The added keys, in order.
+    pub(super) added: &'a [Bytes],
 }
 
 /// Counts `change`. The length of `set` must already include it.
@@ -88,14 +90,22 @@ pub(super) fn record(set: &mut Collection<'_>, change: Change<'_>) -> Result<()>
 /// Returns the number of keys in the index that are less than `key`.
 pub(super) fn count_before(set: &Collection<'_>, key: &[u8]) -> Result<u64> {
     let bucket = descend(set, |node, _| node.child_for(key))?;
-    let within = set.count(&keys_between(&bucket.bound, key))?;
+    let within = set.count(&KeyRange::half_open(bucket.bound, key.to_vec()))?;
     Ok(bucket.keys_before + within)
 }
 
 /// Returns the key that has `rank` keys before it. `rank` must be below the length of `set`.
 pub(super) fn key_at(set: &Collection<'_>, rank: u64) -> Result<Bytes> {
     let bucket = descend(set, |node, before| node.child_at(rank - before))?;
-    let key = keys_from(set, &bucket.bound).nth((rank - bucket.keys_before) as usize);
+    let keys = KeyRange::half_open(bucket.bound, bucket.end);
+
+    // Walk from the nearer end of the bucket.
+    let before = rank - bucket.keys_before;
+    let (direction, skipped) = match bucket.size.checked_sub(before + 1) {
+        Some(after) if after < before => (Direction::Reverse, after),
+        _ => (Direction::Forward, before),
+    };
+    let key = set.scan_keys(&keys, direction).nth(skipped as usize);
     key.ok_or_else(|| set.damaged())?
 }
 
@@ -125,7 +135,10 @@ pub(super) fn repair(set: &mut Collection<'_>) -> Result<bool> {
 
 /// The place of a bucket in the index.
 struct Bucket {
-    bound: Vec<u8>,
+    bound: Bytes,
+    /// The bound of the next bucket.
+    end: Bytes,
+    size: u64,
     keys_before: u64,
 }
 
@@ -133,7 +146,9 @@ struct Bucket {
 /// returns the index of a child. Without a tree, all keys count as one bucket.
 fn descend(set: &Collection<'_>, choose: impl Fn(&Node<'_>, u64) -> usize) -> Result<Bucket> {
     let mut bucket = Bucket {
-        bound: INDEX.to_vec(),
+        bound: INDEX.into(),
+        end: INDEX_END.into(),
+        size: set.len,
         keys_before: 0,
     };
 
@@ -145,23 +160,28 @@ fn descend(set: &Collection<'_>, choose: impl Fn(&Node<'_>, u64) -> usize) -> Re
 
         bucket.keys_before += size_of_all(&node.children[..index]);
         if index > 0 {
-            bucket.bound = child.bound.to_vec();
+            bucket.bound = Bytes::copy_from_slice(&child.bound);
         }
+        if let Some(following) = node.children.get(index + 1) {
+            bucket.end = Bytes::copy_from_slice(&following.bound);
+        }
+        bucket.size = child.size;
         next = node.read_child(set, index)?;
     }
     Ok(bucket)
 }
 
-/// Counts `change` in a node with this lower `bound`, and in the nodes below it. Returns the upper
-/// half of the node if it was split.
+/// Counts `change` in a node with this lower `bound`, and in the nodes below it. Returns the
+/// nodes that were split off from it.
 fn update(
     set: &mut Collection<'_>,
     stored: &StoredNode,
     bound: &[u8],
     mut change: Change<'_>,
-) -> Result<Option<Child<'static>>> {
+) -> Result<Vec<Child<'static>>> {
     let mut node = stored.decode().ok_or_else(|| set.damaged())?;
     let mut has_same_children = true;
+    let mut has_same_sizes = true;
 
     // Going from the last child to the first keeps the indexes of the remaining ones valid.
     while let Some(last_key) = change.last_key() {
@@ -170,28 +190,30 @@ fn update(
         let own = change.split_off(child_bound);
         let size = own.applied_to(node.children[index].size);
 
-        let upper_half = match node.read_child(set, index)? {
+        let split_off = match node.read_child(set, index)? {
             Some(child) => update(set, &child, child_bound, own)?,
-            None if size > CAPACITY => Some(split_bucket(set, child_bound, size)?),
-            None => None,
+            None if size > CAPACITY => buckets(set, child_bound, size)?.split_off(1),
+            None => Vec::new(),
         };
 
-        has_same_children &= upper_half.is_none() && size > 0;
-        node.children[index].size = size;
-        if let Some(upper_half) = upper_half {
-            node.children[index].size = size.saturating_sub(upper_half.size);
-            node.children.insert(index + 1, upper_half);
-        } else if size == 0 {
+        has_same_sizes &= own.added.len() == own.removed.len();
+        node.children[index].size = size.saturating_sub(size_of_all(&split_off));
+        if size == 0 {
+            has_same_children = false;
             node.children.remove(index);
+        } else if !split_off.is_empty() {
+            has_same_children = false;
+            let next = index + 1;
+            node.children.splice(next..next, split_off);
         }
     }
 
     if has_same_children {
-        let sizes = node.encode_sizes();
-        if sizes != stored.sizes {
+        if !has_same_sizes {
+            let sizes = node.encode_sizes();
             set.replace(record_key(SIZES, stored.id), stored.sizes.len(), sizes);
         }
-        return Ok(None);
+        return Ok(Vec::new());
     }
 
     set.delete(record_key(CHILDREN, stored.id), stored.children.len());
@@ -199,83 +221,77 @@ fn update(
     Ok(store(set, stored.id, node))
 }
 
-/// Stores `node` under the free `id`, unless it is empty. If it has too many children, returns its
-/// upper half for the parent. The root becomes the parent of both its halves instead.
-fn store(set: &mut Collection<'_>, id: u64, mut node: Node<'_>) -> Option<Child<'static>> {
-    if node.children.len() <= FANOUT {
-        if !node.children.is_empty() {
+/// Stores `node` under the free `id`, unless it is empty. If it has too many children, returns the
+/// nodes that are split off, for the parent. The root becomes the parent of all its parts instead.
+fn store(set: &mut Collection<'_>, id: u64, node: Node<'_>) -> Vec<Child<'static>> {
+    let Node { level, children } = &node;
+    if children.len() <= FANOUT {
+        if !children.is_empty() {
             node.insert(set, id);
         }
-        return None;
+        return Vec::new();
     }
 
-    let upper = Node {
-        level: node.level,
-        children: node.children.split_off(FANOUT / 2),
-    };
-    let upper = upper.insert_with_new_id(set);
-    if id != ROOT {
-        node.insert(set, id);
-        return Some(upper);
+    let part_len = part_len(children.len() as u64, FANOUT as u64) as usize;
+    let mut parts = children.chunks(part_len).map(|children| Node {
+        level: *level,
+        children: children.to_vec(),
+    });
+    if id != ROOT
+        && let Some(first) = parts.next()
+    {
+        first.insert(set, id);
     }
 
-    let root = Node {
-        level: node.level + 1,
-        children: vec![node.insert_with_new_id(set), upper],
-    };
-    root.insert(set, ROOT);
-    None
+    let children = parts.map(|part| part.insert_with_new_id(set)).collect();
+    match id {
+        ROOT => store(
+            set,
+            ROOT,
+            Node {
+                level: level + 1,
+                children,
+            },
+        ),
+        _ => children,
+    }
 }
 
-/// Returns the upper half of the bucket that has this `bound` and this `size`.
-fn split_bucket(set: &Collection<'_>, bound: &[u8], size: u64) -> Result<Child<'static>> {
-    let lower_size = size / 2;
-    let mut keys = keys_from(set, bound).skip(lower_size as usize - 1);
-    let last_lower = keys.next().ok_or_else(|| set.damaged())??;
-    let first_upper = keys.next().ok_or_else(|| set.damaged())??;
-
-    Ok(Child {
-        bound: separator(&last_lower, &first_upper).to_vec().into(),
+/// Divides the `size` keys from `bound` on, which are too many for one bucket.
+fn buckets(set: &Collection<'_>, bound: &[u8], size: u64) -> Result<Vec<Child<'static>>> {
+    let part_len = part_len(size, CAPACITY);
+    let bucket = |bound: &[u8], start: u64| Child {
+        bound: bound.to_vec().into(),
         id: 0,
-        size: size - lower_size,
-    })
+        size: part_len.min(size - start),
+    };
+
+    let mut buckets = vec![bucket(bound, 0)];
+    let mut keys = keys_from(set, bound);
+    let mut previous = Bytes::new();
+    let last_start = (size - 1) / part_len * part_len;
+    for rank in 0..=last_start {
+        let key = keys.next().ok_or_else(|| set.damaged())??;
+        if rank == buckets.len() as u64 * part_len {
+            buckets.push(bucket(separator(&previous, &key), rank));
+        }
+        previous = key;
+    }
+    Ok(buckets)
 }
 
-/// Replaces the tree by one with half-full buckets and nodes.
+/// Returns the length of equal parts of `len` items that fill about half of `capacity`.
+fn part_len(len: u64, capacity: u64) -> u64 {
+    len.div_ceil(len / (capacity / 2))
+}
+
+/// Replaces the tree by one with half-full buckets and nodes. The set must not fit into a bucket.
 fn build_tree(set: &mut Collection<'_>) -> Result<()> {
     remove_tree(set)?;
     set.header.next_rank_node = ROOT + 1;
 
-    let mut children: Vec<Child<'_>> = Vec::new();
-    let mut previous = Bytes::new();
-    for key in keys_from(set, INDEX) {
-        let key = key?;
-        match children.last_mut() {
-            Some(bucket) if bucket.size < CAPACITY / 2 => bucket.size += 1,
-            _ => children.push(Child {
-                bound: separator(&previous, &key).to_vec().into(),
-                id: 0,
-                size: 1,
-            }),
-        }
-        previous = key;
-    }
-
-    // Group the children of each level into nodes, until they fit into the root.
-    let mut level = 1;
-    while children.len() > FANOUT {
-        let mut rest = std::mem::take(&mut children).into_iter().peekable();
-        while rest.peek().is_some() {
-            let node = Node {
-                level,
-                children: rest.by_ref().take(FANOUT / 2).collect(),
-            };
-            children.push(node.insert_with_new_id(set));
-        }
-        level += 1;
-    }
-
-    store(set, ROOT, Node { level, children });
+    let children = buckets(set, INDEX, set.len)?;
+    store(set, ROOT, Node { level: 1, children });
     Ok(())
 }
 
@@ -327,25 +343,28 @@ fn root(set: &Collection<'_>) -> Result<Option<StoredNode>> {
 
 impl<'a> Change<'a> {
     fn last_key(&self) -> Option<&'a [u8]> {
-        let last_removed = self.removed.last().map(|key| &key[..]);
-        last_removed.max(self.added)
+        self.removed
+            .last()
+            .max(self.added.last())
+            .map(|key| &key[..])
     }
 
     /// Takes the part of the change that concerns the keys from `bound` on.
     fn split_off(&mut self, bound: &[u8]) -> Self {
-        let lower_len = self.removed.partition_point(|key| key < bound);
-        let (lower, upper) = self.removed.split_at(lower_len);
-        self.removed = lower;
-
+        let take_upper = |keys: &mut &'a [Bytes]| {
+            let (lower, upper) = keys.split_at(keys.partition_point(|key| key < bound));
+            *keys = lower;
+            upper
+        };
         Self {
-            removed: upper,
-            added: self.added.take_if(|key| *key >= bound),
+            removed: take_upper(&mut self.removed),
+            added: take_upper(&mut self.added),
         }
     }
 
     /// Returns the number of keys after the change, if there were `size` before.
     fn applied_to(&self, size: u64) -> u64 {
-        let with_added = size + u64::from(self.added.is_some());
+        let with_added = size + self.added.len() as u64;
         with_added.saturating_sub(self.removed.len() as u64)
     }
 }
@@ -484,5 +503,8 @@ fn node_keys() -> KeyRange {
 }
 
 fn record_key(record: u8, id: u64) -> Bytes {
-    [&[TAG, record][..], &id.to_be_bytes()].concat().into()
+    let mut key = [TAG; 2 + size_of::<u64>()];
+    key[1] = record;
+    key[2..].copy_from_slice(&id.to_be_bytes());
+    Bytes::copy_from_slice(&key)
 }

@@ -12,11 +12,15 @@
 //! ```
 //!
 //! Commands work on both forms as they are stored. Counting is not a write here, unlike in Redis.
-//! So each change of a dense sketch fills the cache. A sparse one is quick to count.
+//! A sparse sketch is quick to count, and a dense one that is written as a whole gets a cached
+//! count. PFADD turns a dense sketch into a [`PagedSketch`].
 
 use std::f64::consts::LN_2;
 
 use bytes::Bytes;
+use storage::{Batch, Reader};
+
+use crate::keyspace::{Chunks, PAGE_BYTES, Tally};
 
 const INDEX_BITS: u32 = 14;
 const REGISTERS: usize = 1 << INDEX_BITS;
@@ -34,6 +38,11 @@ const SPARSE: u8 = 1;
 const NO_CACHED_COUNT: u64 = 1 << 63;
 /// Length above which the dense form is written, as in the default configuration of Redis.
 const MAX_SPARSE_BYTES: usize = 3000;
+/// Number of pages of a dense sketch.
+const PAGES: usize = (HEADER_BYTES + DENSE_BYTES).div_ceil(PAGE_BYTES);
+/// Greatest value of a register for which a [`Tally`] exists. Up to it, an `f64` holds the sum
+/// exactly, so that the estimate equals that of Redis. One in 2^39 elements exceeds it.
+const MAX_TALLIED: u8 = 39;
 
 const NOT_A_SKETCH: &str = "WRONGTYPE Key is not a valid HyperLogLog string value.";
 const DAMAGED: &str = "INVALIDOBJ Corrupted HLL object detected";
@@ -95,10 +104,6 @@ impl Sketch {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let with_header = |form: u8, count: u64, body: &[u8]| {
-            [b"HYLL", &[form, 0, 0, 0][..], &count.to_le_bytes(), body].concat()
-        };
-
         match self {
             Self::Dense { bits, .. } => with_header(DENSE, self.estimate(), bits),
             Self::Sparse(runs) => match encode_runs(runs) {
@@ -106,6 +111,22 @@ impl Sketch {
                 None => Self::dense(&self.registers()).encode(),
             },
         }
+    }
+
+    /// Returns the value and the tally for a [`PagedSketch`], if this sketch can be one.
+    pub(crate) fn encode_for_pages(&self) -> Option<(Bytes, Tally)> {
+        let Self::Dense { bits, .. } = self else {
+            return None;
+        };
+
+        let mut tally = Tally {
+            zeros: 0,
+            weight: 0,
+        };
+        for (value, count) in (0..).zip(self.histogram()).filter(|&(_, count)| count > 0) {
+            tally = tally.with(value, count.into())?;
+        }
+        Some((with_header(DENSE, NO_CACHED_COUNT, bits).into(), tally))
     }
 
     /// Adds `elements`. Returns true if a register has changed.
@@ -125,7 +146,8 @@ impl Sketch {
 
         // In a large sketch, most elements change nothing. The bits are then not copied.
         if let Self::Dense { bits, cached_count } = self {
-            let mut raising = Vec::from_iter(observations.filter(|seen| seen.exceeds(bits)));
+            let mut raising =
+                Vec::from_iter(observations.filter(|seen| seen.value > seen.value_in(bits)));
             if !raising.is_empty() {
                 // Of two values for one register, the greater must come last.
                 raising.sort_unstable_by_key(|seen| seen.value);
@@ -171,8 +193,10 @@ impl Sketch {
         let m = REGISTERS as f64;
         let highest = m * tau(1.0 - counts[VALUE_BITS + 1] / m);
         let middle = counts[1..=VALUE_BITS].iter();
-        let z = middle.rfold(highest, |z, count| 0.5 * (z + count)) + m * sigma(counts[0] / m);
-        (0.5 / LN_2 * m * m / z).round() as u64
+        estimate_from(
+            counts[0],
+            middle.rfold(highest, |z, count| 0.5 * (z + count)),
+        )
     }
 
     /// Returns for each value the number of registers that have it.
@@ -205,7 +229,7 @@ impl Sketch {
                     registers.resize(registers.len() + usize::from(run.len), run.value);
                 }
             }
-            Self::Dense { bits, .. } => registers.extend(quadruples(bits).flatten()),
+            Self::Dense { bits, .. } => return Vec::from_iter(quadruples(bits)).into_flattened(),
         }
         registers
     }
@@ -214,7 +238,9 @@ impl Sketch {
         let pack = |&[a, b, c, d]: &[u8; 4]| [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
         let (quadruples, _) = registers.as_chunks();
         Self::Dense {
-            bits: quadruples.iter().flat_map(pack).collect(),
+            bits: Vec::from_iter(quadruples.iter().map(pack))
+                .into_flattened()
+                .into(),
             cached_count: None,
         }
     }
@@ -225,6 +251,118 @@ impl Sketch {
             len: equal.len() as u16,
         };
         Self::Sparse(registers.chunk_by(u8::eq).map(run).collect())
+    }
+}
+
+/// A dense sketch in chunks of one page, with a [`Tally`] in its metadata. Adding an element reads
+/// and writes only the page of its register, and counting reads no page.
+pub(crate) struct PagedSketch<'a> {
+    reader: &'a dyn Reader,
+    key: &'a [u8],
+    chunks: Chunks,
+    tally: Tally,
+    /// Each page is empty until it is read.
+    pages: [Vec<u8>; PAGES],
+    is_changed: [bool; PAGES],
+}
+
+impl<'a> PagedSketch<'a> {
+    /// Opens the value of `key`. Returns `None` if it has no tally.
+    pub(crate) fn open(reader: &'a dyn Reader, key: &'a [u8], chunks: Chunks) -> Option<Self> {
+        Some(Self {
+            reader,
+            key,
+            chunks,
+            tally: chunks.tally?,
+            pages: Default::default(),
+            is_changed: [false; PAGES],
+        })
+    }
+
+    /// Returns the sketch with `elements`; `None` if a tally cannot count one of them.
+    pub(crate) fn with(mut self, elements: &[Bytes]) -> crate::Result<Option<Self>> {
+        if elements.len() > 1 {
+            self.chunks.prefetch_pages(self.reader, 0..PAGES);
+        }
+
+        for element in elements {
+            // The three bytes that hold four registers can lie in two pages.
+            let seen = Observation::of(element);
+            let (offset, _) = seen.place();
+            let offsets = HEADER_BYTES + offset..;
+            let mut triple = [0; 3];
+            for (byte, offset) in triple.iter_mut().zip(offsets.clone()) {
+                *byte = *self.byte(offset)?;
+            }
+
+            let seen = Observation {
+                register: seen.register % 4,
+                ..seen
+            };
+            let old = seen.value_in(&triple);
+            if seen.value <= old {
+                continue;
+            }
+            let Some(tally) = self
+                .tally
+                .with(old, -1)
+                .and_then(|rest| rest.with(seen.value, 1))
+            else {
+                return Ok(None);
+            };
+
+            self.tally = tally;
+            seen.write_to(&mut triple);
+            for (byte, offset) in triple.into_iter().zip(offsets) {
+                *self.byte(offset)? = byte;
+                self.is_changed[offset / PAGE_BYTES] = true;
+            }
+        }
+        Ok(Some(self))
+    }
+
+    /// Writes the changed pages, and returns the new content of the metadata; `None` if no register
+    /// has changed.
+    pub(crate) fn save(mut self, batch: &mut Batch) -> Option<Chunks> {
+        for (number, page) in self.pages.into_iter().enumerate() {
+            if self.is_changed[number] {
+                self.chunks.replace_page(number, page, batch);
+            }
+        }
+        self.chunks.tally = Some(self.tally);
+        self.is_changed.contains(&true).then_some(self.chunks)
+    }
+
+    fn byte(&mut self, offset: usize) -> crate::Result<&mut u8> {
+        let number = offset / PAGE_BYTES;
+        if self.pages[number].is_empty() {
+            self.pages[number] = self.chunks.page(self.reader, self.key, number)?.into();
+        }
+        Ok(&mut self.pages[number][offset % PAGE_BYTES])
+    }
+}
+
+impl Tally {
+    /// Returns the result of [`Sketch::estimate`].
+    pub(crate) fn estimate(self) -> u64 {
+        estimate_from(
+            self.zeros as f64,
+            self.weight as f64 / (1_u64 << MAX_TALLIED) as f64,
+        )
+    }
+
+    /// Returns the tally with `count` more registers of this `value`; `None` if it cannot hold
+    /// them.
+    fn with(mut self, value: u8, count: i64) -> Option<Self> {
+        match value {
+            0 => self.zeros = self.zeros.checked_add_signed(count)?,
+            _ => {
+                self.weight = self
+                    .weight
+                    .checked_add_signed(count << MAX_TALLIED.checked_sub(value)?)?
+            }
+        }
+        Some(self)
     }
 }
 
@@ -245,10 +383,10 @@ impl Observation {
         (self.register / 4 * 3, self.register % 4 * REGISTER_BITS)
     }
 
-    /// Returns true if the register has a smaller value in the dense `bits`.
-    fn exceeds(self, bits: &[u8]) -> bool {
+    /// Returns the value that the register has in the dense `bits`.
+    fn value_in(self, bits: &[u8]) -> u8 {
         let (offset, shift) = self.place();
-        self.value > (word_at(bits, offset) >> shift) as u8 & REGISTER_MASK
+        (word_at(bits, offset) >> shift) as u8 & REGISTER_MASK
     }
 
     fn write_to(self, bits: &mut [u8]) {
@@ -257,6 +395,16 @@ impl Observation {
         let word = others | u32::from(self.value) << shift;
         bits[offset..offset + 3].copy_from_slice(&word.to_le_bytes()[..3]);
     }
+}
+
+fn with_header(form: u8, count: u64, body: &[u8]) -> Vec<u8> {
+    [b"HYLL", &[form, 0, 0, 0][..], &count.to_le_bytes(), body].concat()
+}
+
+/// Finishes [`Sketch::estimate`]. `sum` is the part of the denominator for the registers above 0.
+fn estimate_from(zeros: f64, sum: f64) -> u64 {
+    let m = REGISTERS as f64;
+    (0.5 / LN_2 * m * m / (sum + m * sigma(zeros / m))).round() as u64
 }
 
 /// Returns the three bytes at `offset` as a number.
@@ -347,11 +495,17 @@ fn sigma(x: f64) -> f64 {
         return f64::INFINITY;
     }
     let terms = std::iter::successors(Some((x * x, 1.0)), |&(x, y)| Some((x * x, 2.0 * y)));
-    terms.take(SERIES_TERMS).fold(x, |sum, (x, y)| sum + x * y)
+    terms
+        .take_while(|&(x, _)| x > NEGLIGIBLE)
+        .take(SERIES_TERMS)
+        .fold(x, |sum, (x, y)| sum + x * y)
 }
 
 /// Returns the paper's τ(x) = (1 - x - Σ (1 - x^(2^-k))² · 2^-k) / 3, for k ≥ 1.
 fn tau(x: f64) -> f64 {
+    if x == 1.0 {
+        return 0.0;
+    }
     let terms = std::iter::successors(Some((x.sqrt(), 0.5)), |&(x, y)| Some((x.sqrt(), 0.5 * y)));
     let subtract = |sum: f64, (x, y): (f64, f64)| sum - (1.0 - x) * (1.0 - x) * y;
     terms.take(SERIES_TERMS).fold(1.0 - x, subtract) / 3.0
@@ -359,6 +513,8 @@ fn tau(x: f64) -> f64 {
 
 /// Number of terms after which both series no longer change an `f64`.
 const SERIES_TERMS: usize = 64;
+/// A power of x from which on the terms of σ no longer change an `f64`.
+const NEGLIGIBLE: f64 = 1e-50;
 
 /// Returns Austin Appleby's MurmurHash64A, with the seed of Redis.
 fn murmur_hash_64a(bytes: &[u8]) -> u64 {

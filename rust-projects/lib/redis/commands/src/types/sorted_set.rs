@@ -10,16 +10,19 @@ use std::ops::{Bound, Range};
 use bytes::{Buf, Bytes};
 use storage::{Direction, KeyRange};
 
+use super::collection::{MIN_ABANDONED_RECORDS, RecordChange};
 use super::long_members::{self, LONG_MEMBER_BYTES, group_in};
 use super::ranks::{self, Change, INDEX};
-use super::table::digest;
-use super::{Collection, Stored, Table};
+use super::table::{FieldId, digest, same_id};
+use super::{Collection, Stored, Table, sort_by_bytes};
 use crate::Result;
 use crate::keyspace::{Fault, Packed, PackedField};
 
 /// Offset at which the score ends and the member begins, in a key of the index.
 const SCORE_END: usize = INDEX.len() + size_of::<f64>();
 const SIGN_BIT: u64 = 1 << 63;
+/// A set is built again if a command removes this many times as many members as it keeps.
+const REBUILD_RATIO: u64 = 16;
 
 /// A member and its score, which is never NaN.
 #[derive(Debug, Clone, PartialEq)]
@@ -94,44 +97,23 @@ impl Cut {
         self.member.len() >= LONG_MEMBER_BYTES
     }
 
-    /// Returns the key in the index; for a long member, only its start.
-    fn start(&self) -> Bytes {
-        let start = &self.member[..self.member.len().min(LONG_MEMBER_BYTES)];
-        [INDEX, &self.score.to_be_bytes(), start].concat().into()
-    }
-
     /// Returns the key in the index of `set`; for a long member, its group.
     fn prefix(&self, set: &Collection<'_>) -> Result<Bytes> {
+        let start = key_start(self.score, &self.member);
         if self.is_long() {
-            long_members::group_of(set, &self.start(), &self.member)
+            long_members::group_of(set, &start, &self.member)
         } else {
-            Ok(self.start())
+            Ok(start)
         }
     }
+}
 
-    /// Returns the key and the value of the record in the index of `set`.
-    fn record(&self, set: &Collection<'_>) -> Result<(Bytes, Bytes)> {
-        Ok(self.record_with(self.prefix(set)?))
-    }
-
-    /// Works like [`Cut::record`] for a member that is about to be added.
-    fn new_record(&self, set: &mut Collection<'_>) -> Result<(Bytes, Bytes)> {
-        let prefix = if self.is_long() {
-            long_members::new_group(set, &self.start(), &self.member)?
-        } else {
-            self.start()
-        };
-        Ok(self.record_with(prefix))
-    }
-
-    fn record_with(&self, prefix: Bytes) -> (Bytes, Bytes) {
-        if self.is_long() {
-            let key = [&prefix[..], &digest(&self.member)].concat();
-            (key.into(), self.member.clone())
-        } else {
-            (prefix, Bytes::new())
-        }
-    }
+/// A member whose score changes. `None` means that it is not in the set.
+struct Move<'a> {
+    member: &'a [u8],
+    id: FieldId,
+    old: Option<f64>,
+    new: Option<f64>,
 }
 
 /// The arrangement of a selection of keys within the score index.
@@ -170,104 +152,159 @@ impl<'a> SortedSet<'a> {
         Ok(self.members.get(member)?.as_deref().map(decode_score))
     }
 
-    /// Sets the score of `member`.
-    pub(crate) fn insert(&mut self, member: &Bytes, score: f64) -> Result<()> {
-        self.replace(member, self.score(member)?, score)
+    /// Sets the score of each member.
+    pub(crate) fn insert_all<'b>(
+        &mut self,
+        entries: impl Iterator<Item = (&'b [u8], f64)>,
+    ) -> Result<()> {
+        let (members, scores): (Vec<_>, Vec<_>) = entries.unzip();
+        self.update(&members, |index, _| Some(scores[index]))
     }
 
-    /// Sets the score of `member`, which has the score `old` so far. Stores -0 as 0.
-    pub(crate) fn replace(&mut self, member: &Bytes, old: Option<f64>, score: f64) -> Result<()> {
-        let score = score + 0.0;
-        if old == Some(score) {
+    /// Adds, changes or removes `members`. `decide` gets the index of each one and its score so
+    /// far, and returns its new score, where `None` means absence. Only the calls for equal
+    /// members are in order. Stores -0 as 0.
+    pub(crate) fn update(
+        &mut self,
+        members: &[&[u8]],
+        mut decide: impl FnMut(usize, Option<f64>) -> Option<f64>,
+    ) -> Result<()> {
+        let mut decide = |index, old| decide(index, old).map(|score| score + 0.0);
+
+        let mut done = 0;
+        while let Some(packed) = self.records().packed()
+            && let Some(member) = members.get(done)
+        {
+            let old = packed.find(member).map(|field| decode_score(field.value));
+            let new = decide(done, old);
+            if old != new {
+                self.move_packed(member, old, new)?;
+            }
+            done += 1;
+        }
+
+        let rest = &members[done..];
+        let mut moves = Vec::with_capacity(rest.len());
+        for equal in self
+            .members
+            .sorted_ids(rest.iter().copied())
+            .chunk_by(same_id)
+        {
+            let (id, index) = equal[0];
+            let member = rest[index];
+            let old = match self.members.look_up(member, || id) {
+                Err(error) if error.damaged_value().is_some() => Some(self.score_in_index(member)?),
+                value => value?.as_deref().map(decode_score),
+            };
+
+            let new = equal
+                .iter()
+                .fold(old, |score, (_, index)| decide(done + index, score));
+            if old != new {
+                moves.push(Move {
+                    member,
+                    id,
+                    old,
+                    new,
+                });
+            }
+        }
+        self.move_records(&moves)
+    }
+
+    /// Changes a member of a packed set. If it does not fit, all members get records.
+    fn move_packed(&mut self, member: &[u8], old: Option<f64>, new: Option<f64>) -> Result<()> {
+        if old.is_some() {
+            self.members.remove_packed(member);
+        }
+        let Some(score) = new else {
             return Ok(());
-        }
-
-        if self.records().packed().is_some() {
-            self.members.remove(member)?;
-            return self.add_to_packed(member, score);
-        }
-
-        let mut old_key = None;
-        if let Some(old) = old {
-            self.members.replace_record(member, &score.to_be_bytes());
-            let collection = &mut self.members.collection;
-            let (key, value) = Cut::at_member(old, member, Side::Before).record(collection)?;
-            collection.delete(key.clone(), value.len());
-            long_members::release_references(collection, std::slice::from_ref(&key))?;
-            old_key = Some(key);
-        } else {
-            self.members.add_record(member, &score.to_be_bytes());
-        }
-
-        let collection = &mut self.members.collection;
-        let (key, value) = Cut::at_member(score, member, Side::Before).new_record(collection)?;
-        collection.insert(key.clone(), value);
-
-        let change = Change {
-            removed: old_key.as_slice(),
-            added: Some(&key),
         };
-        ranks::record(collection, change)
-    }
 
-    /// Adds a new member to a packed set. If it does not fit, all members get records.
-    fn add_to_packed(&mut self, member: &Bytes, score: f64) -> Result<()> {
         let collection = &mut self.members.collection;
         let len = collection.len;
         let packed = collection.take_packed();
-
-        let cut = Cut::at_member(score, member, Side::Before);
-        let next = packed.fields().find(|field| !cut.follows(field));
+        let next = packed
+            .fields()
+            .find(|field| (decode_score(field.value), field.name) > (score, member));
         let span = next.map_or(packed.end(), |next| next.span.start..next.span.start);
         if let Some(changed) = packed.with(span, member, &score.to_be_bytes()) {
             collection.set_packed(changed, len + 1);
             return Ok(());
         }
 
-        for field in packed.fields() {
-            let entry = packed_entry(&packed, &field);
-            self.replace(&entry.member, None, entry.score)?;
-        }
-        self.replace(member, None, score)
+        let entries = packed
+            .fields()
+            .map(|field| (field.name, decode_score(field.value)));
+        let moves = entries
+            .chain([(member, score)])
+            .map(|(member, score)| Move {
+                member,
+                id: FieldId::of(member),
+                old: None,
+                new: Some(score),
+            });
+        self.move_records(&Vec::from_iter(moves))
     }
 
-    /// Removes `member`. Returns whether it existed.
-    pub(crate) fn remove(&mut self, member: &Bytes) -> Result<bool> {
-        if self.records().packed().is_some() {
-            return self.members.remove(member);
+    /// Changes different members in the table, then in the index, and then in the tree of ranks.
+    fn move_records(&mut self, moves: &[Move<'_>]) -> Result<()> {
+        if moves.is_empty() {
+            return Ok(());
         }
+        self.members.apply(Vec::from_iter(moves.iter().map(|step| {
+            let score = step.new.map(f64::to_be_bytes);
+            let old_len = step.old.map(|_| size_of::<f64>());
+            step.id
+                .change(step.member, old_len, score.as_ref().map(|score| &score[..]))
+        })));
 
-        let key = match self.score(member) {
-            Ok(Some(score)) => {
-                let (key, _) =
-                    Cut::at_member(score, member, Side::Before).record(self.records())?;
-                key
+        let set = &mut self.members.collection;
+        let mut old_records = Vec::new();
+        for step in moves {
+            if let Some(score) = step.old {
+                let key = index_key(set, score, step.member, || step.id)?;
+                old_records.push((key, index_value(step.member).len()));
             }
-            Ok(None) => return Ok(false),
-            Err(error) if error.damaged_value().is_some() => self.search_index(member)?,
-            Err(error) => return Err(error),
-        };
+        }
+        sort_by_bytes(&mut old_records, |(key, _)| key);
+        set.delete_all(old_records.iter().cloned());
+        let removed = Vec::from_iter(old_records.into_iter().map(|(key, _)| key));
+        long_members::release_references(set, &removed)?;
 
-        let value_len = self.remove_member_of(&key)?;
-        self.members.collection.delete(key.clone(), value_len);
-        finish_removal(&mut self.members.collection, &[key])?;
-        Ok(true)
+        let added = add_to_index(set, moves)?;
+        ranks::record(
+            set,
+            Change {
+                removed: &removed,
+                added: &added,
+            },
+        )
     }
 
-    /// Removes `entries`, which are different entries of this set.
-    pub(crate) fn remove_all(&mut self, entries: &[Entry]) -> Result<()> {
+    /// Removes `entries`, which are consecutive entries of this set, in either direction.
+    pub(crate) fn remove_run(&mut self, entries: &[Entry]) -> Result<()> {
         if self.records().packed().is_some() {
-            let remove = |entry: &Entry| self.members.remove(&entry.member).map(drop);
-            return entries.iter().try_for_each(remove);
+            entries
+                .iter()
+                .for_each(|entry| self.members.remove_packed(&entry.member));
+            return Ok(());
         }
 
         let mut keys = Vec::with_capacity(entries.len());
-        for entry in entries {
-            let (key, _) = Cut::before(entry).record(self.records())?;
-            keys.push(key);
+        for Entry { member, score } in entries {
+            keys.push(index_key(self.records(), *score, member, || {
+                FieldId::of(member)
+            })?);
         }
         keys.sort_unstable();
-        self.remove_keys(&keys, Layout::Scattered)
+
+        // The keys of a group are not in the order of its members.
+        if keys.iter().any(|key| group_in(key).is_some()) {
+            self.remove_keys(&keys, Layout::Scattered)
+        } else {
+            self.remove_keys(&keys, Layout::Consecutive)
+        }
     }
 
     /// Removes the entries between two points, and returns their number. Reads no long member,
@@ -314,48 +351,83 @@ impl<'a> SortedSet<'a> {
             return Ok(());
         }
 
-        let long_keys = keys.iter().filter(|key| group_in(key).is_some());
-        self.records().prefetch(long_keys.cloned());
+        if let Some(kept) = self.few_entries_around(keys, layout)? {
+            self.members.collection.clear();
+            return self.insert_all(kept.iter().map(|entry| (&entry.member[..], entry.score)));
+        }
 
+        let set = self.records();
+        set.prefetch(keys.iter().filter(|key| group_in(key).is_some()));
+        let mut members = Vec::with_capacity(keys.len());
         let mut records = Vec::with_capacity(keys.len());
         for key in keys {
-            records.push((key.clone(), self.remove_member_of(key)?));
+            // The key of a long member ends with its digest, and the value has its length.
+            let is_long = group_in(key).is_some();
+            let member = if is_long {
+                FieldId::at_end_of(key).zip(set.value_len(key)?)
+            } else {
+                key.get(SCORE_END..)
+                    .map(|member| (FieldId::of(member), member.len()))
+            };
+            let (id, len) = member.ok_or_else(|| set.damaged())?;
+            members.push((id, len));
+            records.push((key, if is_long { len } else { 0 }));
         }
 
-        let collection = &mut self.members.collection;
+        members.sort_unstable();
+        let deletions = members
+            .iter()
+            .map(|(id, len)| id.deletion(*len, size_of::<f64>()));
+        self.members.apply(deletions.collect());
+
+        let set = &mut self.members.collection;
         match layout {
-            Layout::Consecutive => collection.delete_run(records.into_iter()),
+            Layout::Consecutive => set.delete_run(&records),
             Layout::Scattered => {
-                for (key, value_len) in records {
-                    collection.delete(key, value_len);
-                }
+                set.delete_all(records.iter().map(|&(key, len)| (key.clone(), len)))
             }
         }
-        finish_removal(collection, keys)
+        long_members::release_references(set, keys)?;
+        ranks::record(
+            set,
+            Change {
+                removed: keys,
+                added: &[],
+            },
+        )
     }
 
-    /// Removes the member of `key`, a key of the index, from the table. Returns the length of the
-    /// value that `key` has in the index.
-    fn remove_member_of(&mut self, key: &[u8]) -> Result<usize> {
-        let score_len = size_of::<f64>();
-        let Some(group) = group_in(key) else {
-            let member = key
-                .get(SCORE_END..)
-                .ok_or_else(|| self.records().damaged())?;
-            self.members
-                .delete(&digest(member), member.len(), score_len);
-            return Ok(0);
+    /// Returns the entries before and after `keys` if they are so few and so short that adding them
+    /// to a new set is cheaper than removing the others.
+    fn few_entries_around(&self, keys: &[Bytes], layout: Layout) -> Result<Option<Vec<Entry>>> {
+        let ([first, .., last], Layout::Consecutive) = (keys, layout) else {
+            return Ok(None);
         };
+        let removed = keys.len() as u64;
+        if removed < MIN_ABANDONED_RECORDS.max(REBUILD_RATIO * self.len().saturating_sub(removed)) {
+            return Ok(None);
+        }
 
-        let member_len = self.records().value_len(key)?;
-        let member_len = member_len.ok_or_else(|| self.records().damaged())?;
-        self.members
-            .delete(&key[group.len()..], member_len, score_len);
-        Ok(member_len)
+        let before = KeyRange::half_open(INDEX, first.clone());
+        let after = KeyRange {
+            start: Bound::Excluded(last.clone()),
+            ..KeyRange::prefix(INDEX)
+        };
+        let mut kept = Vec::new();
+        for range in [before, after] {
+            for key in self.records().scan_keys(&range, Direction::Forward) {
+                let key = key?;
+                if group_in(&key).is_some() {
+                    return Ok(None);
+                }
+                kept.push(self.decode(key)?);
+            }
+        }
+        Ok(Some(kept))
     }
 
-    /// Returns the key of `member` in the index, for a member whose score cannot be read.
-    fn search_index(&self, member: &[u8]) -> Result<Bytes> {
+    /// Searches the whole index for the score of `member`, whose record in the table is damaged.
+    fn score_in_index(&self, member: &[u8]) -> Result<f64> {
         let digest = digest(member);
         let is_other = |key: &Bytes| match group_in(key) {
             Some(_) => !key.ends_with(&digest),
@@ -366,7 +438,7 @@ impl<'a> SortedSet<'a> {
             .records()
             .scan_keys(&KeyRange::prefix(INDEX), Direction::Forward);
         let key = keys.find(|key| !key.as_ref().is_ok_and(is_other));
-        key.ok_or_else(|| self.records().damaged())?
+        self.score_in(&key.ok_or_else(|| self.records().damaged())??)
     }
 
     /// Returns the number of entries before `cut`.
@@ -423,6 +495,10 @@ impl<'a> SortedSet<'a> {
             return Ok(Box::new(std::iter::empty()));
         }
 
+        if ranks.end - ranks.start == 1 && ranks.start > 0 && ranks.end < self.len() {
+            return Ok(Box::new(std::iter::once(self.entry_at(ranks.start))));
+        }
+
         let cuts = match direction {
             Direction::Forward => self.cut_at(ranks.start)?..Cut::LAST,
             Direction::Reverse => Cut::FIRST..self.cut_at(ranks.end)?,
@@ -457,8 +533,10 @@ impl<'a> SortedSet<'a> {
         let mut index = BTreeMap::new();
         for field in self.members.fields()? {
             let (member, score) = field?;
-            let cut = Cut::at_member(decode_score(&score), &member, Side::Before);
-            index.extend([cut.record(self.records())?]);
+            let key = index_key(self.records(), decode_score(&score), &member, || {
+                FieldId::of(&member)
+            })?;
+            index.insert(key, member.slice_ref(index_value(&member)));
         }
         let collection = &mut self.members.collection;
         let has_wrong_index = collection.make_equal(&KeyRange::prefix(INDEX), index)?;
@@ -481,23 +559,34 @@ impl<'a> SortedSet<'a> {
             return Ok(Cut::LAST);
         }
 
+        let Entry { member, score } = self.entry_at(rank)?;
+        let score = sortable_bits(score);
+        Ok(Cut { score, member })
+    }
+
+    /// Returns the entry with `rank` entries before it. `rank` must be below the length.
+    pub(crate) fn entry_at(&self, rank: u64) -> Result<Entry> {
         if let Some(packed) = self.records().packed() {
             let field = packed.fields().nth(rank as usize);
             let field = field.ok_or_else(|| self.records().damaged())?;
-            return Ok(Cut::before(&packed_entry(packed, &field)));
+            return Ok(packed_entry(packed, &field));
         }
 
         let key = ranks::key_at(self.records(), rank)?;
         let Some(group) = group_in(&key) else {
-            return Ok(Cut::before(&self.decode(key)?));
+            return self.decode(key);
         };
 
-        // The keys of a group are not in the order of its members.
-        let before = ranks::count_before(self.records(), group)?;
+        // The keys of a group are not in the order of its members, but most groups have only one.
+        if self.records().count(&KeyRange::prefix(group))? == 1 {
+            return self.decode(key);
+        }
+        let earlier_keys = KeyRange::half_open(key.slice_ref(group), key.clone());
+        let offset = self.records().count(&earlier_keys)?;
         let mut entries = self.entries(&KeyRange::prefix(group), Direction::Forward);
-        let entry = entries.nth(rank.saturating_sub(before) as usize);
-        let entry = entry.ok_or_else(|| self.records().damaged())??;
-        Ok(Cut::before(&entry))
+        entries
+            .nth(offset as usize)
+            .ok_or_else(|| self.records().damaged())?
     }
 
     /// Returns the entries of the index in `keys`, which must not divide a group.
@@ -537,11 +626,16 @@ impl<'a> SortedSet<'a> {
         group
     }
 
+    fn score_in(&self, key: &[u8]) -> Result<f64> {
+        let mut score = key
+            .get(INDEX.len()..SCORE_END)
+            .ok_or_else(|| self.records().damaged())?;
+        Ok(from_sortable_bits(score.get_u64()))
+    }
+
     fn decode(&self, mut key: Bytes) -> Result<Entry> {
         let damaged = || self.records().damaged();
-        let mut score = key.get(INDEX.len()..SCORE_END).ok_or_else(damaged)?;
-        let score = from_sortable_bits(score.get_u64());
-
+        let score = self.score_in(&key)?;
         let member = if group_in(&key).is_some() {
             self.records().get(&key)?.ok_or_else(damaged)?
         } else {
@@ -565,14 +659,68 @@ fn index_range(set: &Collection<'_>, cuts: &Range<Cut>) -> Result<KeyRange> {
     })
 }
 
-/// Stops counting `keys`, which are in order, and were just removed from the index of `set`.
-fn finish_removal(set: &mut Collection<'_>, keys: &[Bytes]) -> Result<()> {
-    long_members::release_references(set, keys)?;
-    let change = Change {
-        removed: keys,
-        added: None,
-    };
-    ranks::record(set, change)
+/// Returns the key of `member` in the index; for a long one, only its start. `score` is a result of
+/// [`sortable_bits`].
+fn key_start(score: u64, member: &[u8]) -> Bytes {
+    let start = &member[..member.len().min(LONG_MEMBER_BYTES)];
+    [INDEX, &score.to_be_bytes(), start].concat().into()
+}
+
+/// Returns the key that `member` has in the index of `set`. Calls `id` only if it is long.
+fn index_key(
+    set: &Collection<'_>,
+    score: f64,
+    member: &[u8],
+    id: impl FnOnce() -> FieldId,
+) -> Result<Bytes> {
+    let start = key_start(sortable_bits(score), member);
+    if member.len() < LONG_MEMBER_BYTES {
+        return Ok(start);
+    }
+    Ok(id().after(&long_members::group_of(set, &start, member)?))
+}
+
+/// Returns the value that `member` has in the index.
+fn index_value(member: &[u8]) -> &[u8] {
+    if member.len() < LONG_MEMBER_BYTES {
+        &[]
+    } else {
+        member
+    }
+}
+
+/// Adds a record to the index of `set` for each new score. Returns their keys in order.
+fn add_to_index(set: &mut Collection<'_>, moves: &[Move<'_>]) -> Result<Vec<Bytes>> {
+    let mut keys = Vec::new();
+    let mut long_keys = Vec::new();
+    for &Move {
+        member, id, new, ..
+    } in moves
+    {
+        let Some(score) = new else { continue };
+        let start = key_start(sortable_bits(score), member);
+        if member.len() < LONG_MEMBER_BYTES {
+            keys.push(start);
+        } else {
+            // The key of a long member depends on those that were added before it.
+            let key = id.after(&long_members::new_group(set, &start, member)?);
+            set.insert(key.clone(), Bytes::copy_from_slice(member));
+            long_keys.push(key);
+        }
+    }
+
+    sort_by_bytes(&mut keys, |key| key);
+    set.apply(keys.iter().map(|key| RecordChange {
+        key: key.clone(),
+        old_len: None,
+        value: Some(Bytes::new()),
+    }));
+
+    if !long_keys.is_empty() {
+        keys.append(&mut long_keys);
+        keys.sort_unstable();
+    }
+    Ok(keys)
 }
 
 /// Returns the fields of a packed set that lie between two points.
@@ -665,9 +813,8 @@ mod tests {
         let mut set = SortedSet::new(collection.ok().unwrap());
 
         let mut model = BTreeMap::from_iter((0..100).map(|number| (member(number), 1)));
-        for member in model.keys() {
-            set.insert(member, 1.0).unwrap();
-        }
+        set.insert_all(model.keys().map(|member| (&member[..], 1.0)))
+            .unwrap();
 
         // An earlier version had other records for ranks, and their levels in the header.
         let old_records = BTreeMap::from([("r\x01s".into(), "d".into())]);
@@ -680,7 +827,7 @@ mod tests {
         check_ranks(&set, &model);
 
         model.insert(member(100), 0);
-        set.insert(&member(100), 0.0).unwrap();
+        set.update(&[&member(100)], |_, _| Some(0.0)).unwrap();
         assert!(set.records().header.next_rank_node > 1);
         assert_eq!(set.repair().unwrap(), None);
         check_ranks(&set, &model);
@@ -692,7 +839,8 @@ mod tests {
         /// Buckets are small in this test, so the set gets four levels.
         #[test]
         fn ranks_stay_right_while_the_set_grows_and_shrinks(
-            steps in prop::collection::vec((0..700_u16, -2..2_i8, 0..10_usize), 3200)
+            steps in prop::collection::vec((0..700_u16, -2..2_i8, 0..10_usize), 3200),
+            bulk_lens in prop::collection::vec(prop::sample::select(&[1, 2, 30, 200][..]), 16),
         ) {
             let engine = MemoryEngine::new();
             let local = LocalState::default();
@@ -701,14 +849,16 @@ mod tests {
             for (round, steps) in steps.chunks(200).enumerate() {
                 let collection = Collection::open(&context, b"z", Kind::SortedSet);
                 let mut set = SortedSet::new(collection.ok().unwrap());
-                for &(number, score, chance) in steps {
-                    let member = member(number);
-                    if chance < [9, 0, 0, 5][round / 4] {
-                        model.insert(member.clone(), score);
-                        set.insert(&member, score.into()).unwrap();
-                    } else {
-                        assert_eq!(set.remove(&member).unwrap(), model.remove(&member).is_some());
-                    }
+                for steps in steps.chunks(bulk_lens[round]) {
+                    let members = Vec::from_iter(steps.iter().map(|&(number, ..)| member(number)));
+                    let decide = |index: usize, old| {
+                        let (_, score, chance) = steps[index];
+                        let new = (chance < [9, 0, 0, 5][round / 4]).then_some(score);
+                        assert_eq!(old, model.remove(&members[index]).map(f64::from));
+                        model.extend(new.map(|score| (members[index].clone(), score)));
+                        new.map(f64::from)
+                    };
+                    set.update(&Vec::from_iter(members.iter().map(AsRef::as_ref)), decide).unwrap();
                 }
                 if round % 3 == 2 {
                     let ranks = set.len() / 4..set.len() / 2;

@@ -3,14 +3,14 @@
 //!
 //! An entry is its id as 16 bytes, and then its fields and values, each after its length.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 use storage::Direction;
 
 use super::page::Page;
 use super::{Collection, End, Stored, pages};
-use crate::keyspace::{Fault, Id, PageId, PagePlace, put_bytes, take_bytes};
+use crate::keyspace::{Fault, Id, PageId, PagePlace, put_bytes, split_bytes};
 use crate::{Error, Result};
 
 /// Key of the record with the greatest id that XDEL has deleted.
@@ -34,8 +34,8 @@ pub(crate) struct Stream<'a> {
 struct Slot {
     /// The entry's id. For a damaged entry, all ids that its neighbours allow.
     ids: RangeInclusive<Id>,
-    /// The encoded contents; `None` if the entry is damaged.
-    contents: Option<Bytes>,
+    /// The offsets of the encoded contents in the page; `None` if the entry is damaged.
+    contents: Option<Range<usize>>,
 }
 
 impl<'a> Stream<'a> {
@@ -95,11 +95,12 @@ impl<'a> Stream<'a> {
             return Ok(None);
         }
 
-        let slots = self.read_slots(page)?;
+        let stored = pages::read(&self.collection, page)?;
+        let slots = self.slots(page, &stored)?;
         let Some(slot) = slots.into_iter().find(|slot| slot.ids.contains(&id)) else {
             return Ok(None);
         };
-        let (_, contents) = self.decode(slot)?;
+        let (_, contents) = self.decode(&stored, slot)?;
         Ok(Some(contents))
     }
 
@@ -124,16 +125,20 @@ impl<'a> Stream<'a> {
         };
 
         let pages = pages::read_all(&self.collection, pages);
-        let pages = pages.map(|page| page.and_then(|(page, id)| self.slots(id, &page)));
-        let slots = pages.flat_map(move |slots| match slots {
-            Ok(slots) => end.order(slots.into_iter().map(Ok).collect()),
-            Err(error) => vec![Err(error)],
-        });
-        let is_wanted = move |slot: &Result<Slot>| match slot {
-            Ok(slot) => slot.ids.start() <= ids.end() && ids.start() <= slot.ids.end(),
-            Err(_) => true,
+        let (first, last) = ids.into_inner();
+        let entries_in = move |(page, id): (Page, PageId)| -> Result<Stored<'_, _>> {
+            let mut slots = self.slots(id, &page)?;
+            slots.retain(|slot| *slot.ids.start() <= last && first <= *slot.ids.end());
+            Ok(Box::new(
+                end.order(slots)
+                    .into_iter()
+                    .map(move |slot| self.decode(&page, slot)),
+            ))
         };
-        Box::new(slots.filter(is_wanted).map(|slot| self.decode(slot?)))
+        Box::new(pages.flat_map(move |page| {
+            page.and_then(entries_in)
+                .unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
+        }))
     }
 
     /// Appends an entry. Returns false and changes nothing unless `id` exceeds the last id.
@@ -437,9 +442,10 @@ impl<'a> Stream<'a> {
             slots.push(match entry.and_then(pages::split_entry) {
                 Some((id, contents)) => {
                     lowest = id.next().unwrap_or(Id::MAX);
+                    let start = contents.as_ptr().addr() - page.encoded.as_ptr().addr();
                     Slot {
                         ids: id..=id,
-                        contents: Some(page.encoded.slice_ref(contents)),
+                        contents: Some(start..start + contents.len()),
                     }
                 }
                 None => Slot {
@@ -479,16 +485,19 @@ impl<'a> Stream<'a> {
         Ok(before.unwrap_or(Id::MIN))
     }
 
-    fn decode(&self, slot: Slot) -> Result<(Id, Vec<Bytes>)> {
+    fn decode(&self, page: &Page, slot: Slot) -> Result<(Id, Vec<Bytes>)> {
         let id = *slot.ids.end();
-        let mut encoded = slot.contents.ok_or_else(|| Error::DamagedEntry {
+        let span = slot.contents.ok_or_else(|| Error::DamagedEntry {
             key: self.collection.key_text(),
             id: id.to_string(),
         })?;
 
         let mut contents = Vec::new();
+        let mut encoded = &page.encoded[span];
         while !encoded.is_empty() {
-            contents.push(take_bytes(&mut encoded).ok_or_else(|| self.collection.damaged())?);
+            let (part, rest) = split_bytes(encoded).ok_or_else(|| self.collection.damaged())?;
+            contents.push(page.encoded.slice_ref(part));
+            encoded = rest;
         }
         Ok((id, contents))
     }

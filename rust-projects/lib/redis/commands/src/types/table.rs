@@ -12,8 +12,11 @@ use bytes::{Buf, Bytes};
 use sha2::{Digest, Sha256};
 use storage::{Direction, KeyRange};
 
-use super::{Collection, Stored};
-use crate::keyspace::{Fault, Packed, PackedField, put_bytes, split_bytes};
+use super::collection::RecordChange;
+use super::{Collection, Stored, sort_by_bytes};
+use crate::keyspace::{
+    Fault, Kind, Packed, PackedField, RECORD_PREFIX_BYTES, put_bytes, split_bytes,
+};
 use crate::{Error, Result};
 
 const TAG: u8 = b'm';
@@ -47,10 +50,60 @@ pub(crate) enum Operation {
     Difference,
 }
 
-/// A name, and its values, each with the index of its table.
-pub(crate) type Combined = (Bytes, Vec<(usize, Bytes)>);
+/// The digest of a name. It sorts like the key of the name's record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FieldId(u128);
+
+impl FieldId {
+    pub(super) fn of(name: &[u8]) -> Self {
+        Self(u128::from_be_bytes(digest(name)))
+    }
+
+    /// Returns the digest with which `key` ends.
+    pub(super) fn at_end_of(key: &[u8]) -> Option<Self> {
+        Some(Self(u128::from_be_bytes(*key.last_chunk()?)))
+    }
+
+    /// Returns `prefix` followed by this digest.
+    pub(super) fn after(self, prefix: &[u8]) -> Bytes {
+        [prefix, &self.0.to_be_bytes()].concat().into()
+    }
+
+    /// Returns the change that gives the field `name` a new `value`, or deletes it. `old_len` is
+    /// the length of its value so far.
+    pub(super) fn change(
+        self,
+        name: &[u8],
+        old_len: Option<usize>,
+        value: Option<&[u8]>,
+    ) -> RecordChange {
+        RecordChange {
+            key: Bytes::copy_from_slice(&self.key()),
+            old_len: old_len.map(|len| encoded_len(name.len()) + len),
+            value: value.map(|value| encode(name, value)),
+        }
+    }
+
+    /// Returns the change that deletes a field whose name and value have these lengths.
+    pub(super) fn deletion(self, name_len: usize, value_len: usize) -> RecordChange {
+        RecordChange {
+            key: Bytes::copy_from_slice(&self.key()),
+            old_len: Some(encoded_len(name_len) + value_len),
+            value: None,
+        }
+    }
+
+    fn key(self) -> [u8; 1 + DIGEST_BYTES] {
+        let mut key = [TAG; 1 + DIGEST_BYTES];
+        key[1..].copy_from_slice(&self.0.to_be_bytes());
+        key
+    }
+}
 
 impl<'a> Table<'a> {
+    /// Minimum size of the record of a field without its name and value, in bytes.
+    pub(crate) const FIELD_OVERHEAD_BYTES: usize = RECORD_PREFIX_BYTES + 1 + DIGEST_BYTES + 1;
+
     pub(crate) fn new(collection: Collection<'a>) -> Self {
         Self { collection }
     }
@@ -60,11 +113,36 @@ impl<'a> Table<'a> {
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>> {
+        self.look_up(name, || FieldId::of(name))
+    }
+
+    /// Returns the value of each of `names`.
+    pub(crate) fn get_all(&self, names: &[Bytes]) -> impl Iterator<Item = Result<Option<Bytes>>> {
+        let mut ids = Vec::new();
+        if self.collection.packed().is_none() {
+            ids.extend(names.iter().map(|name| FieldId::of(name)));
+            self.prefetch(ids.iter().copied());
+        }
+        names
+            .iter()
+            .enumerate()
+            .map(move |(index, name)| self.look_up(name, || ids[index]))
+    }
+
+    /// Returns the value of `name`. Hashing is slow, so this calls `id` only if it needs a record.
+    pub(super) fn look_up(
+        &self,
+        name: &[u8],
+        id: impl FnOnce() -> FieldId,
+    ) -> Result<Option<Bytes>> {
         if let Some(packed) = self.collection.packed() {
             return Ok(packed.find(name).map(|field| packed.share(field.value)));
         }
+        if self.collection.kind == Kind::Set {
+            return Ok(self.stored_len(name, id())?.map(|_| Bytes::new()));
+        }
 
-        let Some(mut record) = self.collection.get(&key(name))? else {
+        let Some(mut record) = self.collection.get(&id().key())? else {
             return Ok(None);
         };
         let (_, value) = split_bytes(&record).ok_or_else(|| self.collection.damaged())?;
@@ -74,99 +152,117 @@ impl<'a> Table<'a> {
 
     /// Returns the length of the value of `name` in bytes, without reading it.
     pub(crate) fn value_len(&self, name: &[u8]) -> Result<Option<usize>> {
-        if let Some(packed) = self.collection.packed() {
-            return Ok(packed.find(name).map(|field| field.value.len()));
+        match self.collection.packed() {
+            Some(packed) => Ok(packed.find(name).map(|field| field.value.len())),
+            None => self.stored_len(name, FieldId::of(name)),
         }
-
-        let record_len = self.collection.value_len(&key(name))?;
-        Ok(record_len.map(|len| len.saturating_sub(encoded_len(name.len()))))
     }
 
     pub(crate) fn contains(&self, name: &[u8]) -> Result<bool> {
         Ok(self.value_len(name)?.is_some())
     }
 
-    /// Announces reads or changes of `names`.
-    pub(crate) fn prefetch<'b>(&self, names: impl ExactSizeIterator<Item = &'b Bytes>) {
-        if names.len() > 1 {
-            self.collection.prefetch(names.map(|name| key(name)));
-        }
+    /// Sets the value of `name`, without reading the old one.
+    pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> Result<()> {
+        self.insert_all(&[(name, value)])
     }
 
-    /// Sets the value of `name`, without reading the old one. Returns true if `name` is new.
-    pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> Result<bool> {
+    /// Adds `members` to a set.
+    pub(crate) fn add_members<'b>(
+        &mut self,
+        members: impl IntoIterator<Item = &'b Bytes>,
+    ) -> Result<()> {
+        let fields = members.into_iter().map(|member| (&member[..], &[][..]));
+        self.insert_all(&Vec::from_iter(fields))
+    }
+
+    /// Sets names to values, without reading the old ones. Of two values for a name, the later one
+    /// counts. An existing member of a set is not a change.
+    pub(crate) fn insert_all(&mut self, fields: &[(&[u8], &[u8])]) -> Result<()> {
+        let is_set = self.collection.kind == Kind::Set;
         if let Some(packed) = self.collection.packed() {
-            let (span, is_new) = match packed.fields().find(|field| field.name >= name) {
-                Some(old) if old.name == name => (old.span, false),
-                Some(next) => (next.span.start..next.span.start, true),
-                None => (packed.end(), true),
-            };
-            if let Some(changed) = packed.with(span, name, value) {
-                let len = self.len() + u64::from(is_new);
-                self.collection.set_packed(changed, len);
-                return Ok(is_new);
+            if let Some((packed, added)) = pack_with(packed, fields) {
+                if added > 0 || !is_set {
+                    self.collection.set_packed(packed, self.len() + added);
+                }
+                return Ok(());
             }
 
-            for field in self.collection.take_packed().fields() {
-                self.add_record(field.name, field.value);
+            let packed = self.collection.take_packed();
+            let old = packed.fields().map(|field| (field.name, field.value));
+            return self.insert_all(&Vec::from_iter(old.chain(fields.iter().copied())));
+        }
+
+        let mut changes = Vec::with_capacity(fields.len());
+        for equal in self
+            .sorted_ids(fields.iter().map(|&(name, _)| name))
+            .chunk_by(same_id)
+        {
+            let (id, index) = equal[equal.len() - 1];
+            let (name, value) = fields[index];
+            let old_len = self.stored_len(name, id)?;
+            if old_len.is_none() || !is_set {
+                changes.push(id.change(name, old_len, Some(value)));
             }
         }
-
-        let is_new = self.collection.put(key(name), encode(name, value))?;
-        self.collection.len += u64::from(is_new);
-        Ok(is_new)
+        self.apply(changes);
+        Ok(())
     }
 
-    /// Works like [`Table::insert`], but changes nothing if `name` exists.
-    pub(crate) fn insert_new(&mut self, name: &[u8], value: &[u8]) -> Result<bool> {
-        if self.contains(name)? {
-            return Ok(false);
+    /// Removes `names`, without reading their values. Returns how many existed.
+    pub(crate) fn remove_all(&mut self, names: &[Bytes]) -> Result<u64> {
+        let before = self.len();
+        if self.collection.packed().is_some() {
+            names.iter().for_each(|name| self.remove_packed(name));
+            return Ok(before - self.len());
         }
 
-        match self.collection.packed() {
-            Some(_) => drop(self.insert(name, value)?),
-            None => self.add_record(name, value),
+        let mut changes = Vec::with_capacity(names.len());
+        for equal in self
+            .sorted_ids(names.iter().map(AsRef::as_ref))
+            .chunk_by(same_id)
+        {
+            let (id, index) = equal[0];
+            let name = &names[index];
+            changes.extend(
+                self.stored_len(name, id)?
+                    .map(|len| id.deletion(name.len(), len)),
+            );
         }
-        Ok(true)
+        self.apply(changes);
+        Ok(before - self.len())
     }
 
-    /// Removes `name`, without reading its value. Returns true if it existed.
-    pub(crate) fn remove(&mut self, name: &[u8]) -> Result<bool> {
-        if let Some(packed) = self.collection.packed() {
-            let Some(field) = packed.find(name) else {
-                return Ok(false);
-            };
+    /// Removes `name` from the packed fields, if they have it.
+    pub(super) fn remove_packed(&mut self, name: &[u8]) {
+        if let Some(packed) = self.collection.packed()
+            && let Some(field) = packed.find(name)
+        {
             let rest = packed.without(field.span);
-            let len = self.len().saturating_sub(1);
-            self.collection.set_packed(rest, len);
-            return Ok(true);
+            self.collection
+                .set_packed(rest, self.len().saturating_sub(1));
         }
-
-        let existed = self.collection.remove(key(name))?;
-        self.collection.len = self.len().saturating_sub(existed.into());
-        Ok(existed)
     }
 
-    /// Adds the record of a field. The caller must know that `name` is new.
-    pub(super) fn add_record(&mut self, name: &[u8], value: &[u8]) {
-        self.collection.insert(key(name), encode(name, value));
-        self.collection.len += 1;
+    /// Returns the id and the index of each of `names`, in order, and announces their reads. The
+    /// engine finds and changes neighbouring records faster than scattered ones.
+    pub(super) fn sorted_ids<'b>(
+        &self,
+        names: impl Iterator<Item = &'b [u8]>,
+    ) -> Vec<(FieldId, usize)> {
+        let mut ids = Vec::from_iter(names.map(FieldId::of).zip(0..));
+        ids.sort_unstable();
+        self.prefetch(ids.iter().map(|&(id, _)| id));
+        ids
     }
 
-    /// Changes the record of a field. The caller must know that it exists, with a value of the same
-    /// length.
-    pub(super) fn replace_record(&mut self, name: &[u8], value: &[u8]) {
-        let record = encode(name, value);
-        self.collection.replace(key(name), record.len(), record);
-    }
-
-    /// Removes the name with this `digest`. The caller must know that it exists, its length, and
-    /// the length of its value.
-    pub(super) fn delete(&mut self, digest: &[u8], name_len: usize, value_len: usize) {
-        let key = [&[TAG], digest].concat().into();
-        self.collection
-            .delete(key, encoded_len(name_len) + value_len);
-        self.collection.len = self.len().saturating_sub(1);
+    /// Changes the records of different fields, and updates the length.
+    pub(super) fn apply(&mut self, changes: Vec<RecordChange>) {
+        for change in &changes {
+            let len = self.len() + u64::from(change.value.is_some());
+            self.collection.len = len.saturating_sub(change.old_len.is_some().into());
+        }
+        self.collection.apply(changes.into_iter());
     }
 
     /// Returns all fields.
@@ -184,7 +280,7 @@ impl<'a> Table<'a> {
         }
 
         let mut fields: Vec<_> = fields.collect::<Result<_>>()?;
-        fields.sort_unstable();
+        sort_by_bytes(&mut fields, |(name, _)| name);
         Ok(Box::new(fields.into_iter().map(Ok)))
     }
 
@@ -256,32 +352,40 @@ impl<'a> Table<'a> {
         Ok(Box::new((0..count).map(choose)))
     }
 
-    /// Returns the names that result from `operation`. Only a union is built in memory; it fails
-    /// above the limit on replies.
-    pub(crate) fn combine(tables: &[Self], operation: Operation) -> Result<Stored<'_, Combined>> {
+    /// Returns the names that result from `operation`, each with a summary of its values. `fold`
+    /// gets the summary so far, the index of a table, and the value there. Only a union is
+    /// built in memory; it fails above the limit on replies.
+    pub(crate) fn combine<'b, T: 'b>(
+        tables: &'b [Self],
+        operation: Operation,
+        fold: impl Fn(Option<T>, usize, &[u8]) -> T + 'b,
+    ) -> Result<Stored<'b, (Bytes, T)>> {
         // The order of the values decides how a sum of scores is rounded. This is Redis' order.
         let mut order = Vec::from_iter(0..tables.len());
         if operation != Operation::Difference {
             order.sort_by_key(|&index| tables[index].len());
         }
         if operation == Operation::Union {
-            return Self::union(tables, order);
+            return Self::union(tables, order, fold);
         }
 
         // Only names of the first table can be in the result. For an intersection, that is the
         // smallest table.
-        let fields = tables[order[0]].fields()?;
-        let look_up = move |field: Result<Field>| {
-            let (name, value) = field?;
-            let mut values = vec![(order[0], value)];
+        let fields = tables[order[0]].fields_with_ids()?;
+        let look_up = move |field: Result<(Field, Option<FieldId>)>| {
+            let ((name, value), mut known_id) = field?;
+            let mut summary = fold(None, order[0], &value);
             for &index in &order[1..] {
-                match (tables[index].get(&name)?, operation) {
-                    (Some(value), Operation::Intersection) => values.push((index, value)),
+                let id = || *known_id.get_or_insert_with(|| FieldId::of(&name));
+                match (tables[index].look_up(&name, id)?, operation) {
+                    (Some(value), Operation::Intersection) => {
+                        summary = fold(Some(summary), index, &value)
+                    }
                     (None, Operation::Difference) => {}
                     _ => return Ok(None),
                 }
             }
-            Ok(Some((name, values)))
+            Ok(Some((name, summary)))
         };
         Ok(Box::new(fields.map(look_up).filter_map(Result::transpose)))
     }
@@ -300,8 +404,12 @@ impl<'a> Table<'a> {
         Ok(Some(Fault::Length))
     }
 
-    fn union(tables: &[Self], order: Vec<usize>) -> Result<Stored<'_, Combined>> {
-        let mut union = BTreeMap::<_, Vec<_>>::new();
+    fn union<'b, T: 'b>(
+        tables: &[Self],
+        order: Vec<usize>,
+        fold: impl Fn(Option<T>, usize, &[u8]) -> T + 'b,
+    ) -> Result<Stored<'b, (Bytes, T)>> {
+        let mut fields = Vec::new();
         let mut bytes = 0;
         let max_bytes = tables[0].collection.context.max_reply_bytes;
 
@@ -314,10 +422,45 @@ impl<'a> Table<'a> {
                         "the union would take more than {max_bytes} bytes: combine fewer keys"
                     )));
                 }
-                union.entry(name).or_default().push((index, value));
+                fields.push((name, index, value));
             }
         }
-        Ok(Box::new(union.into_iter().map(Ok)))
+
+        // The sort is stable, so the values of a name stay in the order of their tables.
+        sort_by_bytes(&mut fields, |(name, ..)| name);
+        let mut fields = fields.into_iter().peekable();
+        Ok(Box::new(std::iter::from_fn(move || {
+            let (name, index, value) = fields.next()?;
+            let mut summary = fold(None, index, &value);
+            while let Some((_, index, value)) = fields.next_if(|(other, ..)| *other == name) {
+                summary = fold(Some(summary), index, &value);
+            }
+            Some(Ok((name, summary)))
+        })))
+    }
+
+    /// Works like [`Table::fields`]. A long table also returns the ids, which are in its keys.
+    fn fields_with_ids(&self) -> Result<Stored<'_, (Field, Option<FieldId>)>> {
+        if self.collection.packed().is_some() || self.len() <= SMALL_LEN {
+            return Ok(Box::new(self.fields()?.map(|field| Ok((field?, None)))));
+        }
+
+        Ok(Box::new(self.records_from(0).map(|record| {
+            let (key, value) = record?;
+            Ok((self.decode(value)?, FieldId::at_end_of(&key)))
+        })))
+    }
+
+    /// Returns the length of the value in the record of `name`, which has this `id`.
+    fn stored_len(&self, name: &[u8], id: FieldId) -> Result<Option<usize>> {
+        let record_len = self.collection.value_len(&id.key())?;
+        Ok(record_len.map(|len| len.saturating_sub(encoded_len(name.len()))))
+    }
+
+    fn prefetch(&self, ids: impl ExactSizeIterator<Item = FieldId>) {
+        if ids.len() > 1 {
+            self.collection.prefetch(ids.map(FieldId::key));
+        }
     }
 
     fn is_cheaper_to_read_all(&self, random_fields: u64) -> bool {
@@ -376,6 +519,39 @@ impl<'a> Table<'a> {
     }
 }
 
+/// Returns true if two results of [`Table::sorted_ids`] belong to the same name.
+pub(super) fn same_id((one, _): &(FieldId, usize), (other, _): &(FieldId, usize)) -> bool {
+    one == other
+}
+
+/// Returns `packed` with `fields`, and the number of new names; `None` if they do not fit.
+fn pack_with(packed: &Packed, fields: &[(&[u8], &[u8])]) -> Option<(Packed, u64)> {
+    if let &[(name, value)] = fields {
+        let (span, added) = match packed.fields().find(|field| field.name >= name) {
+            Some(old) if old.name == name && old.value == value => {
+                return Some((packed.clone(), 0));
+            }
+            Some(old) if old.name == name => (old.span, 0),
+            Some(next) => (next.span.start..next.span.start, 1),
+            None => (packed.end(), 1),
+        };
+        return Some((packed.with(span, name, value)?, added));
+    }
+
+    if fields.len() > Packed::MAX_FIELDS && packed.fields().next().is_none() {
+        // Unless most names repeat, they cannot fit, and sorting them would be wasted.
+        return None;
+    }
+
+    // The newest value of each name comes first, and the stable sort keeps it there.
+    let mut all = Vec::from_iter(fields.iter().rev().copied());
+    all.extend(packed.fields().map(|field| (field.name, field.value)));
+    let old_len = all.len() - fields.len();
+    sort_by_bytes(&mut all, |(name, _)| name);
+    all.dedup_by_key(|(name, _)| *name);
+    Some((Packed::new(&all)?, (all.len() - old_len) as u64))
+}
+
 /// Returns a `field` of `packed`, without copying it.
 fn share(packed: &Packed, field: &PackedField<'_>) -> Field {
     (packed.share(field.name), packed.share(field.value))
@@ -385,7 +561,7 @@ fn share(packed: &Packed, field: &PackedField<'_>) -> Field {
 fn encode(name: &[u8], value: &[u8]) -> Bytes {
     let mut record = Vec::with_capacity(encoded_len(name.len()) + value.len());
     put_bytes(name, &mut record);
-    record.extend(value);
+    record.extend_from_slice(value);
     record.into()
 }
 
@@ -401,10 +577,6 @@ fn range_from(digest: u64) -> KeyRange {
         start: Bound::Included([&[TAG][..], &digest.to_be_bytes()].concat().into()),
         ..KeyRange::prefix(&[TAG])
     }
-}
-
-fn key(name: &[u8]) -> Bytes {
-    [&[TAG][..], &digest(name)].concat().into()
 }
 
 /// Returns the first 128 bits of SHA-256.

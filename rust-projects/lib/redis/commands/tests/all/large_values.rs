@@ -73,6 +73,42 @@ fn value_in_one_record_is_split_into_chunks_when_it_changes() {
 }
 
 #[test]
+fn dense_hyperloglog_is_changed_and_counted_in_parts() {
+    let pfadd = |key: &str, numbers: Range<u32>| {
+        let elements = Vec::from_iter(numbers.map(|number| number.to_string()));
+        format!("PFADD {key} {}", elements.join(" "))
+    };
+    let mut store = Store::new();
+    store.call(&pfadd("k", 0..3000));
+    for number in 3000..3050 {
+        let line = pfadd("k", number..number + 1);
+        let Cost { read, written } = cost(&store, &line);
+        assert!(read < 2500 && written < 2500, "{line}: {read} {written}");
+        store.call(&line);
+    }
+    assert!(cost(&store, "PFCOUNT k").read < 100);
+
+    // So many elements also reach the registers that lie in two pages.
+    store.call(&pfadd("k", 3050..40_000));
+    store.call(&pfadd("whole", 0..40_000));
+    assert!(store.call("GET k") == store.call("GET whole"));
+
+    // With two keys, the count comes from the registers.
+    for change in [
+        "EXPIRE k 5",
+        "BITFIELD k SET i64 800 0 SET i64 864 0",
+        "PFADD k a b c d e f",
+    ] {
+        store.call(change);
+        assert_eq!(
+            store.call("PFCOUNT k"),
+            store.call("PFCOUNT k k"),
+            "{change}"
+        );
+    }
+}
+
+#[test]
 fn reading_a_value_with_a_missing_chunk_is_an_error() {
     let mut store = with_large_value();
     let (chunk, _) = stored(&store.data)

@@ -197,8 +197,8 @@ impl Editor<'_> {
         })
     }
 
-    /// Writes the changes, with one write for each page of the value.
-    fn save(&self, batch: &mut Batch) -> CommandResult<()> {
+    /// Writes the changes, with one write for each page of the value in `entry`.
+    fn save(&self, entry: &KeyEntry<'_>, batch: &mut Batch) -> CommandResult<()> {
         let Bitmap { context, key, .. } = self.bitmap;
         let Some((last, _)) = self.changes.last_key_value() else {
             return Ok(());
@@ -213,15 +213,21 @@ impl Editor<'_> {
 
         // Each write must see the metadata and the chunks that the previous one has stored.
         let mut overlay = Overlay::new(context.reader);
-        for page in pages {
+        let mut shown = batch.len();
+        for (number, page) in pages.enumerate() {
             let patch = self.bytes(page[0]..page[page.len() - 1] + 1)?;
-            let before = batch.len();
+            if number == 0 {
+                entry.write_at(batch, page[0], &patch)?;
+                continue;
+            }
+
+            overlay.apply(&batch.ops()[shown..]);
+            shown = batch.len();
             let context = Context {
                 reader: &overlay,
                 ..*context
             };
             KeyEntry::read_string(&context, key)?.write_at(batch, page[0], &patch)?;
-            overlay.apply(&batch.ops()[before..]);
         }
 
         context.notify(batch, Class::String, "setbit", key);
@@ -275,10 +281,12 @@ fn run(
     context: &Context<'_>,
     batch: &mut Batch,
 ) -> CommandResult<Vec<Reply>> {
-    let metadata = if only_read(steps) {
-        context.use_string(key)?
-    } else {
-        KeyEntry::read_string(context, key)?.metadata().cloned()
+    let entry = (!only_read(steps))
+        .then(|| KeyEntry::read_string(context, key))
+        .transpose()?;
+    let metadata = match &entry {
+        Some(entry) => entry.metadata().cloned(),
+        None => context.use_string(key)?,
     };
 
     let mut editor = Editor {
@@ -294,6 +302,8 @@ fn run(
         .iter()
         .map(|(field, action)| editor.apply(field, action));
     let replies = replies.collect::<Result<_>>()?;
-    editor.save(batch)?;
+    if let Some(entry) = &entry {
+        editor.save(entry, batch)?;
+    }
     Ok(replies)
 }

@@ -105,6 +105,14 @@ fn invert(bytes: &mut [u8]) {
     }
 }
 
+/// Returns the index of the first byte that is not 0.
+fn first_nonzero(bytes: &[u8]) -> Option<usize> {
+    const ZEROS: [u8; 32] = [0; 32];
+    let (groups, _) = bytes.as_chunks();
+    let skipped = groups.iter().take_while(|&&group| group == ZEROS).count() * ZEROS.len();
+    Some(skipped + bytes[skipped..].iter().position(|&byte| byte != 0)?)
+}
+
 /// Parses `[BYTE | BIT]`, and returns the number of bits in this unit.
 fn unit(name: Option<&Bytes>) -> CommandResult<usize> {
     match name.map(|name| upper(name)).as_deref() {
@@ -131,7 +139,13 @@ pub(crate) fn bitcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
     let mut total = 0_u64;
     for block in bitmap.matches(bits, Bit::One) {
         let (_, block) = block?;
-        let ones: u32 = block.iter().map(|byte| byte.count_ones()).sum();
+        let (words, rest) = block.as_chunks();
+        let in_words = words
+            .iter()
+            .map(|&word| u64::from_ne_bytes(word).count_ones());
+        let ones: u32 = in_words
+            .chain(rest.iter().map(|byte| byte.count_ones()))
+            .sum();
         total += u64::from(ones);
     }
     Ok(count(total))
@@ -160,7 +174,7 @@ pub(crate) fn bitpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Co
 
     for block in bitmap.matches(bits.clone(), wanted) {
         let (start, block) = block?;
-        if let Some(index) = block.iter().position(|&byte| byte != 0) {
+        if let Some(index) = first_nonzero(&block) {
             let within_byte = block[index].leading_zeros() as usize;
             return Ok(count(start + index * 8 + within_byte));
         }

@@ -8,11 +8,11 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::error::{CommandResult, SYNTAX, Stop, refuse};
-use crate::families::replies::Items;
+use crate::families::hashes::look_up_names;
 use crate::families::sorted_sets::{read, zadd};
 use crate::parse::arguments::float;
 use crate::parse::options::upper;
-use crate::types::SortedSet;
+use crate::types::{SortedSet, decode_score};
 use crate::{Context, Result};
 use earth::Point;
 
@@ -97,10 +97,9 @@ fn describe(
     item: fn(Option<Point>) -> Reply,
 ) -> CommandResult {
     let set = read(context, &args[1])?;
-    let members = args[2..].iter();
-    set.members.prefetch(members.clone());
-    let points = members.map(|member| locate(&set, member));
-    Ok(Items::from_elements(context, points, item)?.into_reply())
+    look_up_names(&set.members, &args[2..], |score| {
+        item(score.map(|score| Point::from_score(decode_score(&score))))
+    })
 }
 
 /// `GEODIST key member member [unit]`: returns the distance, or null if a member is missing.

@@ -65,22 +65,26 @@ fn combine(
         }
     }
 
+    let add_score = |so_far: Option<f64>, table: usize, value: &[u8]| {
+        let score = weights[table] * decode_score(value);
+        match so_far {
+            None => zero_if_nan(score),
+            // An intersection of Redis replaces only the first NaN before it aggregates.
+            Some(so_far) if operation == Operation::Intersection => aggregate(so_far, score),
+            Some(so_far) => aggregate(so_far, zero_if_nan(score)),
+        }
+    };
+
     let limit = SizeLimit::new(context, "the result", "combine smaller sets");
     let mut entries = Vec::new();
     let mut bytes = 0;
-    for combined in Table::combine(&tables, operation)? {
-        let (member, values) = combined?;
+    for combined in Table::combine(&tables, operation, add_score)? {
+        let (member, score) = combined?;
         bytes += size_of::<Entry>() + member.len();
         limit.check_fits(bytes)?;
 
-        let scores = values.iter().enumerate().map(|(position, (table, value))| {
-            let score = weights[*table] * decode_score(value);
-            // An intersection of Redis replaces only the first NaN before it aggregates.
-            let keeps_nan = operation == Operation::Intersection && position > 0;
-            if keeps_nan { score } else { zero_if_nan(score) }
-        });
         // Adding 0 turns -0 into 0.
-        let score = scores.reduce(aggregate).unwrap_or_default() + 0.0;
+        let score = score + 0.0;
         entries.push(Entry { member, score });
     }
 

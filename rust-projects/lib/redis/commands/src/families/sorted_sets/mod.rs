@@ -14,7 +14,7 @@ use crate::families::scan;
 use crate::keyspace::Kind;
 use crate::parse::arguments::{MultiPop, float, pop_count, timeout_seconds};
 use crate::parse::options::upper;
-use crate::types::{Collection, Cut, Entry, Side, SortedSet, decode_score};
+use crate::types::{Collection, Cut, Entry, Side, SortedSet, Table, decode_score};
 use crate::{Context, Result};
 
 pub(crate) use combine::*;
@@ -36,12 +36,18 @@ pub(crate) fn store(
     batch: &mut Batch,
     event: &str,
 ) -> CommandResult {
-    let mut target = SortedSet::new(Collection::replacing(context, key, Kind::SortedSet)?);
+    let mut all = Vec::new();
+    let mut bytes = 0;
     for entry in entries {
-        let Entry { member, score } = entry?;
-        target.insert(&member, score)?;
-        target.members.collection.check_size()?;
+        let entry = entry?;
+        // The table and the score index both have the member.
+        bytes += 2 * (entry.member.len() + Table::FIELD_OVERHEAD_BYTES);
+        context.check_written(bytes)?;
+        all.push(entry);
     }
+
+    let mut target = SortedSet::new(Collection::replacing(context, key, Kind::SortedSet)?);
+    target.insert_all(all.iter().map(|entry| (&entry.member[..], entry.score)))?;
     target.into_collection().save_result(batch, event)
 }
 
@@ -101,6 +107,19 @@ impl AddOptions {
         (options, rest)
     }
 
+    /// Returns the new score of a member that has the score `old`; `None` if the options skip it.
+    fn new_score(&self, old: Option<f64>, given: f64) -> Option<f64> {
+        let Some(old) = old else {
+            return (!self.only_existing).then_some(given);
+        };
+
+        let score = if self.increments { old + given } else { given };
+        let is_skipped = self.only_new
+            || (self.only_greater && score <= old)
+            || (self.only_less && score >= old);
+        (!is_skipped).then_some(score)
+    }
+
     /// Refuses options that exclude each other.
     fn check(&self) -> CommandResult<()> {
         if self.only_new && self.only_existing {
@@ -155,39 +174,23 @@ fn add(
     let scores = scores.collect::<CommandResult<Vec<_>>>()?;
 
     let mut set = open(context, key)?;
-    set.members.prefetch(pairs.iter().map(|[_, member]| member));
-
+    let members = Vec::from_iter(pairs.iter().map(|[_, member]| &member[..]));
     let mut counted = 0_u64;
-    let mut last_score = Reply::Null;
-    for ([_, member], mut score) in pairs.iter().zip(scores) {
-        let old = set.score(member)?;
-        if (old.is_some() && options.only_new) || (old.is_none() && options.only_existing) {
-            continue;
-        }
-
-        if let Some(old) = old {
-            if options.increments {
-                score += old;
-            }
-            if score.is_nan() {
-                return refuse("ERR resulting score is not a number (NaN)");
-            }
-            if (options.only_greater && score <= old) || (options.only_less && score >= old) {
-                continue;
-            }
-        }
-
-        set.replace(member, old, score)?;
-        if old.is_none() || (options.counts_changes && old != Some(score)) {
-            counted += 1;
-        }
-        // Adding 0 turns -0 into 0.
-        last_score = Reply::Double(score + 0.0);
-    }
+    let mut last_score = None;
+    set.update(&members, |index, old| {
+        last_score = options.new_score(old, scores[index]);
+        let new = last_score.filter(|score| !score.is_nan()).or(old);
+        counted += u64::from(new != old && (old.is_none() || options.counts_changes));
+        new
+    })?;
 
     if options.increments {
+        if last_score.is_some_and(f64::is_nan) {
+            return refuse("ERR resulting score is not a number (NaN)");
+        }
         set.into_collection().save(batch, &["zincr"])?;
-        Ok(last_score)
+        // Adding 0 turns -0 into 0.
+        Ok(last_score.map_or(Reply::Null, |score| Reply::Double(score + 0.0)))
     } else {
         set.into_collection().save(batch, &["zadd"])?;
         Ok(count(counted))
@@ -197,13 +200,11 @@ fn add(
 /// `ZREM key member ...`: removes members and returns how many existed.
 pub(crate) fn zrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let mut set = open(context, &args[1])?;
-    set.members.prefetch(args[2..].iter());
+    let before = set.len();
+    let members = Vec::from_iter(args[2..].iter().map(AsRef::as_ref));
+    set.update(&members, |_, _| None)?;
 
-    let mut removed = 0;
-    for member in &args[2..] {
-        removed += u64::from(set.remove(member)?);
-    }
-
+    let removed = before - set.len();
     set.into_collection().save(batch, &["zrem"])?;
     Ok(count(removed))
 }
@@ -355,7 +356,7 @@ fn pop_first(
         if set.len() > 0 {
             let entries = set.between(Cut::FIRST..Cut::LAST, direction);
             let entries = entries.take(count as usize).collect::<Result<Vec<_>>>()?;
-            set.remove_all(&entries)?;
+            set.remove_run(&entries)?;
 
             let event = match direction {
                 Direction::Forward => "zpopmin",

@@ -85,7 +85,7 @@ impl Bounds {
     fn remove(&self, set: &mut SortedSet<'_>) -> Result<u64> {
         if matches!(self, Self::Members(..)) && common_score(set)?.is_none() {
             let entries: Vec<_> = self.entries(set, Forward, 0)?.collect::<Result<_>>()?;
-            set.remove_all(&entries)?;
+            set.remove_run(&entries)?;
             return Ok(entries.len() as u64);
         }
 
@@ -93,6 +93,11 @@ impl Bounds {
             Some(cuts) => cuts,
             None => match self.ranks(set, Forward)? {
                 ranks if ranks.is_empty() => return Ok(0),
+                // One entry needs no second search for a rank.
+                ranks if ranks.end - ranks.start == 1 && ranks.start > 0 => {
+                    let entry = set.entry_at(ranks.start)?;
+                    return set.remove_run(&[entry]).map(|()| 1);
+                }
                 ranks => set.cut_at(ranks.start)?..set.cut_at(ranks.end)?,
             },
         };
@@ -162,11 +167,7 @@ impl MemberBound {
         let mut ranks = 0..set.len();
         while !ranks.is_empty() {
             let middle = ranks.start.midpoint(ranks.end);
-            let entry = set
-                .at_ranks(middle..middle + 1, Forward)?
-                .next()
-                .transpose()?;
-            if entry.is_some_and(|entry| self.precedes(&entry.member)) {
+            if self.precedes(&set.entry_at(middle)?.member) {
                 ranks.end = middle;
             } else {
                 ranks.start = middle + 1;

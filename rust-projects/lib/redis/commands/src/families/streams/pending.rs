@@ -38,13 +38,7 @@ pub(crate) fn xack(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         return Ok(count(0));
     };
 
-    let ids = parse_ids(&args[3..])?;
-    let mut removed = 0;
-    stream.prefetch_pending(&group, &ids);
-    for id in ids {
-        removed += u64::from(stream.remove_pending(&mut group, id)?);
-    }
-
+    let removed = stream.remove_pending(&mut group, parse_ids(&args[3..])?)?;
     stream.put_group(group)?;
     stream.collection.save(batch, &[])?;
     Ok(count(removed))
@@ -154,7 +148,7 @@ impl<'a> Claim<'a> {
         // An entry can be large, so it is read only for the reply.
         if !stream.contains(id)? {
             self.deleted.push(id_reply(id));
-            return Ok(stream.remove_pending(group, id)?);
+            return Ok(stream.remove_pending(group, vec![id])? > 0);
         }
 
         let earlier_deliveries = match old {
