@@ -57,8 +57,10 @@ impl Leaf {
         let last_left = key_of(left[left_len - 1]);
         let first_right = key_of(right[0]);
 
-        // Ascending keys will fill their leaf, which would otherwise be copied several times.
-        let right_room = if is_ascending && before > left_len {
+        // A batch that has filled this leaf will probably fill the next one too, which would
+        // otherwise be copied several times. After a shorter run, the room would often stay unused.
+        let is_one_batch = self.version(self.listed_record(left[0])).seq == self.newest();
+        let right_room = if is_ascending && is_one_batch && before > left_len {
             LEAF_MAX - right.len()
         } else {
             ROOM_AFTER_SPLIT
