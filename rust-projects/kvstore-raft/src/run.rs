@@ -11,7 +11,6 @@ use std::sync::{Arc, OnceLock};
 use raft::NodeId;
 use replica::{Settings, Stop};
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::task::JoinSet;
 
 use crate::auth::access::AccessError;
 use crate::auth::authentication::Authenticator;
@@ -108,12 +107,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let shared = initial_state(&config, &authenticator);
     let (inbox, incoming) = NodeHandle::within(config.clients.client_memory_bytes());
     let tikv = ClientRuntime::new(worker_threads())?;
-    let mut services = Services {
-        tasks: JoinSet::new(),
-        shared: shared.clone(),
-        inbox: inbox.clone(),
-        stop_redis: Arc::default(),
-    };
+    let mut services = Services::new(shared.clone(), inbox.clone());
 
     // Health checks and Redis clients get answers while the node waits for DNS or loads its data.
     services.watch_certificates(&config);

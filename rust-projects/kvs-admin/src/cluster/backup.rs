@@ -228,7 +228,7 @@ mod tests {
     fn backup_with_another_format_version_is_refused() {
         let text = String::from_utf8(line()).unwrap();
         let format = format!("format\":{}", kvstore_raft::FORMAT);
-        for (of_ours, of_others) in [("-backup\":2", "-backup\":1"), (&format, "format\":9")] {
+        for (of_ours, of_others) in [("-backup\":2", "-backup\":1"), (&format, "format\":1")] {
             let other = text.replace(of_ours, of_others);
             assert_ne!(other, text);
             let refused = parse(other.as_bytes()).unwrap_err();

@@ -41,13 +41,22 @@ const HANDOVER_TIMEOUTS: u32 = 2;
 /// The tasks that serve the ports of a node. They are aborted when `tasks` is dropped.
 pub(super) struct Services {
     pub(super) tasks: JoinSet<()>,
-    pub(super) shared: Shared,
-    pub(super) inbox: NodeHandle,
+    shared: Shared,
+    inbox: NodeHandle,
     /// Ends the task of the Redis service.
-    pub(super) stop_redis: Arc<Notify>,
+    stop_redis: Arc<Notify>,
 }
 
 impl Services {
+    pub(super) fn new(shared: Shared, inbox: NodeHandle) -> Self {
+        Self {
+            tasks: JoinSet::new(),
+            shared,
+            inbox,
+            stop_redis: Arc::default(),
+        }
+    }
+
     /// Reloads the certificates for other nodes, and reports when they expire.
     pub(super) fn watch_certificates(&mut self, config: &Config) {
         if let Some(path) = config.access.tls.tls_cert.clone() {

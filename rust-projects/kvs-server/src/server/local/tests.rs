@@ -209,6 +209,10 @@ fn read_from_the_disk_does_not_delay_other_clients() {
         let mut other = server.client();
         call(&mut other, "SET cold 1");
 
+        // With a stopped clock, the script never counts as long, which would make it keep the lock.
+        let local = Arc::clone(&server.store.local);
+        lock(&server.store.state).executor = Executor::new(local, 0, || Duration::ZERO);
+
         // While the request waits for the disk, the key changes. The reply must use the new value.
         server.disk.hold_reads(true);
         let mut reader = server.send(&format!("{request}\r\n"));

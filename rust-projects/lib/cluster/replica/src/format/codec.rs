@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the encoding. Servers with different versions cannot be members of the same cluster.
 /// Raise it whenever an encoded type changes, also one of the crates `raft` and `attestation`.
-pub const FORMAT: u8 = 8;
+pub const FORMAT: u8 = 9;
 
 /// Error: the bytes are not valid in the format of this version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

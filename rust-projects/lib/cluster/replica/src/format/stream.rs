@@ -480,9 +480,9 @@ mod tests {
     #[test]
     fn unknown_snapshot_version_is_reported() {
         let bytes = chunks(&pairs(3), 50).concat();
-        for (at, (version, format)) in [(6, (9, FORMAT)), (7, (VERSION, 9))] {
+        for (at, (version, format)) in [(6, (99, FORMAT)), (7, (VERSION, 99))] {
             let mut foreign = bytes.clone();
-            foreign[at] = 9;
+            foreign[at] = 99;
             let expected = StreamError::UnsupportedVersion { version, format };
             assert_eq!(decode(&foreign, 3), Err(expected));
         }

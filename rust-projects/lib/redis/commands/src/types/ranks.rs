@@ -218,13 +218,13 @@ fn update(
 
     set.delete(record_key(CHILDREN, stored.id), stored.children.len());
     set.delete(record_key(SIZES, stored.id), stored.sizes.len());
-    Ok(store(set, stored.id, node))
+    Ok(store(set, stored.id, &node))
 }
 
 /// Stores `node` under the free `id`, unless it is empty. If it has too many children, returns the
 /// nodes that are split off, for the parent. The root becomes the parent of all its parts instead.
-fn store(set: &mut Collection<'_>, id: u64, node: Node<'_>) -> Vec<Child<'static>> {
-    let Node { level, children } = &node;
+fn store(set: &mut Collection<'_>, id: u64, node: &Node<'_>) -> Vec<Child<'static>> {
+    let Node { level, children } = node;
     if children.len() <= FANOUT {
         if !children.is_empty() {
             node.insert(set, id);
@@ -248,7 +248,7 @@ fn store(set: &mut Collection<'_>, id: u64, node: Node<'_>) -> Vec<Child<'static
         ROOT => store(
             set,
             ROOT,
-            Node {
+            &Node {
                 level: level + 1,
                 children,
             },
@@ -291,7 +291,7 @@ fn build_tree(set: &mut Collection<'_>) -> Result<()> {
     set.header.next_rank_node = ROOT + 1;
 
     let children = buckets(set, INDEX, set.len)?;
-    store(set, ROOT, Node { level: 1, children });
+    store(set, ROOT, &Node { level: 1, children });
     Ok(())
 }
 

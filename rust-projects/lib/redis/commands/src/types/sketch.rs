@@ -359,7 +359,7 @@ impl Tally {
             _ => {
                 self.weight = self
                     .weight
-                    .checked_add_signed(count << MAX_TALLIED.checked_sub(value)?)?
+                    .checked_add_signed(count << MAX_TALLIED.checked_sub(value)?)?;
             }
         }
         Some(self)

@@ -384,7 +384,7 @@ impl<'a> SortedSet<'a> {
         match layout {
             Layout::Consecutive => set.delete_run(&records),
             Layout::Scattered => {
-                set.delete_all(records.iter().map(|&(key, len)| (key.clone(), len)))
+                set.delete_all(records.iter().map(|&(key, len)| (key.clone(), len)));
             }
         }
         long_members::release_references(set, keys)?;

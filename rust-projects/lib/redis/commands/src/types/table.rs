@@ -379,7 +379,7 @@ impl<'a> Table<'a> {
                 let id = || *known_id.get_or_insert_with(|| FieldId::of(&name));
                 match (tables[index].look_up(&name, id)?, operation) {
                     (Some(value), Operation::Intersection) => {
-                        summary = fold(Some(summary), index, &value)
+                        summary = fold(Some(summary), index, &value);
                     }
                     (None, Operation::Difference) => {}
                     _ => return Ok(None),

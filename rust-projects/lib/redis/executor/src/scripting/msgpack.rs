@@ -55,7 +55,7 @@ fn write(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>, value: Value<'_>, depth:
             bytes.extend_from_slice(text);
         }
         Value::Table(table) if depth < MAX_PACKED_DEPTH => {
-            write_table(stack, bridge, table, depth + 1)
+            write_table(stack, bridge, table, depth + 1);
         }
         _ => drop(encode::write_nil(bytes)),
     }
