@@ -88,7 +88,7 @@ fn check_history(ports: &[u16], mut kill_and_restart: impl FnMut(usize)) {
         let run_round = || {
             let goal = history.len() + ROUND_CALLS;
             wait_until("the clients make progress", || {
-                assert!(!clients.iter().any(|client| client.is_finished()));
+                assert!(!clients.iter().any(thread::ScopedJoinHandle::is_finished));
                 history.len() >= goal
             });
         };
