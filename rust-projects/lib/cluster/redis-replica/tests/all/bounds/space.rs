@@ -348,18 +348,18 @@ fn changing_an_expiry_needs_disk_space_for_the_whole_value() {
 fn disk_space_stays_reserved_until_the_request_is_applied() {
     let mut cluster = Cluster::new(|_| {});
     let leader = cluster.leader();
-    report_free_space(&mut cluster, &[1, 2, 3], 80_000);
+    report_free_space(&mut cluster, &[1, 2, 3], 54_000);
     (1..=3).for_each(|node| cluster.hold_disk(node));
-    assert_eq!(write(&mut cluster, leader, "SETRANGE a 6000 x"), None);
-    report_free_space(&mut cluster, &[1, 2, 3], 80_000);
+    assert_eq!(write(&mut cluster, leader, "SETRANGE a 4000 x"), None);
+    report_free_space(&mut cluster, &[1, 2, 3], 54_000);
     assert_eq!(
-        write(&mut cluster, leader, "SETRANGE b 6000 x"),
+        write(&mut cluster, leader, "SETRANGE b 4000 x"),
         super::BUSY
     );
     (1..=3).for_each(|node| cluster.release_disk(node));
-    report_free_space(&mut cluster, &[1, 2, 3], 80_000);
-    let answer = write(&mut cluster, leader, "SETRANGE b 6000 x");
-    assert_eq!(answer, Some(single_reply(Reply::Integer(6001))));
+    report_free_space(&mut cluster, &[1, 2, 3], 54_000);
+    let answer = write(&mut cluster, leader, "SETRANGE b 4000 x");
+    assert_eq!(answer, Some(single_reply(Reply::Integer(4001))));
 }
 
 /// Returns a cluster of one server with 200 keys of 4 kB, which expire after `ttl_ms`. Its disk has
