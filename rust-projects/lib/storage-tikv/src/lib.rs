@@ -36,7 +36,7 @@
 //! - [`approximate_size`](storage::Reader::approximate_size) reads the range, up to its first
 //!   65,536 pairs.
 //! - A scan reads one region after the other.
-//! - It has had only short trials on a real TiKV: see `docs/redis-on-tikv.md`.
+//! - It has met a real TiKV only on one machine: see `docs/redis-on-tikv.md`.
 //!
 //! # How it works
 //!

@@ -40,7 +40,7 @@ impl Drop for Permit {
     }
 }
 
-/// What a lock request for a single key does if the key was committed after its `for_update_ts`.
+/// The policy for locking a single key that has a commit newer than the `for_update_ts`.
 ///
 /// This is the usual case after a wait: B asks at timestamp 5, and waits for A, which commits at 7.
 /// If that is a conflict, B must ask again, and C may get there first. If it is accepted, B takes
