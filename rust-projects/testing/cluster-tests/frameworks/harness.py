@@ -1,4 +1,4 @@
-"""Installs the frameworks, and starts servers and applications for `check`, `backlog` and `failover`."""
+"""Installs the frameworks, and starts servers and applications for the scripts in this directory."""
 
 import argparse
 import contextlib
@@ -134,7 +134,7 @@ def start_server(program, machine, name, *options):
     return address
 
 
-def start_nodes(program, machines):
+def start_nodes(program, machines, *common_options):
     """Starts kvs-node on each machine. Returns the addresses for Redis clients and for TiKV clients."""
     addresses, peers = ([machine.free_address() for machine in machines] for _ in range(2))
     members = ",".join(f"{id}={peer}" for id, peer in enumerate(peers, 1))
@@ -142,7 +142,7 @@ def start_nodes(program, machines):
     token.touch(0o600)
     token.write_text(os.urandom(24).hex())
     for id, (machine, address, peer) in enumerate(zip(machines, addresses, peers), 1):
-        options = [f"--addr={address}", f"--peer-addr={peer}", f"--peer={members}", f"--token-file={token}"]
+        options = [f"--addr={address}", f"--peer-addr={peer}", f"--peer={members}", f"--token-file={token}", *common_options]
         machine.start(f"node-{id}", program, "run", f"--id={id}", f"--data-dir={machine.run.dir}/node-{id}", *options)
     for address in addresses:
         wait_for_writes(address)

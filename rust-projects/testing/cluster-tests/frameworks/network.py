@@ -1,4 +1,4 @@
-"""Machines that are network namespaces, for `failover` and `cut-off`. They need Linux, `unshare`, `nsenter` and `ip`."""
+"""Machines that are network namespaces. They need Linux, `unshare`, `nsenter` and `ip`."""
 
 import os
 import subprocess
