@@ -18,7 +18,9 @@ use crate::support::{prepare_cluster, start_cluster};
 const FILL_BYTES: usize = 3_600_000;
 /// Size of the values in the test that measures memory.
 const LARGE_VALUE_BYTES: usize = 1 << 20;
-const LARGE_VALUES: usize = 100;
+/// Number of those values. The data must dwarf the program and its fixed buffers, which take about
+/// 50 MiB when the queues are full.
+const LARGE_VALUES: usize = 300;
 /// Maximum number of attempts to kill a node while it receives a snapshot.
 const ATTEMPTS: usize = 20;
 
