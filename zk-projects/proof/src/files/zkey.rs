@@ -12,9 +12,9 @@ use std::sync::OnceLock;
 
 use ark_bn254::{Fq, Fr, G1Affine, G2Affine};
 use ark_ff::One;
+use blake2::{Blake2b256, Digest as _};
 use rand_chacha::rand_core::CryptoRngCore;
 use rayon::prelude::*;
-use sha2::{Digest as _, Sha256};
 
 use crate::digest::Digest;
 use crate::key::check::{self, PublicRows};
@@ -231,13 +231,13 @@ impl<'a> KeyFile<'a> {
         })
     }
 
-    /// Returns a digest of the points that [`Self::check_subgroup`] checks, for a cache of its
-    /// result.
+    /// Returns the `BLAKE2b` digest of the points that [`Self::check_subgroup`] checks, for a cache
+    /// of its result.
     #[must_use]
     pub fn subgroup_digest(&self) -> Digest {
         *self.b_g2_digest.get_or_init(|| {
             let mut hasher = b_g2_hasher();
-            for piece in self.lists.b_g2.chunks(PIECE) {
+            for piece in self.lists.b_g2.chunks(self.piece_len()) {
                 hasher.update(piece.bytes());
                 (self.release)(piece.range());
             }
@@ -251,7 +251,7 @@ impl<'a> KeyFile<'a> {
     ///
     /// [`ReadError`] for the first invalid point.
     pub fn check_subgroup(&self) -> Result<(), ReadError> {
-        for (first_wire, points) in (0..).step_by(PIECE).zip(self.b_g2()) {
+        for (first_wire, points) in (0..).step_by(self.piece_len()).zip(self.b_g2()) {
             check::subgroup(&points?, first_wire)?;
         }
         Ok(())
@@ -297,7 +297,7 @@ impl<'a> KeyFile<'a> {
     }
 
     /// Stores the digest of the first reading of B in G2, and compares later readings with it.
-    fn check_unchanged(&self, hasher: Sha256) -> Result<(), FormatError> {
+    fn check_unchanged(&self, hasher: Blake2b256) -> Result<(), FormatError> {
         let digest = Digest(hasher.finalize().into());
         if *self.b_g2_digest.get_or_init(|| digest) == digest {
             return Ok(());
@@ -337,13 +337,19 @@ impl<'a> KeyFile<'a> {
         Ok(Box::new(checked.chain([Ok(added.into())])))
     }
 
+    /// Returns the number of elements in each piece of a list. Shorter pieces save memory, and cost
+    /// no time as long as they have several points for each bucket of the MSM.
+    fn piece_len(&self) -> usize {
+        (self.header.domain_size as usize / 4).clamp(PIECE / 4, PIECE)
+    }
+
     /// Reads a list piece by piece, and releases the bytes of each piece once it is decoded.
     fn pieces<'s, T: Clone + Default + Send>(
         &'s self,
         list: &List<'a>,
         read: impl Fn(&mut Cursor<'_>) -> Result<T, FormatError> + Send + Sync + 's,
     ) -> Pieces<'s, T> {
-        Box::new(list.chunks(PIECE).map(move |piece| {
+        Box::new(list.chunks(self.piece_len()).map(move |piece| {
             let items = piece.read(&read)?;
             (self.release)(piece.range());
             Ok(items.into())
@@ -418,12 +424,13 @@ fn coefficient_list(mut section: Cursor<'_>) -> Result<List<'_>, FormatError> {
     List::new(section, count, COEFFICIENT_BYTES, "coefficients")
 }
 
-fn b_g2_hasher() -> Sha256 {
-    Sha256::new_with_prefix("keyproof: B in G2\0")
+/// Each proof hashes this list twice. SHA-256 would be much slower on a CPU without SHA extensions.
+fn b_g2_hasher() -> Blake2b256 {
+    Blake2b256::new_with_prefix("keyproof: B in G2\0")
 }
 
 /// Hashes the bytes that the points have in a file.
-fn hash_points(hasher: &mut Sha256, points: &[G2Affine]) {
+fn hash_points(hasher: &mut Blake2b256, points: &[G2Affine]) {
     let mut bytes = Vec::with_capacity(G2Affine::BYTES);
     for point in points {
         bytes.clear();

@@ -8,10 +8,12 @@ use rayon::prelude::*;
 use super::SignedDigits;
 use super::backend::{Pair, PointRepr};
 
-/// Number of points that are processed together. A point counts once for each window that is
-/// processed at the same time. More points at once are faster, because they share inversions, as
-/// long as they fit into the processor's cache.
+/// Number of points that one thread sorts together. A point counts once for each window that is
+/// sorted at the same time.
 const POINTS_PER_TASK: usize = 1 << 15;
+/// Number of sorted points that are added up together. More points at once are faster, because they
+/// share inversions, as long as they fit into the processor's cache.
+const POINTS_PER_RUN: usize = 1 << 13;
 
 /// The buckets of all windows, for any backend.
 pub(super) trait Buckets<P: SWCurveConfig>: Send {
@@ -55,6 +57,10 @@ impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
     fn add(&mut self, points: &[Affine<F::Curve>], digits: &SignedDigits) {
         let points = PreparedPoints::new(points, digits);
         let count = points.indices.len();
+        if count == 0 {
+            return;
+        }
+
         let processor = self.processor;
         let bits = self.bits;
         let windows = digits.windows();
@@ -63,14 +69,16 @@ impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
 
         let tasks = sums.par_chunks_mut(task_windows << bits).enumerate();
         tasks.for_each(|(task, sums)| {
+            // Sort references and copy the points afterwards: far more references fit into the
+            // cache.
             let mut groups = Groups {
-                points: Vec::with_capacity(task_windows * count + sums.len()),
+                points: Vec::with_capacity(task_windows * count),
                 sizes: Vec::with_capacity(sums.len()),
             };
-            for (index, sums) in (task * task_windows..).zip(sums.chunks(1 << bits)) {
-                groups.sort_in(&points, index, sums);
+            for window in (task * task_windows..).take(sums.len() >> bits) {
+                groups.sort_in(&points, window, 1 << bits);
             }
-            groups.write_sums(processor, sums);
+            groups.add_to(processor, sums);
         });
     }
 
@@ -147,53 +155,81 @@ pub(super) fn bucket(digit: i16) -> usize {
     usize::from(digit.unsigned_abs()) - 1
 }
 
-impl<F: PointRepr> Groups<F> {
-    /// Adds the buckets of one window as groups. A point's bucket is the absolute value of its
-    /// digit. Points with the digit 0 are left out. A group that is not empty also gets the earlier
-    /// sum of its bucket from `sums`.
-    fn sort_in(&mut self, points: &PreparedPoints<'_, F>, index: usize, sums: &[F]) {
+impl<'a, F: PointRepr> Groups<&'a F> {
+    /// Appends a group for each of the `buckets` of one window. A point's bucket is the absolute
+    /// value of its digit. Points with the digit 0 are left out. `points` must not be empty.
+    fn sort_in(&mut self, points: &'a PreparedPoints<'_, F>, window: usize, buckets: usize) {
         // A counting sort: count the points of each bucket, find where each group starts, and then
         // put each point into the next free slot of its group.
         let first = self.sizes.len();
-        self.sizes.resize(first + sums.len(), 0);
+        self.sizes.resize(first + buckets, 0);
         let sizes = &mut self.sizes[first..];
-        let nonzero = || points.with_digits(index).filter(|(digit, _)| *digit != 0);
+        let nonzero = || points.with_digits(window).filter(|(digit, _)| *digit != 0);
         nonzero().for_each(|(digit, _)| sizes[bucket(digit)] += 1);
 
-        // Sort references and copy the points afterwards: far more references fit into the cache.
-        let infinity = F::infinity();
-        let mut sorted = vec![&infinity; points.indices.len() + sums.len()];
-        let mut next = Vec::with_capacity(sums.len());
-        let mut total = 0;
-        for (size, sum) in sizes.iter_mut().zip(sums) {
-            // If the group does not need the sum, another point replaces it.
-            sorted[total] = sum;
-            let earlier = u32::from(*size > 0 && *sum != infinity);
-            next.push(total + earlier as usize);
-            *size += earlier;
+        let mut next = Vec::with_capacity(buckets);
+        let mut total = self.points.len();
+        for size in sizes {
+            next.push(total);
             total += *size as usize;
         }
 
+        let [placeholder, _] = &points.points[0];
+        self.points.resize(total, placeholder);
         nonzero().for_each(|(digit, signed)| {
             let at = &mut next[bucket(digit)];
-            sorted[*at] = &signed[usize::from(digit < 0)];
+            self.points[*at] = &signed[usize::from(digit < 0)];
             *at += 1;
         });
-        self.points.extend(sorted[..total].iter().copied());
     }
 
-    /// Writes the sum of each group to `sums`. Does not change the entries of empty groups.
-    pub(super) fn write_sums(mut self, processor: F::Processor, sums: &mut [F]) {
+    /// Adds the points of each group to its entry of `sums`, in runs of neighbouring groups.
+    fn add_to(&self, processor: F::Processor, sums: &mut [F]) {
+        let mut run = Groups {
+            points: Vec::new(),
+            sizes: Vec::new(),
+        };
         let mut scratch = Scratch::default();
+        let mut rest = &self.points[..];
+
+        for (index, &size) in self.sizes.iter().enumerate() {
+            let (group, later) = rest.split_at(size as usize);
+            rest = later;
+
+            let has_earlier_sum = size > 0 && sums[index] != F::infinity();
+            if has_earlier_sum {
+                run.points.push(sums[index]);
+            }
+            run.points.extend(group.iter().copied());
+            run.sizes.push(size + u32::from(has_earlier_sum));
+
+            let end = index + 1;
+            if run.points.len() >= POINTS_PER_RUN || end == sums.len() {
+                let start = end - run.sizes.len();
+                run.drain_sums(processor, &mut scratch, &mut sums[start..end]);
+            }
+        }
+    }
+}
+
+impl<F: PointRepr> Groups<F> {
+    /// Removes all groups, and writes the sum of each to `sums`. Does not change the entries of
+    /// empty groups.
+    pub(super) fn drain_sums(
+        &mut self,
+        processor: F::Processor,
+        scratch: &mut Scratch<F>,
+        sums: &mut [F],
+    ) {
         while self.sizes.iter().any(|size| *size > 1) {
-            self.halve(processor, &mut scratch);
+            self.halve(processor, scratch);
         }
 
         let filled = sums
             .iter_mut()
-            .zip(self.sizes)
+            .zip(self.sizes.drain(..))
             .filter(|(_, size)| *size > 0);
-        for ((sum, _), point) in filled.zip(self.points) {
+        for ((sum, _), point) in filled.zip(self.points.drain(..)) {
             *sum = point;
         }
     }
@@ -229,7 +265,7 @@ impl<F: PointRepr> Groups<F> {
 }
 
 /// Buffers that [`Groups::halve`] uses again in each call.
-struct Scratch<F> {
+pub(super) struct Scratch<F> {
     pairs: Vec<Pair>,
     points: Vec<F>,
 }

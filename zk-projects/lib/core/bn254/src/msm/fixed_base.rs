@@ -7,7 +7,7 @@ use ark_ec::{AdditiveGroup, AffineRepr, CurveGroup};
 use rayon::prelude::*;
 
 use super::backend::PointRepr;
-use super::buckets::{Groups, bucket};
+use super::buckets::{Groups, Scratch, bucket};
 use super::digits::max_windows;
 use super::{Backend, Curve, SignedDigits, best_window};
 
@@ -56,7 +56,7 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
 
         // The sum of a group is the product for its scalar.
         let mut sums = vec![F::infinity(); scalars.len()];
-        Groups { points, sizes }.write_sums(processor, &mut sums);
+        Groups { points, sizes }.drain_sums(processor, &mut Scratch::default(), &mut sums);
         sums.into_iter().map(F::to_affine)
     };
     scalars

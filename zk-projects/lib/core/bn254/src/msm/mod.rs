@@ -14,7 +14,7 @@
 //! use.
 //!
 //! Almost all additions are of affine points that share an inversion (`batch`): they take six
-//! multiplications each, where the usual formulas need eleven and more. All buckets are added up
+//! multiplications each, where the usual formulas need eleven and more. Many buckets are added up
 //! together: each round adds neighbouring points, which halves every bucket. The buckets' sums are
 //! weighted by the same method (`buckets`). The buckets keep their sums, so the points can come in
 //! pieces ([`Sum`]). Only one piece is sorted at a time, which bounds the memory.
