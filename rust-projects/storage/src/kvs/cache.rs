@@ -103,6 +103,14 @@ impl Allowance {
         Self(Cell::new(SCAN_ALLOWANCE_BYTES))
     }
 
+    pub(super) fn none() -> Self {
+        Self(Cell::new(0))
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        self.0.get() == 0
+    }
+
     /// Subtracts `bytes`. Returns false if fewer were left.
     fn spend(&self, bytes: usize) -> bool {
         let left = self.0.get();
@@ -155,7 +163,10 @@ impl Cache {
 
         let bytes = stored_bytes(version);
         let mut value = value_in_blocks(segment.blocks(), key, bytes.clone(), Access::Repeated);
-        if value.is_none() && self.load_blocks(segment, bytes.clone(), allowance)? {
+        if value.is_none()
+            && !allowance.is_spent()
+            && self.load_blocks(segment, bytes.clone(), allowance)?
+        {
             value = value_in_blocks(segment.blocks(), key, bytes, Access::First);
         }
 

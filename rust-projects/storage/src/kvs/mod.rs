@@ -62,6 +62,7 @@ mod output;
 mod pending;
 mod plan;
 mod read;
+mod read_ahead;
 mod recovery;
 mod repair;
 mod report;

@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use super::cache::{self, Allowance};
 use super::format::put_len;
-use super::index::{Found, Scan, ValueLocation, Version, Visibility};
+use super::index::{Found, Scan, ScanItem, ValueLocation, Version, Visibility};
+use super::read_ahead::FullScan;
 use super::segment::segment_path;
 use super::shared::{Columns, EngineInner};
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
@@ -190,13 +191,13 @@ impl Reader for View {
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let pin = self.pin();
         let scan = self.shared.scan(range, direction, pin.seq);
+        if *range == KeyRange::all() {
+            return Box::new(FullScan::new(scan, pin));
+        }
+
         let allowance = Allowance::of_scan();
         Box::new(scan.map(move |item| {
-            let value = match pin.shared.fetch(&item.key, &item.version, &allowance)? {
-                // The pin keeps this version, so its value exists, even if compaction has moved it.
-                None => pin.shared.get(&item.key, || pin.seq)?.unwrap_or_default(),
-                Some(value) => value,
-            };
+            let value = pin.value_of(&item, &allowance)?;
             Ok((item.key, value))
         }))
     }
@@ -261,6 +262,16 @@ impl Pin {
         Self {
             shared: Arc::clone(shared),
             seq,
+        }
+    }
+
+    /// Returns the value of an item that a scan at this position has yielded.
+    #[inline]
+    pub(super) fn value_of(&self, item: &ScanItem, allowance: &Allowance) -> Result<Bytes> {
+        match self.shared.fetch(&item.key, &item.version, allowance)? {
+            Some(value) => Ok(value),
+            // The pin keeps this version, so its value exists, even if compaction has moved it.
+            None => Ok(self.shared.get(&item.key, || self.seq)?.unwrap_or_default()),
         }
     }
 }

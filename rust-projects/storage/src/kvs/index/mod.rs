@@ -54,7 +54,7 @@ pub(super) use self::cursor::Cursor;
 pub(super) use self::head::head;
 use self::leaf::{LEAF_MAX, Leaf, Split, fingerprint};
 use self::node::{MAX_KEPT_KEY, Mid, Top};
-pub(super) use self::scan::{Scan, ScanPart};
+pub(super) use self::scan::{Scan, ScanItem, ScanPart};
 pub(super) use self::version::{Found, Positions, ValueLocation, Version, Visibility};
 use self::view::LeafView;
 use crate::{Direction, KeyRange, Seq};
