@@ -31,6 +31,16 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
 
+  # Not a part of `.ci/run`, because a new advisory can fail a commit that passed before.
+  dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: EmbarkStudios/cargo-deny-action@v2
+
   macos:
     runs-on: macos-15
     timeout-minutes: 60
