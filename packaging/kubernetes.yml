@@ -1,23 +1,23 @@
 # Three nodes of kvs-node, for Kubernetes 1.31 or later. Untested on a real Kubernetes.
-#
-# Build the image from the Dockerfile. docs/operator.md shows how to create the token and the
-# certificate, which must name kvs-1.kvs, kvs-2.kvs, kvs-3.kvs and kvs-redis. Then:
-#
-#   kubectl create secret generic kvs --from-file=password --from-file=token \
-#     --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
-#   kubectl apply -f kubernetes.yml
+# docs/kubernetes.md explains how to deploy them, replace a lost volume and restore a backup.
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: kvs }
 data:
+  # Each pod's node ID, and how that node enters the cluster. An ID belongs to a data directory, so
+  # a pod that loses its volume needs a new one.
+  kvs-1: 1 --peer=1=kvs-1.kvs:2380,2=kvs-2.kvs:2380,3=kvs-3.kvs:2380
+  kvs-2: 2 --peer=1=kvs-1.kvs:2380,2=kvs-2.kvs:2380,3=kvs-3.kvs:2380
+  kvs-3: 3 --peer=1=kvs-1.kvs:2380,2=kvs-2.kvs:2380,3=kvs-3.kvs:2380
+  start: |
+    read -r id options < "/config/$POD"
+    exec kvs-node run --config=/config/kvs.conf --id="$id" --data-dir="/data/node-$id" $options
   kvs.conf: |
-    data-dir /data/node
     addr 0.0.0.0:4000
     password-file /secrets/password
     client-tls-cert /secrets/tls.crt
     client-tls-key /secrets/tls.key
     peer-addr 0.0.0.0:2380
-    peer 1=kvs-1.kvs:2380,2=kvs-2.kvs:2380,3=kvs-3.kvs:2380
     token-file /secrets/token
     tls-cert /secrets/tls.crt
     tls-key /secrets/tls.key
@@ -63,14 +63,31 @@ spec:
     metadata: { labels: { app: kvs } }
     spec:
       securityContext: { runAsNonRoot: true, fsGroup: 1000 }
+      # Two nodes on one machine would fail together, and take the quorum with them.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector: { matchLabels: { app: kvs } }
       containers:
         - name: kvs-node
           image: keyproof
           imagePullPolicy: IfNotPresent
-          command: [kvs-node, run, --config=/config/kvs.conf]
+          command: [sh, /config/start]
           env:
-            - name: KVS_NODE_ID
-              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            - name: POD
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: KVS_NODE_ADVERTISE_PEER_ADDR, value: "$(POD).kvs:2380" }
+            # For `kubectl exec POD -- kvs-admin cluster ...`.
+            - { name: KVS_ADMIN_ADDR, value: "$(POD).kvs:2380" }
+            - { name: KVS_ADMIN_TOKEN_FILE, value: "/secrets/token" }
+            - { name: KVS_ADMIN_TLS_CERT, value: "/secrets/tls.crt" }
+            - { name: KVS_ADMIN_TLS_KEY, value: "/secrets/tls.key" }
+            - { name: KVS_ADMIN_TLS_CA, value: "/secrets/ca.crt" }
+          # The node takes its memory budget from this limit. A CPU limit would delay heartbeats.
+          resources:
+            requests: { cpu: 1, memory: 2Gi }
+            limits: { memory: 2Gi }
           livenessProbe: { httpGet: { path: /livez, port: 9400 }, timeoutSeconds: 5 }
           readinessProbe: { httpGet: { path: /healthz, port: 9400 }, timeoutSeconds: 5 }
           securityContext: { readOnlyRootFilesystem: true, allowPrivilegeEscalation: false }

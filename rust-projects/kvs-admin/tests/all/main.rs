@@ -6,4 +6,5 @@ mod cli;
 mod cluster;
 mod copy;
 mod json_lines;
+mod kubernetes;
 mod support;

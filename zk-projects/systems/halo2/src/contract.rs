@@ -35,11 +35,15 @@ const CHAIN_ID: u64 = 1;
 const SENDER: Address = Address::repeat_byte(1);
 
 /// The compilers that are tried in order. `npm ci --prefix smart-contracts` installs the first one.
+/// A release replaces it, so that the binary does not run a path of the machine that built it.
 const COMPILERS: [&str; 3] = [
-    concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../../smart-contracts/node_modules/.bin/solcjs"
-    ),
+    match option_env!("KEYPROOF_SOLC") {
+        Some(program) => program,
+        None => concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../smart-contracts/node_modules/.bin/solcjs"
+        ),
+    },
     "solc",
     "solcjs",
 ];
