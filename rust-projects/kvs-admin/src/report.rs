@@ -174,6 +174,8 @@ struct KeyFinding {
     /// The key, with escape sequences for bytes that are not printable ASCII.
     key: Option<String>,
     what: String,
+    /// False if the key is still damaged after a repair.
+    repairable: bool,
 }
 
 impl From<&integrity::Finding> for KeyFinding {
@@ -185,6 +187,7 @@ impl From<&integrity::Finding> for KeyFinding {
                 .as_ref()
                 .map(|key| key.escape_ascii().to_string()),
             what: finding.to_string(),
+            repairable: !matches!(finding.fault, integrity::Fault::Damaged(_)),
         }
     }
 }
@@ -215,6 +218,8 @@ impl fmt::Display for Checked {
             writeln!(f, "{}: all keys are consistent", self.dir)
         } else if storage::belongs_to_node(Path::new(&self.dir)) {
             writeln!(f, "inconsistent: replace this node")
+        } else if !self.key_findings.iter().any(|finding| finding.repairable) {
+            writeln!(f, "inconsistent: restore a backup, or delete these keys")
         } else {
             writeln!(
                 f,
@@ -330,7 +335,12 @@ impl fmt::Display for Repaired {
             "changed"
         };
         for finding in &self.key_findings {
-            writeln!(f, "{change}  {}", finding.what)?;
+            let outcome = if finding.repairable {
+                change
+            } else {
+                "damaged"
+            };
+            writeln!(f, "{outcome}  {}", finding.what)?;
         }
 
         if self.actions.is_empty() && self.key_findings.is_empty() {
@@ -355,7 +365,11 @@ impl fmt::Display for Repaired {
         }
 
         let verb = if self.dry_run { "would be" } else { "was" };
-        writeln!(f, "{} {verb} repaired", self.dir)
+        write!(f, "{} {verb} repaired", self.dir)?;
+        if !self.key_findings.iter().all(|finding| finding.repairable) {
+            write!(f, ", except for the damaged keys")?;
+        }
+        writeln!(f)
     }
 }
 

@@ -7,8 +7,8 @@ use bytes::{Buf, Bytes};
 use storage::{Batch, Direction, Engine, KeyRange, Reader, Usage};
 
 use super::{
-    Column, Content, Database, InlineRecords, Kind, Large, Metadata, NEXT_ID_KEY,
-    RECORD_PREFIX_BYTES, Records, chunks, garbage,
+    Column, Content, Database, InlineRecords, Large, Metadata, NEXT_ID_KEY, RECORD_PREFIX_BYTES,
+    Records, chunks, garbage,
 };
 use crate::{Error, Result};
 
@@ -81,6 +81,13 @@ pub enum Fault {
     /// The consumers and the pending entries move to a group with this new name.
     #[error("the record of a consumer group is lost; a repair names the group \"{}\"", .0.escape_ascii())]
     LostGroup(Bytes),
+    /// The tally is dropped, so that commands count the registers.
+    #[error("its cached count does not match its HyperLogLog registers")]
+    Tally,
+    /// The value itself is wrong, for this reason. A repair leaves it as it is, because a guess
+    /// would turn an error into wrong data.
+    #[error("{0}, which a repair cannot fix")]
+    Damaged(&'static str),
 }
 
 impl fmt::Display for Finding {
@@ -104,6 +111,25 @@ struct LargeKeys {
     lost: BTreeMap<u64, Bytes>,
 }
 
+impl LargeKeys {
+    /// Remembers `key` if it has chunks or records.
+    fn add(&mut self, key: Bytes, metadata: Metadata) {
+        let owners = match &metadata.content {
+            Content::Inline(_) => None,
+            Content::Chunks(chunks) => Some(self.strings.entry(chunks.id)),
+            Content::Collection(descriptor) => descriptor
+                .large()
+                .map(|large| self.collections.entry(large.id)),
+        };
+        if let Some(owners) = owners {
+            // Almost every id has one owner, and `push` alone would allocate room for four.
+            owners
+                .or_insert_with(|| Vec::with_capacity(1))
+                .push((key, metadata));
+        }
+    }
+}
+
 /// A pass over the stored data. It computes the fix for each finding, but only a repair writes it.
 pub(crate) struct Audit<'a> {
     pub(crate) reader: &'a dyn Reader,
@@ -112,8 +138,6 @@ pub(crate) struct Audit<'a> {
     pub(crate) findings: Vec<Finding>,
     /// The fixes that are not written yet.
     pub(crate) fixes: Batch,
-    /// The keys of the collections that [`Audit::examine_keys`] has seen.
-    pub(crate) collections: Vec<(Database, Bytes, Kind)>,
 }
 
 impl<'a> Audit<'a> {
@@ -123,7 +147,6 @@ impl<'a> Audit<'a> {
             engine,
             findings: Vec::new(),
             fixes: Batch::new(),
-            collections: Vec::new(),
         }
     }
 
@@ -206,7 +229,7 @@ impl<'a> Audit<'a> {
             if self.fixes.len() >= BATCH_CHANGES {
                 self.flush()?;
             }
-            self.add_key(database, key, metadata, &mut keys);
+            keys.add(key, metadata);
         }
         Ok(keys)
     }
@@ -267,7 +290,7 @@ impl<'a> Audit<'a> {
             };
             self.report(database, Some(&key), Fault::LostMetadata);
             self.put_key(database, &key, &metadata);
-            self.add_key(database, key, metadata, keys);
+            keys.add(key, metadata);
         }
         self.flush().map(drop)
     }
@@ -285,30 +308,6 @@ impl<'a> Audit<'a> {
             first.transpose().map(|first| first.is_some())
         };
         Ok(!has_any(Column::Garbage)? && (has_any(Column::Chunks)? || has_any(Column::Records)?))
-    }
-
-    /// Remembers a key for the later steps.
-    fn add_key(
-        &mut self,
-        database: Database,
-        key: Bytes,
-        metadata: Metadata,
-        keys: &mut LargeKeys,
-    ) {
-        let owners = match &metadata.content {
-            Content::Inline(_) => None,
-            Content::Chunks(chunks) => Some(keys.strings.entry(chunks.id)),
-            Content::Collection(descriptor) => {
-                self.collections
-                    .push((database, key.clone(), descriptor.kind));
-                descriptor
-                    .large()
-                    .map(|large| keys.collections.entry(large.id))
-            }
-        };
-        if let Some(owners) = owners {
-            owners.or_default().push((key, metadata));
-        }
     }
 
     fn put_key(&mut self, database: Database, key: &[u8], metadata: &Metadata) {
@@ -387,9 +386,6 @@ impl<'a> Audit<'a> {
             if let Some(mut metadata) = latest {
                 metadata.expires_at_ms = None;
                 self.put_key(database, &new_key, &metadata);
-                let kind = metadata.collection().map(|descriptor| descriptor.kind);
-                self.collections
-                    .extend(kind.map(|kind| (database, new_key.clone(), kind)));
                 chosen.insert(id, (new_key, metadata));
             }
             self.flush()?;

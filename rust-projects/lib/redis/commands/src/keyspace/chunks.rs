@@ -94,6 +94,32 @@ impl Chunks {
         Ok((chunks.stored > 0).then_some(chunks))
     }
 
+    /// Returns the first rule of the layout that the stored chunks violate. Reads only their keys
+    /// and lengths.
+    pub(crate) fn violation(&self, reader: &dyn Reader) -> Result<Option<&'static str>> {
+        let mut end = 0;
+        let mut stored = 0;
+        for chunk_key in reader.scan_keys(&self.keys(0..usize::MAX), Direction::Forward) {
+            let chunk_key = chunk_key?;
+            let offset = offset_of(&chunk_key);
+            let len = reader.value_len(&chunk_key)?.unwrap_or(0);
+
+            if offset < end {
+                return Ok(Some("its chunks overlap"));
+            }
+            let is_aligned = offset.is_multiple_of(PAGE_BYTES) && end.is_multiple_of(PAGE_BYTES);
+            if !is_aligned || !(1..=CHUNK_BYTES).contains(&len) {
+                return Ok(Some("a chunk has an invalid offset or length"));
+            }
+
+            end = offset.saturating_add(len);
+            stored += len;
+        }
+
+        let is_complete = end == self.len && stored == self.stored;
+        Ok((!is_complete).then_some("its chunks do not add up to its stored length"))
+    }
+
     pub(super) fn decode(database: Database, mut bytes: &[u8]) -> Option<Self> {
         Some(Self {
             database,

@@ -28,6 +28,7 @@
 
 mod collection;
 mod groups;
+pub(crate) mod invariants;
 mod list;
 mod long_members;
 mod page;

@@ -514,6 +514,45 @@ impl<'a> SortedSet<'a> {
             return self.members.repair();
         }
 
+        if !self.has_exact_index()? {
+            self.restore_index()?;
+            return Ok(Some(Fault::ScoreIndex));
+        }
+        if let Some(wrong_length) = self.members.repair()? {
+            return Ok(Some(wrong_length));
+        }
+        Ok(ranks::repair(&mut self.members.collection)?.then_some(Fault::Ranks))
+    }
+
+    /// Returns true if the index has an entry for each member, and no others. Takes constant
+    /// memory.
+    fn has_exact_index(&self) -> Result<bool> {
+        let mut members = 0;
+        for record in self.expected_index()? {
+            let (key, value) = record?;
+            if self.records().get(&key)? != Some(value) {
+                return Ok(false);
+            }
+            members += 1;
+        }
+
+        // More members than entries would be duplicates, which no change of the index can fix.
+        Ok(self.records().count(&KeyRange::prefix(INDEX))? <= members)
+    }
+
+    /// Returns the records of the index that follow from the table.
+    fn expected_index(&self) -> Result<Stored<'_, (Bytes, Bytes)>> {
+        Ok(Box::new(self.members.fields()?.map(|field| {
+            let (member, score) = field?;
+            let key = index_key(self.records(), decode_score(&score), &member, || {
+                FieldId::of(&member)
+            })?;
+            Ok((key, member.slice_ref(index_value(&member))))
+        })))
+    }
+
+    /// Adds the members that only the index has to the table, and then rebuilds the index.
+    fn restore_index(&mut self) -> Result<()> {
         let mut only_indexed = Vec::new();
         for key in self
             .records()
@@ -528,26 +567,13 @@ impl<'a> SortedSet<'a> {
             self.members
                 .insert(&entry.member, &entry.score.to_be_bytes())?;
         }
-        let wrong_length = self.members.repair()?;
+        self.members.repair()?;
 
-        let mut index = BTreeMap::new();
-        for field in self.members.fields()? {
-            let (member, score) = field?;
-            let key = index_key(self.records(), decode_score(&score), &member, || {
-                FieldId::of(&member)
-            })?;
-            index.insert(key, member.slice_ref(index_value(&member)));
-        }
+        let index: BTreeMap<_, _> = self.expected_index()?.collect::<Result<_>>()?;
         let collection = &mut self.members.collection;
-        let has_wrong_index = collection.make_equal(&KeyRange::prefix(INDEX), index)?;
-
-        Ok(if has_wrong_index || !only_indexed.is_empty() {
-            Some(Fault::ScoreIndex)
-        } else if wrong_length.is_some() {
-            wrong_length
-        } else {
-            ranks::repair(collection)?.then_some(Fault::Ranks)
-        })
+        collection
+            .make_equal(&KeyRange::prefix(INDEX), index)
+            .map(drop)
     }
 
     /// Returns a point with `rank` entries before it.

@@ -129,7 +129,7 @@ fn new_value_does_not_get_the_id_of_lost_chunks() {
     let mut store = Store::new();
     store.call("SETRANGE old 70000 a");
     lose_columns(&store, &[CHUNKS, LARGE_KEYS, NEXT_ID]);
-    repair(&store);
+    integrity::repair(&store.data, &[]).unwrap();
     store.call("SETRANGE new 70000 b");
     let reply = store.call("GETRANGE old 70000 70000");
     assert_ne!(reply, Reply::bulk("b"));
@@ -469,6 +469,96 @@ fn repair_never_leaves_two_keys_on_one_collection() {
     assert_eq!(store.call("DBSIZE"), Reply::Integer(1));
     let (last, _) = store.run(&[Bytes::from("RPOP"), saved_as.clone()]);
     assert_eq!(last, Reply::bulk("last"));
+}
+
+/// Asserts that a check reports only damage with this `reason`, that a repair changes nothing, and
+/// that the deletion of the key `k` removes the damage.
+#[track_caller]
+fn assert_damaged(mut store: Store, reason: &'static str) {
+    let before = stored(&store.data);
+    let found = integrity::check(&store.data).unwrap();
+    let faults = Vec::from_iter(found.iter().map(|finding| &finding.fault));
+    assert_eq!(faults, [&Fault::Damaged(reason)]);
+
+    assert_eq!(integrity::repair(&store.data, &[]).unwrap(), found);
+    assert!(stored(&store.data) == before);
+
+    assert_eq!(store.call("DEL k"), Reply::Integer(1));
+    assert_eq!(integrity::check(&store.data).unwrap(), []);
+}
+
+/// Returns the engine key of a chunk of the first large string.
+fn chunk_key(offset: u64) -> Vec<u8> {
+    [&[CHUNKS][..], &0_u64.to_be_bytes(), &offset.to_be_bytes()].concat()
+}
+
+#[test]
+fn chunks_that_break_the_layout_are_reported() {
+    for (offset, len, reason) in [
+        (1024, 1024, "its chunks overlap"),
+        (8193, 1023, "a chunk has an invalid offset or length"),
+        (0, 2047, "a chunk has an invalid offset or length"),
+        (0, 1024, "its chunks do not add up to its stored length"),
+        (8192, 1024, "its chunks do not add up to its stored length"),
+    ] {
+        let mut store = Store::new();
+        store.call("SETRANGE k 70000 end");
+        store.call(&format!("SETRANGE k 0 {}", "x".repeat(2048)));
+        store.data.put(&chunk_key(offset), &vec![0; len]).unwrap();
+        assert_damaged(store, reason);
+    }
+}
+
+#[test]
+fn outdated_tally_of_a_hyperloglog_is_dropped() {
+    let add = |numbers: std::ops::Range<u32>| {
+        numbers.fold("PFADD k".to_owned(), |line, number| {
+            format!("{line} {number}")
+        })
+    };
+    let mut store = Store::new();
+    store.call(&add(0..4000));
+    let count = store.call("PFCOUNT k");
+    assert_eq!(repair(&store), []);
+
+    lose_changes(&store, &add(4000..4100), |key| key[0] == CHUNKS);
+    assert_eq!(repair(&store), [Fault::Tally]);
+    assert_eq!(store.call("PFCOUNT k"), count);
+}
+
+#[test]
+fn elements_that_break_an_invariant_are_reported() {
+    let out_of_order = "its elements are out of order";
+    let wrong_digest = "an element is stored under the wrong digest";
+    let wrong_count = "a page has the wrong number of elements";
+    for (add, count, old, new, reason) in [
+        ("SADD k <#>", 3, "<2>", "<1>", "an element is stored twice"),
+        ("HSET k <#> v", 3, "<2>", "<9>", out_of_order),
+        ("ZADD k 0 <#>", 3, "<2>", "<9>", out_of_order),
+        ("SADD k <#>", 600, "<2>", "<x>", wrong_digest),
+        // With this length, the element swallows the next one.
+        ("RPUSH k <#>", 600, "\x04<2>", "\x0c<2>", wrong_count),
+        (
+            "XADD k 1-# f v",
+            3,
+            "\x02\x01f",
+            "\x01\x01f",
+            "its entries are out of order",
+        ),
+    ] {
+        let mut store = Store::new();
+        for number in 1..=count {
+            store.call(&add.replace('#', &number.to_string()));
+        }
+
+        for (key, value) in stored(&store.data) {
+            if let Some(at) = memchr::memmem::find(&value, old.as_bytes()) {
+                let changed = [&value[..at], new.as_bytes(), &value[at + old.len()..]];
+                store.data.put(&key, &changed.concat()).unwrap();
+            }
+        }
+        assert_damaged(store, reason);
+    }
 }
 
 /// Commands that change the keys `a` and `b`. `#` stands for a number, and `*` for many.
