@@ -17,11 +17,11 @@ use tokio_rustls::server::TlsStream;
 
 /// Number of connections that the operating system queues until they are accepted.
 const BACKLOG: i32 = 4096;
-/// Settings of TCP keepalive: the operating system closes a connection after about seven minutes
-/// without a sign of the client.
+/// Settings of TCP keepalive, as in Redis: the operating system closes a connection after ten
+/// minutes without a sign of the client.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(300);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
-const KEEPALIVE_PROBES: u32 = 4;
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(100);
+const KEEPALIVE_PROBES: u32 = 3;
 
 /// Number of further attempts to bind an address that is in use, and the pause before each one.
 const BIND_RETRIES: usize = 50;

@@ -60,9 +60,9 @@ fn command_without_an_effect_writes_nothing() {
 
 #[test]
 fn approximate_trim_works_in_bounded_steps() {
-    let store = &mut store_with_stream(1550);
+    let store = &mut store_with_stream(10_550);
     assert_eq!(
-        cost(store, "XTRIM s MAXLEN ~ 1500"),
+        cost(store, "XTRIM s MAXLEN ~ 10500"),
         Cost {
             read: 1,
             written: 0
@@ -72,7 +72,7 @@ fn approximate_trim_works_in_bounded_steps() {
         ("MINID ~ 100", "0"),
         ("MINID ~ 151", "100"),
         ("MAXLEN ~ 0 LIMIT 30", "30"),
-        ("MAXLEN ~ 0", "1000"),
+        ("MAXLEN ~ 0", "10000"),
         ("MAXLEN ~ 250 LIMIT 0", "100"),
         ("MAXLEN ~ 0", "320"),
     ] {

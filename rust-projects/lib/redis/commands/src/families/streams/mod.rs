@@ -26,8 +26,8 @@ use crate::types::{Collection, Id, Stream, Threshold};
 
 const INVALID_ID: &str = "ERR Invalid stream ID specified as stream command argument";
 const NO_SUCH_KEY: &str = "ERR no such key";
-/// Maximum number of entries that an approximate trim without LIMIT removes.
-const DEFAULT_TRIM_LIMIT: u64 = 1000;
+/// Maximum number of entries that an approximate trim without LIMIT removes, as in Redis.
+const DEFAULT_TRIM_LIMIT: u64 = 10_000;
 
 fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> CommandResult<Stream<'a>> {
     Collection::read(context, key, Kind::Stream).map(Stream::new)
