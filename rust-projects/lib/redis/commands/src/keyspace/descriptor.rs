@@ -23,9 +23,9 @@ use crate::Result;
 pub(crate) const RECORD_PREFIX_BYTES: usize = 1 + size_of::<u64>();
 
 /// The tags after the header, one for each variant of [`Records`].
-const INLINE: u64 = 0;
-const LARGE: u64 = 1;
 const PACKED: u64 = 2;
+const INLINE: u64 = 3;
+const LARGE: u64 = 4;
 
 /// Maximum length of a `u64` in LEB128, which has seven bits in each byte.
 const MAX_NUMBER_BYTES: usize = 10;
@@ -135,7 +135,8 @@ impl Descriptor {
         }))
     }
 
-    pub(super) fn decode(database: Database, mut bytes: Bytes) -> Option<Self> {
+    /// Returns `None` if `bytes` are malformed, and an error if an earlier version has written them.
+    pub(super) fn decode(database: Database, mut bytes: Bytes) -> Option<Result<Self>> {
         let input = &mut bytes;
         let kind = Kind::from_number(input.try_get_u8().ok()?)?;
         let len = take_number(input)?;
@@ -153,14 +154,16 @@ impl Descriptor {
                 },
                 revision: take_number(input)?,
             }),
+            // These records have other keys, and a store in TiKV has no identity that says so.
+            ..PACKED => return Some(Err(crate::Error::OldFormat)),
             _ => return None,
         };
-        Some(Self {
+        Some(Ok(Self {
             kind,
             len,
             header,
             records,
-        })
+        }))
     }
 
     /// Returns the encoding after the bytes `start`.

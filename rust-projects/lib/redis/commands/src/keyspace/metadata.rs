@@ -200,7 +200,7 @@ impl Metadata {
             Content::Inline(value.payload)
         } else if flags & FLAG_COLLECTION != 0 {
             let descriptor = Descriptor::decode(database, value.payload);
-            Content::Collection(Box::new(descriptor.ok_or_else(|| truncated(key, len))?))
+            Content::Collection(Box::new(descriptor.ok_or_else(|| truncated(key, len))??))
         } else {
             let chunks = Chunks::decode(database, &value.payload);
             Content::Chunks(chunks.ok_or_else(|| truncated(key, len))?)

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::{Buf, Bytes};
-use sha2::{Digest, Sha256};
 use storage::{Direction, KeyRange};
 
 use super::collection::RecordChange;
@@ -579,8 +578,9 @@ fn range_from(digest: u64) -> KeyRange {
     }
 }
 
-/// Returns the first 128 bits of SHA-256.
+/// Returns the first 128 bits of BLAKE3. Names with equal digests would share a record, so the hash
+/// must be collision-resistant.
 pub(super) fn digest(name: &[u8]) -> [u8; DIGEST_BYTES] {
-    let full = Sha256::digest(name);
-    std::array::from_fn(|index| full[index])
+    let full = blake3::hash(name);
+    std::array::from_fn(|index| full.as_bytes()[index])
 }
