@@ -43,6 +43,7 @@ impl Batch {
     }
 
     /// Sets `key` to `value`.
+    #[inline]
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) -> &mut Self {
         self.push(Op::Put {
             key: key.into(),
@@ -51,6 +52,7 @@ impl Batch {
     }
 
     /// Removes `key`.
+    #[inline]
     pub fn delete(&mut self, key: impl Into<Bytes>) -> &mut Self {
         self.push(Op::Delete { key: key.into() })
     }
@@ -61,14 +63,26 @@ impl Batch {
     }
 
     /// Appends one change.
+    #[inline]
     pub fn push(&mut self, op: Op) -> &mut Self {
         self.ops.push(op);
         self
     }
 
-    /// Moves all changes of `other` to the end of this batch. `other` keeps its allocated memory.
+    /// Moves all changes of `other` to the end of this batch.
     pub fn append(&mut self, other: &mut Self) {
-        self.ops.append(&mut other.ops);
+        if self.ops.is_empty() {
+            std::mem::swap(&mut self.ops, &mut other.ops);
+        } else {
+            self.ops.append(&mut other.ops);
+        }
+    }
+
+    /// Allocates memory for `additional` more changes, and for a few that follow them.
+    #[inline]
+    pub fn reserve(&mut self, additional: usize) {
+        const SPARE_CHANGES: usize = 8;
+        self.ops.reserve(additional + SPARE_CHANGES);
     }
 
     /// Declares that this batch helps to free space, although it stores values. On a full disk, an

@@ -70,6 +70,18 @@ pub trait Reader {
         )
     }
 
+    /// Returns each key in `range` with its [`Reader::value_len`], in ascending order. A reader
+    /// that wraps another reader should forward this call.
+    ///
+    /// # Errors
+    /// As [`Reader::get`].
+    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        let entries = self.scan(range, Direction::Forward);
+        entries
+            .map(|entry| entry.map(|(key, value)| (key, value.len())))
+            .collect()
+    }
+
     /// Returns the number of keys in `range`. The engine `kvs` counts them without copying them,
     /// so a reader that wraps another reader should forward this call.
     ///
@@ -77,6 +89,20 @@ pub trait Reader {
     /// As [`Reader::get`].
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
         count(self.scan_keys(range, Direction::Forward))
+    }
+
+    /// Returns the key that follows the first `skipped` ones of [`Reader::scan_keys`]. The engine
+    /// `kvs` does not copy those, so a reader that wraps another reader should forward this call.
+    ///
+    /// # Errors
+    /// As [`Reader::get`].
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        nth(self.scan_keys(range, direction), skipped)
     }
 
     /// Returns the approximate size of all pairs in `range`, in bytes. It is accurate to a factor
@@ -105,6 +131,14 @@ pub trait Reader {
 /// Returns the number of `keys`, or their first error.
 pub(crate) fn count(keys: Keys<'_>) -> Result<u64> {
     keys.map(|key| key.map(|_| 1)).sum()
+}
+
+/// Returns the key after the first `skipped` of `keys`, or the first error up to there.
+pub(crate) fn nth(mut keys: Keys<'_>, skipped: usize) -> Result<Option<Bytes>> {
+    for key in keys.by_ref().take(skipped) {
+        key?;
+    }
+    keys.next().transpose()
 }
 
 /// The number and size of some key-value pairs.
@@ -297,6 +331,19 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         (**self).scan_keys(range, direction)
+    }
+
+    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        (**self).value_lens(range)
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        (**self).nth_key(range, direction, skipped)
     }
 
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {

@@ -15,7 +15,7 @@ use super::clearing::{self, Clearing};
 use super::format::{
     CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
 };
-use super::index::{Cursor, Version, WARM};
+use super::index::{Cursor, MIN_RUN_KEYS, Version, WARM};
 use super::pending::{LogTask, PendingFrame};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
@@ -153,7 +153,19 @@ impl EngineInner {
         version: Version,
     ) -> Option<Version> {
         let superseded = cursor.set(key, version, || self.positions());
+        self.count_version(writer, key, superseded, version);
+        superseded
+    }
 
+    /// Updates the statistics, except those of the columns, for a new `version` of `key`.
+    #[inline]
+    fn count_version(
+        &self,
+        writer: &mut Writer,
+        key: &[u8],
+        superseded: Option<Version>,
+        version: Version,
+    ) {
         // Update the estimate of the index's memory. A superseded put still counts, as stale: it is
         // loaded from its hint file at the next start.
         let was_put = superseded.is_some_and(|old| old.is_put());
@@ -165,12 +177,16 @@ impl EngineInner {
             self.release_record(writer, &old, key.len());
         }
 
-        if version.is_put() && !was_put {
-            self.counters.keys.fetch_add(1, Ordering::Relaxed);
-        } else if was_put && !version.is_put() {
-            self.counters.keys.fetch_sub(1, Ordering::Relaxed);
-        }
-        superseded
+        // Only the writer changes this counter, so it needs no atomic addition, which is slow.
+        let keys = self.counters.keys.load(Ordering::Relaxed);
+        let keys = keys + u64::from(version.is_put()) - u64::from(was_put);
+        self.counters.keys.store(keys, Ordering::Relaxed);
+    }
+
+    /// Updates all statistics for the `tombstone` that has superseded the value `old` of `key`.
+    fn count_deletion(&self, writer: &mut Writer, key: &[u8], old: Version, tombstone: Version) {
+        self.count_version(writer, key, Some(old), tombstone);
+        writer.columns.change(key, old.value_len(), None);
     }
 }
 
@@ -194,11 +210,8 @@ impl ApplyStep<'_> {
     }
 
     /// Counts a new record of `len` bytes as live in the active segment.
-    fn add_live_bytes(&self, len: u64) {
-        self.writer
-            .active
-            .live
-            .fetch_add(len as i64, Ordering::Relaxed);
+    fn add_live_bytes(&mut self, len: u64) {
+        self.writer.add_live(len as i64);
     }
 
     fn batch(&mut self, batch: &Batch) {
@@ -213,9 +226,20 @@ impl ApplyStep<'_> {
                 continue;
             }
 
+            if at.is_multiple_of(MIN_RUN_KEYS)
+                && ops.len() - at >= MIN_RUN_KEYS
+                && skipped.is_empty()
+            {
+                let puts = ops[at..]
+                    .iter()
+                    .take_while(|op| matches!(op, Op::Put { .. }));
+                self.cursor
+                    .prepare_run(puts.map(op_key), || self.shared.positions());
+            }
+
             // The processor's cache probably has the current leaf already, and also the keys of a
             // short batch, which its command has just read.
-            if ops.len() >= 2 * WARM && at.is_multiple_of(WARM) && !self.cursor.keep_for(op_key(op))
+            if ops.len() >= 2 * WARM && at.is_multiple_of(WARM) && !self.cursor.is_near(op_key(op))
             {
                 self.shared.index.warm(ops, at, op_key);
             }
@@ -242,11 +266,20 @@ impl ApplyStep<'_> {
     fn delete(&mut self, key: &[u8]) {
         self.shared
             .apply_clearing(self.writer, &mut self.cursor, key);
-        if self.cursor.has_value(key) {
+
+        // The offset of a tombstone is the end of its record.
+        let record_len = tombstone_len(key.len());
+        let end = self.writer.position + self.frame.frame_len() as u64 + record_len;
+        let tombstone = Version::tombstone(self.seq, self.writer.active.id(), end as u32);
+
+        if let Some(old) = self
+            .cursor
+            .delete(key, tombstone, || self.shared.positions())
+        {
             let offset = self.push_record(Change::Delete { key });
-            let version = Version::tombstone(self.seq, self.writer.active.id(), offset);
-            self.add_live_bytes(tombstone_len(key.len()));
-            self.update_index(key, version);
+            debug_assert_eq!(offset, tombstone.offset);
+            self.add_live_bytes(record_len);
+            self.shared.count_deletion(self.writer, key, old, tombstone);
         }
     }
 
@@ -271,22 +304,20 @@ impl ApplyStep<'_> {
 
     fn delete_each_key(&mut self, range: &KeyRange) {
         let shared = self.shared;
-        let mut items = shared.scan(range, Direction::Forward, Seq::MAX).peekable();
-        if items.peek().is_none() {
-            return;
-        }
+        let scan = shared.scan(range, Direction::Forward, Seq::MAX);
+        let tombstone = Version::range_tombstone(self.seq, self.writer.next_range);
 
-        let tombstone = self.push_range_deletion(range, 0);
         let mut keys = 0;
-        for item in items {
-            self.update_index(&item.key, tombstone);
+        let count = |key: &[u8], old| {
+            shared.count_deletion(self.writer, key, old, tombstone);
             keys += 1;
-        }
+        };
+        self.cursor
+            .delete_all(scan, tombstone, || shared.positions(), count);
 
-        let deletion = tombstone
-            .range_id()
-            .and_then(|id| self.writer.ranges.get_mut(&id));
-        deletion.expect("inserted above").keys = keys;
+        if keys > 0 {
+            self.push_range_deletion(range, keys);
+        }
     }
 
     /// Adds the record of a range deletion to the frame, and returns the version for its keys.

@@ -153,6 +153,15 @@ impl Cache {
             return self.read_long_value(segment, key, version, allowance);
         }
 
+        let location = ValueLocation {
+            segment: version.segment,
+            offset: version.offset,
+            len: len as u32,
+        };
+        if let Some(value) = value_at(segment, key, location) {
+            return Ok(value);
+        }
+
         let bytes = stored_bytes(version);
         let mut value = value_in_blocks(segment.blocks(), key, bytes.clone(), Access::Repeated);
         if value.is_none() && self.load_blocks(segment, bytes.clone(), allowance)? {

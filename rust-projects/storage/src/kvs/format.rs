@@ -357,7 +357,9 @@ fn encode_record(
             out.put_slice(key);
             let value_start = out.len();
             out.put_slice(value);
-            out.put_u32_le(value_check(key, value));
+            // This equals `value_check`, but one long input is faster than two short ones.
+            let check = crc32fast::hash(&out[value_start - key.len()..]);
+            out.put_u32_le(check);
             value_start
         }
         Change::Delete { key } => {

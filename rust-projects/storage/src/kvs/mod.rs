@@ -474,6 +474,19 @@ impl Reader for LogEngine {
         self.visible.scan_keys(range, direction)
     }
 
+    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        self.visible.value_lens(range)
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        self.visible.nth_key(range, direction, skipped)
+    }
+
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
         self.visible.count_keys(range)
     }

@@ -192,6 +192,10 @@ impl Reader for View {
         let scan = self.shared.scan(range, direction, pin.seq);
         let allowance = Allowance::of_scan();
         Box::new(scan.map(move |item| {
+            if item.version.value_len() == Some(0) {
+                return Ok((item.key, Bytes::new()));
+            }
+
             let value = match pin.shared.fetch(&item.key, &item.version, &allowance)? {
                 // The pin keeps this version, so its value exists, even if compaction has moved it.
                 None => pin.shared.get(&item.key, || pin.seq)?.unwrap_or_default(),
@@ -208,6 +212,25 @@ impl Reader for View {
             let _kept_until_the_scan_ends = &pin;
             Ok(item.key)
         }))
+    }
+
+    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        let pin = self.pin();
+        let scan = self.shared.scan(range, Direction::Forward, pin.seq);
+        Ok(scan
+            .map(|item| (item.key, item.version.value_len().unwrap_or(0)))
+            .collect())
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        let pin = self.pin();
+        let mut scan = self.shared.scan(range, direction, pin.seq);
+        Ok(scan.nth(skipped).map(|item| item.key))
     }
 
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {

@@ -106,6 +106,15 @@ pub(super) struct Writer {
     pub(super) spare: Vec<u8>,
 }
 
+impl Writer {
+    /// Changes the number of live bytes of the active segment. No other thread does so, so this
+    /// needs no atomic addition, which is slow.
+    pub(super) fn add_live(&mut self, bytes: i64) {
+        let live = &self.active.live;
+        live.store(live.load(Ordering::Relaxed) + bytes, Ordering::Relaxed);
+    }
+}
+
 /// The number and size of the pairs for each first byte of a key.
 #[derive(Debug, Clone)]
 pub(super) struct Columns(Box<[Usage; 256]>);
@@ -318,7 +327,12 @@ impl EngineInner {
                 (range.segment, range.record_len)
             }
         };
-        self.add_live(segment, -(len as i64));
+
+        if segment == writer.active.id() {
+            writer.add_live(-(len as i64));
+        } else {
+            self.add_live(segment, -(len as i64));
+        }
     }
 
     pub(super) fn add_live(&self, segment: u32, bytes: i64) {

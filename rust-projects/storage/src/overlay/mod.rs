@@ -406,6 +406,37 @@ impl Reader for Overlay<'_> {
         merge(below, pending, direction, |key| key)
     }
 
+    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        if !self.changes.touch(range) {
+            return self.below.value_lens(range);
+        }
+
+        let open = |part: &KeyRange| -> Scan<'_, _> {
+            match self.below.value_lens(part) {
+                Ok(lens) => Box::new(lens.into_iter().map(Ok)),
+                Err(error) => Box::new(std::iter::once(Err(error))),
+            }
+        };
+        let below = self.scan_below(range, Direction::Forward, open, |(key, _)| key);
+
+        let values = self.changes.values_in(range, Direction::Forward);
+        let pending = values.map(|(key, value)| (key.clone(), value.len()));
+        merge(below, pending, Direction::Forward, |(key, _)| key).collect()
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        if self.changes.touch(range) {
+            crate::engine::nth(self.scan_keys(range, direction), skipped)
+        } else {
+            self.below.nth_key(range, direction, skipped)
+        }
+    }
+
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
         if self.changes.touch(range) {
             crate::engine::count(self.scan_keys(range, Direction::Forward))

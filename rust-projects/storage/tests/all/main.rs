@@ -6,6 +6,7 @@ mod contract;
 mod damage;
 mod fixtures;
 mod hostile_bytes;
+mod kvs_bulk;
 mod kvs_crash;
 mod kvs_deleted_keys;
 mod kvs_failed_operation;

@@ -99,6 +99,11 @@ fn policy() -> impl Strategy<Value = SyncPolicy> {
 fn check(reader: &dyn Reader, model: &Map, range: &KeyRange, direction: Direction) {
     let held = |(key, _): &(&Bytes, &Bytes)| range.contains(key);
     let mut expected: Vec<_> = model.iter().filter(held).collect();
+    let lens = expected
+        .iter()
+        .map(|&(key, value)| (key.clone(), value.len()));
+    assert_eq!(reader.value_lens(range).unwrap(), Vec::from_iter(lens));
+
     if direction == Direction::Reverse {
         expected.reverse();
     }
@@ -113,6 +118,8 @@ fn check(reader: &dyn Reader, model: &Map, range: &KeyRange, direction: Directio
 
     let keys = reader.scan_keys(range, direction).map(Result::unwrap);
     assert!(keys.eq(expected.iter().map(|(key, _)| (*key).clone())));
+    let third = reader.nth_key(range, direction, 2).unwrap();
+    assert_eq!(third.as_ref(), expected.get(2).map(|&(key, _)| key));
 
     // The first byte of a key is its column.
     for column in [0, b'a', 0xff] {

@@ -230,6 +230,7 @@ proptest! {
             overlay.apply(&ops);
             apply(&expected, &ops);
             for range in &ranges {
+                prop_assert_eq!(overlay.value_lens(range).unwrap(), expected.value_lens(range).unwrap());
                 for direction in [Direction::Forward, Direction::Reverse] {
                     prop_assert_eq!(pairs(&overlay, range, direction), pairs(&expected, range, direction));
                     prop_assert_eq!(keys(&overlay, range, direction), keys(&expected, range, direction));

@@ -52,7 +52,7 @@ use bytes::Bytes;
 pub(super) use self::builder::Builder;
 pub(super) use self::cursor::Cursor;
 pub(super) use self::head::head;
-use self::leaf::{LEAF_MAX, Leaf, Split, fingerprint};
+use self::leaf::{LEAF_MAX, LOADED_KEYS, Leaf, Split, fingerprint};
 use self::node::{MAX_KEPT_KEY, Mid, Top};
 pub(super) use self::scan::{Scan, ScanPart};
 pub(super) use self::version::{Found, Positions, ValueLocation, Version, Visibility};
@@ -64,6 +64,11 @@ const MID_MAX: usize = 128;
 /// Minimum number of keys at which a full leaf is split for a new key. Otherwise it is replaced by
 /// a compact copy.
 const SPLIT_AT: usize = LEAF_MAX - 4;
+
+/// Minimum number of keys for which [`Cursor::prepare_run`] creates leaves.
+pub(super) const MIN_RUN_KEYS: usize = 4 * LOADED_KEYS;
+/// Maximum number of such keys. Splitting the middle node once must make room for their leaves.
+const MAX_RUN_KEYS: usize = MID_MAX / 2 * LOADED_KEYS;
 
 /// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has
 /// eight fast slots for this per thread.
@@ -389,13 +394,17 @@ impl Index {
             (mid.bound(leaf_at).into(), Arc::new(left)),
             (bound, Arc::new(right)),
         ];
-        let new = mid.splice(leaf_at, 1, &cells);
+        self.replace_mid(mid_at, mid.splice(leaf_at, 1, &cells));
+    }
+
+    /// Replaces the middle node with index `mid_at` by `new`, or by its halves if it is too large.
+    fn replace_mid(&self, mid_at: usize, new: Mid) {
+        let top = self.top.load();
         if new.children.len() <= MID_MAX {
             top.children[mid_at].store(Arc::new(new));
             return;
         }
 
-        // The additional leaf makes the middle node too large, so it is split as well.
         let cells = new.halves(top.bound(mid_at));
         self.top.store(Arc::new(top.splice(mid_at, 1, &cells)));
     }
@@ -588,12 +597,9 @@ mod tests {
             );
         }
         for number in 300..len - 300 {
-            assert!(cursor.has_value(key(number).as_bytes()), "{number}");
-            cursor.set(
-                key(number).as_bytes(),
-                Version::tombstone(2, 1, 0),
-                nobody_before(1),
-            );
+            let tombstone = Version::tombstone(2, 1, 0);
+            let old = cursor.delete(key(number).as_bytes(), tombstone, nobody_before(1));
+            assert!(old.is_some(), "{number}");
         }
         cursor.set(
             key(len).as_bytes(),

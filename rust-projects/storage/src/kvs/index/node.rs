@@ -115,10 +115,12 @@ impl Bounds {
         }
 
         let prefix_len = self.prefix_len as usize;
-        match key[..key.len().min(prefix_len)].cmp(&self.prefix[..prefix_len]) {
-            Ordering::Less => return 0,
-            Ordering::Greater => return len,
-            Ordering::Equal => {}
+        if prefix_len > 0 {
+            match key[..key.len().min(prefix_len)].cmp(&self.prefix[..prefix_len]) {
+                Ordering::Less => return 0,
+                Ordering::Greater => return len,
+                Ordering::Equal => {}
+            }
         }
 
         let head = wide_head_at(key, prefix_len);
@@ -296,6 +298,7 @@ impl<T: Subtree> Node<T> {
     }
 
     /// Returns the lower bound of the child with index `at`; empty for the first child.
+    #[inline]
     pub(super) fn bound(&self, at: usize) -> &[u8] {
         self.bound_to_copy(at).bytes()
     }
@@ -312,7 +315,13 @@ impl<T: Subtree> Node<T> {
 
     /// Returns true if [`Node::child_for`] would return `at`, without a search.
     pub(super) fn child_covers(&self, at: usize, key: &[u8]) -> bool {
-        self.bound(at) <= key && (at + 1 == self.children.len() || key < self.bound(at + 1))
+        self.bound(at) <= key && self.is_below_end_of(at, key)
+    }
+
+    /// Returns true if `key` belongs to the child with index `at`, or to an earlier one.
+    #[inline]
+    fn is_below_end_of(&self, at: usize, key: &[u8]) -> bool {
+        at + 1 == self.children.len() || key < self.bound(at + 1)
     }
 
     /// Returns the indexes of the children that can have keys of `range`; at least one.
@@ -322,6 +331,12 @@ impl<T: Subtree> Node<T> {
             ops::Bound::Unbounded => 0,
         };
         let last = match &range.end {
+            // Most ranges end in the child in which they begin, which saves the second search.
+            ops::Bound::Included(key) | ops::Bound::Excluded(key)
+                if self.is_below_end_of(first, key) =>
+            {
+                first
+            }
             ops::Bound::Included(key) => self.child_for(key),
             ops::Bound::Excluded(key) => self.bounds.count_below(key, Count::Less),
             ops::Bound::Unbounded => self.children.len() - 1,

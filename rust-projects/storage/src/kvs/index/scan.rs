@@ -85,6 +85,14 @@ impl<'a> Scan<'a> {
         }
     }
 
+    /// Calls `visit` with the remaining keys of each leaf.
+    pub(super) fn for_each_leaf(mut self, mut visit: impl FnMut(&LeafView)) {
+        visit(&self.leaf);
+        while self.next_leaf() {
+            visit(&self.leaf);
+        }
+    }
+
     /// Moves to the next leaf. Returns false at the end of the scan.
     fn next_leaf(&mut self) -> bool {
         let Some(part) = self.rest.take().or_else(|| self.later.pop()) else {
@@ -113,12 +121,20 @@ impl Iterator for Scan<'_> {
         }
     }
 
-    /// Counts the keys without copying them.
-    fn count(mut self) -> usize {
-        let mut count = self.leaf.count_puts();
-        while self.next_leaf() {
-            count += self.leaf.count_puts();
+    /// Skips keys without copying them.
+    fn nth(&mut self, mut skipped: usize) -> Option<ScanItem> {
+        loop {
+            skipped -= self.leaf.skip_puts(skipped, self.direction);
+            if skipped == 0 || !self.next_leaf() {
+                return self.next();
+            }
         }
+    }
+
+    /// Counts the keys without copying them.
+    fn count(self) -> usize {
+        let mut count = 0;
+        self.for_each_leaf(|leaf| count += leaf.count_puts());
         count
     }
 }

@@ -45,12 +45,41 @@ impl LeafView {
     /// Passes the next key that has a value, and returns it with its version.
     pub(crate) fn next_put(&mut self, direction: Direction) -> Option<(Bytes, Version)> {
         loop {
-            let at = match direction {
-                Direction::Forward => self.remaining.next()?,
-                Direction::Reverse => self.remaining.next_back()?,
-            };
+            let at = self.advance(direction)?;
             if let Some((record, version)) = self.put_at(at) {
                 return Some((self.leaf.key(record), version));
+            }
+        }
+    }
+
+    /// Passes up to `count` keys that have a value, and returns their number.
+    pub(super) fn skip_puts(&mut self, count: usize, direction: Direction) -> usize {
+        let mut skipped = 0;
+        while skipped < count
+            && let Some(at) = self.advance(direction)
+        {
+            let is_shown = self
+                .leaf
+                .shows_all(&self.order.cells()[at..=at], self.visibility);
+            skipped += usize::from(is_shown || self.put_at(at).is_some());
+        }
+        skipped
+    }
+
+    /// Passes the next key, and returns its position.
+    fn advance(&mut self, direction: Direction) -> Option<usize> {
+        match direction {
+            Direction::Forward => self.remaining.next(),
+            Direction::Reverse => self.remaining.next_back(),
+        }
+    }
+
+    /// Calls `visit` with the leaf, the cell and the newest record of each remaining key that has a
+    /// value.
+    pub(super) fn for_each_cell(&self, mut visit: impl FnMut(&Leaf, usize, RecordAt)) {
+        for at in self.remaining.clone() {
+            if let Some((record, _)) = self.put_at(at) {
+                visit(&self.leaf, self.order.cells()[at].into(), record);
             }
         }
     }
@@ -68,7 +97,7 @@ impl LeafView {
     }
 
     /// Returns the newest record of the key at position `at`, and the value that the reader sees.
-    #[inline]
+    #[inline(always)]
     fn put_at(&self, at: usize) -> Option<(RecordAt, Version)> {
         let record = self.leaf.newest_in(self.order.cells()[at])?;
         let version = self.leaf.visible_at(record, self.visibility.seq)?;

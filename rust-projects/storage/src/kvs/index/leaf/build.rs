@@ -1,6 +1,6 @@
 //! Builds a leaf, from keys in order or from the records of another leaf.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Mutex, OnceLock};
 
 use bytes::Bytes;
@@ -44,6 +44,13 @@ impl LeafBuilder {
         };
         builder.push_words([0]);
         builder
+    }
+
+    /// Returns a leaf without keys, but with all the memory that [`LeafBuilder::new`] would plan.
+    pub(super) fn empty(keys: usize, words: usize, room: usize) -> Leaf {
+        let mut builder = Self::new(keys, words, room);
+        builder.room_words += words;
+        builder.finish(0)
     }
 
     fn push_words(&mut self, words: impl IntoIterator<Item = u64>) {
@@ -107,9 +114,8 @@ impl LeafBuilder {
         if links.older.is_none() && links.key_len != LONG {
             // Most keys have one version, and need none of the steps below.
             let [seq, place, len] = version.words(leaf.stale(newest));
-            let key = &leaf.area[links.key_at as usize..][..words];
             self.push_words([seq, place, len, kept.word()]);
-            self.push_words(key.iter().map(|word| word.load(Ordering::Relaxed)));
+            self.push_words(leaf.key_words(links));
             return self.push_cell(print, at, version);
         }
 
@@ -125,7 +131,7 @@ impl LeafBuilder {
             self.push_words([self.long_keys.len() as u64]);
             self.long_keys.push(leaf.long_key(links.key_at).clone());
         } else {
-            self.push_words((0..words).map(|word| leaf.word(links.key_at + word as u32)));
+            self.push_words(leaf.key_words(links));
         }
 
         while let Some(version) = older.next() {
@@ -157,6 +163,7 @@ impl LeafBuilder {
             puts: AtomicU32::new(self.puts),
             cells: self.cells,
             area: self.area.into(),
+            extension: OnceLock::new(),
             order: Mutex::new(self.order),
             long_keys: if self.long_keys.is_empty() {
                 OnceLock::new()

@@ -1,10 +1,15 @@
 //! The new leaves that replace a full leaf, or two small ones.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
-use super::super::separator;
+use super::super::node::Child;
 use super::super::version::Positions;
-use super::{LEAF_MAX, LOADED_KEYS, Leaf, LeafBuilder, RECORD_WORDS, stored_key_words};
+use super::super::{MIN_RUN_KEYS, separator};
+use super::{
+    LEAF_MAX, LOADED_KEYS, Leaf, LeafBuilder, RECORD_WORDS, record_words, stored_key_words,
+};
 use crate::mutex::lock;
 
 /// Number of additional keys or versions for which a copy of a leaf has memory.
@@ -65,16 +70,60 @@ impl Leaf {
         } else {
             ROOM_AFTER_SPLIT
         };
-        let part = |cells: &[u8], room| {
-            let mut part = LeafBuilder::new(cells.len(), self.words(cells), room);
-            self.copy_keys(cells, &mut part, positions);
-            part.finish(cells.len())
-        };
         Split {
-            left: part(left, ROOM_AFTER_SPLIT),
+            left: self.part(left, ROOM_AFTER_SPLIT, positions),
             bound: separator(&last_left, &first_right).into(),
-            right: part(right, right_room),
+            right: self.part(right, right_room, positions),
         }
+    }
+
+    /// Splits this leaf, whose lower bound is `bound`, where the ascending keys of `run` begin.
+    /// Returns its parts, and between them empty leaves for those keys of `run` that precede
+    /// the right part. Returns `None` if these are fewer than [`MIN_RUN_KEYS`].
+    pub(in crate::kvs::index) fn split_for_run(
+        &self,
+        bound: &[u8],
+        run: &[&[u8]],
+        positions: &Positions,
+    ) -> Option<Vec<Child<Self>>> {
+        let order = *self.sorted_order();
+        let before = self.count_while(order.cells(), run[0], std::cmp::Ordering::is_lt);
+        let (left, right) = order.cells().split_at(before);
+
+        let key_of = |&cell: &u8| self.key(self.listed_record(cell));
+        let last_left = left.last().map(key_of);
+        let first_right = right.first().map(key_of);
+        let len = run.partition_point(|key| first_right.as_ref().is_none_or(|end| end > key));
+        if len < MIN_RUN_KEYS {
+            return None;
+        }
+
+        let part = |cells| Arc::new(self.part(cells, ROOM_AFTER_SPLIT, positions));
+        let mut leaves = Vec::new();
+        if !left.is_empty() {
+            leaves.push((bound.into(), part(left)));
+        }
+
+        let mut previous = last_left.as_deref();
+        for keys in run[..len].chunks(LOADED_KEYS) {
+            let bound = previous.map_or(bound, |previous| separator(previous, keys[0]));
+            let words = keys.iter().map(|key| record_words(key.len())).sum();
+            let empty = LeafBuilder::empty(keys.len(), words, ROOM_AFTER_SPLIT);
+            leaves.push((bound.into(), Arc::new(empty)));
+            previous = keys.last().copied();
+        }
+
+        if let Some(first_right) = &first_right {
+            leaves.push((separator(run[len - 1], first_right).into(), part(right)));
+        }
+        Some(leaves)
+    }
+
+    /// Returns a leaf with the keys of the sorted `cells`, and with memory for `room` more.
+    fn part(&self, cells: &[u8], room: usize, positions: &Positions) -> Self {
+        let mut part = LeafBuilder::new(cells.len(), self.words(cells), room);
+        self.copy_keys(cells, &mut part, positions);
+        part.finish(cells.len())
     }
 
     /// Returns one leaf with the keys of this leaf and of its `right` neighbour.

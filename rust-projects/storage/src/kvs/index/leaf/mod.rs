@@ -17,6 +17,9 @@
 //! reach changes; scans also use the leaf's [`order`]. When cells or area are full, the leaf is
 //! replaced by a compact copy; readers that hold the old leaf continue to use it.
 //!
+//! A batch that deletes many keys of a leaf would copy it several times. The leaf gets an
+//! *extension* of its area instead, with room for a tombstone for each value.
+//!
 //! # Fast path of a point read
 //!
 //! Looking at a record is one more cache miss, and most reads only need the location of the newest
@@ -106,13 +109,15 @@ pub(crate) struct Leaf {
     count: AtomicU32,
     /// Number of hash table cells whose key was removed. Changed only by the writer.
     removed: AtomicU32,
-    /// Number of words of `area` in use. Changed only by the writer.
+    /// Number of words of `area` and `extension` in use. Changed only by the writer.
     used: AtomicU32,
     /// Upper bound for the number of keys whose newest version is a value and not a deletion.
     puts: AtomicU32,
     /// Stored inline: a pointer would cost every search another cache miss.
     cells: [Cell; CELLS],
     area: Box<[AtomicU64]>,
+    /// The words that follow those of `area`. They hold only records, never keys.
+    extension: OnceLock<Box<[AtomicU64]>>,
     /// Filled from the start. Most leaves have no long key, and never allocate the slots.
     long_keys: OnceLock<LongKeys>,
     /// Point reads do not need it, so they take no lock.
@@ -153,12 +158,7 @@ fn probe(print: u32) -> impl Iterator<Item = usize> {
 /// Returns the bytes of a key as 64-bit numbers that sort like the bytes. The last number is padded
 /// with zeros.
 fn words_of(key: &[u8]) -> impl Iterator<Item = u64> + '_ {
-    let (whole, rest) = key.as_chunks::<8>();
-    let last = (!rest.is_empty()).then(|| head_at(key, key.len() - rest.len()));
-    whole
-        .iter()
-        .map(|&word| u64::from_be_bytes(word))
-        .chain(last)
+    (0..key.len().div_ceil(8)).map(|nth| head_at(key, 8 * nth))
 }
 
 /// Computes a few bits of a key that distinguish most keys (fingerprints: Oukid et al., FPTree,
@@ -220,17 +220,37 @@ impl Leaf {
         (self.count.load(Ordering::Relaxed) - self.removed.load(Ordering::Relaxed)) as usize
     }
 
-    fn word(&self, at: u32) -> u64 {
-        self.area[at as usize].load(Ordering::Relaxed)
+    #[inline]
+    fn slot(&self, at: u32) -> &AtomicU64 {
+        let at = at as usize;
+        self.area
+            .get(at)
+            .unwrap_or_else(|| self.slot_in_extension(at))
     }
 
+    #[cold]
+    fn slot_in_extension(&self, at: usize) -> &AtomicU64 {
+        &self.extension()[at - self.area.len()]
+    }
+
+    #[inline]
+    fn extension(&self) -> &[AtomicU64] {
+        self.extension.get().map_or(&[], |words| words)
+    }
+
+    #[inline]
+    fn word(&self, at: u32) -> u64 {
+        self.slot(at).load(Ordering::Relaxed)
+    }
+
+    #[inline]
     fn links(&self, record: RecordAt) -> Links {
         Links::from_word(self.word(record.word(LINKS_WORD)))
     }
 
     /// Returns the index of the hash table cell of `key`, and the key's newest record. `print` is
     /// the fingerprint of `key`.
-    fn find(&self, key: &[u8], print: u32) -> Option<(usize, RecordAt)> {
+    pub(super) fn find(&self, key: &[u8], print: u32) -> Option<(usize, RecordAt)> {
         for at in probe(print) {
             let word = self.cells[at].word.load(Ordering::Acquire);
             let record = RecordAt(word as u32);
@@ -366,24 +386,38 @@ impl Leaf {
 
     /// Returns the key of `record`. A long key is shared, not copied.
     pub(super) fn key(&self, record: RecordAt) -> Bytes {
-        let Links {
-            key_at, key_len, ..
-        } = self.links(record);
-        if key_len == LONG {
-            return self.long_key(key_at).clone();
+        let links = self.links(record);
+        if links.key_len == LONG {
+            return self.long_key(links.key_at).clone();
+        }
+        self.with_key(record, Bytes::copy_from_slice)
+    }
+
+    /// Calls `read` with the key of `record`, without allocating.
+    pub(super) fn with_key<T>(&self, record: RecordAt, read: impl FnOnce(&[u8]) -> T) -> T {
+        let links = self.links(record);
+        if links.key_len == LONG {
+            return read(self.long_key(links.key_at));
         }
 
         let mut buffer = [0; INLINE_KEY];
         let (words, _) = buffer.as_chunks_mut();
-        let words = &mut words[..stored_key_words(key_len)];
-        for (word, at) in words.iter_mut().zip(key_at..) {
-            *word = self.word(at).to_be_bytes();
+        for (bytes, word) in words.iter_mut().zip(self.key_words(links)) {
+            *bytes = word.to_be_bytes();
         }
-        Bytes::copy_from_slice(&buffer[..key_len as usize])
+        read(&buffer[..links.key_len as usize])
     }
 
+    /// Returns the [`words_of`] a key that is not long.
+    #[inline]
+    fn key_words(&self, links: Links) -> impl Iterator<Item = u64> {
+        let words = &self.area[links.key_at as usize..][..links.key_len.div_ceil(8) as usize];
+        words.iter().map(|word| word.load(Ordering::Relaxed))
+    }
+
+    #[inline(always)]
     pub(super) fn version(&self, record: RecordAt) -> Version {
-        let place = self.area[record.word(PLACE_WORD) as usize].load(Ordering::Acquire);
+        let place = self.slot(record.word(PLACE_WORD)).load(Ordering::Acquire);
         let seq = self.word(record.0);
         let len = self.word(record.word(LENGTH_WORD));
         Version::from_words([seq, place, len])
@@ -423,8 +457,12 @@ impl Leaf {
     }
 
     /// Returns the newest version at or before `seq` of the key whose newest record is `record`.
-    pub(super) fn visible_at(&self, record: RecordAt, seq: Seq) -> Option<Version> {
-        self.versions(record).find(|version| version.seq <= seq)
+    #[inline(always)]
+    pub(super) fn visible_at(&self, mut record: RecordAt, seq: Seq) -> Option<Version> {
+        while self.word(record.0) > seq {
+            record = self.links(record).older?;
+        }
+        Some(self.version(record))
     }
 }
 
@@ -441,7 +479,16 @@ impl Leaf {
             self.insert(key, print, version)?;
             return Ok(None);
         };
+        self.supersede(at, old, version).map(Some)
+    }
 
+    /// Works like [`Leaf::set`] for the key in cell `at`, whose newest record is `old`.
+    pub(super) fn supersede(
+        &self,
+        at: usize,
+        old: RecordAt,
+        version: Version,
+    ) -> Result<Version, LeafFull> {
         let before = self.version(old);
         let links = self.links(old);
         let stale = self.stale(old) + u32::from(before.is_put());
@@ -452,13 +499,20 @@ impl Leaf {
             Some(old)
         };
 
-        let record = self.append(RECORD_WORDS)?;
+        let record = self.append(RECORD_WORDS, self.area.len() + self.extension().len())?;
         self.write(record, version, stale, Links { older, ..links });
-        self.publish(at, print, record, version);
+        self.publish(at, self.fingerprint_in(at as u8), record, version);
         if before.is_put() {
             self.add_puts(-1);
         }
-        Ok(Some(before))
+        Ok(before)
+    }
+
+    /// Adds room for a tombstone for each value, unless the leaf already has an extension.
+    pub(super) fn extend(&self) {
+        let words = RECORD_WORDS * self.puts.load(Ordering::Relaxed) as usize;
+        self.extension
+            .get_or_init(|| (0..words).map(|_| AtomicU64::default()).collect());
     }
 
     /// Adds a key that the leaf does not contain.
@@ -468,7 +522,7 @@ impl Leaf {
             return Err(LeafFull);
         }
 
-        let record = self.append(record_words(key.len()))?;
+        let record = self.append(record_words(key.len()), self.area.len())?;
         let key_at = record.0 + RECORD_WORDS as u32;
         let key_len = if key.len() > INLINE_KEY {
             let slots = self.long_keys.get_or_init(|| long_key_slots(Vec::new()));
@@ -529,10 +583,10 @@ impl Leaf {
             .store(puts.wrapping_add_signed(change), Ordering::Release);
     }
 
-    /// Takes `words` words from the unused end of the area.
-    fn append(&self, words: usize) -> Result<RecordAt, LeafFull> {
+    /// Takes the next `words` unused words, which must lie before position `end`.
+    fn append(&self, words: usize, end: usize) -> Result<RecordAt, LeafFull> {
         let used = self.used.load(Ordering::Relaxed);
-        if used as usize + words > self.area.len() {
+        if used as usize + words > end {
             return Err(LeafFull);
         }
         self.used.store(used + words as u32, Ordering::Relaxed);
@@ -542,7 +596,8 @@ impl Leaf {
     fn write(&self, record: RecordAt, version: Version, stale: u32, links: Links) {
         let [seq, place, len] = version.words(stale);
         for (at, word) in [seq, place, len, links.word()].into_iter().enumerate() {
-            self.area[record.0 as usize + at].store(word, Ordering::Relaxed);
+            self.slot(record.word(at as u32))
+                .store(word, Ordering::Relaxed);
         }
     }
 
@@ -561,7 +616,8 @@ impl Leaf {
             .find(|&record| self.version(record) == from)?;
 
         let [_, place, _] = to.words(0);
-        self.area[record.word(PLACE_WORD) as usize].store(place, Ordering::Release);
+        self.slot(record.word(PLACE_WORD))
+            .store(place, Ordering::Release);
         if record == newest {
             self.cells[at]
                 .location
@@ -575,7 +631,8 @@ impl Leaf {
     pub(super) fn forget_stale(&self, newest: RecordAt) -> u32 {
         let stale = self.stale(newest).saturating_sub(1);
         let [_, _, len] = self.version(newest).words(stale);
-        self.area[newest.word(LENGTH_WORD) as usize].store(len, Ordering::Relaxed);
+        self.slot(newest.word(LENGTH_WORD))
+            .store(len, Ordering::Relaxed);
         stale
     }
 

@@ -84,7 +84,9 @@ impl Leaf {
                 |&cell: &u8| self.compare_keys(self.listed_record(cell), record).is_lt();
 
             let at = partition_point(&order.cells[..next], is_before);
-            order.cells[at..=next].rotate_right(1);
+            if at < next {
+                order.cells[at..=next].rotate_right(1);
+            }
         }
 
         order.sorted_len = order.len;
@@ -120,11 +122,7 @@ impl Leaf {
             return self.compare_keys(other, one).reverse();
         }
 
-        let words = a.key_len.min(b.key_len).div_ceil(8) as u32;
-        (0..words)
-            .map(|word| self.word(a.key_at + word))
-            .cmp((0..words).map(|word| self.word(b.key_at + word)))
-            .then(a.key_len.cmp(&b.key_len))
+        compare_words(self.key_words(a), self.key_words(b)).then(a.key_len.cmp(&b.key_len))
     }
 
     /// Compares the key of `record` with `key`.
@@ -134,16 +132,17 @@ impl Leaf {
             return self.long_key(links.key_at)[..].cmp(key);
         }
 
-        // Both keys are padded with zeros, so their lengths decide if all common words are equal.
-        let stored = links.key_at..links.key_at + links.key_len.div_ceil(8) as u32;
-        for (at, word) in stored.zip(words_of(key)) {
-            let stored = self.word(at);
-            if stored != word {
-                return stored.cmp(&word);
-            }
-        }
-        links.key_len.cmp(&(key.len() as u64))
+        compare_words(self.key_words(links), words_of(key))
+            .then(links.key_len.cmp(&(key.len() as u64)))
     }
+}
+
+/// Compares the words that both keys have. The keys are padded with zeros, so their lengths decide
+/// if these words are equal.
+#[inline]
+fn compare_words(one: impl Iterator<Item = u64>, other: impl Iterator<Item = u64>) -> Ordering {
+    let difference = one.zip(other).find(|(one, other)| one != other);
+    difference.map_or(Ordering::Equal, |(one, other)| one.cmp(&other))
 }
 
 /// Works like [`slice::partition_point`], but tries both ends first. Most scans cover whole leaves,
