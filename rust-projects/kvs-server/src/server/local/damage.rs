@@ -69,6 +69,19 @@ impl Reader for DamagedAsEmpty<'_> {
         self.0.scan_keys(range, direction)
     }
 
+    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        self.0.value_lens(range)
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        self.0.nth_key(range, direction, skipped)
+    }
+
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
         self.0.count_keys(range)
     }

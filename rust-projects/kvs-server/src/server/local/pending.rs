@@ -188,6 +188,19 @@ impl Reader for PendingReader<'_> {
         self.reader().scan_keys(range, direction)
     }
 
+    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        self.reader().value_lens(range)
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        self.reader().nth_key(range, direction, skipped)
+    }
+
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
         self.reader().count_keys(range)
     }

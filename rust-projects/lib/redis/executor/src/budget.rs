@@ -264,6 +264,24 @@ impl Reader for Metered<'_> {
         }))
     }
 
+    fn value_lens(&self, range: &KeyRange) -> storage::Result<Vec<(Bytes, usize)>> {
+        let lens = self.reader.value_lens(range)?;
+        for (key, _) in &lens {
+            self.meter.count(key.len())?;
+        }
+        Ok(lens)
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> storage::Result<Option<Bytes>> {
+        self.meter.count(skipped * RECORD_BYTES)?;
+        self.reader.nth_key(range, direction, skipped)
+    }
+
     fn count_keys(&self, range: &KeyRange) -> storage::Result<u64> {
         let keys = self.reader.count_keys(range)?;
         self.meter.count(keys as usize * RECORD_BYTES)?;

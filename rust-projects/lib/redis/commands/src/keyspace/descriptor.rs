@@ -135,7 +135,8 @@ impl Descriptor {
         }))
     }
 
-    /// Returns `None` if `bytes` are malformed, and an error if an earlier version has written them.
+    /// Returns `None` if `bytes` are malformed, and an error if an earlier version has written
+    /// them.
     pub(super) fn decode(database: Database, mut bytes: Bytes) -> Option<Result<Self>> {
         let input = &mut bytes;
         let kind = Kind::from_number(input.try_get_u8().ok()?)?;
@@ -317,6 +318,7 @@ impl Large {
             )));
         }
 
+        batch.reserve(self.usage.keys as usize);
         for record in reader.scan(&self.range(), Direction::Forward) {
             let (key, value) = record?;
             batch.put(target.engine_key(&key[RECORD_PREFIX_BYTES..]), value);
@@ -349,9 +351,13 @@ pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
 /// Returns the result of [`put_number`] at the start of `input`, and the rest.
 #[inline]
 pub(crate) fn split_number(input: &[u8]) -> Option<(u64, &[u8])> {
-    // Most numbers are the lengths of short strings.
-    if let [number @ ..0x80, rest @ ..] = input {
-        return Some((u64::from(*number), rest));
+    // Most numbers are the lengths of short strings, or small counts.
+    match input {
+        [number @ ..0x80, rest @ ..] => return Some((u64::from(*number), rest)),
+        [low, high @ ..0x80, rest @ ..] => {
+            return Some((u64::from(low & 0x7f) | u64::from(*high) << 7, rest));
+        }
+        _ => {}
     }
 
     let mut number = 0;

@@ -16,7 +16,8 @@ use crate::{CommandKind, Context, LocalState, keyspace};
 const WITHOUT_CASE: [&str; 8] = [
     "DELEX", "ECHO", "FUNCTION", "PING", "PUBLISH", "SCRIPT", "SPUBLISH", "TIME",
 ];
-const SMALL: usize = 1000;
+/// The last member decides whether ZLEXCOUNT must search, so neither size may begin with a 1.
+const SMALL: usize = 900;
 const FACTOR: usize = 8;
 
 /// The work of one command.

@@ -22,7 +22,7 @@ use crate::{Context, Error, Result};
 /// replicates all of them.
 const MAX_INLINE_BYTES: usize = 1 << 10;
 /// Number of consecutive records from which one deletion of their range replaces single deletions.
-const MIN_RANGE_RECORDS: usize = 100;
+const MIN_RANGE_RECORDS: usize = 16;
 /// Number of deleted records from which it can be cheaper to copy the others.
 pub(super) const MIN_ABANDONED_RECORDS: u64 = 1000;
 /// Number of changes from which merging them with the earlier ones is faster than inserting each.
@@ -270,6 +270,51 @@ impl<'a> Collection<'a> {
         Box::new(merged.map(|record| record.map(|(key, _)| key)))
     }
 
+    /// Returns the key and the value's length of each record in `range`, without reading the
+    /// values.
+    pub(super) fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        let mut records = match self.engine_range(range) {
+            Some(range) => self.context.reader.value_lens(&range)?,
+            None => Vec::new(),
+        };
+        for (key, _) in &mut records {
+            *key = record_key(std::mem::take(key));
+        }
+
+        if self.has_changes_in(range) {
+            records.retain(|(key, _)| {
+                !self.changes.contains_key(key) && !self.is_in_deleted_range(key)
+            });
+            let changes = within(&self.changes, range, Direction::Forward);
+            records.extend(
+                changes.filter_map(|(key, value)| Some((key.clone(), value.as_ref()?.len()))),
+            );
+            records.sort();
+        }
+        Ok(records)
+    }
+
+    /// Returns the key that follows the first `skipped` ones of [`Collection::scan_keys`].
+    pub(super) fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> Result<Option<Bytes>> {
+        let Some(stored) = self
+            .engine_range(range)
+            .filter(|_| !self.has_changes_in(range))
+        else {
+            return self.scan_keys(range, direction).nth(skipped).transpose();
+        };
+        (0..skipped).for_each(|_| visits::count());
+        Ok(self
+            .context
+            .reader
+            .nth_key(&stored, direction, skipped)?
+            .map(record_key))
+    }
+
     /// Returns true if `range` has a record.
     pub(super) fn has_record_in(&self, range: &KeyRange) -> Result<bool> {
         // Queues remove their first records, so a scan from the end passes fewer deleted ones.
@@ -509,7 +554,9 @@ impl<'a> Collection<'a> {
     /// Returns false if this command has changed no record in `range`, and has none in memory.
     fn has_changes_in(&self, range: &KeyRange) -> bool {
         let first_change = || within(&self.changes, range, Direction::Forward).next();
-        !self.deleted_ranges.is_empty() || (!self.changes.is_empty() && first_change().is_some())
+        let overlaps = |deleted: &KeyRange| !precedes(deleted, range) && !precedes(range, deleted);
+        self.deleted_ranges.iter().any(overlaps)
+            || (!self.changes.is_empty() && first_change().is_some())
     }
 
     fn is_in_deleted_range(&self, key: &[u8]) -> bool {
@@ -575,6 +622,7 @@ impl<'a> Collection<'a> {
             large
         };
 
+        batch.reserve(changes.len());
         for range in &self.deleted_ranges {
             if let Some(range) = self.engine_range(range) {
                 batch.push(Op::DeleteRange { range });
@@ -666,6 +714,15 @@ fn within<'a, T>(
         Direction::Reverse => entries.next_back(),
     })
     .inspect(|_| visits::count())
+}
+
+/// Returns true if `first` certainly ends before `second` begins.
+fn precedes(first: &KeyRange, second: &KeyRange) -> bool {
+    use Bound::{Excluded, Included};
+    match (&first.end, &second.start) {
+        (Included(end) | Excluded(end), Included(start) | Excluded(start)) => end < start,
+        _ => false,
+    }
 }
 
 /// Returns the key of a record that a scan of the engine has found, and counts the visit.

@@ -175,22 +175,18 @@ impl Stream<'_> {
 
     /// Removes a group with its consumers and its pending entries.
     pub(crate) fn remove_group(&mut self, group: &Group) -> Result<()> {
-        for tag in [GROUP, CONSUMER, PENDING] {
+        for tag in [GROUP, CONSUMER, OWNER, PENDING] {
             let records = self
                 .collection
-                .scan(&KeyRange::prefix(&group.key(tag)), Direction::Forward);
-            let records = records.map(|record| record.map(|(key, value)| (key, value.len())));
-            let records: Vec<_> = Result::from_iter(records)?;
+                .value_lens(&KeyRange::prefix(&group.key(tag)))?;
             self.collection.delete_run(&records);
         }
-        self.remove_owners(&KeyRange::prefix(&group.key(OWNER)))
-            .map(drop)
+        Ok(())
     }
 
     /// Removes the owner records in `keys`, and returns their ids.
     fn remove_owners(&mut self, keys: &KeyRange) -> Result<Vec<Id>> {
-        let keys = self.collection.scan_keys(keys, Direction::Forward);
-        let records: Vec<_> = Result::from_iter(keys.map(|key| key.map(|key| (key, 0))))?;
+        let records = self.collection.value_lens(keys)?;
         self.collection.delete_run(&records);
         records.iter().map(|(key, _)| self.id_in(key)).collect()
     }

@@ -29,7 +29,7 @@ use crate::{Error, Result};
 /// The first byte of all keys in the score index, and so the bound of the first bucket.
 pub(super) const INDEX: &[u8] = b"s";
 /// The smallest key after the score index.
-const INDEX_END: &[u8] = b"t";
+pub(super) const INDEX_END: &[u8] = b"t";
 
 /// The first byte of the keys of all nodes. The second one tells their two records apart.
 const TAG: u8 = b'r';
@@ -105,8 +105,8 @@ pub(super) fn key_at(set: &Collection<'_>, rank: u64) -> Result<Bytes> {
         Some(after) if after < before => (Direction::Reverse, after),
         _ => (Direction::Forward, before),
     };
-    let key = set.scan_keys(&keys, direction).nth(skipped as usize);
-    key.ok_or_else(|| set.damaged())?
+    let key = set.nth_key(&keys, direction, skipped as usize)?;
+    key.ok_or_else(|| set.damaged())
 }
 
 /// Builds the tree again if it is wrong. Returns true in this case.
@@ -372,8 +372,8 @@ impl<'a> Change<'a> {
 impl StoredNode {
     /// Returns `None` if a record is missing.
     fn read(set: &Collection<'_>, id: u64) -> Result<Option<Self>> {
-        let children = set.get(&record_key(CHILDREN, id))?;
-        let sizes = set.get(&record_key(SIZES, id))?;
+        let children = set.get(&key_bytes(CHILDREN, id))?;
+        let sizes = set.get(&key_bytes(SIZES, id))?;
 
         let records = children.zip(sizes);
         Ok(records.map(|(children, sizes)| Self {
@@ -503,8 +503,12 @@ fn node_keys() -> KeyRange {
 }
 
 fn record_key(record: u8, id: u64) -> Bytes {
+    Bytes::copy_from_slice(&key_bytes(record, id))
+}
+
+fn key_bytes(record: u8, id: u64) -> [u8; 2 + size_of::<u64>()] {
     let mut key = [TAG; 2 + size_of::<u64>()];
     key[1] = record;
     key[2..].copy_from_slice(&id.to_be_bytes());
-    Bytes::copy_from_slice(&key)
+    key
 }

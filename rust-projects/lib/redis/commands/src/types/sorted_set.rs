@@ -12,7 +12,7 @@ use storage::{Direction, KeyRange};
 
 use super::collection::{MIN_ABANDONED_RECORDS, RecordChange};
 use super::long_members::{self, LONG_MEMBER_BYTES, group_in};
-use super::ranks::{self, Change, INDEX};
+use super::ranks::{self, Change, INDEX, INDEX_END};
 use super::table::{FieldId, digest, same_id};
 use super::{Collection, Stored, Table, sort_by_bytes};
 use crate::Result;
@@ -252,12 +252,12 @@ impl<'a> SortedSet<'a> {
         if moves.is_empty() {
             return Ok(());
         }
-        self.members.apply(Vec::from_iter(moves.iter().map(|step| {
+        self.members.apply(moves.iter().map(|step| {
             let score = step.new.map(f64::to_be_bytes);
             let old_len = step.old.map(|_| size_of::<f64>());
             step.id
                 .change(step.member, old_len, score.as_ref().map(|score| &score[..]))
-        })));
+        }));
 
         let set = &mut self.members.collection;
         let mut old_records = Vec::new();
@@ -282,6 +282,30 @@ impl<'a> SortedSet<'a> {
         )
     }
 
+    /// Removes the first `count` entries in `direction`, and returns them.
+    pub(crate) fn pop(&mut self, count: usize, direction: Direction) -> Result<Vec<Entry>> {
+        if self.records().packed().is_some() {
+            let entries = self.between(Cut::FIRST..Cut::LAST, direction).take(count);
+            let entries: Vec<_> = entries.collect::<Result<_>>()?;
+            self.remove_run(&entries)?;
+            return Ok(entries);
+        }
+
+        let mut entries = Vec::new();
+        let mut records = Vec::new();
+        for key in self
+            .keys_by_member(&KeyRange::half_open(INDEX, INDEX_END), direction)
+            .take(count)
+        {
+            let key = key?;
+            let entry = self.decode(key.clone())?;
+            records.push((key, index_value(&entry.member).len()));
+            entries.push(entry);
+        }
+        self.remove_records_of_run(records)?;
+        Ok(entries)
+    }
+
     /// Removes `entries`, which are consecutive entries of this set, in either direction.
     pub(crate) fn remove_run(&mut self, entries: &[Entry]) -> Result<()> {
         if self.records().packed().is_some() {
@@ -291,19 +315,24 @@ impl<'a> SortedSet<'a> {
             return Ok(());
         }
 
-        let mut keys = Vec::with_capacity(entries.len());
+        let mut records = Vec::with_capacity(entries.len());
         for Entry { member, score } in entries {
-            keys.push(index_key(self.records(), *score, member, || {
-                FieldId::of(member)
-            })?);
+            let key = index_key(self.records(), *score, member, || FieldId::of(member))?;
+            records.push((key, index_value(member).len()));
         }
-        keys.sort_unstable();
+        self.remove_records_of_run(records)
+    }
+
+    /// Works like [`SortedSet::remove_records`] for the `records` of consecutive entries, in any
+    /// order.
+    fn remove_records_of_run(&mut self, mut records: Vec<(Bytes, usize)>) -> Result<()> {
+        records.sort_unstable();
 
         // The keys of a group are not in the order of its members.
-        if keys.iter().any(|key| group_in(key).is_some()) {
-            self.remove_keys(&keys, Layout::Scattered)
+        if records.iter().any(|(key, _)| group_in(key).is_some()) {
+            self.remove_records(records, Layout::Scattered)
         } else {
-            self.remove_keys(&keys, Layout::Consecutive)
+            self.remove_records(records, Layout::Consecutive)
         }
     }
 
@@ -321,89 +350,100 @@ impl<'a> SortedSet<'a> {
             return Ok(count);
         }
 
-        let divided_groups = [&cuts.start, &cuts.end]
+        let mut records = self
+            .records()
+            .value_lens(&index_range(self.records(), cuts)?)?;
+        let mut outside = Vec::new();
+        for cut in [&cuts.start, &cuts.end]
             .into_iter()
-            .filter(|cut| cut.is_long());
-        let divided_groups = divided_groups.map(|cut| cut.prefix(self.records()));
-        let divided_groups: Vec<_> = divided_groups.collect::<Result<_>>()?;
-        let range = index_range(self.records(), cuts)?;
+            .filter(|cut| cut.is_long())
+        {
+            // A long member can divide its group, whose other part stays.
+            let group = cut.prefix(self.records())?;
+            let start = records.partition_point(|(key, _)| *key < group);
+            let len = records[start..].partition_point(|(key, _)| key.starts_with(&group));
 
-        let mut keys = Vec::new();
-        let mut layout = Layout::Consecutive;
-        for key in self.records().scan_keys(&range, Direction::Forward) {
-            let key = key?;
-            let is_divided = divided_groups.iter().any(|group| key.starts_with(group));
-            if is_divided && !cuts.contains(&Cut::before(&self.decode(key.clone())?)) {
-                layout = Layout::Scattered;
-            } else {
-                keys.push(key);
+            let mut inside = Vec::new();
+            for (key, value_len) in records.drain(start..start + len) {
+                if cuts.contains(&Cut::before(&self.decode(key.clone())?)) {
+                    inside.push((key, value_len));
+                } else {
+                    outside.push(key);
+                }
             }
+            records.splice(start..start, inside);
         }
 
-        self.remove_keys(&keys, layout)?;
-        Ok(keys.len() as u64)
+        let layout = match &records[..] {
+            [(first, _), .., (last, _)] if outside.iter().any(|key| first < key && key < last) => {
+                Layout::Scattered
+            }
+            _ => Layout::Consecutive,
+        };
+        let count = records.len() as u64;
+        self.remove_records(records, layout)?;
+        Ok(count)
     }
 
-    /// Removes the entries with these `keys` in the index, which are in order.
-    fn remove_keys(&mut self, keys: &[Bytes], layout: Layout) -> Result<()> {
-        if !keys.is_empty() && keys.len() as u64 == self.len() {
+    /// Removes the entries with these `records` in the index. Each is a key and the length of its
+    /// value, and they are in order.
+    fn remove_records(&mut self, records: Vec<(Bytes, usize)>, layout: Layout) -> Result<()> {
+        if !records.is_empty() && records.len() as u64 == self.len() {
             self.members.collection.clear();
             return Ok(());
         }
 
-        if let Some(kept) = self.few_entries_around(keys, layout)? {
+        if let Some(kept) = self.few_entries_around(&records, layout)? {
             self.members.collection.clear();
             return self.insert_all(kept.iter().map(|entry| (&entry.member[..], entry.score)));
         }
 
-        let set = self.records();
-        set.prefetch(keys.iter().filter(|key| group_in(key).is_some()));
-        let mut members = Vec::with_capacity(keys.len());
-        let mut records = Vec::with_capacity(keys.len());
-        for key in keys {
-            // The key of a long member ends with its digest, and the value has its length.
-            let is_long = group_in(key).is_some();
-            let member = if is_long {
-                FieldId::at_end_of(key).zip(set.value_len(key)?)
-            } else {
-                key.get(SCORE_END..)
-                    .map(|member| (FieldId::of(member), member.len()))
+        let mut members = Vec::with_capacity(records.len());
+        for (key, value_len) in &records {
+            // The key of a long member ends with its digest, and the value is the member.
+            let member = match group_in(key) {
+                Some(_) => FieldId::at_end_of(key).map(|id| (id, *value_len)),
+                None => key
+                    .get(SCORE_END..)
+                    .map(|member| (FieldId::of(member), member.len())),
             };
-            let (id, len) = member.ok_or_else(|| set.damaged())?;
-            members.push((id, len));
-            records.push((key, if is_long { len } else { 0 }));
+            members.push(member.ok_or_else(|| self.records().damaged())?);
         }
-
-        members.sort_unstable();
-        let deletions = members
-            .iter()
-            .map(|(id, len)| id.deletion(*len, size_of::<f64>()));
-        self.members.apply(deletions.collect());
+        members.sort_unstable_by_key(|&(id, _)| id);
+        self.members.apply(
+            members
+                .into_iter()
+                .map(|(id, len)| id.deletion(len, size_of::<f64>())),
+        );
 
         let set = &mut self.members.collection;
         match layout {
             Layout::Consecutive => set.delete_run(&records),
-            Layout::Scattered => {
-                set.delete_all(records.iter().map(|&(key, len)| (key.clone(), len)));
-            }
+            Layout::Scattered => set.delete_all(records.iter().cloned()),
         }
-        long_members::release_references(set, keys)?;
+
+        let removed = &Vec::from_iter(records.into_iter().map(|(key, _)| key));
+        long_members::release_references(set, removed)?;
         ranks::record(
             set,
             Change {
-                removed: keys,
+                removed,
                 added: &[],
             },
         )
     }
 
-    /// Returns the entries before and after `keys` if they are so few and so short that adding them
-    /// to a new set is cheaper than removing the others.
-    fn few_entries_around(&self, keys: &[Bytes], layout: Layout) -> Result<Option<Vec<Entry>>> {
-        let ([first, .., last], Layout::Consecutive) = (keys, layout) else {
+    /// Returns the entries before and after `records` if they are so few and so short that adding
+    /// them to a new set is cheaper than removing the others.
+    fn few_entries_around(
+        &self,
+        records: &[(Bytes, usize)],
+        layout: Layout,
+    ) -> Result<Option<Vec<Entry>>> {
+        let ([(first, _), .., (last, _)], Layout::Consecutive) = (records, layout) else {
             return Ok(None);
         };
-        let removed = keys.len() as u64;
+        let removed = records.len() as u64;
         if removed < MIN_ABANDONED_RECORDS.max(REBUILD_RATIO * self.len().saturating_sub(removed)) {
             return Ok(None);
         }
@@ -591,39 +631,60 @@ impl<'a> SortedSet<'a> {
 
     /// Returns the entries of the index in `keys`, which must not divide a group.
     fn entries(&self, keys: &KeyRange, direction: Direction) -> Stored<'_, Entry> {
+        Box::new(
+            self.keys_by_member(keys, direction)
+                .map(|key| self.decode(key?)),
+        )
+    }
+
+    /// Returns the keys of [`SortedSet::entries`], in the same order.
+    fn keys_by_member<'b>(
+        &'b self,
+        keys: &KeyRange,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Bytes>> + use<'a, 'b> {
         let mut keys = self.records().scan_keys(keys, direction).peekable();
         let mut group = Vec::new();
-        Box::new(std::iter::from_fn(move || {
+        std::iter::from_fn(move || {
             if group.is_empty() {
-                match keys.next()? {
-                    Ok(key) if group_in(&key).is_none() => return Some(self.decode(key)),
-                    Ok(key) => group = self.read_group(&key, &mut keys, direction),
+                let first = match keys.next()? {
+                    Ok(key) if group_in(&key).is_some() => key,
+                    other => return Some(other),
+                };
+                match self.take_group(first, &mut keys, direction) {
+                    Ok(sorted) => group = sorted,
                     Err(error) => return Some(Err(error)),
                 }
             }
-            group.pop()
-        }))
+            group.pop().map(Ok)
+        })
     }
 
-    /// Returns the entries of `first` and of the following keys of its group, the last one first.
-    fn read_group(
+    /// Returns `first` and the following keys of its group, sorted by member against `direction`.
+    fn take_group(
         &self,
-        first: &Bytes,
+        first: Bytes,
         keys: &mut Peekable<Stored<'_, Bytes>>,
         direction: Direction,
-    ) -> Vec<Result<Entry>> {
-        let is_in_group =
-            |key: &Result<Bytes>| matches!(key, Ok(key) if group_in(key) == group_in(first));
-        let mut group = vec![self.decode(first.clone())];
-        while let Some(key) = keys.next_if(is_in_group) {
-            group.push(key.and_then(|key| self.decode(key)));
+    ) -> Result<Vec<Bytes>> {
+        let mut group = vec![first];
+        while let Some(key) =
+            keys.next_if(|key| matches!(key, Ok(key) if group_in(key) == group_in(&group[0])))
+        {
+            group.push(key?);
+        }
+        if group.len() == 1 {
+            return Ok(group);
         }
 
-        group.sort_by_key(|entry| entry.as_ref().ok().map(|entry| entry.member.clone()));
-        if direction == Direction::Forward {
-            group.reverse();
+        let mut by_member = BTreeMap::new();
+        for key in group {
+            by_member.insert(self.decode(key.clone())?.member, key);
         }
-        group
+        Ok(match direction {
+            Direction::Forward => by_member.into_values().rev().collect(),
+            Direction::Reverse => by_member.into_values().collect(),
+        })
     }
 
     fn score_in(&self, key: &[u8]) -> Result<f64> {

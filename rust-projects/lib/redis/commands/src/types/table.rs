@@ -204,7 +204,7 @@ impl<'a> Table<'a> {
                 changes.push(id.change(name, old_len, Some(value)));
             }
         }
-        self.apply(changes);
+        self.apply(changes.into_iter());
         Ok(())
     }
 
@@ -228,7 +228,7 @@ impl<'a> Table<'a> {
                     .map(|len| id.deletion(name.len(), len)),
             );
         }
-        self.apply(changes);
+        self.apply(changes.into_iter());
         Ok(before - self.len())
     }
 
@@ -256,12 +256,13 @@ impl<'a> Table<'a> {
     }
 
     /// Changes the records of different fields, and updates the length.
-    pub(super) fn apply(&mut self, changes: Vec<RecordChange>) {
-        for change in &changes {
-            let len = self.len() + u64::from(change.value.is_some());
-            self.collection.len = len.saturating_sub(change.old_len.is_some().into());
-        }
-        self.collection.apply(changes.into_iter());
+    pub(super) fn apply(&mut self, changes: impl ExactSizeIterator<Item = RecordChange>) {
+        let mut len = self.len();
+        self.collection.apply(changes.inspect(|change| {
+            len += u64::from(change.value.is_some());
+            len = len.saturating_sub(change.old_len.is_some().into());
+        }));
+        self.collection.len = len;
     }
 
     /// Returns all fields.
@@ -463,6 +464,9 @@ impl<'a> Table<'a> {
     }
 
     fn is_cheaper_to_read_all(&self, random_fields: u64) -> bool {
+        if self.collection.packed().is_some() && random_fields == 1 {
+            return self.len() == 0;
+        }
         self.len() <= random_fields.saturating_mul(NEIGHBOURS as u64)
     }
 
@@ -476,18 +480,20 @@ impl<'a> Table<'a> {
         }
 
         let skipped = self.random_below(NEIGHBOURS);
-        let keys = |start| {
-            self.collection
-                .scan_keys(&range_from(start), Direction::Forward)
-        };
-
-        // After the last digest, continue with the first.
-        let around = [self.collection.context.random(), 0]
-            .into_iter()
-            .flat_map(keys);
-        let mut chosen = None;
-        for key in around.take(skipped + 1) {
-            chosen = Some(key?);
+        let from_start = range_from(self.collection.context.random());
+        let mut chosen = self
+            .collection
+            .nth_key(&from_start, Direction::Forward, skipped)?;
+        if chosen.is_none() {
+            // After the last digest, continue with the first.
+            let passed = self.collection.count(&from_start)? as usize;
+            let keys = self
+                .collection
+                .scan_keys(&range_from(0), Direction::Forward);
+            chosen = keys
+                .take(skipped.saturating_sub(passed) + 1)
+                .last()
+                .transpose()?;
         }
 
         let record = chosen.map(|key| self.collection.get(&key)).transpose()?;

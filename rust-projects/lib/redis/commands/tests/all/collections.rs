@@ -174,3 +174,20 @@ fn eviction_counts_a_deleted_collection_as_freed() {
     assert_eq!(store.call("EXISTS old"), Reply::Integer(0));
     assert_eq!(store.call("EXISTS new newest"), Reply::Integer(2));
 }
+
+#[test]
+fn collection_of_an_earlier_version_is_rejected() {
+    let store = &mut Store::new();
+    store.call("SADD k a");
+
+    // The metadata begins with the flags, the kind, the length and the tag.
+    let mut metadata = store.data.get(b"rk").unwrap().unwrap().to_vec();
+    metadata[3] = 1;
+    store.data.put(b"rk", &metadata).unwrap();
+
+    let result = commands::integrity::check(&store.data);
+    assert!(
+        matches!(result, Err(commands::Error::OldFormat)),
+        "{result:?}"
+    );
+}

@@ -354,9 +354,7 @@ fn pop_first(
     for key in keys {
         let mut set = open(context, key)?;
         if set.len() > 0 {
-            let entries = set.between(Cut::FIRST..Cut::LAST, direction);
-            let entries = entries.take(count as usize).collect::<Result<Vec<_>>>()?;
-            set.remove_run(&entries)?;
+            let entries = set.pop(count as usize, direction)?;
 
             let event = match direction {
                 Direction::Forward => "zpopmin",

@@ -15,6 +15,9 @@ use crate::parse::options::upper;
 use crate::types::{Cut, Entry, Side, SortedSet, Stored};
 use crate::{Context, Result};
 
+/// Number of entries up to which a scan is faster than a binary search by rank.
+const MAX_SCANNED_ENTRIES: u64 = 64;
+
 /// The unit of the two bounds of a range.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum By {
@@ -60,14 +63,21 @@ impl Bounds {
             Self::Members(min, max) => (min, max),
         };
 
-        let score = common_score(set)?;
-        let cut = |bound: &MemberBound| match (bound, score) {
-            (MemberBound::First, _) => Ok(Cut::FIRST),
-            (MemberBound::Last, _) => Ok(Cut::LAST),
-            (MemberBound::At(member, side), Some(score)) => {
-                Ok(Cut::at_member(score, member, *side))
+        let Some([first, last]) = outer_entries(set)? else {
+            return Ok(Some(Cut::FIRST..Cut::FIRST));
+        };
+
+        // Like Redis, compare with the outer members first, even if the scores differ.
+        if !min.precedes(&last.member) || max.precedes(&first.member) {
+            return Ok(Some(Cut::FIRST..Cut::FIRST));
+        }
+        let cut = |bound: &MemberBound| match bound {
+            MemberBound::First => Ok(Cut::FIRST),
+            MemberBound::Last => Ok(Cut::LAST),
+            MemberBound::At(member, side) if first.score.total_cmp(&last.score).is_eq() => {
+                Ok(Cut::at_member(first.score, member, *side))
             }
-            (MemberBound::At(..), None) => bound.search(set),
+            MemberBound::At(..) => bound.search(set),
         };
         Ok(Some(cut(min)?..cut(max)?))
     }
@@ -83,7 +93,9 @@ impl Bounds {
 
     /// Removes the entries in the range, and returns their number.
     fn remove(&self, set: &mut SortedSet<'_>) -> Result<u64> {
-        if matches!(self, Self::Members(..)) && common_score(set)?.is_none() {
+        if matches!(self, Self::Members(..))
+            && outer_entries(set)?.is_some_and(|[first, last]| first.score < last.score)
+        {
             let entries: Vec<_> = self.entries(set, Forward, 0)?.collect::<Result<_>>()?;
             set.remove_run(&entries)?;
             return Ok(entries.len() as u64);
@@ -165,7 +177,7 @@ impl MemberBound {
     /// were in order.
     fn search(&self, set: &SortedSet<'_>) -> Result<Cut> {
         let mut ranks = 0..set.len();
-        while !ranks.is_empty() {
+        while ranks.end - ranks.start > MAX_SCANNED_ENTRIES {
             let middle = ranks.start.midpoint(ranks.end);
             if self.precedes(&set.entry_at(middle)?.member) {
                 ranks.end = middle;
@@ -173,19 +185,25 @@ impl MemberBound {
                 ranks.start = middle + 1;
             }
         }
-        set.cut_at(ranks.start)
+
+        for entry in set.at_ranks(ranks.clone(), Forward)? {
+            let Entry { member, score } = entry?;
+            if self.precedes(&member) {
+                return Ok(Cut::at_member(score, &member, Side::Before));
+            }
+        }
+        set.cut_at(ranks.end)
     }
 }
 
-/// Returns the score of all members, unless their scores differ.
-fn common_score(set: &SortedSet<'_>) -> Result<Option<f64>> {
-    let score_at = |direction| -> Result<_> {
-        let entry = set.between(Cut::FIRST..Cut::LAST, direction).next();
-        Ok(entry.transpose()?.map_or(0.0, |entry| entry.score))
+/// Returns the first and the last entry; `None` if the set is empty.
+fn outer_entries(set: &SortedSet<'_>) -> Result<Option<[Entry; 2]>> {
+    let entry = |direction| {
+        set.between(Cut::FIRST..Cut::LAST, direction)
+            .next()
+            .transpose()
     };
-
-    let lowest = score_at(Forward)?;
-    Ok((lowest == score_at(Reverse)?).then_some(lowest))
+    Ok(entry(Forward)?.zip(entry(Reverse)?).map(Into::into))
 }
 
 /// Parses an end of a range of scores. It lies on `inclusive_side`, unless it begins with `(`.

@@ -154,6 +154,12 @@ impl Reader for MeteredReader<'_> {
         )
     }
 
+    fn value_lens(&self, range: &KeyRange) -> storage::Result<Vec<(Bytes, usize)>> {
+        let lens = self.data.value_lens(range)?;
+        lens.iter().for_each(|_| self.count(0));
+        Ok(lens)
+    }
+
     fn usage(&self, column: u8) -> storage::Result<Usage> {
         self.data.usage(column)
     }
