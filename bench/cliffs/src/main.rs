@@ -169,19 +169,16 @@ impl<'a> Workload<'a> {
 
         // Both servers get our reply as `{reply}`: Valkey accepts our DUMP payloads.
         let creation = self.creation();
-        valkey.run(&creation, DEPTH)?;
-        let reply = ours.run(&creation, DEPTH)?;
+        valkey.run(&creation)?;
+        let reply = ours.run(&creation)?;
 
         // The servers take turns, so that a change in the machine's speed affects both.
-        let depth = if self.case.is_blocking { 1 } else { DEPTH };
         let mut times = [Vec::new(), Vec::new()];
         for round in 0..rounds {
             let [copying, measured] = self.round(round, &reply);
             for (server, times) in [&mut ours, &mut valkey].into_iter().zip(&mut times) {
-                server.run(&copying, DEPTH)?;
-                times.push(
-                    server.measure(&measured, depth)? / (self.copies * self.repetitions) as u32,
-                );
+                server.run(&copying)?;
+                times.push(server.measure(&measured)? / (self.copies * self.repetitions) as u32);
             }
         }
 

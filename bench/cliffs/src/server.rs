@@ -11,7 +11,7 @@ use resp::{Client, Reply};
 use tempfile::TempDir;
 use test_support::{Process, connect, free_ports};
 
-use crate::Result;
+use crate::{DEPTH, Result};
 
 /// Encoded requests, which both servers get.
 #[derive(Default)]
@@ -71,12 +71,12 @@ impl Server {
         })
     }
 
-    /// Sends `pipeline`, `depth` requests at a time, and returns the last reply. Fails at an error
-    /// reply.
-    pub(crate) fn run(&mut self, pipeline: &Pipeline, depth: usize) -> Result<Reply> {
+    /// Sends `pipeline`, [`DEPTH`] requests at a time, and returns the last reply. Fails at an
+    /// error reply.
+    pub(crate) fn run(&mut self, pipeline: &Pipeline) -> Result<Reply> {
         let mut last = Reply::Null;
         let mut start = 0;
-        for ends in pipeline.ends.chunks(depth) {
+        for ends in pipeline.ends.chunks(DEPTH) {
             let end = ends[ends.len() - 1];
             self.client
                 .stream()
@@ -94,9 +94,9 @@ impl Server {
     }
 
     /// Returns the CPU time that the server spends on [`Server::run`].
-    pub(crate) fn measure(&mut self, pipeline: &Pipeline, depth: usize) -> Result<Duration> {
+    pub(crate) fn measure(&mut self, pipeline: &Pipeline) -> Result<Duration> {
         let before = self.cpu_time()?;
-        self.run(pipeline, depth)?;
+        self.run(pipeline)?;
         Ok(self.cpu_time()?.saturating_sub(before))
     }
 

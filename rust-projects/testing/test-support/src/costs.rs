@@ -27,8 +27,6 @@ pub struct Case {
     pub preparation: Option<String>,
     /// True if a repetition on the same keys would do different work.
     pub runs_once: bool,
-    /// True if clients wait for the reply before they send another command.
-    pub is_blocking: bool,
     /// True if the case needs a server.
     pub is_benchmark_only: bool,
 }
@@ -77,7 +75,6 @@ impl Scenarios {
                         command: command.into(),
                         preparation: mark.strip_prefix("after ").map(String::from),
                         runs_once: mark == "once",
-                        is_blocking: mark == "blocking",
                         is_benchmark_only,
                     });
                 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use commands::CommandId;
 use commands::keyspace::PREFETCH_KEYS;
+use commands::{CommandId, waiting};
 use executor::{Budget, Effects, Request, View, Watch, coarse_time};
 use resp::Reply;
 use resp_server::{Backend, Client, Memory, ServerInfo};
@@ -36,6 +36,18 @@ pub(crate) struct LocalBackend {
     /// The first command of the client's last long read. Reads that begin with it skip the attempt
     /// under the lock, until one of them is short.
     long_read: Option<CommandId>,
+    uncommitted: Uncommitted,
+}
+
+/// The commands that [`Backend::try_serve`] has served since the last [`Backend::commit`].
+/// Together, they have the limits of one turn.
+#[derive(Clone, Default)]
+struct Uncommitted {
+    /// The position that must be durable before the replies are sent.
+    position: Seq,
+    requests: usize,
+    reply_bytes: usize,
+    time: Duration,
 }
 
 impl LocalBackend {
@@ -46,6 +58,7 @@ impl LocalBackend {
             durations: Vec::new(),
             expects_long_script: false,
             long_read: None,
+            uncommitted: Uncommitted::default(),
         }
     }
 
@@ -97,6 +110,14 @@ impl LocalBackend {
                 None => self.client.wait_for_memory().await,
             }
         }
+    }
+
+    /// Waits until `position` is durable, and delivers the messages up to it. The error is the
+    /// reply to each of the waiting `requests`.
+    async fn wait_for_commit(&self, position: Seq, requests: usize) -> Result<(), Reply> {
+        let result = self.store.host.committer.wait(position, requests).await;
+        self.store.outbox.flush(&self.store.host);
+        result.map_err(|unknown| Reply::error(unknown.to_string()))
     }
 
     /// Executes a long read without the lock. Returns the position that must be durable before the
@@ -228,11 +249,40 @@ impl Backend for LocalBackend {
         if replies.len() > 1 && committer.has_acknowledged(position) {
             tokio::task::yield_now().await;
         }
-        if let Err(unknown) = committer.wait(position, replies.len()).await {
+        if let Err(error) = self.wait_for_commit(position, replies.len()).await {
             // Each of these replies may be based on data that was lost.
-            replies.fill(Reply::error(unknown.to_string()));
+            replies.fill(error);
         }
-        self.store.outbox.flush(&self.store.host);
+    }
+
+    fn try_serve(&mut self, request: &Request) -> Option<Reply> {
+        if self.uncommitted.reply_bytes >= TURN_REPLY_BYTES || self.uncommitted.time >= TURN_TIME {
+            return None;
+        }
+
+        let _gate_guard = Arc::clone(&self.store.gate).try_read_owned().ok()?;
+        let mut replies = Vec::new();
+        self.durations.clear();
+        let (position, _) = self.take_turn(
+            std::slice::from_ref(request),
+            Reads::CachedOnly,
+            &mut replies,
+        );
+        let reply = replies.pop().filter(|reply| !waiting::is_nothing(reply))?;
+
+        let uncommitted = &mut self.uncommitted;
+        uncommitted.position = uncommitted.position.max(position);
+        uncommitted.requests += 1;
+        uncommitted.reply_bytes += reply.memory_bytes();
+        uncommitted.time += self.durations[0];
+        Some(reply)
+    }
+
+    async fn commit(&mut self) -> Result<(), Reply> {
+        let Uncommitted {
+            position, requests, ..
+        } = std::mem::take(&mut self.uncommitted);
+        self.wait_for_commit(position, requests).await
     }
 
     fn durations(&self) -> &[Duration] {

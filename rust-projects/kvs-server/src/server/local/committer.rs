@@ -192,7 +192,7 @@ impl Committer {
                 while needs_commit() {
                     self.committed.notified().await;
                 }
-                last_group_size = self.waiting_requests();
+                last_group_size = self.waiting().len();
                 last_duration = began.elapsed();
             }
 
@@ -205,7 +205,7 @@ impl Committer {
         }
     }
 
-    /// Lets the connections run until `expected` requests wait. Gives up after `limit`, or when
+    /// Lets the connections run until `expected` of them wait. Gives up after `limit`, or when
     /// none has arrived for an eighth of it. This polls, because timers count whole
     /// milliseconds.
     pub(super) async fn gather(&self, expected: usize, limit: Duration) {
@@ -221,7 +221,9 @@ impl Committer {
                 count = new_count;
                 grew_at = now;
             }
-            if count >= expected || now - began >= limit || now - grew_at >= limit / 8 {
+            // A waiting connection adds no requests, even if it had more in the last group.
+            let is_complete = self.waiting().len() >= expected;
+            if is_complete || now - began >= limit || now - grew_at >= limit / 8 {
                 break;
             }
         }

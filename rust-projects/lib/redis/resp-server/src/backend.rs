@@ -41,6 +41,19 @@ pub trait Backend: Clone + Send + 'static {
         replies: &mut Vec<Reply>,
     ) -> impl Future<Output = ()> + Send;
 
+    /// Executes a blocking command without waiting for its commit, so that the next commands of a
+    /// pipeline can share it. The reply must not reach the client before [`Backend::commit`] has
+    /// succeeded. Returns `None` if there is nothing to take, or if the backend would have to wait;
+    /// the command must then be submitted.
+    fn try_serve(&mut self, _request: &Request) -> Option<Reply> {
+        None
+    }
+
+    /// Commits the requests of [`Backend::try_serve`]. The error replaces each of their replies.
+    fn commit(&mut self) -> impl Future<Output = Result<(), Reply>> + Send {
+        async { Ok(()) }
+    }
+
     /// Returns the execution time of each request of the last [`Backend::submit`], for SLOWLOG. If
     /// the list is empty, the whole call counts as the time of its first request.
     fn durations(&self) -> &[Duration] {

@@ -64,6 +64,12 @@ impl Blocked {
         self.waiter.as_ref()?.alarm()
     }
 
+    /// Makes an attempt with [`Backend::try_serve`].
+    pub(crate) fn try_serve(&self, session: &Session, backend: &mut impl Backend) -> Option<Reply> {
+        let attempt = request(Body::Command(self.call.clone()), session);
+        backend.try_serve(&attempt)
+    }
+
     /// Makes an attempt if one is due. Returns the reply, or `None` if the client must wait.
     pub(crate) async fn advance(
         &mut self,

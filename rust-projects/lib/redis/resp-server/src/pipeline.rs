@@ -2,7 +2,8 @@
 //!
 //! Their requests go to the backend together, so that they share a commit. A *barrier* is a command
 //! whose result can change how later commands are handled, such as HELLO, SELECT or WATCH. No
-//! command is added behind it until it has its reply. A blocking command is a barrier too.
+//! command is added behind it until it has its reply. A blocking command is a barrier too, unless
+//! the backend can serve it at once.
 //!
 //! Consecutive commands that subscribe or unsubscribe form a *run*. In a cluster, a run needs one
 //! exchange with the other nodes instead of one for each command.
@@ -42,19 +43,23 @@ pub(crate) struct Pipeline<B: Backend> {
     requests: Vec<Request>,
     /// An empty list for the backend, kept to save allocations.
     replies: Vec<Reply>,
-    /// Memory of the transactions and the blocking command. Other requests are parts of the read
+    /// Memory of the transactions and the blocking commands. Other requests are parts of the read
     /// buffer.
     copied_bytes: usize,
     watched: Watched,
     /// The distinct commands in the current run.
     run: Vec<CommandId>,
     has_barrier: bool,
+    /// True if a step is [`Step::Uncommitted`].
+    needs_commit: bool,
     is_closed: bool,
 }
 
 /// The source of a command's reply.
 enum Step {
     Reply(Reply),
+    /// A reply that is valid only after [`Backend::commit`].
+    Uncommitted(Reply),
     Submit,
     Connection(Call),
     Block(Box<Blocked>),
@@ -80,6 +85,7 @@ impl<B: Backend> Pipeline<B> {
             watched: Watched::default(),
             run: Vec::new(),
             has_barrier: false,
+            needs_commit: false,
             is_closed: false,
         }
     }
@@ -220,6 +226,9 @@ impl<B: Backend> Pipeline<B> {
             self.backend.submit(&self.requests, &mut replies).await;
             self.record_durations(replies.len(), coarse_time() - began);
         }
+        if self.needs_commit {
+            Box::pin(self.commit()).await;
+        }
 
         // Send the replies in order, up to the first command that has none yet.
         let mut requests = std::mem::take(&mut self.requests);
@@ -227,7 +236,7 @@ impl<B: Backend> Pipeline<B> {
         let is_known = |step: &Step, has_reply| match step {
             Step::Submit => has_reply,
             Step::Block(_) => false,
-            Step::Reply(_) | Step::Connection(_) => true,
+            Step::Reply(_) | Step::Uncommitted(_) | Step::Connection(_) => true,
         };
         while let Some((mut step, mut protocol)) = self
             .steps
@@ -236,7 +245,7 @@ impl<B: Backend> Pipeline<B> {
             // No command is added behind a barrier, so a barrier is always the last step.
             let is_barrier = self.has_barrier && self.steps.is_empty();
             let reply = match &mut step {
-                Step::Reply(reply) => reply,
+                Step::Reply(reply) | Step::Uncommitted(reply) => reply,
                 Step::Connection(call) => &mut Box::pin(self.execute_alone(call)).await,
                 Step::Block(_) => unreachable!("a blocking command stays until it has its reply"),
                 Step::Submit => {
@@ -276,6 +285,18 @@ impl<B: Backend> Pipeline<B> {
         self.report_memory();
     }
 
+    async fn commit(&mut self) {
+        self.needs_commit = false;
+        let Err(error) = self.backend.commit().await else {
+            return;
+        };
+        for (step, _) in &mut self.steps {
+            if let Step::Uncommitted(reply) = step {
+                reply.clone_from(&error);
+            }
+        }
+    }
+
     async fn advance_blocked(&mut self) {
         self.report_memory();
         if let Some((step, _)) = self.steps.front_mut()
@@ -305,14 +326,24 @@ impl<B: Backend> Pipeline<B> {
     }
 
     fn plan_blocking(&mut self, call: Call, timeout_ms: Option<u64>) -> Step {
-        match Blocked::new(call, timeout_ms) {
-            Ok(blocked) => {
-                self.has_barrier = true;
-                self.copied_bytes += blocked.memory_bytes();
-                Step::Block(Box::new(blocked))
-            }
-            Err(refusal) => Step::Reply(refusal),
+        let blocked = match Blocked::new(call, timeout_ms) {
+            Ok(blocked) => blocked,
+            Err(refusal) => return Step::Reply(refusal),
+        };
+
+        // The command must not overtake earlier requests or subscriptions.
+        if !self.has_requests()
+            && !self.is_in_run()
+            && let Some(reply) = blocked.try_serve(&self.session, &mut self.backend)
+        {
+            self.needs_commit = true;
+            self.copied_bytes += reply.memory_bytes();
+            return Step::Uncommitted(reply);
         }
+
+        self.has_barrier = true;
+        self.copied_bytes += blocked.memory_bytes();
+        Step::Block(Box::new(blocked))
     }
 
     fn plan_transaction(&mut self, commands: Vec<Vec<Bytes>>) -> Step {

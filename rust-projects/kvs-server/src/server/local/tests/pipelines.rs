@@ -213,3 +213,33 @@ fn clients_that_set_ttls_also_remove_expired_keys() {
     }
     assert_eq!(call(&mut client, "DBSIZE"), Reply::Integer(1));
 }
+
+#[test]
+fn blocking_commands_are_served_before_the_first_is_synced() {
+    let server = TestServer::start(SyncPolicy::Always);
+    let mut producer = server.client();
+    call(&mut producer, "RPUSH jobs a b");
+    let before = server.engine.applied();
+
+    server.disk.hold_syncs();
+    let mut worker = server.send(&("BRPOPLPUSH jobs taken 0\r\n".repeat(3) + "LLEN taken\r\n"));
+    server.wait_until_applied(before + 2);
+    assert_silent(&mut worker);
+    server.disk.release_syncs();
+    assert_receives(&mut worker, "$1\r\nb\r\n$1\r\na\r\n");
+
+    // The third command blocks, and holds back the one behind it.
+    call(&mut producer, "RPUSH jobs c");
+    assert_receives(&mut worker, "$1\r\nc\r\n:3\r\n");
+}
+
+#[test]
+fn blocking_command_reports_a_failed_sync() {
+    let server = TestServer::start(SyncPolicy::Always);
+    let mut client = server.client();
+    call(&mut client, "RPUSH jobs a");
+    server.disk.fail_from(1, Fault::IoLosingData, is_sync);
+
+    let message = error_of(call(&mut client, "BLPOP jobs 0"));
+    assert!(message.starts_with("UNKNOWN outcome: "), "{message}");
+}

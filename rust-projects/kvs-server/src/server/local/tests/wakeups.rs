@@ -89,13 +89,13 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
 }
 
 #[test]
-fn commit_waits_for_the_expected_requests_but_not_forever() {
+fn commit_waits_for_the_expected_clients_but_not_forever() {
     let engine = open_engine(&FaultFs::new(), SyncPolicy::Always);
     let (committer, thread) = Committer::start(Arc::new(engine)).unwrap();
     let mut gathering = Task::new(committer.gather(3, Duration::MAX));
     for _ in 0..3 {
         assert!(gathering.poll().is_pending());
-        assert!(Task::new(committer.wait(1, 1)).poll().is_pending());
+        assert!(Task::new(committer.wait(1, 5)).poll().is_pending());
     }
     assert!(gathering.poll().is_ready());
     let mut gathering = Task::new(committer.gather(4, Duration::ZERO));
