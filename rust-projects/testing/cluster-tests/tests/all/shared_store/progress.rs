@@ -21,9 +21,12 @@ fn reply_to(port: u16, request: &str) -> Reply {
     begin(port, request).receive().unwrap()
 }
 
-fn wait_for_refusals(cluster: &TikvCluster, kind: &str) {
+/// Counts reads as well as writes, because an open circuit breaker lets only its probing reads
+/// pass.
+fn wait_for_refusals(cluster: &TikvCluster) {
+    let refused = |kind| request_count(cluster, kind, "region_error");
     until("the region refuses requests", || {
-        (request_count(cluster, kind, "region_error") >= 4).then_some(())
+        (refused("prewrite") + refused("batch_get") >= 4).then_some(())
     });
 }
 
@@ -80,7 +83,7 @@ fn writes_that_need_an_unavailable_region_do_not_delay_their_neighbours() {
         cluster.inject(fault);
         let stalled = ["a", "b", "c"].map(|key| {
             let client = begin(port, &format!("SET {key} 1 EX 1000"));
-            wait_for_refusals(&cluster, "prewrite");
+            wait_for_refusals(&cluster);
             assert_eq!(reply_to(port, "SET plain 1"), Reply::OK);
             client
         });
@@ -107,7 +110,7 @@ fn many_unavailable_regions_leave_room_for_other_transactions() {
     let faults = (2..22).map(|region| format!("kv_@{region} refuse not_leader\n"));
     cluster.inject(&String::from_iter(faults));
     let stalled = Vec::from_iter(keys.iter().map(|key| begin(port, &format!("INCR {key}"))));
-    wait_for_refusals(&cluster, "batch_get");
+    wait_for_refusals(&cluster);
     assert_eq!(reply_to(port, "INCR healthy"), Reply::Integer(1));
 
     cluster.inject("");
@@ -128,7 +131,7 @@ fn blocked_client_is_woken_while_another_awaits_an_unavailable_key() {
     });
 
     cluster.inject("kv_@2 refuse not_leader");
-    wait_for_refusals(&cluster, "batch_get");
+    wait_for_refusals(&cluster);
     reply_to(other_port, "LPUSH b job");
     assert!(matches!(healthy.receive().unwrap(), Reply::Array(_)));
 
@@ -145,7 +148,7 @@ fn unavailable_message_log_delays_only_publishers() {
     cluster.inject("kv_@2 refuse not_leader");
     let script = "redis.call('PUBLISH','news','x')return(redis.call('INCR',KEYS[1]))";
     let mut publisher = begin(port, &format!("EVAL {script} 1 k"));
-    wait_for_refusals(&cluster, "batch_get");
+    wait_for_refusals(&cluster);
     assert_eq!(reply_to(port, "INCR k"), Reply::Integer(2));
 
     cluster.inject("");
