@@ -70,7 +70,7 @@ pub use dev::{Dev, DevError};
 pub use node::request_queue::Status;
 pub use node::thread::NodeError;
 pub use proto::admin as messages;
-pub use replica::{FORMAT, SnapshotCheck, StateMachineError};
+pub use replica::{FORMAT, MESSAGE_FORMAT, SnapshotCheck, StateMachineError};
 pub use run::{RunError, run, runtime};
 pub use transport::addresses::ListenError;
 pub use transport::admin_client::{AdminError, Operator};

@@ -13,7 +13,7 @@ use crate::{EngineKind, Error, Owner, Result};
 const FILE_NAME: &str = "KEYPROOF";
 /// The format of an engine's directory after [`Identity::upgrade`]. Its digit differs from that of
 /// format 1 in two bits, so one flipped bit is noticed.
-pub(crate) const UPGRADED_FORMAT: u32 = 7;
+pub(crate) const UPGRADED_FORMAT: u32 = 8;
 /// The formats of directories in which an earlier server has stored values differently.
 const OLDER_FORMATS: Range<u32> = 2..UPGRADED_FORMAT;
 
@@ -138,7 +138,7 @@ impl Identity {
         }
     }
 
-    /// Marks the directory of an open engine as format 7, in which a missing list of segments
+    /// Marks the directory of an open engine as format 8, in which a missing list of segments
     /// counts as damage. For the engine `kvs`, call [`crate::kvs::LogEngine::list_segments`] first.
     ///
     /// # Errors

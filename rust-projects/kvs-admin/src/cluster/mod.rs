@@ -231,7 +231,7 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             let add = pb::Add {
                 node: *node,
                 peer_addr: peer_addr.clone(),
-                format: kvstore_raft::FORMAT.into(),
+                format: kvstore_raft::MESSAGE_FORMAT.into(),
                 ..pb::Add::default()
             };
             let done = format!("node {node} receives the log when it is started; then promote it");

@@ -191,7 +191,7 @@ impl OpenEndpoint {
             }
             Endpoint::Store(Location::Cluster(address)) => {
                 let engine = TikvEngine::connect(address)?;
-                keyspace::check_format(&engine)?;
+                keyspace::namespace::check(&engine)?;
                 Self::Cluster(engine, LocalState::default(), None)
             }
         })
@@ -208,6 +208,7 @@ impl OpenEndpoint {
             }
             Endpoint::Store(Location::Cluster(address)) => {
                 let engine = TikvEngine::connect(address)?;
+                keyspace::namespace::claim(&engine)?;
                 let local = LocalState::load(&engine)?;
                 Self::Cluster(engine, local, None)
             }

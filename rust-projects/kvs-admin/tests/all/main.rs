@@ -5,6 +5,7 @@
 mod cli;
 mod cluster;
 mod copy;
+mod frozen;
 mod json_lines;
 mod kubernetes;
 mod support;

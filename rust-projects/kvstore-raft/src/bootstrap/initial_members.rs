@@ -143,7 +143,7 @@ fn introduction(identity: &Identity, to: NodeId, founders: BTreeSet<NodeId>) -> 
         from: identity.node,
         to,
         founders: founders.into_iter().collect(),
-        format: replica::FORMAT.into(),
+        format: replica::MESSAGE_FORMAT.into(),
         incarnation: number(identity.incarnation),
     }
 }
@@ -184,7 +184,7 @@ pub(crate) fn answer(
         );
         return Err(Status::permission_denied(message));
     }
-    if asked.format != u32::from(replica::FORMAT) {
+    if asked.format != u32::from(replica::MESSAGE_FORMAT) {
         let message = format!(
             "node {} runs another version of kvs-node; run the same version on all initial members",
             own.node

@@ -214,7 +214,7 @@ pub(crate) fn member(config: &Config, identity: &Identity) -> Member {
         tikv_addr: advertised_tikv_addr(config),
         client_addr: config.advertise_addr.clone().unwrap_or_default(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        format: replica::FORMAT,
+        format: replica::MESSAGE_FORMAT,
         incarnation: identity.incarnation,
     }
 }

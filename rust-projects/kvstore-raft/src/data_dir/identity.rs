@@ -1,7 +1,7 @@
 //! The identity of the node that owns a data directory. It is stored in the file `NODE`.
 //!
 //! ```text
-//!   keyproof-node 6            format of the directory
+//!   keyproof-node 7            format of the directory
 //!   name keyproof              name of the cluster
 //!   node 1
 //!   incarnation 9c0f...        random number of this data directory; every new directory gets another one
@@ -23,14 +23,15 @@ use crate::config::Config;
 pub(super) const FILE: &str = "NODE";
 /// The default name of a new cluster.
 const DEFAULT_CLUSTER: &str = "keyproof";
-const MAGIC: &str = "keyproof-node 6";
+const MAGIC: &str = "keyproof-node 7";
 /// The first lines of directories whose log and state this version cannot read.
-const OLD_MAGICS: [&str; 5] = [
+const OLD_MAGICS: [&str; 6] = [
     "keyproof-node 1\n",
     "keyproof-node 2\n",
     "keyproof-node 3\n",
     "keyproof-node 4\n",
     "keyproof-node 5\n",
+    "keyproof-node 6\n",
 ];
 
 /// The content of the file `NODE`.
@@ -251,8 +252,8 @@ mod tests {
         for other in [
             "",
             "cluster keyproof node 1\n",
-            &text.replace(MAGIC, "keyproof-node 7"),
-            "keyproof-node 6\nnode 1\n",
+            &text.replace(MAGIC, "keyproof-node 99"),
+            "keyproof-node 7\nnode 1\n",
             &text.replace("address", "unknown"),
         ] {
             assert_eq!(Identity::parse(other), None, "{other}");

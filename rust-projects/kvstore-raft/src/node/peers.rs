@@ -474,12 +474,12 @@ impl Service {
             )));
         }
 
-        if message.format != u32::from(replica::FORMAT) {
+        if message.format != u32::from(replica::MESSAGE_FORMAT) {
             return Err(Status::invalid_argument(format!(
-                "node {from} uses data format {}, but node {} uses format {}; run the same version of kvs-node on all nodes",
+                "node {from} uses message format {}, but node {} uses format {}; run the same version of kvs-node on all nodes",
                 message.format,
                 message.to,
-                replica::FORMAT
+                replica::MESSAGE_FORMAT
             )));
         }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::peer as pb;
 use raft::NodeId;
-use replica::{ClockMessage, EncodedMessage, FORMAT, Member, PeerMessage};
+use replica::{ClockMessage, EncodedMessage, MESSAGE_FORMAT, Member, PeerMessage};
 
 /// Maximum time in a message. Sums of such times cannot overflow.
 const MAX_TIME: Duration = Duration::from_micros(u64::MAX);
@@ -24,7 +24,7 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
         cluster: cluster.to_owned(),
         from,
         to,
-        format: FORMAT.into(),
+        format: MESSAGE_FORMAT.into(),
         head,
         values,
     }
@@ -93,7 +93,7 @@ pub(crate) fn read_number(bytes: &Bytes) -> Result<u128> {
     }
 }
 
-/// Decodes the version of the format in which a node stores and sends its data.
+/// Decodes the version of the format in which a node sends its messages.
 ///
 /// # Errors
 /// [`InvalidMessage`]: the number is out of range.

@@ -124,8 +124,8 @@ fn old_data_directory_is_refused_and_left_unchanged() {
     cluster.kill(1);
     let file = cluster.data_dir(1).join("NODE");
     let current = fs::read_to_string(&file).unwrap();
-    for old in ["keyproof-node 1", "keyproof-node 5"] {
-        fs::write(&file, current.replace("keyproof-node 6", old)).unwrap();
+    for old in ["keyproof-node 1", "keyproof-node 6"] {
+        fs::write(&file, current.replace("keyproof-node 7", old)).unwrap();
         let before = contents(&cluster.data_dir(1));
         cluster.assert_refuses("", EXIT_FATAL, "kvs-admin copy");
         assert!(contents(&cluster.data_dir(1)) == before);

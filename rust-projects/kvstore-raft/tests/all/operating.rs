@@ -124,7 +124,7 @@ fn node_warns_if_another_node_has_the_address_of_a_peer() {
     let add = kvstore_raft::messages::Add {
         node: 2,
         peer_addr: cluster.peer_addr(1),
-        format: kvstore_raft::FORMAT.into(),
+        format: kvstore_raft::MESSAGE_FORMAT.into(),
         ..Default::default()
     };
     execute(&cluster, 1, &AdminCommand::Add(add)).unwrap();
@@ -320,7 +320,7 @@ fn only_one_of_two_simultaneous_nodes_gets_a_number() {
             let add = kvstore_raft::messages::Add {
                 node,
                 peer_addr: cluster.peer_addr(4),
-                format: kvstore_raft::FORMAT.into(),
+                format: kvstore_raft::MESSAGE_FORMAT.into(),
                 incarnation: vec![incarnation; 16].into(),
                 ..Default::default()
             };

@@ -1,7 +1,7 @@
 //! The list of segments, which shows whether a segment is missing.
 //!
 //! A segment is added to the list after its file was created, and taken off the list before its
-//! file is removed. So each listed segment exists, also after a crash. In a directory of format 7,
+//! file is removed. So each listed segment exists, also after a crash. In a directory of format 8,
 //! the list itself always exists.
 
 use std::path::{Path, PathBuf};

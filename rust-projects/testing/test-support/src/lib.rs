@@ -16,6 +16,7 @@ mod console;
 pub mod costs;
 pub mod differential;
 mod disk;
+pub mod frozen;
 mod libraries;
 pub mod monitoring;
 mod ports;

@@ -84,7 +84,7 @@ impl Data for Store {
         clients.settings().replicate();
 
         let engine = connect(address, config.store_timeout)?;
-        keyspace::check_format(&engine)?;
+        keyspace::namespace::claim(&engine)?;
 
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
         let local = LocalState::default();

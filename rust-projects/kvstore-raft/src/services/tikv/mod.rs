@@ -39,6 +39,8 @@ mod failure;
 #[cfg(test)]
 mod fake;
 mod forward;
+#[cfg(test)]
+mod frozen;
 mod gc_worker;
 mod go_client;
 mod http;

@@ -59,6 +59,8 @@
 mod event;
 mod execution;
 mod format;
+#[cfg(test)]
+mod frozen;
 mod message;
 mod protocol;
 mod replica;
@@ -71,7 +73,7 @@ pub use event::{
 };
 pub use execution::job::{Application, Failure, Job, JobResult, Transaction};
 pub use format::attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};
-pub use format::codec::{FORMAT, Malformed};
+pub use format::codec::{FORMAT, MESSAGE_FORMAT, Malformed};
 pub use format::member::Member;
 pub use format::record::{Effects, origin_of};
 pub use format::region::Epoch;

@@ -84,7 +84,7 @@ pub struct EncodedMessage {
 }
 
 impl PeerMessage {
-    /// Encodes the message for a server with the same [`crate::FORMAT`].
+    /// Encodes the message for a server with the same [`crate::MESSAGE_FORMAT`].
     #[must_use]
     pub fn encode(mut self) -> EncodedMessage {
         let values = self.values_mut().into_iter().map(std::mem::take).collect();

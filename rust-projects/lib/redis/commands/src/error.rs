@@ -82,9 +82,12 @@ pub enum Error {
     },
     /// The data has collections or large values in the format of an earlier version.
     #[error(
-        "the data has the format of an earlier version: serve it with that version, and move it to a new directory with `kvs-admin copy`"
+        "the data has the format of an earlier version: serve it with that version, and move it to a new directory or namespace with `kvs-admin copy`"
     )]
     OldFormat,
+    /// A namespace in TiKV has this unknown format version.
+    #[error("the namespace has format {0}, which this version cannot read: upgrade this program")]
+    NamespaceFormat(String),
     /// The data has the format of [`storage::strings`].
     #[error(
         "the directory contains the data of a milestone, such as kvs-2 or kvs-server-5: open it with that program, or use another directory"

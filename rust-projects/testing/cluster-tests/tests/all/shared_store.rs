@@ -12,6 +12,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::time::SystemTime;
 
+use commands::keyspace::namespace;
 use resp::{Client, Reply};
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use test_support::client_commands::exchange;
@@ -300,21 +301,24 @@ fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
 }
 
 #[test]
-fn data_of_an_earlier_version_is_refused() {
-    // That version listed a large key, in the column 0xb0, with an empty value.
+fn namespace_of_another_version_is_refused() {
     let cluster = cluster(1);
-    let mut batch = Batch::new();
-    batch.put(b"\xb0queue".to_vec(), "");
-    cluster.engine("shop").write(&batch).unwrap();
+    let engine = cluster.engine("shop");
+    for (key, error) in [
+        (&b"rkey"[..], "OldFormat"),
+        (namespace::FORMAT_KEY, "NamespaceFormat"),
+    ] {
+        engine.write(Batch::new().put(key, "99")).unwrap();
 
-    let (errors, writer) = std::io::pipe().unwrap();
-    let mut command = server_command(&cluster, free_ports(1).start);
-    command.stderr(writer);
-    let status = Process::start(command).unwrap().wait().unwrap();
+        let (errors, writer) = std::io::pipe().unwrap();
+        let mut command = server_command(&cluster, free_ports(1).start);
+        command.stderr(writer);
+        let status = Process::start(command).unwrap().wait().unwrap();
 
-    assert!(!status.success());
-    let errors = std::io::read_to_string(errors).unwrap();
-    assert!(errors.contains("OldFormat"), "{errors}");
+        assert!(!status.success());
+        let errors = std::io::read_to_string(errors).unwrap();
+        assert!(errors.contains(error), "{errors}");
+    }
 }
 
 #[test]
@@ -401,6 +405,7 @@ async fn scan_that_times_out_fails_no_other_command() {
 async fn expired_keys_that_are_locked_are_skipped() {
     let cluster = TikvCluster::start(1);
     let engine = cluster.engine("shop");
+    namespace::claim(&engine).unwrap();
     let mut batch = storage::Batch::new();
     commands::keyspace::set(&mut batch, b"used", b"", Some(1));
     commands::keyspace::set(&mut batch, b"written", b"", Some(1));

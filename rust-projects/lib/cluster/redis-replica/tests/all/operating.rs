@@ -11,7 +11,7 @@ use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId};
 use redis_replica::Answer;
 use replica::{
-    AdminCommand, Event, FORMAT, Member, MembershipError, Recovered, Replica, Restore, Settings,
+    AdminCommand, Event, MESSAGE_FORMAT, Member, MembershipError, Recovered, Replica, Restore, Settings,
     Space, Stop,
 };
 use storage::{MemoryEngine, Reader};
@@ -29,7 +29,7 @@ fn member(node: NodeId) -> Member {
         client_addr: format!("127.0.0.1:{}", 4000 + node),
         tikv_addr: String::new(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        format: FORMAT,
+        format: MESSAGE_FORMAT,
         incarnation: node.into(),
     }
 }

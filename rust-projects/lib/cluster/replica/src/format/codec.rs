@@ -6,9 +6,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Version of the encoding. Servers with different versions cannot be members of the same cluster.
-/// Raise it whenever an encoded type changes, also one of the crates `raft` and `attestation`.
-pub const FORMAT: u8 = 9;
+/// Version of the messages between servers, which all members of a cluster must share. Messages
+/// carry log entries and snapshots, so it also rises with [`FORMAT`].
+pub const MESSAGE_FORMAT: u8 = 10;
+
+/// Version of the stored data: the state, log entries, snapshots and backups.
+/// `docs/compatibility.md` explains how to change it.
+pub const FORMAT: u8 = 10;
 
 /// Error: the bytes are not valid in the format of this version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -13,7 +13,7 @@ pub struct Member {
     pub tikv_addr: String,
     /// Version of the software; empty until the server has announced itself.
     pub version: String,
-    /// The [`crate::FORMAT`] of the server's data.
+    /// The [`crate::MESSAGE_FORMAT`] that the server uses.
     pub format: u8,
     /// Random id of the server's data directory, chosen when the directory was created. 0 until
     /// the server has announced itself.

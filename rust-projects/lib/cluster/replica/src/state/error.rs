@@ -2,7 +2,7 @@
 
 use raft::{Index, NodeId};
 
-use crate::format::codec::{FORMAT, Malformed};
+use crate::format::codec::{MESSAGE_FORMAT, Malformed};
 use crate::format::stream::StreamError;
 
 /// The state machine has failed, so this server must stop.
@@ -47,14 +47,14 @@ pub enum MembershipError {
         "node {0} joined the cluster with another data directory; if that directory was lost, remove node {0} and start a node with a node number that was never used"
     )]
     OtherData(NodeId),
-    /// The server uses another data format than the cluster.
+    /// The server uses another message format than the cluster.
     #[error(
-        "node {node} uses data format {format}, but the cluster uses format {FORMAT}; run the same version of kvs-node on all nodes"
+        "node {node} uses message format {format}, but the cluster uses format {MESSAGE_FORMAT}; run the same version of kvs-node on all nodes"
     )]
     Format {
         /// Number of the server.
         node: NodeId,
-        /// The data format that the server uses.
+        /// The message format that the server uses.
         format: u8,
     },
     /// The server is not a member of the cluster.

@@ -11,7 +11,7 @@ use raft::{Configuration, NodeId};
 use storage::{Batch, Direction, KeyRange, Reader};
 
 use super::error::{MembershipError, StateMachineError, malformed};
-use crate::format::codec::{self, FORMAT, Malformed};
+use crate::format::codec::{self, MESSAGE_FORMAT, Malformed};
 use crate::format::member::Member;
 
 /// First byte of the engine keys under which the members' addresses are stored. No user's key
@@ -69,7 +69,7 @@ impl Registry {
     }
 
     /// Checks whether a server can join the cluster or stay in it. `node` is the server's number,
-    /// and `member` contains its data format and its data directory.
+    /// and `member` contains its message format and its data directory.
     ///
     /// # Errors
     /// Returns the reason if the server cannot.
@@ -77,7 +77,7 @@ impl Registry {
         if self.is_removed(node) {
             return Err(MembershipError::WasRemoved(node));
         }
-        if member.format != FORMAT {
+        if member.format != MESSAGE_FORMAT {
             return Err(MembershipError::Format {
                 node,
                 format: member.format,
@@ -143,7 +143,7 @@ mod tests {
     fn member(incarnation: u128, port: u16) -> Member {
         Member {
             peer_addr: format!("127.0.0.1:{port}"),
-            format: FORMAT,
+            format: MESSAGE_FORMAT,
             incarnation,
             ..Member::default()
         }
@@ -207,12 +207,12 @@ mod tests {
     #[test]
     fn server_with_another_format_version_is_refused() {
         let other = Member {
-            format: FORMAT + 1,
+            format: MESSAGE_FORMAT + 1,
             ..member(1, 1)
         };
         let refused = Err(MembershipError::Format {
             node: 4,
-            format: FORMAT + 1,
+            format: MESSAGE_FORMAT + 1,
         });
         assert_eq!(Registry::default().admits(4, &other), refused);
     }

@@ -38,6 +38,7 @@ mod descriptor;
 mod garbage;
 mod header;
 mod metadata;
+pub mod namespace;
 mod packed;
 mod sizes;
 mod sweep;
@@ -94,7 +95,7 @@ pub(crate) const SETTING_COLUMN: u8 = b'S';
 pub const MESSAGE_COLUMN: u8 = b'M';
 
 /// Refuses data that the commands would misread. The identity of a directory does not show all such
-/// data, and a store in TiKV has no identity.
+/// data.
 ///
 /// # Errors
 /// [`Error::MilestoneFormat`]; [`Error::OldFormat`]; reading failed.

@@ -174,9 +174,8 @@ fn expired_keys_are_removed_from_the_cluster() {
     let engine = cluster.engine("shop");
     until("the key is removed", || {
         engine
-            .scan(&KeyRange::all(), Direction::Forward)
-            .next()
-            .is_none()
+            .scan_keys(&KeyRange::all(), Direction::Forward)
+            .all(|key| key.unwrap() == namespace::FORMAT_KEY)
             .then_some(())
     });
 }

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 
 use commands::clock::StoreTime;
 use commands::keyspace;
+use commands::keyspace::namespace;
 use resp::Reply;
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use storage_tikv::TikvEngine;
@@ -180,7 +181,10 @@ impl<'a> Player<'a> {
             }
             ("stored", Backend::Tikv(engine)) => {
                 let keys = engine.scan_keys(&KeyRange::all(), Direction::Forward);
-                return Some(format!("  {} entries\n", keys.map(Result::unwrap).count()));
+                let data = keys
+                    .map(Result::unwrap)
+                    .filter(|key| key != namespace::FORMAT_KEY);
+                return Some(format!("  {} entries\n", data.count()));
             }
             ("sweep" | "stored", _) => {}
             ("close", _) => drop(self.connections.remove(&value.parse().unwrap())),
