@@ -11,8 +11,8 @@ use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId};
 use redis_replica::Answer;
 use replica::{
-    AdminCommand, Event, MESSAGE_FORMAT, Member, MembershipError, Recovered, Replica, Restore, Settings,
-    Space, Stop,
+    AdminCommand, Event, MESSAGE_FORMAT, Member, MembershipError, Recovered, Replica, Restore,
+    Settings, Space, Stop,
 };
 use storage::{MemoryEngine, Reader};
 
