@@ -23,9 +23,9 @@ use crate::Result;
 pub(crate) const RECORD_PREFIX_BYTES: usize = 1 + size_of::<u64>();
 
 /// The tags after the header, one for each variant of [`Records`].
-const INLINE: u64 = 0;
-const LARGE: u64 = 1;
 const PACKED: u64 = 2;
+const INLINE: u64 = 3;
+const LARGE: u64 = 4;
 
 /// Maximum length of a `u64` in LEB128, which has seven bits in each byte.
 const MAX_NUMBER_BYTES: usize = 10;
@@ -135,7 +135,9 @@ impl Descriptor {
         }))
     }
 
-    pub(super) fn decode(database: Database, mut bytes: Bytes) -> Option<Self> {
+    /// Returns `None` if `bytes` are malformed, and an error if an earlier version has written
+    /// them.
+    pub(super) fn decode(database: Database, mut bytes: Bytes) -> Option<Result<Self>> {
         let input = &mut bytes;
         let kind = Kind::from_number(input.try_get_u8().ok()?)?;
         let len = take_number(input)?;
@@ -153,14 +155,16 @@ impl Descriptor {
                 },
                 revision: take_number(input)?,
             }),
+            // These records have other keys, and a store in TiKV has no identity that says so.
+            ..PACKED => return Some(Err(crate::Error::OldFormat)),
             _ => return None,
         };
-        Some(Self {
+        Some(Ok(Self {
             kind,
             len,
             header,
             records,
-        })
+        }))
     }
 
     /// Returns the encoding after the bytes `start`.
@@ -314,6 +318,7 @@ impl Large {
             )));
         }
 
+        batch.reserve(self.usage.keys as usize);
         for record in reader.scan(&self.range(), Direction::Forward) {
             let (key, value) = record?;
             batch.put(target.engine_key(&key[RECORD_PREFIX_BYTES..]), value);
@@ -346,9 +351,13 @@ pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
 /// Returns the result of [`put_number`] at the start of `input`, and the rest.
 #[inline]
 pub(crate) fn split_number(input: &[u8]) -> Option<(u64, &[u8])> {
-    // Most numbers are the lengths of short strings.
-    if let [number @ ..0x80, rest @ ..] = input {
-        return Some((u64::from(*number), rest));
+    // Most numbers are the lengths of short strings, or small counts.
+    match input {
+        [number @ ..0x80, rest @ ..] => return Some((u64::from(*number), rest)),
+        [low, high @ ..0x80, rest @ ..] => {
+            return Some((u64::from(low & 0x7f) | u64::from(*high) << 7, rest));
+        }
+        _ => {}
     }
 
     let mut number = 0;
