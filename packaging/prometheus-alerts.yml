@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/monitoring.md explains how to use them.
+# Alert rules for Prometheus. docs/monitoring.md explains how to use them, and has the runbook.
 groups:
   - name: Both servers
     rules:
@@ -14,6 +14,42 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} runs, but does not work. Check its log and its disk."
+      - alert: KeyproofWritesRejected
+        expr: increase(kvs_writes_rejected_total[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} rejects writes because the {{ $labels.reason }} is full. Drain the queues, delete keys, or add capacity."
+      - alert: KeyproofMemoryFilling
+        expr: >
+          kvs_memory_eviction_enabled == 0 and (
+            kvs_memory_charged_bytes > 0.8 * kvs_memory_limit_bytes
+            or (kvs_memory_charged_bytes > 0.5 * kvs_memory_limit_bytes
+              and predict_linear(kvs_memory_charged_bytes[15m], 3600) > kvs_memory_limit_bytes))
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The data of {{ $labels.instance }} approaches the memory limit. Drain the queues, delete keys, or raise --max-memory."
+      - alert: KeyproofResidentMemoryHigh
+        expr: kvs_resident_memory_bytes > 0.9 * kvs_memory_limit_bytes
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses over 90 % of its memory budget, and may be killed. Give it more memory."
+      - alert: KeyproofDiskFilling
+        expr: >
+          kvs_disk_available_bytes < 0.2 * kvs_disk_size_bytes
+          or (kvs_disk_available_bytes < 0.5 * kvs_disk_size_bytes
+            and predict_linear(kvs_disk_available_bytes[15m], 3600) < 0)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is filling up. Drain the queues, delete keys, or add disk space."
+      - alert: KeyproofCompactionFails
+        expr: kvs_storage_maintenance_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Compaction fails on {{ $labels.instance }}, so its disk fills up. INFO persistence shows the reason."
       - alert: KeyproofClockWrong
         expr: abs(kvs_clock_skew_seconds) > 1
         for: 1m
@@ -43,12 +79,6 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "One of 100 disk syncs on {{ $labels.instance }} takes more than 50 ms. Use a faster disk."
-      - alert: KeyproofCompactionFails
-        expr: kvs_storage_maintenance_failing == 1
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "Compaction fails on {{ $labels.instance }}, so its disk fills up. INFO persistence shows the reason."
   - name: Only kvs-node
     rules:
       - alert: KeyproofNoLeader
@@ -100,6 +130,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate in {{ $labels.option }} of {{ $labels.instance }} expires within 30 days. Replace it, and restart the node."
+      - alert: KeyproofBackupOverdue
+        expr: time() - max without (instance) (max_over_time(kvs_last_backup_timestamp_seconds[14d]) > 0) > 2 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The last backup of the cluster is more than two days old. Check the job that runs kvs-admin cluster backup."
+      - alert: KeyproofRequestQueueFilling
+        expr: kvs_queue_bytes{from="clients"} > 0.5 * kvs_queue_limit_bytes
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The request queue of {{ $labels.instance }} is more than half full. Reduce the load, or use faster disks."
       - alert: KeyproofBusy
         expr: rate(kvs_requests_total{outcome="busy"}[1m]) > 0
         for: 5m

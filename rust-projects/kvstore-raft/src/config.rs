@@ -9,6 +9,7 @@ use bytes::Bytes;
 use clap::builder::TypedValueParser;
 use command_line::address;
 use raft::NodeId;
+use resp_server::Deployment;
 
 use crate::auth::access::Access;
 use crate::auth::tls::split_address;
@@ -63,16 +64,15 @@ pub struct Config {
     #[arg(help_heading = "Cluster")]
     pub election_timeout: Duration,
     /// Segment size of the Raft log and the storage engine, in MiB. The log is compacted when it
-    /// reaches this size
+    /// reaches this size [default: a share of --max-memory, at most 64]
     // Compaction keeps a quarter of this size in the log, for peers that are slightly behind. While
     // a peer receives a snapshot, compaction keeps up to four times this size.
-    #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
+    #[arg(long = "segment-mib", value_name = "MIB",
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
     #[arg(help_heading = "Storage")]
-    pub segment_bytes: u64,
-    /// Size of the storage engine's value cache, in MiB [default: an eighth of the memory of the
-    /// machine or the container]
-    #[arg(long, value_name = "MIB", help_heading = "Storage")]
+    pub segment_bytes: Option<u64>,
+    /// Size of the storage engine's value cache, in MiB [default: an eighth of --max-memory]
+    #[arg(long, value_name = "MIB", help_heading = "Memory")]
     pub cache_mib: Option<u32>,
     /// Options for Redis clients.
     #[command(flatten)]
@@ -108,6 +108,20 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns the segment size of the Raft log, at which it is also compacted, in bytes.
+    pub(crate) fn log_bytes(&self) -> u64 {
+        let share = self.clients.memory_budget().raft_log_bytes();
+        self.segment_bytes.unwrap_or(share)
+    }
+
+    /// Returns the sizes of the storage engine's cache, index and segments.
+    pub(crate) fn engine_options(&self) -> storage::kvs::Options {
+        let memory = self.clients.memory_budget();
+        let mut options = memory.engine_options(Deployment::Replicated, self.cache_mib);
+        options.segment_bytes = self.segment_bytes.unwrap_or(options.segment_bytes);
+        options
+    }
+
     /// Returns the other initial members and their peer addresses.
     pub(crate) fn peers(&self) -> BTreeMap<NodeId, String> {
         let others = self.peers.iter().filter(|(id, _)| *id != self.id);
@@ -174,7 +188,6 @@ impl CommonSettings {
             format!("--max-memory={}", clients.max_memory),
             format!("--max-memory-policy={}", clients.max_memory_policy.name()),
             format!("--max-script-size={}", clients.max_script_size),
-            format!("--max-script-memory={}", clients.max_script_memory),
             format!("--max-script-time-ms={}", clients.max_script_time_ms),
             format!(
                 "--password-file={}",

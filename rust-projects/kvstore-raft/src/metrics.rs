@@ -1,6 +1,6 @@
 //! Counters, gauges and histograms of a running node.
 
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -143,6 +143,8 @@ pub(crate) struct Metrics {
     pub(crate) snapshots_delivered: Counter,
     pub(crate) snapshots_failed: Counter,
     pub(crate) snapshots_installed: Counter,
+    /// Time at which the last whole backup was sent, in seconds since 1970.
+    pub(crate) last_backup_s: AtomicU64,
     /// Statistics about the connections of Redis clients.
     pub(crate) clients: Arc<resp_server::Stats>,
     /// Number of write conflicts that were reported to TiKV clients.

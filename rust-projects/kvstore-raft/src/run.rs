@@ -140,8 +140,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let opened = open_states(
         inbox.timed_files(),
         &config.data_dir,
-        config.segment_bytes,
-        resp_server::cache_bytes(config.cache_mib),
+        config.engine_options(),
     );
     let opened = opened.map_err(DataDirError::from)?;
     let supervisor = Supervisor {
@@ -222,7 +221,7 @@ fn ended_with(joined: io::Result<Result<Stop, NodeError>>, node: NodeId) -> Resu
 
 fn settings(config: &Config, identity: &Identity) -> Settings {
     let defaults = Settings::new(config.id);
-    let segment_bytes = usize::try_from(config.segment_bytes).unwrap_or(usize::MAX);
+    let segment_bytes = usize::try_from(config.log_bytes()).unwrap_or(usize::MAX);
     Settings {
         raft: defaults.raft.with_election_timeout(config.election_timeout),
         flush_bytes: segment_bytes / 2,

@@ -48,7 +48,7 @@ pub struct Args {
     /// Experimental: keep the data in a cluster that several servers can share. Needs the
     /// build of `cargo xtask install`
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
-        conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "cache_mib"])]
+        conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory_policy", "cache_mib"])]
     #[arg(help_heading = "External store (experimental)")]
     pub store: Option<StoreAddress>,
 
@@ -71,9 +71,8 @@ pub struct Args {
     #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     pub sync_interval_ms: u64,
 
-    /// Size of the kvs engine's value cache, in MiB [default: an eighth of the memory of the
-    /// machine or the container]
-    #[arg(long, value_name = "MIB", help_heading = "Storage")]
+    /// Size of the kvs engine's value cache, in MiB [default: an eighth of --max-memory]
+    #[arg(long, value_name = "MIB", help_heading = "Memory")]
     pub cache_mib: Option<u32>,
 
     /// Maximum length of a value, in bytes
@@ -147,8 +146,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// When writes are synced to the disk.
     pub sync: SyncPolicy,
-    /// Size of the engine's cache, in bytes.
-    pub cache_bytes: usize,
+    /// Size of the engine's cache in MiB; `None` for its share of the memory budget.
+    pub cache_mib: Option<u32>,
     /// The options about Redis clients.
     pub clients: resp_server::ClientOptions,
     /// Maximum length of a value, in bytes.
@@ -207,7 +206,7 @@ impl Config {
                 }
                 Sync::Never => SyncPolicy::Never,
             },
-            cache_bytes: resp_server::cache_bytes(args.cache_mib),
+            cache_mib: args.cache_mib,
             clients: args.clients.clone(),
             max_value_bytes: usize::try_from(args.max_value_bytes).unwrap_or(usize::MAX),
             threads: args.threads.map_or_else(default_threads, usize::from),

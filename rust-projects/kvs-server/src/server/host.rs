@@ -8,11 +8,12 @@ use commands::{Context, Host, keyspace};
 use resp::Reply;
 use resp_server::prometheus::Counter;
 use resp_server::{Clients, Info, ServerInfo};
-use storage::{Durability, EngineKind};
+use storage::{Durability, EngineKind, kvs};
 
 use super::backup::Backups;
 use super::config::{Config, sync_name};
 use super::local::{Clock, Committer};
+use super::open::info_fields;
 
 pub(crate) struct ServerHost {
     pub(crate) backups: Backups,
@@ -20,7 +21,7 @@ pub(crate) struct ServerHost {
     pub(crate) config: Config,
     pub(crate) clients: Arc<Clients>,
     pub(crate) engine: Arc<dyn Durability>,
-    pub(crate) engine_stats: Box<dyn Fn() -> Vec<(&'static str, String)> + Send + Sync>,
+    pub(crate) engine_stats: Box<dyn Fn() -> Option<kvs::Stats> + Send + Sync>,
     pub(crate) committer: Arc<Committer>,
     /// Number of expired keys removed in the background, or after writes of keys with a TTL.
     pub(crate) expired_keys: Arc<Counter>,
@@ -53,7 +54,7 @@ impl ServerHost {
         if let Some(cause) = self.engine.poisoned() {
             set("poisoned", cause);
         }
-        for (name, value) in (self.engine_stats)() {
+        for (name, value) in (self.engine_stats)().iter().flat_map(info_fields) {
             set(name, value);
         }
     }

@@ -1,9 +1,10 @@
 //! The content of the pages of `--metrics-addr`. They do not wait for the lock under which commands
 //! are executed.
 
+use commands::keyspace;
 use resp_server::http::{Disk, Monitored, Status};
 use resp_server::prometheus::Page;
-use resp_server::values;
+use resp_server::{StorageMetrics, values};
 use storage::file::{FileSystem, RealFs};
 
 use super::host::ServerHost;
@@ -50,10 +51,13 @@ impl Monitored for ServerHost {
         } else {
             "failed"
         };
-        let space = RealFs.space(&self.config.data_dir);
-        let disk = Disk::new(space.total, space.available);
-        Status::of_server(state, Some(self.clients.stats().load(disk)))
+        Status::of_server(state, Some(self.clients.stats().load(disk(self))))
     }
+}
+
+fn disk(host: &ServerHost) -> Option<Disk> {
+    let space = RealFs.space(&host.config.data_dir);
+    Disk::new(space.total, space.available)
 }
 
 fn metrics(host: &ServerHost) -> String {
@@ -70,20 +74,14 @@ fn metrics(host: &ServerHost) -> String {
     )
     .durations(&[], &host.committer.sync_durations);
 
-    let engine = (host.engine_stats)();
-    let field = |name| {
-        engine
-            .iter()
-            .find(|(other, _)| *other == name)
-            .map(|(_, value)| value)
+    // An engine without a memory limit would have to read all records to count them.
+    let memory_limit = host.clients.settings().memory_limit();
+    let storage = StorageMetrics {
+        memory_limit,
+        records: memory_limit.and_then(|_| keyspace::usage(host.engine.latest()).ok()),
+        disk: disk(host),
+        engine: (host.engine_stats)(),
     };
-    let bytes = |name| field(name)?.parse::<u64>().ok();
-    if let (Some(disk), Some(live)) = (bytes("disk_bytes"), bytes("live_bytes")) {
-        values! { page;
-            gauge "kvs_storage_size_bytes" "Size of the data in the files of the engine." = disk;
-            gauge "kvs_storage_live_bytes" "Size of the data that is not overwritten or deleted." = live;
-            gauge "kvs_storage_maintenance_failing" "1 while compaction fails." = u8::from(field("maintenance_error").is_some());
-        }
-    }
+    storage.add_to(&mut page);
     page.into_text()
 }

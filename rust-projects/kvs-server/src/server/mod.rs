@@ -55,11 +55,11 @@ pub enum ServerError {
     /// The server can't listen for Redis clients.
     #[error(transparent)]
     Clients(#[from] resp_server::StartError),
-    /// A memory limit is set, but the engine does not know the size of its data.
+    /// An eviction policy is set, but the engine does not know the size of its data.
     #[error(
-        "--max-memory does not work with the engine `{0}`: remove the option, or use the engine `kvs`"
+        "--max-memory-policy does not work with the engine `{0}`: remove the option, or use the engine `kvs`"
     )]
-    MemoryLimit(EngineKind),
+    Eviction(EngineKind),
     /// The stored keys can't be read.
     #[error(transparent)]
     Data(#[from] commands::Error),

@@ -6,33 +6,30 @@ use std::sync::Arc;
 use commands::clock::CLOCK_KEY;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
-use storage::{
-    Checkpoint, Durability, EngineKind, Error, Identity, MemoryEngine, SledEngine, SyncPolicy,
-};
+use storage::{Checkpoint, Durability, EngineKind, Error, Identity, MemoryEngine, SledEngine};
 
 use super::ServerError;
 
-/// An open engine, and the function that returns its statistics for INFO.
+/// An open engine, and the function that returns its statistics, if it has any.
 pub(crate) struct OpenEngine {
     pub(crate) engine: Arc<dyn Durability>,
     /// The same engine, if it can be copied while it runs.
     pub(crate) checkpoint: Option<Arc<dyn Checkpoint>>,
-    pub(crate) stats: Box<dyn Fn() -> Vec<(&'static str, String)> + Send + Sync>,
+    pub(crate) stats: Box<dyn Fn() -> Option<kvs::Stats> + Send + Sync>,
 }
 
 /// Opens `engine` in `dir`. Without `engine`, opens the engine of the existing data, or kvs for a
-/// new directory.
+/// new directory. The other engines take only the sync policy from `options`.
 pub(crate) fn open(
     engine: Option<EngineKind>,
     dir: &Path,
-    policy: SyncPolicy,
-    cache_bytes: usize,
+    options: kvs::Options,
 ) -> Result<OpenEngine, ServerError> {
     if !matches!(engine, Some(EngineKind::Memory | EngineKind::Tikv)) {
         RealFs.create_own_dir(dir)?;
     }
     let engine = Identity::choose(&RealFs, dir, engine)?;
-    let opened = open_engine(engine, dir, policy, cache_bytes)?;
+    let opened = open_engine(engine, dir, options)?;
 
     // This must precede the first write: a milestone refuses a directory with any key of ours.
     commands::keyspace::check_format(opened.engine.latest())?;
@@ -49,17 +46,16 @@ pub(crate) fn open(
 fn open_engine(
     engine: EngineKind,
     dir: &Path,
-    policy: SyncPolicy,
-    cache_bytes: usize,
+    options: kvs::Options,
 ) -> Result<OpenEngine, ServerError> {
+    let policy = options.sync;
     match engine {
         EngineKind::Kvs => {
             let engine = LogEngine::open(
                 dir,
                 kvs::Options {
-                    cache_bytes,
                     returns_damaged_values: true,
-                    ..kvs::Options::default().with_sync(policy)
+                    ..options
                 },
             )?;
             log_recovery(engine.recovery());
@@ -69,7 +65,7 @@ fn open_engine(
             Ok(OpenEngine {
                 checkpoint: Some(Arc::new(engine.clone())),
                 engine: Arc::new(engine),
-                stats: Box::new(move || info_fields(&data_stats(&stats))),
+                stats: Box::new(move || Some(data_stats(&stats))),
             })
         }
         EngineKind::Sled => {
@@ -78,7 +74,7 @@ fn open_engine(
             );
             Ok(OpenEngine {
                 engine: Arc::new(SledEngine::open(dir, policy)?),
-                stats: Box::new(Vec::new),
+                stats: Box::new(|| None),
                 checkpoint: None,
             })
         }
@@ -90,12 +86,12 @@ fn open_engine(
             Ok(OpenEngine {
                 checkpoint: Some(engine.clone()),
                 engine,
-                stats: Box::new(Vec::new),
+                stats: Box::new(|| None),
             })
         }
         EngineKind::Memory => Ok(OpenEngine {
             engine: Arc::new(MemoryEngine::new()),
-            stats: Box::new(Vec::new),
+            stats: Box::new(|| None),
             checkpoint: None,
         }),
         engine @ EngineKind::Tikv => Err(Error::NoDirectory { engine }.into()),
@@ -130,7 +126,7 @@ fn data_stats(engine: &LogEngine) -> kvs::Stats {
 }
 
 /// Returns the statistics of the log engine with their names in INFO.
-fn info_fields(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
+pub(super) fn info_fields(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
     let numbers = [
         ("syncs_total", stats.syncs),
         ("batches_total", stats.batches),
@@ -162,9 +158,9 @@ mod tests {
     #[test]
     fn server_notices_a_missing_list_of_segments() {
         let dir = tempfile::tempdir().unwrap();
-        drop(open(None, dir.path(), SyncPolicy::Always, 0).unwrap());
+        drop(open(None, dir.path(), kvs::Options::small()).unwrap());
         std::fs::remove_file(dir.path().join("segments.hint")).unwrap();
-        assert!(open(None, dir.path(), SyncPolicy::Always, 0).is_err());
+        assert!(open(None, dir.path(), kvs::Options::small()).is_err());
     }
 
     #[test]
@@ -173,7 +169,7 @@ mod tests {
         let open_milestone = || LogEngine::open(dir.path(), kvs::Options::small()).unwrap();
         strings::set(&open_milestone(), "key", "value").unwrap();
 
-        let error = open(None, dir.path(), SyncPolicy::Always, 0).err().unwrap();
+        let error = open(None, dir.path(), kvs::Options::small()).err().unwrap();
         assert!(error.to_string().contains("of a milestone"), "{error}");
 
         let engine = open_milestone();
@@ -184,11 +180,11 @@ mod tests {
     #[test]
     fn saved_time_does_not_count_as_a_stored_key() {
         let dir = tempfile::tempdir().unwrap();
-        let opened = open(None, dir.path(), SyncPolicy::Never, 0).unwrap();
+        let opened = open(None, dir.path(), kvs::Options::small()).unwrap();
         for key in [CLOCK_KEY, b"key"] {
             opened.engine.put(key, b"value").unwrap();
         }
-        assert!((opened.stats)().contains(&("stored_keys", "1".to_owned())));
+        assert_eq!((opened.stats)().unwrap().keys, 1);
     }
 
     #[test]

@@ -281,7 +281,7 @@ fn data_directory_that_another_user_has_prepared_is_refused() {
             "--addr=127.0.0.1:0",
             &format!("--data-dir={}", path(name).display()),
             "--engine=sled",
-            "--max-memory=10mb",
+            "--max-memory-policy=allkeys-lru",
         ]);
         let message = stderr(&output);
         assert!(message.contains("belongs to user 12345"), "{message}");

@@ -146,6 +146,19 @@ fn metrics_of_the_dashboard_and_the_alerts_exist() {
 }
 
 #[test]
+fn metrics_show_the_memory_limit_and_rejected_writes() {
+    let (server, _dir) = on_disk(&["--metrics-addr=127.0.0.1:0", "--max-memory=1mb"]);
+    monitoring::check_full_memory(server.addr.port(), metrics_port(&server));
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn alerts_fire_before_writes_are_rejected() {
+    let scenarios = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/server/alerts.yml");
+    monitoring::promtool(&["test", "rules", scenarios], "");
+}
+
+#[test]
 fn metrics_port_refuses_web_pages_and_invalid_requests() {
     let (server, _dir) = in_memory(&["--metrics-addr=127.0.0.1:0"]);
     for (request, status) in [

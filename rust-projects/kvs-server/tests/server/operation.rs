@@ -67,7 +67,7 @@ fn changed_settings_take_effect() {
     play(
         [server.addr.port(); 2],
         "
-        0 CONFIG SET maxmemory 1gb => needs the engine
+        0 CONFIG SET maxmemory-policy allkeys-lru => needs the engine
         0 CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 1
         0 ACL SETUSER app >password
         0 SLOWLOG GET => (redacted)

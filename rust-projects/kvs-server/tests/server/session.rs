@@ -206,7 +206,7 @@ fn a_silent_connection_is_closed_after_the_idle_timeout() {
 
 #[test]
 fn server_evicts_unused_keys_above_the_memory_limit() {
-    let (server, _dir) = on_disk(&["--max-memory=10kb", "--max-memory-policy=allkeys-lru"]);
+    let (server, _dir) = on_disk(&["--max-memory=100kb", "--max-memory-policy=allkeys-lru"]);
     let mut watcher = server.raw();
     watcher.ask(b"MSET hot 1 cold 1\r\nWATCH cold\r\n", b"+OK\r\n+OK\r\n");
     let pipeline: String = (0..500)
@@ -215,7 +215,8 @@ fn server_evicts_unused_keys_above_the_memory_limit() {
     server
         .raw()
         .ask(pipeline.as_bytes(), &b"+OK\r\n:1\r\n".repeat(500));
-    assert!((10_000..=10_240).contains(&server.info("used_memory_dataset")));
+    // Under LRU, each of these keys is charged about 646 bytes.
+    assert!((150..=160).contains(&server.keys()));
     assert_eq!(server.info("evicted_keys") + server.keys() as u64, 502);
     watcher.ask(b"MULTI\r\nEXEC\r\n", b"+OK\r\n*-1\r\n");
 }

@@ -15,8 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use replica::{Space, Staging, StateEngine};
+use resp_server::http::Disk;
 use storage::file::{FileSystem, RealFs};
-use storage::kvs::{LogEngine, Options, Purpose, Reserve, is_engine_file};
+use storage::kvs::{LogEngine, Options, Purpose, Reserve, Stats, is_engine_file};
 
 /// Number of bytes of the reserve that a write to the log must leave free, so that a deletion can
 /// follow it. Writes of at most this size may use these bytes.
@@ -182,6 +183,17 @@ impl StateDirs {
     /// Returns the damage that the engine in use has found in the background.
     pub(crate) fn damage(&self) -> Option<storage::Error> {
         self.0.directories().live.engine.as_ref().ok()?.damage()
+    }
+
+    /// Returns the statistics of the engine in use, unless it is too damaged to be opened.
+    pub(crate) fn stats(&self) -> Option<Stats> {
+        Some(self.0.directories().live.engine.as_ref().ok()?.stats())
+    }
+
+    /// Returns the size and the free space of the disk, if the system reports them.
+    pub(crate) fn disk(&self) -> Option<Disk> {
+        let space = self.0.options.files.space(&self.0.dir);
+        Disk::new(space.total, space.available)
     }
 
     /// Adapts the reserve to the amount of data, and measures the disk space.

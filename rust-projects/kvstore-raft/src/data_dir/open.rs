@@ -56,8 +56,7 @@ pub(crate) fn store_token(dir: &Path, token: &Token) -> Result<(), DataDirError>
 pub(crate) fn open_states(
     files: Arc<dyn FileSystem>,
     dir: &Path,
-    segment_bytes: u64,
-    cache_bytes: usize,
+    options: storage::kvs::Options,
 ) -> Result<StateDirs, StateError> {
     if let Some(warning) = RealFs.access_warning(dir) {
         tracing::warn!("{warning}");
@@ -65,10 +64,8 @@ pub(crate) fn open_states(
 
     let options = storage::kvs::Options {
         sync: SyncPolicy::Never,
-        segment_bytes,
         files,
-        cache_bytes,
-        ..storage::kvs::Options::default()
+        ..options
     };
     StateDirs::open(dir, options)
 }

@@ -47,7 +47,7 @@ fn fill(
     name: &str,
     backup: &mut dyn Read,
 ) -> Result<LogId, DataDirError> {
-    let engine = open_states(Arc::new(RealFs), partial, SEGMENT_BYTES, 0)?.engine()?;
+    let engine = open_states(Arc::new(RealFs), partial, engine_options())?.engine()?;
     let mut filling = Restore::new(&*engine);
     let mut piece = vec![0; PIECE_BYTES];
     loop {
@@ -110,7 +110,7 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     let _lock = RealFs.lock_dir(dir)?;
 
     let node = identity.node;
-    let engine = open_states(Arc::new(RealFs), dir, SEGMENT_BYTES, 0)?.engine()?;
+    let engine = open_states(Arc::new(RealFs), dir, engine_options())?.engine()?;
     let settings = Settings::new(node);
     let (replica, mut log) = open(dir, &identity, settings, SEGMENT_BYTES, Arc::clone(&engine))?;
 
@@ -162,6 +162,14 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
         members,
         last: last.index,
     })
+}
+
+fn engine_options() -> storage::kvs::Options {
+    storage::kvs::Options {
+        segment_bytes: SEGMENT_BYTES,
+        cache_bytes: 0,
+        ..storage::kvs::Options::default()
+    }
 }
 
 #[cfg(test)]

@@ -853,8 +853,7 @@ mod tests {
         let states = crate::data_dir::open::open_states(
             Arc::new(storage::file::RealFs),
             dir.path(),
-            1 << 20,
-            0,
+            storage::kvs::Options::small(),
         )
         .unwrap();
         let states = Arc::new(OnceLock::from(states));

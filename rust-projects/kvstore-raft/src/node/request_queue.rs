@@ -129,6 +129,7 @@ pub(crate) struct Report {
     pub(crate) first: Index,
     /// Statistics of the log's files.
     pub(crate) log: raft_log::Stats,
+    pub(crate) storage: resp_server::StorageMetrics,
     /// Time since the last message of the leader; 0 on the leader.
     pub(crate) leader_silent: Duration,
     /// The members of the cluster, according to the log.
@@ -156,6 +157,8 @@ pub(crate) struct MemberProgress {
 pub(crate) struct DataStatus {
     pub(crate) summary: commands::Result<commands::keyspace::Summary>,
     pub(crate) removed: redis_replica::Removed,
+    /// See [`storage::kvs::Stats::maintenance_error`].
+    pub(crate) maintenance_error: Option<String>,
 }
 
 /// The status of a node.

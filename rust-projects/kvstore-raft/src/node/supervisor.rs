@@ -112,7 +112,7 @@ impl Supervisor {
             &config.data_dir,
             &identity,
             self.settings.clone(),
-            config.segment_bytes,
+            config.log_bytes(),
             self.states.engine()?,
         )?;
 
@@ -152,7 +152,7 @@ impl Supervisor {
     /// limit.
     fn repair(&self, is_usable: bool) -> Result<bool, NodeError> {
         let request = pb::FetchRequest {
-            min_index: compacted_index(&self.config.data_dir, self.config.segment_bytes)?,
+            min_index: compacted_index(&self.config.data_dir, self.config.log_bytes())?,
             cluster: self.shared.read().cluster.clone(),
             from: self.config.id,
         };

@@ -22,6 +22,7 @@ use replica::{
     Actions, AdminCommand, Client, Event, Now, OpenError, PeerMessage, Space, StateEngine,
     StateMachineError, Stop,
 };
+use resp_server::StorageMetrics;
 use tokio::sync::oneshot;
 
 use super::cluster_state::{Leadership, Shared, TikvClock};
@@ -149,6 +150,8 @@ pub(crate) struct Node {
     /// The last result of [`Node::data_status`], with its time and the last applied entry at that
     /// time.
     data_status: Option<(Instant, Index, DataStatus)>,
+    /// The last result of [`Node::storage_metrics`], with its time.
+    storage_metrics: Option<(Instant, StorageMetrics)>,
 }
 
 impl Node {
@@ -188,6 +191,7 @@ impl Node {
             stop: None,
             applied_before_repair: 0,
             data_status: None,
+            storage_metrics: None,
         };
 
         let registry = Arc::clone(node.replica.machine().registry());
@@ -753,12 +757,34 @@ impl Node {
         let status = DataStatus {
             summary: commands::keyspace::Summary::read(machine.engine().latest(), machine.time()),
             removed: self.replica.removed(),
+            maintenance_error: self
+                .states
+                .stats()
+                .and_then(|stats| stats.maintenance_error),
         };
         self.data_status = Some((Instant::now(), applied, status.clone()));
         status
     }
 
-    fn report(&self) -> Report {
+    /// Returns figures that may be [`MAX_WAIT`] old, because each `WAIT` asks for a report too.
+    fn storage_metrics(&mut self) -> StorageMetrics {
+        self.storage_metrics
+            .take_if(|(at, _)| at.elapsed() >= MAX_WAIT);
+        let (_, metrics) = self.storage_metrics.get_or_insert_with(|| {
+            let clients = self.inbox.redis_clients().get();
+            let metrics = StorageMetrics {
+                memory_limit: clients.and_then(|clients| clients.settings().memory_limit()),
+                records: commands::keyspace::usage(self.replica.machine().engine().latest()).ok(),
+                disk: self.states.disk(),
+                engine: self.states.stats(),
+            };
+            (Instant::now(), metrics)
+        });
+        metrics.clone()
+    }
+
+    fn report(&mut self) -> Report {
+        let storage = self.storage_metrics();
         let core = self.replica.core();
         let now = self.now().time;
         let progress = core.progress().map(|peer| {
@@ -782,6 +808,7 @@ impl Node {
             status: self.status(),
             first: core.compacted().index + 1,
             log: self.log.stats(),
+            storage,
             leader_silent,
             configuration: core.configuration().membership.clone(),
             progress: progress.collect(),

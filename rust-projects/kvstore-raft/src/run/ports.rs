@@ -72,7 +72,8 @@ impl Services {
     /// addresses for the log.
     pub(super) fn serve_redis(&mut self, config: &mut Config) -> Result<String, RunError> {
         let mut options = config.clients.clone();
-        options.max_client_memory_mib -= (tikv_memory_bytes(config) >> 20) as u32;
+        let redis_bytes = options.client_memory_bytes() - tikv_memory_bytes(config);
+        options.max_client_memory_mib = Some((redis_bytes >> 20) as u32);
         let stats = Arc::clone(&self.inbox.metrics().clients);
         let server = Server::bind(&options, redis::limits(), stats, max_connections())?;
         if config.advertise_addr.is_none() {

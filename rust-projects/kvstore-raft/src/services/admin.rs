@@ -1,6 +1,8 @@
 //! The admin service for operators: status, changes of the membership, and backups.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use proto::admin as pb;
@@ -14,9 +16,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use crate::auth::authentication::ProofError;
+use crate::metrics::Metrics;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, Report};
 use crate::node::snapshots::pieces;
+use crate::system::now_ms;
 use crate::transport::admin_client::LEADER;
 use crate::transport::peer_protocol::{checked_member, format, number, read_number};
 
@@ -267,7 +271,12 @@ impl Admin for AdminService {
         };
 
         let (parts, receiver) = mpsc::channel(2);
-        tokio::spawn(feed(parts, head, snapshot));
+        tokio::spawn(feed(
+            parts,
+            head,
+            snapshot,
+            Arc::clone(self.inbox.metrics()),
+        ));
         Ok(Response::new(ReceiverStream::new(receiver)))
     }
 }
@@ -277,16 +286,19 @@ async fn feed(
     parts: mpsc::Sender<Result<pb::BackupPart, Status>>,
     head: pb::BackupHead,
     snapshot: Snapshot,
+    metrics: Arc<Metrics>,
 ) {
     use pb::backup_part::Part;
     let part = |part| pb::BackupPart { part: Some(part) };
     let mut pieces = pieces(snapshot);
     let mut next = Some(Ok(part(Part::Head(head))));
     while let Some(sending) = next {
-        if parts.send(sending).await.is_err() {
+        let has_failed = sending.is_err();
+        if parts.send(sending).await.is_err() || has_failed {
             return;
         }
         let piece = pieces.recv().await;
         next = piece.map(|piece| piece.map(|data| part(Part::Data(data))));
     }
+    metrics.last_backup_s.store(now_ms() / 1000, Relaxed);
 }

@@ -23,10 +23,6 @@ use crate::overlay::RangeSet;
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
 
 /// Maximum length in bytes of a key whose writes are never throttled.
-///
-/// A deleted key stays in memory until compaction has removed its values. Clients could fill the
-/// memory by creating and deleting longer keys, so their writes wait while compaction is behind.
-const MAX_SHORT_KEY_LEN: usize = 256;
 
 /// The changes of one write.
 #[derive(Debug, Clone, Copy)]
@@ -52,22 +48,14 @@ impl WriteInput<'_> {
         }
     }
 
-    /// Returns the total length of the keys that are set and have more than [`MAX_SHORT_KEY_LEN`]
-    /// bytes.
-    pub(super) fn long_key_bytes(self) -> u64 {
-        let long = |key: &[u8]| {
-            if key.len() > MAX_SHORT_KEY_LEN {
-                key.len() as u64
-            } else {
-                0
-            }
-        };
+    /// Returns the total length of the keys that are set.
+    pub(super) fn put_key_bytes(self) -> u64 {
         let op_bytes = |op: &Op| match op {
-            Op::Put { key, .. } => long(key),
+            Op::Put { key, .. } => key.len() as u64,
             Op::Delete { .. } | Op::DeleteRange { .. } => 0,
         };
         match self {
-            Self::Put { key, .. } => long(key),
+            Self::Put { key, .. } => key.len() as u64,
             Self::Batch(batch) => batch.ops().iter().map(op_bytes).sum(),
         }
     }

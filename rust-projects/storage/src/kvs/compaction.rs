@@ -36,9 +36,11 @@ use crate::{Error, Result};
 /// Number of records that compaction handles at a time, for example each time it takes the writer's
 /// lock.
 const SLICE: usize = 256;
-/// Maximum total size of the segments that one compaction reads, in bytes. It keeps all their keys
-/// in memory. A single segment may be larger, and small segments may be added.
-const MAX_READ_BYTES: u64 = 128 << 20;
+/// Maximum total size of the victims of one compaction, in full segments. It keeps all their keys
+/// in memory. A single victim may be larger, and small segments may be added.
+const MAX_READ_SEGMENTS: u64 = 2;
+/// Total size of victims in bytes that is allowed however small the segments are.
+const MIN_READ_BYTES: u64 = 2 << 20;
 /// Maximum number of segments that one compaction reads.
 const MAX_VICTIMS: usize = 64;
 /// Minimum share of garbage in a segment, in percent. Segments with less are compacted only to free
@@ -189,12 +191,17 @@ impl EngineInner {
     /// memory they take, the lower is the share.
     fn least_garbage_for_memory(&self) -> Option<u64> {
         let memory = self.writer.lock().key_memory;
-        let least = |bytes: u64, always_allowed: u64| {
-            let allowed = memory.live.max(always_allowed);
+        let least = |bytes: u64, allowed: u64| {
             (bytes > allowed).then(|| (LEAST_GARBAGE * allowed).div_ceil(bytes))
         };
-        let deleted = least(memory.deleted, self.options.segment_bytes / 2);
-        let stale = least(memory.stale, self.options.segment_bytes * 2);
+
+        let unused = self.options.index_bytes.saturating_sub(memory.live);
+        let segment_bytes = self.options.segment_bytes;
+        let deleted = least(
+            memory.deleted,
+            memory.live.min(unused).max(segment_bytes / 2),
+        );
+        let stale = least(memory.stale, memory.live.max(segment_bytes * 2));
         deleted.into_iter().chain(stale).min()
     }
 
@@ -320,11 +327,11 @@ impl EngineInner {
         mut candidates: Vec<Arc<Segment>>,
         enough_live: u64,
     ) -> Vec<Arc<Segment>> {
+        let max_read = MIN_READ_BYTES.max(MAX_READ_SEGMENTS * self.options.segment_bytes);
         let mut read = 0;
         let mut live = 0;
         candidates.retain(|segment| {
-            let fits =
-                read == 0 || read + segment.size() <= MAX_READ_BYTES || self.is_small(segment);
+            let fits = read == 0 || read + segment.size() <= max_read || self.is_small(segment);
             if !fits || live >= enough_live {
                 return false;
             }

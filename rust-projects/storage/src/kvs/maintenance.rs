@@ -271,11 +271,12 @@ mod tests {
     use crate::{Durability, Engine};
 
     #[test]
-    fn writer_of_long_keys_waits_for_compaction() {
+    fn writer_stalls_while_deleted_keys_overfill_the_index() {
         const SEGMENT_BYTES: u64 = 100_000;
         let options = Options {
             files: Arc::new(FaultFs::new()),
             segment_bytes: SEGMENT_BYTES,
+            index_bytes: SEGMENT_BYTES,
             reserve_bytes: 0,
             ..Options::default().with_sync(SyncPolicy::Never)
         };

@@ -14,7 +14,11 @@ pub struct Options {
     /// When writes are forced to the disk.
     pub sync: SyncPolicy,
     /// Size at which a segment is sealed, in bytes; at most 1 GiB, and less on a small disk.
+    /// Compacting a segment of very small records takes several times its size in memory.
     pub segment_bytes: u64,
+    /// Soft limit on the memory of the index, in bytes. Deleted keys get the part that live keys
+    /// leave. Beyond it, compaction starts early, and writes stall if it falls behind.
+    pub index_bytes: u64,
     /// Maximum space reserved so that deletes and compaction work on a full disk, in bytes; 0 for
     /// none.
     pub reserve_bytes: u64,
@@ -49,6 +53,7 @@ impl Default for Options {
         Self {
             sync: SyncPolicy::Always,
             segment_bytes: 64 << 20,
+            index_bytes: u64::MAX,
             reserve_bytes: u64::MAX,
             shared_reserve: None,
             garbage_percent: 33,

@@ -10,7 +10,7 @@ use super::pending::{LogTask, PendingFrame, Ring};
 use super::read::{Position, View};
 use super::reserve::Purpose;
 use super::segment::Segment;
-use super::shared::{Committer, EngineInner};
+use super::shared::{Committer, EngineInner, KeyMemory};
 use crate::mutex::lock;
 use crate::{Error, Result, Seq, SyncPolicy};
 
@@ -24,8 +24,8 @@ const MAX_SPARE_BYTES: usize = 1 << 20;
 const WRITE_BEHIND: u64 = 8 << 20;
 /// Maximum number of bytes that may wait for the committer before a writer commits them itself.
 const PENDING_BYTES: usize = 8 << 20;
-/// Memory of deleted keys, in segments, from which writes of long keys wait for compaction: at most
-/// 1 µs for each byte of these keys.
+/// Memory of deleted keys, in segments, up to which no write stalls. The active segment, which
+/// compaction does not touch, can account for nearly as much.
 const DELETED_SEGMENTS: u64 = 4;
 /// Maximum time for which one write waits for compaction.
 const MAX_STALL: Duration = Duration::from_secs(3);
@@ -45,7 +45,6 @@ impl EngineInner {
     /// Applies `work` and returns its position, without waiting for the disk.
     pub(super) fn submit(self: &Arc<Self>, work: WriteInput<'_>) -> Result<Seq> {
         work.check(&self.options.limits)?;
-        self.wait_for_compaction(work.long_key_bytes());
 
         let purpose = match self.options.shared_reserve {
             Some(_) => Purpose::Essential,
@@ -75,9 +74,17 @@ impl EngineInner {
         }
 
         let max_len = work.frame_bound();
+        let mut may_stall = self.options.background;
         loop {
             self.check_poison()?;
             let mut writer = self.writer.lock();
+
+            if may_stall && self.is_compaction_behind(writer.key_memory) {
+                drop(writer);
+                self.stall(work.put_key_bytes());
+                may_stall = false;
+                continue;
+            }
 
             // Allocate space for the frame and a footer first: an applied batch cannot be undone.
             let end = writer.position + max_len + FRAME_LEN as u64;
@@ -379,20 +386,18 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Delays a write of `key_bytes` bytes of long keys while deleted keys take too much memory.
-    /// Clients can create and delete long keys faster than compaction removes them from the
-    /// index. The delay is limited, because a snapshot can keep compaction from removing any.
-    fn wait_for_compaction(&self, key_bytes: u64) {
-        if key_bytes == 0 || !self.options.background {
-            return;
-        }
+    /// Returns true if deleted keys make the index exceed [`super::Options::index_bytes`].
+    fn is_compaction_behind(&self, memory: KeyMemory) -> bool {
+        memory.live + memory.deleted > self.options.index_bytes
+            && memory.deleted > DELETED_SEGMENTS * self.options.segment_bytes
+    }
 
-        let allowed = DELETED_SEGMENTS * self.options.segment_bytes;
-        let is_behind = || {
-            let memory = self.writer.lock().key_memory;
-            memory.deleted > memory.live.max(allowed)
-        };
-
+    /// Delays a write while compaction is behind, because clients can create and delete keys faster
+    /// than compaction removes them from the index. The delay is at most 1 µs for each of the
+    /// write's `key_bytes`, because a snapshot can keep compaction from removing any.
+    #[cold]
+    fn stall(&self, key_bytes: u64) {
+        let is_behind = || self.is_compaction_behind(self.writer.lock().key_memory);
         let deadline = Instant::now() + Duration::from_micros(key_bytes).min(MAX_STALL);
         while is_behind() && Instant::now() < deadline {
             let remaining = deadline.saturating_duration_since(Instant::now());

@@ -55,6 +55,28 @@ fn deleted_keys_leave_memory_although_garbage_is_rare() {
 }
 
 #[test]
+fn deleted_keys_get_only_the_memory_that_live_keys_leave() {
+    let deleted_key_bytes = |index_bytes| {
+        let options = Options {
+            segment_bytes: SEGMENT_BYTES,
+            garbage_percent: 33,
+            index_bytes,
+            ..support::options(&FaultFs::new()).with_sync(SyncPolicy::Never)
+        };
+        let engine = support::open_with(options).unwrap();
+        for number in 0..6000_u32 {
+            engine.put(&number.to_be_bytes(), &[7; 100]).unwrap();
+        }
+        (0..100).for_each(|round| put_and_delete(&engine, round));
+
+        engine.maintain().unwrap();
+        engine.stats().deleted_key_bytes
+    };
+
+    assert!(deleted_key_bytes(400_000) < deleted_key_bytes(u64::MAX) / 4);
+}
+
+#[test]
 fn deleted_keys_between_large_values_leave_memory() {
     let engine = open(&FaultFs::new());
     for round in 0..200 {

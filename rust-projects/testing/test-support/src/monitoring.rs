@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Command, Stdio};
 
+use resp::Reply;
+
+use crate::administration::play;
 use crate::{Process, ask, free_addrs, http_get, root, stderr, until};
 
 /// The name of redis_exporter in Debian.
@@ -80,6 +83,43 @@ pub fn check_redis_exporter(port: u16) {
         page.contains("name=\"redis_exporter\""),
         "the list of clients is not in {page}"
     );
+}
+
+/// Fills a new server that has `--max-memory 1mb`, and checks that its metrics show the approaching
+/// limit and the rejections, and that a consumer makes room again.
+pub fn check_full_memory(port: u16, metrics_port: u16) {
+    let scrape = || {
+        let (_, page) = http_get(("127.0.0.1", metrics_port), "/metrics").expect("it answers");
+        Metrics::parse(&page)
+    };
+    let rejected = || scrape().get(r#"kvs_writes_rejected_total{reason="memory"}"#);
+    let job = "x".repeat(100_000);
+    let push = || ask(port, &["RPUSH", "jobs", &job]);
+
+    (1..=9).for_each(|length| assert_eq!(push(), Reply::Integer(length)));
+    until("the data is charged", || {
+        let series = scrape().series;
+        let share =
+            series.get("kvs_memory_charged_bytes")? / series.get("kvs_memory_limit_bytes")?;
+        (0.8..1.0).contains(&share).then_some(())
+    });
+    assert_eq!(rejected(), 0.0);
+
+    (10..=11).for_each(|length| assert_eq!(push(), Reply::Integer(length)));
+    play(
+        [port; 2],
+        "
+        0 RPUSH jobs job => OOM
+        0 EVAL redis.call('RPUSH','jobs','job') 0 => OOM
+        0 MULTI
+        0 RPUSH jobs job => QUEUED
+        0 EXEC => OOM
+        ",
+    );
+    assert_eq!(rejected(), 3.0);
+
+    ask(port, &["LPOP", "jobs"]);
+    assert_eq!(push(), Reply::Integer(11));
 }
 
 /// Checks that the `page` of `program` has every metric that the dashboard and the alert rules use

@@ -68,7 +68,6 @@ pub(super) struct LockedStore<'a> {
     /// True after a failed commit. Writes are then refused, and reads must not return changes that
     /// were never acknowledged.
     has_failed: bool,
-    maintenance_reads: Reads,
     pub(super) read_bytes: usize,
 }
 
@@ -80,8 +79,7 @@ impl<'a> LockedStore<'a> {
 
         let settings = store.host.clients.settings();
         store.local.set_keyspace_events(settings.keyspace_events());
-        let memory_limit = settings.memory_limit();
-        store.local.limit_memory(memory_limit);
+        store.local.limit_memory(settings.memory_limit());
 
         let budget = store.current_budget();
         Self {
@@ -91,8 +89,6 @@ impl<'a> LockedStore<'a> {
             budget,
             now: store.host.clock.now(),
             has_failed: store.host.committer.has_failed(),
-            // Eviction cannot be left to the background task, because writes would get OOM.
-            maintenance_reads: memory_limit.map_or(Reads::CachedOnly, |_| Reads::MayWait),
             read_bytes: 0,
         }
     }
@@ -126,7 +122,13 @@ impl<'a> LockedStore<'a> {
 
         // Expire and evict first, so that the request finds free memory.
         while let Some(step) = self.state.executor.next_maintenance() {
-            let result = self.maintain(&step, self.maintenance_reads);
+            // Eviction cannot be left to the background task, because writes would get OOM.
+            let step_reads = if self.store.local.needs_eviction() {
+                Reads::MayWait
+            } else {
+                Reads::CachedOnly
+            };
+            let result = self.maintain(&step, step_reads);
             if result.is_err() || self.has_failed {
                 break;
             }

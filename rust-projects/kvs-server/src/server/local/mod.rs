@@ -27,9 +27,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use commands::eviction::Policy;
 use commands::{LocalState, keyspace};
 use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, RunningScripts, View};
-use resp_server::{Client, Clients};
+use resp_server::{Client, Clients, Deployment};
 use storage::{EngineKind, Limits};
 use tokio::sync::RwLock;
 use tokio::time;
@@ -74,11 +75,12 @@ impl Data for Store {
     type Pages = ServerHost;
 
     fn open(config: &Config, clients: &Arc<Clients>) -> Result<Arc<Self>, ServerError> {
+        let memory = config.clients.memory_budget();
+        let options = memory.engine_options(Deployment::Standalone, config.cache_mib);
         let opened = open::open(
             config.engine,
             &config.data_dir,
-            config.sync,
-            config.cache_bytes,
+            options.with_sync(config.sync),
         )?;
         Self::new(opened, config, clients)
     }
@@ -124,8 +126,8 @@ impl Store {
     ) -> Result<Arc<Self>, ServerError> {
         let engine = opened.engine;
         if engine.kind() != EngineKind::Kvs {
-            if clients.settings().memory_limit().is_some() {
-                return Err(ServerError::MemoryLimit(engine.kind()));
+            if config.clients.max_memory_policy != Policy::NoEviction {
+                return Err(ServerError::Eviction(engine.kind()));
             }
             clients.settings().forbid_memory_limit();
         }

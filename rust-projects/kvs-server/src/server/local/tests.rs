@@ -65,7 +65,7 @@ impl TestServer {
     fn start_on(disk: FaultFs, engine: LogEngine, options: &'static [&'static str]) -> Self {
         let opened = open::OpenEngine {
             engine: Arc::new(engine.clone()),
-            stats: Box::new(Vec::new),
+            stats: Box::new(|| None),
             checkpoint: None,
         };
         let (stop, stopped) = oneshot::channel::<()>();

@@ -212,6 +212,7 @@ mod tests {
                 live_bytes: 100,
                 unused_bytes: 0,
             },
+            storage: resp_server::StorageMetrics::default(),
             leader_silent: Duration::from_millis(silent_ms),
             configuration: Configuration::from_voters([1, 2]),
             progress: [].into(),

@@ -32,6 +32,7 @@ pub(crate) fn render(inbox: &NodeHandle, report: Option<&Report>) -> String {
         raft(&mut page, report);
         peers(&mut page, report);
         safe_point(&mut page, report);
+        report.storage.add_to(&mut page);
     }
 
     let metrics = inbox.metrics();
@@ -126,6 +127,7 @@ fn events(page: &mut Page, metrics: &Metrics) {
         counter "kvs_elections_won_total" "Elections that this node won." = metrics.elections_won.get();
         counter "kvs_leader_changes_total" "New leaders that this node has seen, including itself." = metrics.leader_changes.get();
         counter "kvs_snapshots_installed_total" "Snapshots that this node received from a leader and installed." = metrics.snapshots_installed.get();
+        gauge "kvs_last_backup_timestamp_seconds" "Time at which this node last sent a whole backup, in seconds since 1970; 0 if it has sent none since its start." = metrics.last_backup_s.load(Relaxed);
         counter "kvs_raft_log_appends_total" "Batches appended to the Raft log." = metrics.log_appends.get();
         counter "kvs_raft_log_entries_total" "Entries appended to the Raft log." = metrics.log_entries.get();
         counter "kvs_write_conflicts_total" "Keys that a transaction could not write because another one had committed them first." = metrics.write_conflicts.get();

@@ -202,6 +202,9 @@ impl ServerInfo for NodeBackend {
             info.set_data(&data.summary);
             info.set("Stats", "expired_keys", data.removed.expired);
             info.set("Stats", "evicted_keys", data.removed.evicted);
+            if let Some(error) = &data.maintenance_error {
+                info.set("Persistence", "maintenance_error", error);
+            }
 
             let leader = status
                 .leader

@@ -175,7 +175,12 @@ pub fn execute(
     }
 
     let start = effects.batch.len();
-    let result = run(&request.body, &context, view.watcher, budget, effects).and_then(|reply| {
+    let result = if context.is_full && view.local.has_reserve() {
+        run_on_reserve(&request.body, &context, view.watcher, budget, effects)
+    } else {
+        run(&request.body, &context, view.watcher, budget, effects)
+    };
+    let result = result.and_then(|reply| {
         effects.finish_request(request, start, budget)?;
         Ok(reply)
     });
@@ -210,6 +215,7 @@ pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
         ..*budget
     };
     budget.scripts.time = budget.scripts.time.min(MAX_SCRIPT_TIME);
+    budget.scripts.memory_bytes = budget.scripts.memory_bytes.min(MAX_BYTES);
 
     commands::lookups::uncounted(|| {
         for request in requests {
@@ -222,7 +228,51 @@ pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
     });
 }
 
-#[inline]
+/// Runs a request slightly above the memory limit, where only the workers of a queue may add data.
+///
+/// Workers use the same commands as producers, so the request first runs without the limit. Unless
+/// its outcome is a worker's, it is discarded, and runs again under the rules of Redis.
+#[cold]
+fn run_on_reserve(
+    body: &Body,
+    context: &Context<'_>,
+    watcher: Option<&dyn Watcher>,
+    budget: &Budget,
+    effects: &mut Effects,
+) -> Result<Reply> {
+    if matches!(body, Body::Command(_) | Body::Transaction(..)) {
+        let unlimited = Context {
+            is_full: false,
+            ..*context
+        };
+        let start = effects.batch.len();
+        let reply = run(body, &unlimited, watcher, budget, effects)?;
+
+        let takes_element = effects.batch.frees_space();
+        if takes_element || is_bookkeeping(body, &reply, &effects.batch.ops()[start..]) {
+            return Ok(reply);
+        }
+        effects.batch.truncate(start);
+    }
+
+    run(body, context, watcher, budget, effects)
+}
+
+/// Returns true if a request has written a key with a TTL, such as a lock or a heartbeat, has
+/// overwritten fields of a hash, such as the status of a job, or has changed nothing.
+fn is_bookkeeping(body: &Body, reply: &Reply, changes: &[Op]) -> bool {
+    let has_ttl = |op: &Op| match op {
+        Op::Put { key, value } => keyspace::expiry_in(key, value).is_some(),
+        Op::Delete { .. } | Op::DeleteRange { .. } => false,
+    };
+    // HSET replies with the number of new fields.
+    let is_hset = matches!(body, Body::Command(call) if call.command().name() == "HSET");
+    let overwrites_fields = is_hset && *reply == Reply::Integer(0);
+
+    changes.iter().any(has_ttl) || overwrites_fields || changes.is_empty()
+}
+
+#[inline(always)]
 fn run(
     body: &Body,
     context: &Context<'_>,

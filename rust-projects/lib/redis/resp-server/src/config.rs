@@ -9,7 +9,7 @@ use commands::ScriptLimits;
 use commands::eviction::Policy;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{Address, Reloading, tls};
+use crate::{Address, MemoryBudget, Reloading, tls};
 
 /// Default address of the servers and of the client.
 pub const DEFAULT_ADDR: &str = "127.0.0.1:4000";
@@ -64,38 +64,33 @@ pub struct ClientOptions {
     pub idle_timeout_s: u32,
 
     /// Memory for the requests, replies and transactions of all clients together, in MiB; above
-    /// it, the largest connections are closed
-    #[arg(long, value_name = "MIB", default_value_t = Self::default().max_client_memory_mib, value_parser = clap::value_parser!(u32).range(16..))]
-    #[arg(help_heading = "Connections")]
-    pub max_client_memory_mib: u32,
+    /// it, the largest connections are closed [default: an eighth of --max-memory, from 32 to
+    /// 1024]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(16..))]
+    #[arg(help_heading = "Memory")]
+    pub max_client_memory_mib: Option<u32>,
 
     /// Minimum duration of the commands that SLOWLOG shows, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = Self::default().slowlog_ms)]
     #[arg(help_heading = "Monitoring")]
     pub slowlog_ms: u32,
 
-    /// Maximum size of all Redis keys and values, in bytes or with the unit kb, mb or gb; 0 for no
-    /// limit
+    /// Memory budget of the process and limit on its data, in bytes or with the unit kb, mb or gb.
+    /// With 0, the budget is the memory of the container or the machine, and values may exceed it
     #[arg(long, alias = "maxmemory", value_name = "SIZE", default_value_t = 0, value_parser = size)]
-    #[arg(help_heading = "Eviction")]
+    #[arg(help_heading = "Memory")]
     pub max_memory: u64,
 
     /// Eviction policy above --max-memory: evict nothing (writes fail), the least recently used
     /// keys (LRU), or those that expire first
     #[arg(long, alias = "maxmemory-policy", value_name = "POLICY", default_value = Policy::default().name(), value_parser = policy())]
-    #[arg(help_heading = "Eviction")]
+    #[arg(help_heading = "Memory")]
     pub max_memory_policy: Policy,
 
     /// Maximum length of a script, in bytes or with the unit kb, mb or gb
     #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_size, value_parser = size)]
     #[arg(help_heading = "Scripts")]
     pub max_script_size: u64,
-
-    /// Maximum memory for the variables of a script, and as much for its changes, in bytes or with
-    /// the unit kb, mb or gb
-    #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_memory, value_parser = size)]
-    #[arg(help_heading = "Scripts")]
-    pub max_script_memory: u64,
 
     /// Timeout after which a script or a transaction is aborted without effect, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = Self::default().max_script_time_ms, value_parser = clap::value_parser!(u32).range(1..))]
@@ -116,21 +111,28 @@ impl Default for ClientOptions {
             client_tls_ca: None,
             max_connections: 10_000,
             idle_timeout_s: 0,
-            max_client_memory_mib: 1024,
+            max_client_memory_mib: None,
             slowlog_ms: 10,
             max_memory: 0,
             max_memory_policy: Policy::default(),
             max_script_size: scripts.text_bytes as u64,
-            max_script_memory: scripts.memory_bytes as u64,
             max_script_time_ms: scripts.time.as_millis() as u32,
         }
     }
 }
 
 impl ClientOptions {
+    /// Returns the memory budget with which the server starts.
+    pub fn memory_budget(&self) -> MemoryBudget {
+        MemoryBudget::new(self.max_memory)
+    }
+
     /// Returns the memory budget of all connections together, in bytes.
     pub fn client_memory_bytes(&self) -> usize {
-        (self.max_client_memory_mib as usize).saturating_mul(1 << 20)
+        match self.max_client_memory_mib {
+            Some(mib) => (mib as usize).saturating_mul(1 << 20),
+            None => self.memory_budget().client_bytes(),
+        }
     }
 
     /// Returns true if clients need a password or a certificate. TLS alone accepts every client.

@@ -2,8 +2,9 @@
 //! names that Redis uses.
 
 use std::fmt::Display;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use commands::eviction::MemoryLimit;
 use commands::keyspace::{KeyCount, Summary};
 use commands::{REDIS_VERSION, lookups};
 
@@ -12,13 +13,18 @@ use crate::process::{Usage, system_memory_bytes};
 use crate::settings::Setting;
 use crate::stats::CommandUsage;
 
+/// The highest `used_memory` that this process has reported, or its peak resident memory.
+static PEAK_BYTES: AtomicU64 = AtomicU64::new(0);
+
 /// The reply to INFO while it is being collected.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Info<'a> {
     /// The arguments of INFO, in lower case.
     requested: &'a [String],
     /// The title of each section, and the names and values of its fields.
     sections: Vec<(&'static str, Vec<(String, String)>)>,
+    memory_limit: Option<MemoryLimit>,
+    resident_bytes: u64,
 }
 
 impl Info<'_> {
@@ -68,7 +74,12 @@ impl Info<'_> {
             Err(error) => return self.set("Keyspace", "error", error),
         };
 
-        self.set("Memory", "used_memory_dataset", summary.used_bytes);
+        self.set("Memory", "used_memory_dataset", summary.used_bytes());
+        // Alerts for Redis expect `used_memory` to reach `maxmemory` when writes are rejected.
+        if let Some(limit) = self.memory_limit {
+            self.set_used_memory(limit.charge(summary.usage).max(self.resident_bytes));
+        }
+
         for KeyCount {
             database,
             keys,
@@ -87,14 +98,22 @@ impl Info<'_> {
         self.set("Memory", &format!("{name}_human"), human_size(bytes));
     }
 
+    /// Adds `used_memory`, and the fields that Redis derives from it.
+    fn set_used_memory(&mut self, bytes: u64) {
+        let peak = PEAK_BYTES.fetch_max(bytes, Relaxed).max(bytes);
+        let ratio = self.resident_bytes as f64 / bytes.max(1) as f64;
+        self.set_memory("used_memory", bytes);
+        self.set_memory("used_memory_peak", peak);
+        self.set("Memory", "mem_fragmentation_ratio", format!("{ratio:.2}"));
+    }
+
     /// Adds the memory and the processor time of the process, if the system reports them.
     fn set_process(&mut self) {
         if let Some(usage) = Usage::read() {
-            self.set_memory("used_memory", usage.resident_bytes);
+            self.resident_bytes = usage.resident_bytes;
+            PEAK_BYTES.fetch_max(usage.peak_resident_bytes, Relaxed);
+            self.set_used_memory(usage.resident_bytes);
             self.set_memory("used_memory_rss", usage.resident_bytes);
-            self.set_memory("used_memory_peak", usage.peak_resident_bytes);
-            // Redis defines this as `used_memory_rss` divided by `used_memory`.
-            self.set("Memory", "mem_fragmentation_ratio", "1.00");
             self.set("CPU", "used_cpu_sys", usage.system_seconds);
             self.set("CPU", "used_cpu_user", usage.user_seconds);
             // The server never forks.
@@ -126,7 +145,8 @@ impl Clients {
         let stats = &self.stats;
         let mut info = Info {
             requested,
-            sections: Vec::new(),
+            memory_limit: settings.memory_limit(),
+            ..Info::default()
         };
 
         info.set("Server", "redis_version", REDIS_VERSION);
@@ -155,9 +175,11 @@ impl Clients {
             stats.memory_bytes.load(Relaxed),
         );
         let policy = settings.show(Setting::MaxMemoryPolicy);
+        let configured = settings.get(Setting::MaxMemory).cast_unsigned();
         info.set_memory(
             "maxmemory",
-            settings.get(Setting::MaxMemory).cast_unsigned(),
+            info.memory_limit
+                .map_or(configured, |limit| limit.max_bytes),
         );
         info.set("Memory", "maxmemory_policy", policy);
 
@@ -246,7 +268,7 @@ mod tests {
         let requested: Vec<_> = requested.iter().map(|&name| name.to_owned()).collect();
         let mut info = Info {
             requested: &requested,
-            sections: Vec::new(),
+            ..Info::default()
         };
         info.set("Server", "a", 1);
         info.set("Commandstats", "b", 2);

@@ -60,6 +60,7 @@ mod listener;
 mod loading;
 mod log;
 mod log_limit;
+mod memory_budget;
 mod open_files;
 mod pipeline;
 mod process;
@@ -87,14 +88,15 @@ pub use coordination::follow_records;
 pub use info::Info;
 pub use listener::{Address, bind};
 pub use log::LogThread;
+pub use memory_budget::{Deployment, MemoryBudget};
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
-pub use process::{cache_bytes, ignore_hangup, return_free_memory, stop_signal};
+pub use process::{ignore_hangup, return_free_memory, stop_signal};
 pub use reloading::Reloading;
 pub use server::{Server, StartError};
 pub use session::{Endpoint, ServerInfo, Topology};
 pub use settings::Settings;
 pub use state::Session;
-pub use stats::Stats;
+pub use stats::{Stats, StorageMetrics};
 
 /// Locks a mutex, also after a panic of another connection: one connection must not stop all
 /// others.

@@ -250,6 +250,9 @@ impl<B: Backend> Pipeline<B> {
                 }
             };
 
+            if let Reply::Error(message) = reply {
+                self.client.clients.stats.count_error(message);
+            }
             if is_barrier {
                 self.has_barrier = false;
                 // HELLO and CLIENT REPLY apply to their own replies.

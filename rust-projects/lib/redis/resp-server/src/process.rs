@@ -48,15 +48,11 @@ pub(crate) fn system_memory_bytes() -> Option<u64> {
     size_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")
 }
 
-/// Returns the size of the engine's cache in bytes: `mib` MiB, or by default an eighth of the
-/// memory that this process may use. If that is unknown, the default is 64 MiB.
-pub fn cache_bytes(mib: Option<u32>) -> usize {
+/// Returns the memory that this process may use, in bytes; `None` if the system has no `/proc`.
+pub(crate) fn available_memory_bytes() -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(path).ok();
     let limits = [system_memory_bytes(), control_group_limit(read)];
-    let default = limits.into_iter().flatten().min().map(|bytes| bytes / 8);
-
-    let bytes = mib.map(|mib| u64::from(mib) << 20).or(default);
-    bytes.map_or(64 << 20, |bytes| bytes.try_into().unwrap_or(usize::MAX))
+    limits.into_iter().flatten().min()
 }
 
 /// Returns the lowest limit on memory among the control groups of this process, in bytes.

@@ -10,7 +10,7 @@ use commands::{KeyspaceEvents, ScriptLimits};
 use resp::Reply;
 
 use crate::config::size;
-use crate::{ClientOptions, OpenFileLimitError, raise_open_file_limit};
+use crate::{ClientOptions, Deployment, MemoryBudget, OpenFileLimitError, raise_open_file_limit};
 
 // The defaults of Redis, for settings that have no command-line option.
 const DEFAULT_SLOWLOG_ENTRIES: i64 = 128;
@@ -29,14 +29,13 @@ pub(crate) enum Setting {
     IdleSeconds,
     KeyspaceEvents,
     MaxScriptSize,
-    MaxScriptMemory,
     MaxScriptMillis,
     /// Has no effect. It only tunes the memory of Redis, but test suites must be able to set it.
     ListNodeSize,
 }
 
 impl Setting {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::MaxClients,
         Self::MaxMemory,
         Self::MaxMemoryPolicy,
@@ -45,17 +44,15 @@ impl Setting {
         Self::IdleSeconds,
         Self::KeyspaceEvents,
         Self::MaxScriptSize,
-        Self::MaxScriptMemory,
         Self::MaxScriptMillis,
         Self::ListNodeSize,
     ];
     /// The settings about the data, which must be the same on all nodes of a cluster.
-    pub(crate) const REPLICATED: [Self; 6] = [
+    pub(crate) const REPLICATED: [Self; 5] = [
         Self::MaxMemory,
         Self::MaxMemoryPolicy,
         Self::KeyspaceEvents,
         Self::MaxScriptSize,
-        Self::MaxScriptMemory,
         Self::MaxScriptMillis,
     ];
 
@@ -69,7 +66,6 @@ impl Setting {
             Self::IdleSeconds => "timeout",
             Self::KeyspaceEvents => "notify-keyspace-events",
             Self::MaxScriptSize => "max-script-size",
-            Self::MaxScriptMemory => "max-script-memory",
             Self::MaxScriptMillis => "max-script-time-ms",
             Self::ListNodeSize => "list-max-ziplist-size",
         }
@@ -85,7 +81,6 @@ impl Setting {
             Self::IdleSeconds => options.idle_timeout_s.into(),
             Self::KeyspaceEvents => 0,
             Self::MaxScriptSize => options.max_script_size.cast_signed(),
-            Self::MaxScriptMemory => options.max_script_memory.cast_signed(),
             Self::MaxScriptMillis => options.max_script_time_ms.into(),
             Self::ListNodeSize => DEFAULT_LIST_NODE_SIZE,
         }
@@ -106,9 +101,7 @@ impl Setting {
 
         match self {
             Self::MaxClients | Self::MaxScriptMillis => number(1..=u32::MAX.into()),
-            Self::MaxMemory | Self::MaxScriptSize | Self::MaxScriptMemory => {
-                Ok(size(text)?.cast_signed())
-            }
+            Self::MaxMemory | Self::MaxScriptSize => Ok(size(text)?.cast_signed()),
             Self::MaxMemoryPolicy => {
                 let names = Policy::ALL.map(Policy::name);
                 let position = names
@@ -126,9 +119,7 @@ impl Setting {
     pub(crate) fn show(self, value: i64) -> String {
         match self {
             Self::MaxMemoryPolicy => Policy::ALL[value as usize].name().to_owned(),
-            Self::MaxMemory | Self::MaxScriptSize | Self::MaxScriptMemory => {
-                value.cast_unsigned().to_string()
-            }
+            Self::MaxMemory | Self::MaxScriptSize => value.cast_unsigned().to_string(),
             Self::KeyspaceEvents => KeyspaceEvents(value as u16).to_string(),
             _ => value.to_string(),
         }
@@ -160,10 +151,10 @@ impl Settings {
         }
     }
 
-    /// Returns the limit on the size of the data, or `None` if there is none.
+    /// Returns the limit on the size of the data, or `None` if the backend cannot enforce one.
     #[inline]
     pub fn memory_limit(&self) -> Option<MemoryLimit> {
-        memory_limit(
+        self.data_limit(
             self.get(Setting::MaxMemory),
             self.get(Setting::MaxMemoryPolicy),
         )
@@ -182,10 +173,19 @@ impl Settings {
         let value = |setting: Setting| {
             Ok(self.with_stored(setting, read(setting.name().as_bytes())?.as_deref()))
         };
-        Ok(memory_limit(
-            value(Setting::MaxMemory)?,
-            value(Setting::MaxMemoryPolicy)?,
-        ))
+        Ok(self.data_limit(value(Setting::MaxMemory)?, value(Setting::MaxMemoryPolicy)?))
+    }
+
+    #[inline]
+    fn data_limit(&self, max_memory: i64, policy: i64) -> Option<MemoryLimit> {
+        let deployment = if self.is_replicated() {
+            Deployment::Replicated
+        } else {
+            Deployment::Standalone
+        };
+        let budget = MemoryBudget::new(max_memory.cast_unsigned());
+        let limit = budget.data_limit(deployment, Policy::ALL[policy as usize]);
+        self.can_evict.load(Relaxed).then_some(limit)
     }
 
     /// Returns the keyspace notifications that the server publishes.
@@ -227,8 +227,14 @@ impl Settings {
         })
     }
 
-    /// Lets CONFIG SET refuse a memory limit, because the backend cannot enforce one.
+    /// Turns off the limit on the data, and lets CONFIG SET refuse eviction, because the backend
+    /// does not know the size of its data.
     pub fn forbid_memory_limit(&self) {
+        if self.get(Setting::MaxMemory) != 0 {
+            tracing::warn!(
+                "--max-memory limits only clients and scripts: to limit the data, use the engine `kvs`"
+            );
+        }
         self.can_evict.store(false, Relaxed);
     }
 
@@ -372,8 +378,10 @@ impl Settings {
 
         let value = setting.parse(text)?;
         match setting {
-            Setting::MaxMemory if value != 0 && !self.can_evict.load(Relaxed) => {
-                Err("a memory limit needs the engine `kvs`".to_owned())
+            Setting::MaxMemoryPolicy
+                if value != Policy::NoEviction as i64 && !self.can_evict.load(Relaxed) =>
+            {
+                Err("eviction needs the engine `kvs`".to_owned())
             }
             Setting::MaxClients
                 if self.possible_connections(value as usize).ok() != Some(value as usize) =>
@@ -386,19 +394,10 @@ impl Settings {
 }
 
 #[inline]
-fn memory_limit(max_bytes: i64, policy: i64) -> Option<MemoryLimit> {
-    (max_bytes != 0).then(|| MemoryLimit {
-        max_bytes: max_bytes.cast_unsigned(),
-        policy: Policy::ALL[policy as usize],
-    })
-}
-
-#[inline]
 fn script_limits(value: impl Fn(Setting) -> i64) -> ScriptLimits {
-    let bytes = |setting| usize::try_from(value(setting)).unwrap_or(usize::MAX);
     ScriptLimits {
-        text_bytes: bytes(Setting::MaxScriptSize),
-        memory_bytes: bytes(Setting::MaxScriptMemory),
+        text_bytes: usize::try_from(value(Setting::MaxScriptSize)).unwrap_or(usize::MAX),
+        memory_bytes: MemoryBudget::new(value(Setting::MaxMemory).cast_unsigned()).script_bytes(),
         time: Duration::from_millis(value(Setting::MaxScriptMillis).cast_unsigned()),
     }
 }

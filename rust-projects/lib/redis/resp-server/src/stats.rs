@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use commands::{CommandId, lookups};
+use commands::eviction::{MemoryLimit, Policy};
+use commands::{CommandId, OUT_OF_MEMORY, lookups};
+use storage::kvs;
 
 use crate::http::{Disk, Load};
 use crate::process::Usage;
@@ -37,6 +39,10 @@ pub struct Stats {
     /// Number of connections closed because the client sent invalid RESP or exceeded a limit.
     pub protocol_errors: AtomicU64,
     pub(crate) auth_failures: AtomicU64,
+    /// Number of requests rejected at the memory limit.
+    out_of_memory: Counter,
+    /// Number of requests rejected because a disk was full.
+    disk_full: Counter,
     /// Number of entries that were added to the slow log.
     pub(crate) slow_commands: AtomicU64,
     pub(crate) commands_per_second: AtomicU64,
@@ -75,6 +81,13 @@ impl Stats {
             counter "kvs_slow_commands_total" "Commands that took at least --slowlog-ms." = self.slow_commands.load(Relaxed);
         }
 
+        page.counter(
+            "kvs_writes_rejected_total",
+            "Redis requests rejected for lack of memory or disk space.",
+        )
+        .series(&[("reason", "memory")], self.out_of_memory.get() as f64)
+        .series(&[("reason", "disk")], self.disk_full.get() as f64);
+
         let commands = page.counter("kvs_commands_total", "Redis commands, by name.");
         for CommandUsage { name, calls, .. } in self.commands.used() {
             commands.series(&[("command", &name)], calls as f64);
@@ -93,6 +106,17 @@ impl Stats {
                 gauge "kvs_resident_memory_bytes" "Resident memory of the process." = usage.resident_bytes;
                 counter "kvs_cpu_seconds_total" "Processor time of the process." = usage.user_seconds + usage.system_seconds;
             }
+        }
+    }
+
+    /// Counts an error reply if it rejects a write. The text is all that a follower learns about
+    /// the leader's decision, and a transaction or a script may have added to it.
+    #[cold]
+    pub(crate) fn count_error(&self, message: &str) {
+        if message.contains(OUT_OF_MEMORY) {
+            self.out_of_memory.inc();
+        } else if message.starts_with("ERR disk full") {
+            self.disk_full.inc();
         }
     }
 
@@ -153,6 +177,46 @@ impl Stats {
             counter.store(0, Relaxed);
         }
         lookups::reset();
+    }
+}
+
+/// The use of memory and disk by a server's data. A field is `None` if it cannot be measured.
+#[derive(Debug, Clone, Default)]
+pub struct StorageMetrics {
+    /// The current memory limit.
+    pub memory_limit: Option<MemoryLimit>,
+    /// The result of [`commands::keyspace::usage`].
+    pub records: Option<storage::Usage>,
+    /// The file system of the data directory.
+    pub disk: Option<Disk>,
+    /// The statistics of the engine `kvs`.
+    pub engine: Option<kvs::Stats>,
+}
+
+impl StorageMetrics {
+    /// Adds the known values to `page`.
+    pub fn add_to(&self, page: &mut Page) {
+        if let (Some(limit), Some(records)) = (self.memory_limit, self.records) {
+            crate::values! { page;
+                gauge "kvs_memory_limit_bytes" "The setting maxmemory, or else the memory of the container or the machine." = limit.max_bytes;
+                gauge "kvs_memory_charged_bytes" "Size of the data as the memory limit counts it." = limit.charge(records);
+                gauge "kvs_memory_eviction_enabled" "1 if the server evicts keys at the memory limit; 0 if it rejects writes." = u8::from(limit.policy != Policy::NoEviction);
+            }
+        }
+        if let Some(disk) = &self.disk {
+            crate::values! { page;
+                gauge "kvs_disk_size_bytes" "Size of the file system of the data directory." = disk.total_bytes;
+                gauge "kvs_disk_available_bytes" "Free space in the file system of the data directory." = disk.available_bytes;
+            }
+        }
+        if let Some(engine) = &self.engine {
+            crate::values! { page;
+                gauge "kvs_storage_size_bytes" "Size of the data in the files of the engine." = engine.disk_bytes;
+                gauge "kvs_storage_live_bytes" "Size of the data that is not overwritten or deleted." = engine.live_bytes;
+                gauge "kvs_storage_deleted_key_bytes" "Memory of the deleted keys that wait for compaction." = engine.deleted_key_bytes;
+                gauge "kvs_storage_maintenance_failing" "1 while compaction fails." = u8::from(engine.maintenance_error.is_some());
+            }
+        }
     }
 }
 

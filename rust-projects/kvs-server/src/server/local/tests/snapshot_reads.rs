@@ -150,12 +150,12 @@ fn endless_read_only_script_lets_writes_pass_until_killed() {
 #[test]
 fn long_read_may_exceed_its_share_but_not_the_budget() {
     let (_server, mut client) = start();
-    call(&mut client, "CONFIG SET max-script-memory 4mb");
+    call(&mut client, "CONFIG SET maxmemory 256mb");
     let script = "local parts = {}
         for i = 1, ARGV[1] do parts[i] = redis.call('getrange', 'large', i, 256 * 1024) end
         return #parts";
     let mut keep_parts = |count| test_support::call(&mut client, &["EVAL_RO", script, "0", count]);
 
-    assert_eq!(keep_parts("10"), Reply::Integer(10));
-    assert!(error_of(keep_parts("20")).contains("more than 4194304 bytes"));
+    assert_eq!(keep_parts("40"), Reply::Integer(40));
+    assert!(error_of(keep_parts("80")).contains("more than 16777216 bytes"));
 }

@@ -512,10 +512,7 @@ fn backup_restores_into_a_new_single_node_cluster() {
 fn with_memory_limit(policy: Policy) -> Cluster {
     let mut cluster = founded_by(3);
     for server in cluster.servers.values_mut() {
-        server.memory_limit = Some(MemoryLimit {
-            max_bytes: 210,
-            policy,
-        });
+        server.memory_limit = Some(MemoryLimit::new(210, policy));
     }
     cluster
 }

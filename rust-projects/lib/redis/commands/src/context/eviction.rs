@@ -1,7 +1,7 @@
 //! The memory limit: chooses and removes keys when the data becomes too large.
 //!
 //! [`crate::LocalState::plan_eviction`] chooses the keys, and [`Eviction::apply`] removes them.
-//! The size of the data is [`keyspace::used_bytes`].
+//! The size of the data is the [`MemoryLimit::charge`] for [`keyspace::usage`].
 
 use bytes::Bytes;
 use storage::{Batch, Op, Reader, Usage};
@@ -21,6 +21,9 @@ const MIN_STEP_DIVISOR: u64 = 1024;
 /// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must
 /// fit into a log entry.
 const MAX_KEYS_BYTES: usize = 4 << 20;
+/// The limit divided by this number is the *reserve*: the bytes by which the workers of a queue may
+/// exceed the limit, so that they can drain the queue.
+const RESERVE_DIVISOR: u64 = 16;
 
 /// The keys that a server removes when its data exceeds the limit. The names are those of Redis.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -59,10 +62,38 @@ impl Policy {
 /// A limit on the size of all databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryLimit {
-    /// Maximum of [`keyspace::used_bytes`].
+    /// Maximum [charge](Self::charge) for all records.
     pub max_bytes: u64,
     /// Selects the keys to remove if the data exceeds the limit.
     pub policy: Policy,
+    /// The charge for each record apart from its key and value, in bytes.
+    pub record_bytes: u64,
+    /// True if keys and values are charged by their length, as in Redis. Otherwise only the number
+    /// of records is limited, and the data may be larger than the memory.
+    pub charges_length: bool,
+}
+
+impl MemoryLimit {
+    /// Returns a limit on [`keyspace::used_bytes`].
+    pub fn new(max_bytes: u64, policy: Policy) -> Self {
+        Self {
+            max_bytes,
+            policy,
+            record_bytes: keyspace::RECORD_OVERHEAD_BYTES,
+            charges_length: true,
+        }
+    }
+
+    /// Returns the number of bytes by which `records` count towards the limit.
+    #[inline]
+    pub fn charge(&self, records: Usage) -> u64 {
+        let length = if self.charges_length {
+            records.bytes
+        } else {
+            0
+        };
+        length + records.keys * self.record_bytes
+    }
 }
 
 /// The keys to remove because of the memory limit.
@@ -126,6 +157,8 @@ pub(crate) struct Evictor {
     /// must be measured now.
     room: Option<u64>,
     pub(crate) is_full: bool,
+    /// See [`crate::LocalState::has_reserve`].
+    pub(crate) has_reserve: bool,
 }
 
 impl Evictor {
@@ -142,6 +175,7 @@ impl Evictor {
             written: 0,
             room: None,
             is_full: false,
+            has_reserve: false,
         }
     }
 
@@ -150,7 +184,7 @@ impl Evictor {
         for op in ops {
             if matches!(op, Op::Put { .. }) {
                 let bytes = keyspace::op_bytes(op) as u64;
-                self.written += keyspace::counted_bytes(Usage { keys: 1, bytes });
+                self.written += self.limit.charge(Usage { keys: 1, bytes });
             } else if self.is_full {
                 // A deletion may have made room, so measure again.
                 self.room = None;
@@ -177,25 +211,34 @@ impl Evictor {
 
         // If a read fails, the data must not grow.
         self.is_full = true;
-        let used = keyspace::used_bytes(reader)?;
-        let excess = used.saturating_sub(self.limit.max_bytes);
+        self.has_reserve = false;
+        let limit = self.limit;
+        let used = limit.charge(keyspace::usage(reader)?);
+        let excess = used.saturating_sub(limit.max_bytes);
         let goal = excess.min(STEP_BYTES + 2 * self.written);
 
         let (victims, freed) = match &mut self.recency {
             _ if goal == 0 => (Vec::new(), 0),
-            Some(recency) => choose(reader, recency.oldest_first(reader), goal)?,
-            None if self.limit.policy == Policy::VolatileTtl => {
-                let goal = goal.max(STEP_BYTES.min(self.limit.max_bytes / MIN_STEP_DIVISOR));
+            Some(recency) => choose(reader, limit, recency.oldest_first(reader), goal)?,
+            None if limit.policy == Policy::VolatileTtl => {
+                let goal = goal.max(STEP_BYTES.min(limit.max_bytes / MIN_STEP_DIVISOR));
                 let entries = ExpiryEntry::all(reader, now)?;
-                choose(reader, entries.map(|entry| Ok(entry?.engine_key())), goal)?
+                choose(
+                    reader,
+                    limit,
+                    entries.map(|entry| Ok(entry?.engine_key())),
+                    goal,
+                )?
             }
             None => (Vec::new(), 0),
         };
 
         if victims.is_empty() {
-            self.room = Some(self.limit.max_bytes.saturating_sub(used));
+            self.room = Some(limit.max_bytes.saturating_sub(used));
             self.written = 0;
             self.is_full = excess > 0;
+            self.has_reserve =
+                limit.policy == Policy::NoEviction && excess < limit.max_bytes / RESERVE_DIVISOR;
         } else {
             // Refuse further growth until the next evictions have caught up.
             self.room = None;
@@ -213,6 +256,7 @@ impl Evictor {
 /// size.
 fn choose(
     reader: &dyn Reader,
+    limit: MemoryLimit,
     candidates: impl Iterator<Item = Result<Bytes>>,
     goal_bytes: u64,
 ) -> Result<(Vec<Bytes>, u64)> {
@@ -223,8 +267,8 @@ fn choose(
     for victim in candidates {
         let victim = victim?;
         freed += match find(reader, &victim)? {
-            Some((_, key, metadata)) => metadata.counted_bytes(reader, &key)?,
-            None => keyspace::counted_bytes(Usage {
+            Some((_, key, metadata)) => limit.charge(metadata.usage(reader, &key)?),
+            None => limit.charge(Usage {
                 keys: 1,
                 bytes: victim.len() as u64,
             }),

@@ -37,8 +37,10 @@ pub struct LocalState {
     random_numbers: AtomicU64,
     /// `None` if the server has no memory limit.
     evictor: Mutex<Option<Evictor>>,
-    /// True if there is an evictor. Without one, commands need not take its lock.
-    has_limit: AtomicBool,
+    // Copies of the evictor's state, which each command reads without taking its lock.
+    is_full: AtomicBool,
+    needs_eviction: AtomicBool,
+    has_recency: AtomicBool,
     host: OnceLock<Arc<dyn Host>>,
     keyspace_events: AtomicU16,
 }
@@ -116,6 +118,10 @@ impl LocalState {
     /// changes that were computed with another `LocalState`. With a memory limit, the server
     /// must record all changes.
     pub fn record(&self, ops: &[Op]) {
+        if ops.is_empty() {
+            return;
+        }
+
         self.with_evictor(|evictor| evictor.record(ops));
         for op in ops {
             if let Op::Put { key, .. } = op {
@@ -127,24 +133,30 @@ impl LocalState {
     /// Sets or removes the memory limit. Takes almost no time if the limit stays the same.
     #[inline]
     pub fn limit_memory(&self, limit: Option<MemoryLimit>) {
-        if self.with_evictor(|evictor| evictor.limit) != limit {
-            let mut evictor = lock(&self.evictor);
+        let mut evictor = lock(&self.evictor);
+        if evictor.as_ref().map(|evictor| evictor.limit) != limit {
             let recency = evictor.take().and_then(|old| old.recency);
             *evictor = limit.map(|limit| Evictor::new(limit, recency));
-            self.has_limit.store(limit.is_some(), Ordering::Relaxed);
+            self.publish(evictor.as_ref());
         }
     }
 
     /// Returns true if the last eviction has left the data above the memory limit.
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.with_evictor(|evictor| evictor.is_full) == Some(true)
+        self.is_full.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if the data exceeds the memory limit by so little that the workers of a queue
+    /// may still add to it.
+    pub fn has_reserve(&self) -> bool {
+        self.with_evictor(|evictor| evictor.has_reserve) == Some(true)
     }
 
     /// Returns false if [`LocalState::plan_eviction`] would have nothing to do.
     #[inline]
     pub fn needs_eviction(&self) -> bool {
-        self.with_evictor(|evictor| evictor.must_measure()) == Some(true)
+        self.needs_eviction.load(Ordering::Relaxed)
     }
 
     /// Forgets the size of the data. Call it if recorded changes may have been discarded.
@@ -154,10 +166,22 @@ impl LocalState {
 
     #[inline]
     fn with_evictor<T>(&self, work: impl FnOnce(&mut Evictor) -> T) -> Option<T> {
-        if !self.has_limit.load(Ordering::Relaxed) {
-            return None;
-        }
-        lock(&self.evictor).as_mut().map(work)
+        let mut evictor = lock(&self.evictor);
+        let result = evictor.as_mut().map(work);
+        self.publish(evictor.as_ref());
+        result
+    }
+
+    /// Updates the copies of the evictor's state. The caller holds its lock.
+    #[inline]
+    fn publish(&self, evictor: Option<&Evictor>) {
+        let is_full = evictor.is_some_and(|evictor| evictor.is_full);
+        let must_measure = evictor.is_some_and(Evictor::must_measure);
+        let has_recency = evictor.is_some_and(|evictor| evictor.recency.is_some());
+
+        self.is_full.store(is_full, Ordering::Relaxed);
+        self.needs_eviction.store(must_measure, Ordering::Relaxed);
+        self.has_recency.store(has_recency, Ordering::Relaxed);
     }
 
     /// Chooses the next keys to remove because of the memory limit. Reads nothing if the data is
@@ -196,6 +220,9 @@ impl LocalState {
     }
 
     fn with_recency<T>(&self, work: impl FnOnce(&mut Recency) -> T) -> Option<T> {
+        if !self.has_recency.load(Ordering::Relaxed) {
+            return None;
+        }
         self.with_evictor(|evictor| evictor.recency.as_mut().map(work))?
     }
 

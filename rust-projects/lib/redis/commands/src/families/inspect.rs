@@ -151,7 +151,7 @@ pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Co
 
     match context.get(key)? {
         Some(metadata) => Ok(Reply::Integer(
-            metadata.counted_bytes(context.reader, key)?.cast_signed(),
+            crate::keyspace::counted_bytes(metadata.usage(context.reader, key)?).cast_signed(),
         )),
         None => Ok(Reply::Null),
     }

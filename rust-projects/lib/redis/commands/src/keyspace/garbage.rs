@@ -11,7 +11,7 @@ use bytes::{Buf, Bytes};
 use storage::{Batch, Direction, KeyRange, Reader, Usage};
 
 use super::descriptor::{Large, RECORD_PREFIX_BYTES, put_number, take_number};
-use super::{Column, Database, EXPIRY_STEP_BYTES, counted_bytes};
+use super::{Column, Database, EXPIRY_STEP_BYTES};
 use crate::Result;
 
 /// Maximum number of records that are deleted together with their key.
@@ -109,13 +109,15 @@ pub fn reclaim(reader: &dyn Reader, batch: &mut Batch) -> Result<bool> {
     Ok(false)
 }
 
-/// Returns the approximate size of the records that wait for [`reclaim`], as the memory limit
-/// counts it.
-pub(super) fn waiting_bytes(reader: &dyn Reader) -> Result<u64> {
-    let mut bytes = 0;
+/// Returns the number and the approximate size of the records that wait for [`reclaim`].
+pub(super) fn waiting(reader: &dyn Reader) -> Result<Usage> {
+    let mut usage = Usage::default();
     for garbage in scan(reader) {
         let (key, value) = garbage?;
-        bytes += decode(&key, value).map_or(0, |(large, _)| counted_bytes(large.usage));
+        if let Some((large, _)) = decode(&key, value) {
+            usage.keys += large.usage.keys;
+            usage.bytes += large.usage.bytes;
+        }
     }
-    Ok(bytes)
+    Ok(usage)
 }

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use storage::{Batch, Reader, Usage};
 
 use super::chunks::Chunks;
-use super::{Column, Database, Descriptor, TIME_BYTES, counted_bytes};
+use super::{Column, Database, Descriptor, TIME_BYTES};
 use crate::clock::StoreTime;
 use crate::{Error, Result};
 
@@ -268,9 +268,8 @@ impl Metadata {
         }
     }
 
-    /// Returns the size of all records of `key` as the memory limit counts it, in bytes. Does not
-    /// read the chunks.
-    pub(crate) fn counted_bytes(&self, reader: &dyn Reader, key: &[u8]) -> Result<u64> {
+    /// Returns the number and the size of all records of `key`.
+    pub(crate) fn usage(&self, reader: &dyn Reader, key: &[u8]) -> Result<Usage> {
         let mut usage = Usage::default();
         let content_len = match &self.content {
             Content::Inline(payload) => payload.len(),
@@ -289,7 +288,7 @@ impl Metadata {
         let time_len = self.expires_at_ms.map_or(0, |_| TIME_BYTES);
         usage.change(key, None, Some(2 + time_len + content_len));
         usage.change(key, None, self.expires_at_ms.map(|_| 1 + TIME_BYTES));
-        Ok(counted_bytes(usage))
+        Ok(usage)
     }
 
     /// Returns the value if it is a string in the metadata. A number is always stored there.

@@ -42,7 +42,7 @@ mod packed;
 mod sizes;
 mod sweep;
 
-use storage::{Batch, Direction, KeyRange, Reader};
+use storage::{Batch, Direction, KeyRange, Reader, Usage};
 
 pub(crate) use audit::{Audit, RECOVERED_PREFIX};
 pub use audit::{Fault, Finding};
@@ -60,8 +60,8 @@ pub(crate) use metadata::{Content, Metadata};
 pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch, stand_in};
 pub(crate) use packed::{Packed, PackedField};
 use sizes::TIME_BYTES;
-pub(crate) use sizes::counted_bytes;
 pub use sizes::{KEY_OVERHEAD_BYTES, VALUE_OVERHEAD_BYTES, op_bytes};
+pub(crate) use sizes::{RECORD_OVERHEAD_BYTES, counted_bytes};
 pub use sweep::{EXPIRY_STEP_BYTES, ExpiryList, Swept, expire_due, expire_entries, next_expiry};
 pub(crate) use sweep::{ExpiryEntry, expired_keys, has_due_entries};
 
@@ -130,18 +130,35 @@ pub(crate) fn clear_numbered_columns(batch: &mut Batch) {
     batch.delete_range(KeyRange::half_open(vec![Column::Metadata as u8], end));
 }
 
-/// Returns the size of all databases as the memory limit counts it: the keys and values of all
+/// Returns the size of all databases: the keys and values of all
 /// records, and 64 bytes for each record. Deleted collections do not count.
 ///
 /// # Errors
 /// Reading failed.
 pub fn used_bytes(reader: &dyn Reader) -> Result<u64> {
-    let all: Result<u64> = Database::all()
+    usage(reader).map(counted_bytes)
+}
+
+/// Returns the number and the size of the records in all databases, without deleted collections.
+///
+/// # Errors
+/// Reading failed.
+pub fn usage(reader: &dyn Reader) -> Result<Usage> {
+    let columns = Database::all()
         .flat_map(|database| Column::ALL.map(|column| database.column(column)))
-        .filter(|&column| !is_garbage(&[column]))
-        .map(|column| Ok(counted_bytes(reader.usage(column)?)))
-        .sum();
-    Ok(all?.saturating_sub(garbage::waiting_bytes(reader)?))
+        .filter(|&column| !is_garbage(&[column]));
+    let mut all = Usage::default();
+    for column in columns {
+        let usage = reader.usage(column)?;
+        all.keys += usage.keys;
+        all.bytes += usage.bytes;
+    }
+
+    let deleted = garbage::waiting(reader)?;
+    Ok(Usage {
+        keys: all.keys.saturating_sub(deleted.keys),
+        bytes: all.bytes.saturating_sub(deleted.bytes),
+    })
 }
 
 /// The statistics of all databases, for INFO.
@@ -149,8 +166,8 @@ pub fn used_bytes(reader: &dyn Reader) -> Result<u64> {
 pub struct Summary {
     /// The number of keys in each database that is not empty.
     pub counts: Vec<KeyCount>,
-    /// The result of [`used_bytes`].
-    pub used_bytes: u64,
+    /// The result of [`usage`].
+    pub usage: Usage,
 }
 
 impl Summary {
@@ -161,8 +178,13 @@ impl Summary {
     pub fn read(reader: &dyn Reader, now: StoreTime) -> Result<Self> {
         Ok(Self {
             counts: counts(reader, now)?,
-            used_bytes: used_bytes(reader)?,
+            usage: usage(reader)?,
         })
+    }
+
+    /// Returns the same as [`used_bytes`].
+    pub fn used_bytes(&self) -> u64 {
+        counted_bytes(self.usage)
     }
 }
 

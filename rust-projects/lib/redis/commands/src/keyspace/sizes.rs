@@ -9,7 +9,7 @@ pub const VALUE_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
 pub(super) const TIME_BYTES: usize = 8;
 /// Number of bytes added to the size of each record's key and value, to account for the memory that
 /// the server needs to find the record.
-const RECORD_OVERHEAD_BYTES: u64 = 64;
+pub(crate) const RECORD_OVERHEAD_BYTES: u64 = 64;
 /// Number of bytes that a range deletion counts as. Its bounds are short, but it takes as much time
 /// as a value of this size.
 const RANGE_DELETION_BYTES: usize = 1 << 10;

@@ -157,10 +157,10 @@ fn eviction_counts_a_deleted_collection_as_freed() {
         fill(store, &format!("SADD {key}"), 1000);
         store.call(&format!("EXPIRE {key} {}", 100 + record_count(store)));
     }
-    store.local.limit_memory(Some(MemoryLimit {
-        max_bytes: keyspace::used_bytes(&store.data).unwrap() * 3 / 4,
-        policy: Policy::VolatileTtl,
-    }));
+    store.local.limit_memory(Some(MemoryLimit::new(
+        keyspace::used_bytes(&store.data).unwrap() * 3 / 4,
+        Policy::VolatileTtl,
+    )));
 
     // Nothing reclaims the records of `old`, yet the later rounds must not evict more keys.
     for _ in 0..3 {

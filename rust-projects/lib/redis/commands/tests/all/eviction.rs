@@ -10,10 +10,9 @@ use crate::support::words;
 
 /// Sets a limit that allows three of the values that [`run`] writes.
 fn limit_to_three_values(store: &Store, policy: Policy) {
-    store.local.limit_memory(Some(MemoryLimit {
-        max_bytes: 350_000,
-        policy,
-    }));
+    store
+        .local
+        .limit_memory(Some(MemoryLimit::new(350_000, policy)));
 }
 
 /// Executes commands and evicts keys after each of them. The word `V` stands for a value of 100 kB.
@@ -197,10 +196,10 @@ fn volatile_ttl_searches_once_for_several_writes() {
     for number in 0..2000 {
         store.call(&format!("SET {number:04} 1 EX 9"));
     }
-    store.local.limit_memory(Some(MemoryLimit {
-        max_bytes: commands::keyspace::used_bytes(&store.data).unwrap(),
-        policy: Policy::VolatileTtl,
-    }));
+    store.local.limit_memory(Some(MemoryLimit::new(
+        commands::keyspace::used_bytes(&store.data).unwrap(),
+        Policy::VolatileTtl,
+    )));
     let count = Reply::Integer;
     assert_eq!(run(store, "SET new1 1 EX 99, DBSIZE"), count(1999));
     assert_eq!(run(store, "SET new2 1 EX 99, DBSIZE"), count(2000));

@@ -37,7 +37,7 @@ impl Limit {
     pub(super) fn to_error(self, limits: ScriptLimits) -> Error {
         let too_large = |subject: &str| {
             format!(
-                "{subject} more than {} bytes of memory; process less at a time, or raise --max-script-memory",
+                "{subject} more than {} bytes of memory; process less at a time, or raise --max-memory",
                 limits.memory_bytes
             )
         };

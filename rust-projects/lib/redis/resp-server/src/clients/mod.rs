@@ -571,7 +571,7 @@ pub(crate) mod tests {
     /// authenticated.
     pub(crate) fn four_clients(budget_mib: u32) -> (Arc<Clients>, [Arc<Client>; 4]) {
         let options = ClientOptions {
-            max_client_memory_mib: budget_mib,
+            max_client_memory_mib: Some(budget_mib),
             ..ClientOptions::default()
         };
         let clients = without_sockets(options);

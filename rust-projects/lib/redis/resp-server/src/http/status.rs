@@ -73,8 +73,8 @@ pub struct Load {
 /// The file system of a data directory.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Disk {
-    total_bytes: u64,
-    available_bytes: u64,
+    pub(crate) total_bytes: u64,
+    pub(crate) available_bytes: u64,
 }
 
 impl Disk {

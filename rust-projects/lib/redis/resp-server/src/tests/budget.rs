@@ -54,7 +54,7 @@ fn transaction_above_its_budget_changes_nothing() {
     check(
         |budget| budget.scripts.memory_bytes = 1 << 20,
         "EVAL return(string.rep('x',2^25)) 0",
-        "--max-script-memory",
+        "--max-memory",
     );
     let catches = "EVAL pcall(redis.pcall,'GET','big') 0";
     check(|budget| budget.read_bytes = 50_000, catches, "read more");
@@ -86,12 +86,42 @@ fn only_the_last_version_of_a_record_counts_as_written() {
 fn transaction_above_the_memory_limit_changes_nothing() {
     let store = Store::new();
     let mut client = Client::new(&store, 1);
-    let limit = MemoryLimit {
-        max_bytes: 1,
-        policy: Policy::NoEviction,
-    };
+    let limit = MemoryLimit::new(1, Policy::NoEviction);
     store.lock().unwrap().local.limit_memory(Some(limit));
     assert_error(&client.send("SET a 1; MULTI; DEL a; SET b 1; EXEC"), "OOM");
     store.lock().unwrap().local.limit_memory(None);
     assert_eq!(client.send("INCR a"), Reply::Integer(2));
+}
+
+#[test]
+fn only_workers_may_exceed_the_memory_limit_slightly() {
+    for (request, is_worker) in [
+        ("MULTI; HSET job state done; LPOP jobs; EXEC", true),
+        ("MULTI; HSET new state idle; EXPIRE new 60; EXEC", true),
+        ("HSET worker job a", true),
+        ("HSET job state active", true),
+        ("HSET new state waiting", false),
+        ("EVAL redis.call('SET','lock','1','PX',500) 0", true),
+        ("RPUSH jobs c", false),
+        ("MULTI; LPOP empty; RPUSH jobs c; EXEC", false),
+        ("EVAL redis.call('RPUSH','jobs','c') 0", false),
+    ] {
+        for (max_bytes, has_reserve) in [(100_000, true), (90_000, false)] {
+            let store = Store::new();
+            let mut client = Client::new(&store, 1);
+            client.send("RPUSH jobs a b; HSET job state waiting");
+            client.send("HSET worker state idle; EXPIRE worker 60");
+            client.send(&format!("SET big {}", "x".repeat(100_000)));
+            let limit = MemoryLimit::new(max_bytes, Policy::NoEviction);
+            store.lock().unwrap().local.limit_memory(Some(limit));
+
+            let reply = client.send(request);
+            if is_worker && has_reserve {
+                assert!(!format!("{reply:?}").contains("OOM"), "{request}");
+            } else {
+                assert_error(&reply, "OOM");
+                assert_eq!(client.send("LLEN jobs"), Reply::Integer(2), "{request}");
+            }
+        }
+    }
 }

@@ -290,13 +290,19 @@ fn play_all(cluster: &TikvCluster, backend: &Backend) {
 
 fn transfer_above_the_budget_changes_nothing(port: u16) {
     let mut client = connect(port);
-    for (setting, limit, work) in [
+    for (setting, limit, option, work) in [
         (
-            "max-script-memory",
-            "16mb",
+            "maxmemory",
+            "256mb",
+            "--max-memory",
             "EVAL return(string.rep(string.rep('x',2^12),2^13)) 0",
         ),
-        ("max-script-time-ms", "500", "EVAL while(true)do\nend 0"),
+        (
+            "max-script-time-ms",
+            "500",
+            "--max-script-time-ms",
+            "EVAL while(true)do\nend 0",
+        ),
     ] {
         let lowered = call(&mut client, &["CONFIG", "SET", setting, limit]);
         assert_eq!(lowered, Reply::OK);
@@ -304,7 +310,7 @@ fn transfer_above_the_budget_changes_nothing(port: u16) {
         let commands = ["MULTI", "DECR from", work, "INCR to", "EXEC"];
         let reply = pipeline(&mut client, &commands).unwrap();
         assert!(
-            matches!(&reply, Reply::Error(text) if text.contains(setting)),
+            matches!(&reply, Reply::Error(text) if text.contains(option)),
             "{reply:?}"
         );
         assert_eq!(

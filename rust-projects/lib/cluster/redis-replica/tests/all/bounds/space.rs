@@ -411,10 +411,7 @@ fn long_keys_expire_in_steps_that_fit_on_the_disk() {
 #[test]
 fn long_keys_are_evicted_in_steps_that_fit_on_the_disk() {
     let (mut cluster, disk) = with_long_keys(1_000_000);
-    cluster.server(1).memory_limit = Some(MemoryLimit {
-        max_bytes: 1000,
-        policy: Policy::VolatileTtl,
-    });
+    cluster.server(1).memory_limit = Some(MemoryLimit::new(1000, Policy::VolatileTtl));
     assert_long_keys_are_removed_in_steps(&mut cluster, &disk);
 }
 

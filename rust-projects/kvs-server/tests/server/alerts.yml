@@ -1,0 +1,44 @@
+# Scenarios for `promtool test rules`, with one sample per minute.
+rule_files: [../../../../packaging/prometheus-alerts.yml]
+tests:
+  - name: Warnings precede the rejections, which begin after 100 minutes
+    interval: 1m
+    input_series:
+      - { series: kvs_memory_limit_bytes, values: 100+0x110 }
+      - { series: kvs_memory_charged_bytes, values: 0+1x100 }
+      - { series: kvs_memory_eviction_enabled, values: 0+0x110 }
+      - { series: kvs_disk_size_bytes, values: 100+0x110 }
+      - { series: kvs_disk_available_bytes, values: 100-1x100 }
+      - { series: 'kvs_writes_rejected_total{reason="disk"}', values: 0+0x100 1+1x9 }
+    promql_expr_test:
+      - { eval_time: 45m, expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})' }
+      - eval_time: 55m
+        expr: *firing
+        exp_samples:
+          - &memory { labels: '{alertname="KeyproofMemoryFilling"}', value: 1 }
+          - &disk { labels: '{alertname="KeyproofDiskFilling"}', value: 1 }
+      - eval_time: 102m
+        expr: *firing
+        exp_samples: [*memory, *disk, { labels: '{alertname="KeyproofWritesRejected"}', value: 1 }]
+
+  - name: A nearly full server warns even if it does not grow
+    interval: 1m
+    input_series:
+      - { series: kvs_memory_limit_bytes, values: 100+0x10 }
+      - { series: kvs_memory_charged_bytes, values: 81+0x10 }
+      - { series: kvs_memory_eviction_enabled, values: 0+0x10 }
+      - { series: kvs_disk_size_bytes, values: 100+0x10 }
+      - { series: kvs_disk_available_bytes, values: 19+0x10 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: *firing, exp_samples: [*memory, *disk] }
+
+  - name: A full cache on a steady disk is healthy
+    interval: 1m
+    input_series:
+      - { series: kvs_memory_limit_bytes, values: 100+0x10 }
+      - { series: kvs_memory_charged_bytes, values: 100+0x10 }
+      - { series: kvs_memory_eviction_enabled, values: 1+0x10 }
+      - { series: kvs_disk_size_bytes, values: 100+0x10 }
+      - { series: kvs_disk_available_bytes, values: 21+0x10 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: *firing }
