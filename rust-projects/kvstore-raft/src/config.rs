@@ -122,6 +122,16 @@ impl Config {
         options
     }
 
+    /// Returns the limits on one request. The leader needs five times the size of a write, so by
+    /// default no request may write more than a script.
+    pub(crate) fn request_budget(&self) -> executor::Budget {
+        let mut limits = storage::Limits::default();
+        if self.clients.max_client_memory_mib.is_none() {
+            limits.batch_bytes = self.clients.memory_budget().script_bytes();
+        }
+        executor::Budget::within(self.clients.client_memory_bytes(), limits)
+    }
+
     /// Returns the other initial members and their peer addresses.
     pub(crate) fn peers(&self) -> BTreeMap<NodeId, String> {
         let others = self.peers.iter().filter(|(id, _)| *id != self.id);

@@ -136,8 +136,7 @@ impl Supervisor {
         )?;
 
         let incoming = Arc::clone(&self.incoming);
-        let memory_bytes = config.clients.client_memory_bytes();
-        let budget = executor::Budget::within(memory_bytes, storage::Limits::default());
+        let budget = config.request_budget();
         let read_threads = executor::Readers::default_threads();
         let scripts = inbox.running_scripts().clone();
         let replica = redis_replica::RedisReplica::new(replica, budget, read_threads, scripts)?;

@@ -91,7 +91,7 @@ impl MemoryBudget {
 
     /// Returns the value for [`commands::ScriptLimits::memory_bytes`].
     #[inline]
-    pub(crate) fn script_bytes(self) -> usize {
+    pub fn script_bytes(self) -> usize {
         (self.bytes / 16).clamp(16 * MIB, GIB) as usize
     }
 

@@ -5,7 +5,10 @@ use commands::{Command, CommandKind, Context, StagedChanges};
 use resp::Reply;
 use storage::Batch;
 
-use super::limits::{Guard, ITEM_BYTES, Limit};
+use super::limits::{Guard, Limit};
+
+/// Approximate memory of a staged change apart from its key and value, in bytes.
+const CHANGE_BYTES: usize = 160;
 
 /// The data as one script sees it, and the script's changes.
 pub(super) struct Calls<'a> {
@@ -87,7 +90,7 @@ impl<'a> Calls<'a> {
 
     /// Returns the memory of the changes so far, in bytes.
     fn memory_bytes(&self) -> usize {
-        self.changes.bytes() + ITEM_BYTES * self.changes.count()
+        self.changes.bytes() + CHANGE_BYTES * self.changes.count()
     }
 
     /// Returns the changes of all commands, or the error if one of them could not read the data.

@@ -12,7 +12,7 @@ use super::Clock;
 pub const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
 /// Time after which the server logs that a script is still running.
 const WARNING_TIME: Duration = Duration::from_secs(5);
-/// Number of bytes added to the size of each change, argument and reply item when the limit on
+/// Number of bytes added to the size of each argument and reply item when the limit on
 /// memory is checked.
 pub(super) const ITEM_BYTES: usize = 32;
 /// Maximum nesting depth of the tables in a reply.
