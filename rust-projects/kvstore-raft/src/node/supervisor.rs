@@ -112,7 +112,7 @@ impl Supervisor {
             &config.data_dir,
             &identity,
             self.settings.clone(),
-            config.segment_bytes,
+            config.log_bytes(),
             self.states.engine()?,
         )?;
 
@@ -136,8 +136,7 @@ impl Supervisor {
         )?;
 
         let incoming = Arc::clone(&self.incoming);
-        let memory_bytes = config.clients.client_memory_bytes();
-        let budget = executor::Budget::within(memory_bytes, storage::Limits::default());
+        let budget = config.request_budget();
         let read_threads = executor::Readers::default_threads();
         let scripts = inbox.running_scripts().clone();
         let replica = redis_replica::RedisReplica::new(replica, budget, read_threads, scripts)?;
@@ -152,7 +151,7 @@ impl Supervisor {
     /// limit.
     fn repair(&self, is_usable: bool) -> Result<bool, NodeError> {
         let request = pb::FetchRequest {
-            min_index: compacted_index(&self.config.data_dir, self.config.segment_bytes)?,
+            min_index: compacted_index(&self.config.data_dir, self.config.log_bytes())?,
             cluster: self.shared.read().cluster.clone(),
             from: self.config.id,
         };
