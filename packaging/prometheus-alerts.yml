@@ -30,7 +30,7 @@ groups:
         annotations:
           summary: "The data of {{ $labels.instance }} approaches the memory limit. Drain the queues, delete keys, or raise --max-memory."
       - alert: KeyproofResidentMemoryHigh
-        expr: kvs_resident_memory_bytes > 0.9 * kvs_memory_limit_bytes
+        expr: kvs_resident_memory_bytes > 0.9 * kvs_memory_budget_bytes
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -148,9 +148,21 @@ pub struct Usage {
     pub keys: u64,
     /// Total length of the keys and values, in bytes.
     pub bytes: u64,
+    /// Total number of bytes by which the keys exceed [`Usage::SHORT_KEY_BYTES`].
+    pub long_key_bytes: u64,
 }
 
 impl Usage {
+    /// Maximum length of a key that does not count in [`Usage::long_key_bytes`].
+    pub const SHORT_KEY_BYTES: usize = 40;
+
+    /// Returns the usage of one pair.
+    pub fn of_pair(key: &[u8], value_len: usize) -> Self {
+        let mut usage = Self::default();
+        usage.change(key, None, Some(value_len));
+        usage
+    }
+
     /// Counts the pairs of a scan.
     ///
     /// # Errors
@@ -167,14 +179,17 @@ impl Usage {
     /// Counts a change of `key`. `old` and `new` are the lengths of its value, or `None` if it has
     /// no value.
     pub fn change(&mut self, key: &[u8], old: Option<usize>, new: Option<usize>) {
+        let long_key_bytes = key.len().saturating_sub(Self::SHORT_KEY_BYTES) as u64;
         if let Some(len) = new {
             self.keys += 1;
+            self.long_key_bytes += long_key_bytes;
             self.bytes += (key.len() + len) as u64;
         }
         if let Some(len) = old {
             self.keys -= 1;
             // A reader may count only the keys, and not their values.
             self.bytes = self.bytes.saturating_sub((key.len() + len) as u64);
+            self.long_key_bytes = self.long_key_bytes.saturating_sub(long_key_bytes);
         }
     }
 }

@@ -112,3 +112,12 @@ fn pipelined_subscriptions_share_log_entries() {
     }
     assert!(info_number(port, "raft_applied") < before + CHANNELS / 2);
 }
+
+#[test]
+#[ignore = "slow"]
+fn node_with_a_small_budget_moves_a_large_job() {
+    let cluster = start_cluster(1, "--max-memory=256mb");
+    let job = "x".repeat(9 << 20);
+    cluster.ask(1, &["LPUSH", "waiting", &job]);
+    assert!(cluster.ask(1, &["RPOPLPUSH", "waiting", "active"]) == Reply::bulk(job));
+}

@@ -480,6 +480,12 @@ impl RedisReplica {
             ReadOutcome::Replies(replies, None) => {
                 self.answers.push((read.client, Answer::Replies(replies)));
             }
+            // A stale read must not wait for a leader only to cache its script.
+            ReadOutcome::Replies(replies, Some(follow_up))
+                if follow_up.request.watched().is_empty() && self.core().leader().is_none() =>
+            {
+                self.answers.push((read.client, Answer::Replies(replies)));
+            }
             ReadOutcome::Replies(replies, Some(follow_up)) => {
                 let write = encode(std::slice::from_ref(&follow_up.request));
                 self.work

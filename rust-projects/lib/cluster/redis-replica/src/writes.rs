@@ -14,6 +14,10 @@ use storage::clock::SAVE_INTERVAL_MS;
 
 use crate::snapshot::error_reply;
 
+/// Size in bytes that a request's changes and its reply may always have together. LMOVE both writes
+/// and returns an element, which can have 16 MiB.
+const MIN_ENTRY_LIMIT_BYTES: usize = 33 << 20;
+
 /// Maximum size of the changes and the reply of one request together, in bytes, however large its
 /// budget is. The engine must accept its log entry and some earlier ones as one batch.
 pub const MAX_EFFECT_BYTES: usize = 896 << 20;
@@ -154,7 +158,7 @@ impl Writer {
             result => result.or_else(error_reply)?,
         };
 
-        let max_bytes = budget.limits.batch_bytes;
+        let max_bytes = budget.limits.batch_bytes.max(MIN_ENTRY_LIMIT_BYTES);
         let mut effects = Effects {
             batch: executed.batch,
             frees_space: !executed.needs_space,

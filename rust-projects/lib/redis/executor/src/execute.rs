@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use commands::clock::StoreTime;
+use commands::eviction::Reserve;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
 use commands::messages::Message;
 use commands::{CommandKind, Context, LocalState, OUT_OF_MEMORY, Result, Scripts, StagedChanges};
@@ -175,8 +176,8 @@ pub fn execute(
     }
 
     let start = effects.batch.len();
-    let result = if context.is_full && view.local.has_reserve() {
-        run_on_reserve(&request.body, &context, view.watcher, budget, effects)
+    let result = if context.is_full && view.local.reserve() != Reserve::Spent {
+        run_on_reserve(request, &context, view.watcher, budget, effects)
     } else {
         run(&request.body, &context, view.watcher, budget, effects)
     };
@@ -234,12 +235,13 @@ pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
 /// its outcome is a worker's, it is discarded, and runs again under the rules of Redis.
 #[cold]
 fn run_on_reserve(
-    body: &Body,
+    request: &Request,
     context: &Context<'_>,
     watcher: Option<&dyn Watcher>,
     budget: &Budget,
     effects: &mut Effects,
 ) -> Result<Reply> {
+    let body = &request.body;
     if matches!(body, Body::Command(_) | Body::Transaction(..)) {
         let unlimited = Context {
             is_full: false,
@@ -249,7 +251,11 @@ fn run_on_reserve(
         let reply = run(body, &unlimited, watcher, budget, effects)?;
 
         let takes_element = effects.batch.frees_space();
-        if takes_element || is_bookkeeping(body, &reply, &effects.batch.ops()[start..]) {
+        let changes = &effects.batch.ops()[start..];
+        if takes_element
+            || changes.is_empty()
+            || is_bookkeeping(request, &reply, changes, context.local.reserve())
+        {
             return Ok(reply);
         }
         effects.batch.truncate(start);
@@ -258,18 +264,25 @@ fn run_on_reserve(
     run(body, context, watcher, budget, effects)
 }
 
-/// Returns true if a request has written a key with a TTL, such as a lock or a heartbeat, has
-/// overwritten fields of a hash, such as the status of a job, or has changed nothing.
-fn is_bookkeeping(body: &Body, reply: &Reply, changes: &[Op]) -> bool {
+/// Returns true if a request looks like a worker's record of its own state, or of a job's.
+fn is_bookkeeping(request: &Request, reply: &Reply, changes: &[Op], reserve: Reserve) -> bool {
+    let names = || request.calls().iter().map(|call| call.id.name());
+    if names().any(|name| matches!(name, "LPUSH" | "RPUSH")) {
+        return false;
+    }
+
+    // Locks and heartbeats expire.
     let has_ttl = |op: &Op| match op {
         Op::Put { key, value } => keyspace::expiry_in(key, value).is_some(),
         Op::Delete { .. } | Op::DeleteRange { .. } => false,
     };
-    // HSET replies with the number of new fields.
-    let is_hset = matches!(body, Body::Command(call) if call.command().name() == "HSET");
-    let overwrites_fields = is_hset && *reply == Reply::Integer(0);
+    // A job's status is overwritten. HSET replies with the number of new fields.
+    let overwrites_fields = names().eq(["HSET"]) && *reply == Reply::Integer(0);
+    // A popped job is lost unless the worker can register it as unacknowledged, or for a retry.
+    // Producers schedule jobs with the same commands, so these cannot use up the reserve.
+    let registers = names().all(|name| matches!(name, "HSET" | "SADD" | "ZADD"));
 
-    changes.iter().any(has_ttl) || overwrites_fields || changes.is_empty()
+    changes.iter().any(has_ttl) || overwrites_fields || (registers && reserve == Reserve::Ample)
 }
 
 #[inline(always)]

@@ -239,7 +239,7 @@ impl Request {
 
     /// Returns the keys that must be unchanged for this transaction to run.
     #[inline]
-    pub(crate) fn watched(&self) -> &[Watch] {
+    pub fn watched(&self) -> &[Watch] {
         match &self.body {
             Body::Transaction(_, watches) => watches,
             _ => &[],

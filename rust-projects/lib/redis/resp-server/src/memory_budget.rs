@@ -18,6 +18,8 @@ const GIB: u64 = 1 << 30;
 const INDEX_ENTRY_BYTES: u64 = 128;
 /// Charge for the position of a key in the LRU order, in bytes.
 const LRU_ENTRY_BYTES: u64 = 384;
+/// Charge for each further byte of a long key in that order.
+const LRU_KEY_FACTOR: u64 = 3;
 
 /// Memory of the container or the machine in bytes; `None` if the system does not report it.
 static AVAILABLE_BYTES: LazyLock<Option<u64>> = LazyLock::new(available_memory_bytes);
@@ -49,7 +51,7 @@ pub struct MemoryBudget {
     /// The setting `maxmemory` in bytes, unless it is 0.
     configured: Option<u64>,
     /// The bytes that are divided into shares. They never exceed the available memory.
-    bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl MemoryBudget {
@@ -99,14 +101,14 @@ impl MemoryBudget {
     /// limit before the index outgrows its share.
     #[inline]
     pub(crate) fn data_limit(self, deployment: Deployment, policy: Policy) -> MemoryLimit {
-        let lru_bytes = match policy {
-            Policy::AllKeysLru | Policy::VolatileLru => LRU_ENTRY_BYTES,
-            Policy::NoEviction | Policy::VolatileTtl => 0,
-        };
+        let lru_entries = u64::from(matches!(policy, Policy::AllKeysLru | Policy::VolatileLru));
         MemoryLimit {
             max_bytes: self.configured.unwrap_or(self.bytes),
             policy,
-            record_bytes: INDEX_ENTRY_BYTES * deployment.index_divisor() + lru_bytes,
+            record_bytes: INDEX_ENTRY_BYTES * deployment.index_divisor()
+                + lru_entries * LRU_ENTRY_BYTES,
+            // The allocator and the unused room in leaves add up to half of a key's length.
+            long_key_factor: deployment.index_divisor() * 3 / 2 + lru_entries * LRU_KEY_FACTOR,
             charges_length: self.configured.is_some(),
         }
     }
@@ -139,10 +141,30 @@ mod tests {
     }
 
     #[test]
+    fn keys_of_any_length_reach_the_limit_before_they_outgrow_the_index() {
+        let budget = MemoryBudget::new(0);
+        for deployment in [Deployment::Standalone, Deployment::Replicated] {
+            let limit = budget.data_limit(deployment, Policy::NoEviction);
+            let index_bytes = budget.engine_options(deployment, None).index_bytes;
+
+            for len in [1, 40, 41, 300, 60_000] {
+                let keys = limit.max_bytes / limit.charge(Usage::of_pair(&vec![0; len], 0));
+                assert!(keys * (len as u64 + 80) <= index_bytes, "{len}");
+            }
+        }
+    }
+
+    #[test]
     fn default_budget_limits_records_but_not_their_size() {
         let budget = MemoryBudget::new(0);
         let limit = budget.data_limit(Deployment::Standalone, Policy::NoEviction);
-        let fits = |keys, bytes| limit.charge(Usage { keys, bytes }) <= limit.max_bytes;
+        let fits = |keys, bytes| {
+            limit.charge(Usage {
+                keys,
+                bytes,
+                ..Usage::default()
+            }) <= limit.max_bytes
+        };
 
         assert!(fits(1000, 100 * budget.bytes));
         assert!(!fits(budget.bytes / INDEX_ENTRY_BYTES, 0));

@@ -199,6 +199,7 @@ impl StorageMetrics {
         if let (Some(limit), Some(records)) = (self.memory_limit, self.records) {
             crate::values! { page;
                 gauge "kvs_memory_limit_bytes" "The setting maxmemory, or else the memory of the container or the machine." = limit.max_bytes;
+                gauge "kvs_memory_budget_bytes" "The memory limit, but at most the memory of the container or the machine." = crate::MemoryBudget::new(limit.max_bytes).bytes;
                 gauge "kvs_memory_charged_bytes" "Size of the data as the memory limit counts it." = limit.charge(records);
                 gauge "kvs_memory_eviction_enabled" "1 if the server evicts keys at the memory limit; 0 if it rejects writes." = u8::from(limit.policy != Policy::NoEviction);
             }

@@ -159,3 +159,21 @@ fn long_read_may_exceed_its_share_but_not_the_budget() {
     assert_eq!(keep_parts("40"), Reply::Integer(40));
     assert!(error_of(keep_parts("80")).contains("more than 16777216 bytes"));
 }
+
+#[test]
+fn read_that_becomes_long_while_it_skips_members_is_repeated() {
+    let (server, mut writer) = start();
+    let member = |rank: usize| "a".repeat(256 + 20 * (60 - rank)) + &"b".repeat(50_000);
+    for rank in (0..60).rev() {
+        test_support::call(&mut writer, &["ZADD", "z", "0", &member(rank)]);
+    }
+
+    // A new connection always begins with the short budget.
+    for rank in [0, 5, 30, 59] {
+        let reply = call(&mut server.client(), &format!("ZRANGE z {rank} {rank}"));
+        assert!(
+            reply == Reply::Array(vec![Reply::bulk(member(rank))]),
+            "{rank}"
+        );
+    }
+}

@@ -25,6 +25,29 @@ const MAX_KEYS_BYTES: usize = 4 << 20;
 /// exceed the limit, so that they can drain the queue.
 const RESERVE_DIVISOR: u64 = 16;
 
+/// What is left of the reserve above the memory limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reserve {
+    /// More than half.
+    Ample,
+    /// At most half.
+    Low,
+    /// Nothing.
+    Spent,
+}
+
+impl Reserve {
+    fn at(used_bytes: u64, capacity_bytes: u64) -> Self {
+        if used_bytes < capacity_bytes / 2 {
+            Self::Ample
+        } else if used_bytes < capacity_bytes {
+            Self::Low
+        } else {
+            Self::Spent
+        }
+    }
+}
+
 /// The keys that a server removes when its data exceeds the limit. The names are those of Redis.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Policy {
@@ -68,6 +91,8 @@ pub struct MemoryLimit {
     pub policy: Policy,
     /// The charge for each record apart from its key and value, in bytes.
     pub record_bytes: u64,
+    /// The additional charge for each of the [`Usage::long_key_bytes`].
+    pub long_key_factor: u64,
     /// True if keys and values are charged by their length, as in Redis. Otherwise only the number
     /// of records is limited, and the data may be larger than the memory.
     pub charges_length: bool,
@@ -80,6 +105,7 @@ impl MemoryLimit {
             max_bytes,
             policy,
             record_bytes: keyspace::RECORD_OVERHEAD_BYTES,
+            long_key_factor: 0,
             charges_length: true,
         }
     }
@@ -92,7 +118,7 @@ impl MemoryLimit {
         } else {
             0
         };
-        length + records.keys * self.record_bytes
+        length + records.keys * self.record_bytes + records.long_key_bytes * self.long_key_factor
     }
 }
 
@@ -157,8 +183,7 @@ pub(crate) struct Evictor {
     /// must be measured now.
     room: Option<u64>,
     pub(crate) is_full: bool,
-    /// See [`crate::LocalState::has_reserve`].
-    pub(crate) has_reserve: bool,
+    pub(crate) reserve: Reserve,
 }
 
 impl Evictor {
@@ -175,16 +200,15 @@ impl Evictor {
             written: 0,
             room: None,
             is_full: false,
-            has_reserve: false,
+            reserve: Reserve::Spent,
         }
     }
 
     /// Counts the growth that `ops` cause, and marks their keys as used.
     pub(crate) fn record(&mut self, ops: &[Op]) {
         for op in ops {
-            if matches!(op, Op::Put { .. }) {
-                let bytes = keyspace::op_bytes(op) as u64;
-                self.written += self.limit.charge(Usage { keys: 1, bytes });
+            if let Op::Put { key, value } = op {
+                self.written += self.limit.charge(Usage::of_pair(key, value.len()));
             } else if self.is_full {
                 // A deletion may have made room, so measure again.
                 self.room = None;
@@ -211,7 +235,7 @@ impl Evictor {
 
         // If a read fails, the data must not grow.
         self.is_full = true;
-        self.has_reserve = false;
+        self.reserve = Reserve::Spent;
         let limit = self.limit;
         let used = limit.charge(keyspace::usage(reader)?);
         let excess = used.saturating_sub(limit.max_bytes);
@@ -237,8 +261,7 @@ impl Evictor {
             self.room = Some(limit.max_bytes.saturating_sub(used));
             self.written = 0;
             self.is_full = excess > 0;
-            self.has_reserve =
-                limit.policy == Policy::NoEviction && excess < limit.max_bytes / RESERVE_DIVISOR;
+            self.reserve = Reserve::at(excess, limit.max_bytes / RESERVE_DIVISOR);
         } else {
             // Refuse further growth until the next evictions have caught up.
             self.room = None;
@@ -268,10 +291,7 @@ fn choose(
         let victim = victim?;
         freed += match find(reader, &victim)? {
             Some((_, key, metadata)) => limit.charge(metadata.usage(reader, &key)?),
-            None => limit.charge(Usage {
-                keys: 1,
-                bytes: victim.len() as u64,
-            }),
+            None => limit.charge(Usage::of_pair(&victim, 0)),
         };
 
         keys_bytes += victim.len();

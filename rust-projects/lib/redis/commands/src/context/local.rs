@@ -9,7 +9,7 @@ use storage::{Direction, Op, Reader};
 
 use crate::clock::StoreTime;
 use crate::context::cursors::Cursors;
-use crate::context::eviction::{Eviction, Evictor, MemoryLimit};
+use crate::context::eviction::{Eviction, Evictor, MemoryLimit, Reserve};
 use crate::context::messages::Message;
 use crate::context::recency::{Recency, UseKind};
 use crate::hash::hash;
@@ -147,10 +147,11 @@ impl LocalState {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Returns true if the data exceeds the memory limit by so little that the workers of a queue
-    /// may still add to it.
-    pub fn has_reserve(&self) -> bool {
-        self.with_evictor(|evictor| evictor.has_reserve) == Some(true)
+    /// Returns how much the workers of a queue may still add while the store [is
+    /// full](Self::is_full).
+    pub fn reserve(&self) -> Reserve {
+        self.with_evictor(|evictor| evictor.reserve)
+            .unwrap_or(Reserve::Spent)
     }
 
     /// Returns false if [`LocalState::plan_eviction`] would have nothing to do.

@@ -419,7 +419,7 @@ impl<'a> Audit<'a> {
             let (usage, _) = stored.remove(&id).unwrap_or_default();
             if let Content::Collection(descriptor) = &mut metadata.content
                 && let Records::Large(large) = &mut descriptor.records
-                && large.usage != usage
+                && (large.usage.keys != usage.keys || large.usage.bytes != usage.bytes)
             {
                 self.report(database, Some(&key), Fault::Size);
                 large.usage = usage;

@@ -289,6 +289,7 @@ impl Chunks {
         let mut usage = Usage {
             keys: 0,
             bytes: self.stored as u64,
+            ..Usage::default()
         };
         for chunk_key in reader.scan_keys(&self.keys(0..self.len), Direction::Forward) {
             usage.change(&chunk_key?, None, Some(0));

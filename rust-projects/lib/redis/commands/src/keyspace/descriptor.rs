@@ -152,6 +152,7 @@ impl Descriptor {
                 usage: Usage {
                     keys: take_number(input)?,
                     bytes: take_number(input)?,
+                    ..Usage::default()
                 },
                 revision: take_number(input)?,
             }),
@@ -193,7 +194,7 @@ impl Descriptor {
                 out.extend_from_slice(&packed.encoded);
             }
             Records::Large(large) => {
-                let Usage { keys, bytes } = large.usage;
+                let Usage { keys, bytes, .. } = large.usage;
                 for number in [LARGE, large.id, keys, bytes, large.revision] {
                     put_number(number, &mut out);
                 }

@@ -52,6 +52,7 @@ pub(super) fn decode(engine_key: &[u8], mut value: Bytes) -> Option<(Large, Byte
         usage: Usage {
             keys: take_number(&mut value)?,
             bytes: take_number(&mut value)?,
+            ..Usage::default()
         },
         revision: 0,
     };

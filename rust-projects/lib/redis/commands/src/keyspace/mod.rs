@@ -153,12 +153,15 @@ pub fn usage(reader: &dyn Reader) -> Result<Usage> {
         let usage = reader.usage(column)?;
         all.keys += usage.keys;
         all.bytes += usage.bytes;
+        all.long_key_bytes += usage.long_key_bytes;
     }
 
     let deleted = garbage::waiting(reader)?;
     Ok(Usage {
         keys: all.keys.saturating_sub(deleted.keys),
         bytes: all.bytes.saturating_sub(deleted.bytes),
+        // Collections do not store this figure, so it falls only when they are reclaimed.
+        long_key_bytes: all.long_key_bytes,
     })
 }
 

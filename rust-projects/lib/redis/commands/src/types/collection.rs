@@ -305,7 +305,7 @@ impl<'a> Collection<'a> {
             .engine_range(range)
             .filter(|_| !self.has_changes_in(range))
         else {
-            return self.scan_keys(range, direction).nth(skipped).transpose();
+            return try_nth(self.scan_keys(range, direction), skipped);
         };
         (0..skipped).for_each(|_| visits::count());
         Ok(self
@@ -714,6 +714,14 @@ fn within<'a, T>(
         Direction::Reverse => entries.next_back(),
     })
     .inspect(|_| visits::count())
+}
+
+/// Returns the item after the first `skipped` ones. Unlike [`Iterator::nth`], it skips no error.
+pub(super) fn try_nth<T>(mut items: Stored<'_, T>, skipped: usize) -> Result<Option<T>> {
+    for item in items.by_ref().take(skipped) {
+        item?;
+    }
+    items.next().transpose()
 }
 
 /// Returns true if `first` certainly ends before `second` begins.

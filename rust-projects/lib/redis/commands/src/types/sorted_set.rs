@@ -10,7 +10,7 @@ use std::ops::{Bound, Range};
 use bytes::{Buf, Bytes};
 use storage::{Direction, KeyRange};
 
-use super::collection::{MIN_ABANDONED_RECORDS, RecordChange};
+use super::collection::{MIN_ABANDONED_RECORDS, RecordChange, try_nth};
 use super::long_members::{self, LONG_MEMBER_BYTES, group_in};
 use super::ranks::{self, Change, INDEX, INDEX_END};
 use super::table::{FieldId, digest, same_id};
@@ -649,10 +649,8 @@ impl<'a> SortedSet<'a> {
         }
         let earlier_keys = KeyRange::half_open(key.slice_ref(group), key.clone());
         let offset = self.records().count(&earlier_keys)?;
-        let mut entries = self.entries(&KeyRange::prefix(group), Direction::Forward);
-        entries
-            .nth(offset as usize)
-            .ok_or_else(|| self.records().damaged())?
+        let entries = self.entries(&KeyRange::prefix(group), Direction::Forward);
+        try_nth(entries, offset as usize)?.ok_or_else(|| self.records().damaged())
     }
 
     /// Returns the entries of the index in `keys`, which must not divide a group.

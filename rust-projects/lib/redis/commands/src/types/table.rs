@@ -490,10 +490,9 @@ impl<'a> Table<'a> {
             let keys = self
                 .collection
                 .scan_keys(&range_from(0), Direction::Forward);
-            chosen = keys
-                .take(skipped.saturating_sub(passed) + 1)
-                .last()
-                .transpose()?;
+            for key in keys.take(skipped.saturating_sub(passed) + 1) {
+                chosen = Some(key?);
+            }
         }
 
         let record = chosen.map(|key| self.collection.get(&key)).transpose()?;

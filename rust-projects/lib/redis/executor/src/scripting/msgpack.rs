@@ -42,8 +42,8 @@ fn write(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>, value: Value<'_>, depth:
     let bytes = &mut bridge.buffer;
     match value {
         Value::Boolean(is_true) => drop(encode::write_bool(bytes, is_true)),
-        // Use the shortest form that loses nothing.
-        Value::Number(number) => match as_integer(number) {
+        // Use the shortest form that loses nothing. The addition turns -0 into 0, as in Redis.
+        Value::Number(number) => match as_integer(number + 0.0) {
             Some(integer) => drop(encode::write_sint(bytes, integer)),
             None if f64::from(number as f32).to_bits() == number.to_bits() => {
                 drop(encode::write_f32(bytes, number as f32));

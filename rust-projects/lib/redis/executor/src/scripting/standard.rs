@@ -4,7 +4,7 @@ use std::ffi::c_int;
 
 use super::bridge::{Bridge, Native};
 use super::script::sha1_hex;
-use super::stack::Stack;
+use super::stack::{Stack, Value};
 
 /// Maximum number of values on the stack of a C function in Lua 5.1.
 const MAX_RESULTS: i64 = 8000;
@@ -64,7 +64,13 @@ fn randomseed(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
 
 /// `redis.sha1hex(text)`.
 fn sha1hex(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
-    bridge.buffer = sha1_hex(stack.string(1)).into_bytes();
+    // As in Redis, other values count as empty, such as the `false` of a missing key.
+    let text = match stack.get(1) {
+        Value::Number(_) | Value::String(_) => stack.string(1),
+        _ if stack.len() == 0 => stack.fail(format_args!("wrong number of arguments")),
+        _ => b"",
+    };
+    bridge.buffer = sha1_hex(text).into_bytes();
     stack.push_string(&bridge.buffer);
     1
 }

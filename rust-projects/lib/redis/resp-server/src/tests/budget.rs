@@ -95,18 +95,21 @@ fn transaction_above_the_memory_limit_changes_nothing() {
 
 #[test]
 fn only_workers_may_exceed_the_memory_limit_slightly() {
-    for (request, is_worker) in [
-        ("MULTI; HSET job state done; LPOP jobs; EXEC", true),
-        ("MULTI; HSET new state idle; EXPIRE new 60; EXEC", true),
-        ("HSET worker job a", true),
-        ("HSET job state active", true),
-        ("HSET new state waiting", false),
-        ("EVAL redis.call('SET','lock','1','PX',500) 0", true),
-        ("RPUSH jobs c", false),
-        ("MULTI; LPOP empty; RPUSH jobs c; EXEC", false),
-        ("EVAL redis.call('RPUSH','jobs','c') 0", false),
+    // Each request is accepted up to this excess over the limit, in percent.
+    for (request, allowed_percent) in [
+        ("MULTI; HSET job state done; LPOP jobs; EXEC", 6),
+        ("MULTI; HSET new state idle; EXPIRE new 60; EXEC", 6),
+        ("HSET worker job a", 6),
+        ("HSET job state active", 6),
+        ("HSET new state waiting", 3),
+        ("MULTI; ZADD index 1 a; HSET unacked a 1; EXEC", 3),
+        ("MULTI; SET new 1 EX 60; RPUSH jobs new; EXEC", 0),
+        ("EVAL redis.call('SET','lock','1','PX',500) 0", 6),
+        ("RPUSH jobs c", 0),
+        ("MULTI; LPOP empty; RPUSH jobs c; EXEC", 0),
+        ("EVAL redis.call('RPUSH','jobs','c') 0", 0),
     ] {
-        for (max_bytes, has_reserve) in [(100_000, true), (90_000, false)] {
+        for (max_bytes, excess_percent) in [(100_000, 1), (96_000, 5), (90_000, 12)] {
             let store = Store::new();
             let mut client = Client::new(&store, 1);
             client.send("RPUSH jobs a b; HSET job state waiting");
@@ -116,7 +119,7 @@ fn only_workers_may_exceed_the_memory_limit_slightly() {
             store.lock().unwrap().local.limit_memory(Some(limit));
 
             let reply = client.send(request);
-            if is_worker && has_reserve {
+            if excess_percent <= allowed_percent {
                 assert!(!format!("{reply:?}").contains("OOM"), "{request}");
             } else {
                 assert_error(&reply, "OOM");
