@@ -65,8 +65,6 @@ impl Anvil {
         until("anvil listens", || {
             assert_eq!(self.process.ended(), None, "anvil has ended");
 
-            // A connection is not enough: a starting child may still hold the socket that has
-            // checked this port.
             let request = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_chainId", "params": []});
             post(&self.addr, &request)
                 .ok()

@@ -5,8 +5,9 @@
 //! connections. Each port is checked to be free, and a process never returns the same port twice.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::process;
 use std::sync::{Mutex, PoisonError};
 
@@ -37,8 +38,7 @@ pub fn free_ports(count: u16) -> Range<u16> {
             first = LOWEST_PORT;
         }
         let ports = first..first + count;
-        let is_taken = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_err();
-        let taken = ports.clone().find(is_taken);
+        let taken = ports.clone().find(|&port| !is_free(port));
         first = taken.map_or(ports.end, |port| port + 1);
         if taken.is_none() {
             *next = Some(first);
@@ -46,6 +46,16 @@ pub fn free_ports(count: u16) -> Range<u16> {
         }
     }
     panic!("there are no {count} consecutive free ports on loopback")
+}
+
+fn is_free(port: u16) -> bool {
+    let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) else {
+        return false;
+    };
+
+    // Closing is not enough: a child that another thread is starting has a copy of the socket.
+    let _ = TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both);
+    true
 }
 
 fn first_ephemeral_port() -> u16 {

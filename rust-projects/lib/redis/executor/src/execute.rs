@@ -271,18 +271,27 @@ fn is_bookkeeping(request: &Request, reply: &Reply, changes: &[Op], reserve: Res
         return false;
     }
 
-    // Locks and heartbeats expire.
-    let has_ttl = |op: &Op| match op {
-        Op::Put { key, value } => keyspace::expiry_in(key, value).is_some(),
-        Op::Delete { .. } | Op::DeleteRange { .. } => false,
+    let puts = || {
+        changes.iter().filter_map(|op| match op {
+            Op::Put { key, value } => Some((key, value)),
+            Op::Delete { .. } | Op::DeleteRange { .. } => None,
+        })
     };
+
+    // Locks and heartbeats expire.
+    let has_ttl = puts().any(|(key, value)| keyspace::expiry_in(key, value).is_some());
+
     // A job's status is overwritten. HSET replies with the number of new fields.
     let overwrites_fields = names().eq(["HSET"]) && *reply == Reply::Integer(0);
-    // A popped job is lost unless the worker can register it as unacknowledged, or for a retry.
-    // Producers schedule jobs with the same commands, so these cannot use up the reserve.
-    let registers = names().all(|name| matches!(name, "HSET" | "SADD" | "ZADD"));
 
-    changes.iter().any(has_ttl) || overwrites_fields || (registers && reserve == Reserve::Ample)
+    // A popped job is lost unless the worker can register it as unacknowledged, or for a retry.
+    // Producers schedule jobs in the same way, so such writes get only half of the reserve.
+    let mut are_tables = puts()
+        .filter_map(|(key, value)| keyspace::describes_table(key, value))
+        .peekable();
+    let registers = are_tables.peek().is_some() && are_tables.all(|is_table| is_table);
+
+    has_ttl || overwrites_fields || (registers && reserve == Reserve::Ample)
 }
 
 #[inline(always)]

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use storage::{Batch, Reader, Usage};
 
 use super::chunks::Chunks;
-use super::{Column, Database, Descriptor, TIME_BYTES};
+use super::{Column, Database, Descriptor, Kind, TIME_BYTES};
 use crate::clock::StoreTime;
 use crate::{Error, Result};
 
@@ -75,6 +75,18 @@ pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
     let (flags, mut rest) = record.split_first()?;
     let expires = flags & FLAG_EXPIRES != 0 && Database::of_value_key(engine_key).is_some();
     rest.try_get_u64().ok().filter(|_| expires)
+}
+
+/// Returns whether a record of the engine is the metadata of a hash, a set or a sorted set; `None`
+/// if it is not the metadata of any key.
+pub fn describes_table(engine_key: &[u8], record: &Bytes) -> Option<bool> {
+    Database::of_value_key(engine_key)?;
+    let metadata = Metadata::decode(Database::default(), engine_key, record.clone()).ok()?;
+    let kind = metadata.collection().map(|descriptor| descriptor.kind);
+    Some(matches!(
+        kind,
+        Some(Kind::Hash | Kind::Set | Kind::SortedSet)
+    ))
 }
 
 /// Announces reads of the first of `keys` to `reader`: see [`Reader::prefetch`].

@@ -58,7 +58,7 @@ pub(crate) use descriptor::{
 pub use garbage::{is_garbage, reclaim};
 pub(crate) use header::{Header, Id, OuterPages, PageId, PagePlace};
 pub(crate) use metadata::{Content, Metadata};
-pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch, stand_in};
+pub use metadata::{PREFETCH_KEYS, Value, describes_table, encode, expiry_in, prefetch, stand_in};
 pub(crate) use packed::{Packed, PackedField};
 use sizes::TIME_BYTES;
 pub use sizes::{KEY_OVERHEAD_BYTES, VALUE_OVERHEAD_BYTES, op_bytes};

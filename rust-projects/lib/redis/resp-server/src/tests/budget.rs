@@ -102,6 +102,8 @@ fn only_workers_may_exceed_the_memory_limit_slightly() {
         ("HSET worker job a", 6),
         ("HSET job state active", 6),
         ("HSET new state waiting", 3),
+        ("EVAL redis.call('SADD','bindings','a') 0", 3),
+        ("MULTI; HSET new state waiting; INCR id; EXEC", 0),
         ("MULTI; ZADD index 1 a; HSET unacked a 1; EXEC", 3),
         ("MULTI; SET new 1 EX 60; RPUSH jobs new; EXEC", 0),
         ("EVAL redis.call('SET','lock','1','PX',500) 0", 6),
