@@ -25,7 +25,7 @@ const MAX_KEYS_BYTES: usize = 4 << 20;
 /// exceed the limit, so that they can drain the queue.
 const RESERVE_DIVISOR: u64 = 16;
 
-/// What is left of the reserve above the memory limit.
+/// The remaining capacity of the reserve above the memory limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reserve {
     /// More than half.

@@ -156,7 +156,7 @@ impl Descriptor {
                 },
                 revision: take_number(input)?,
             }),
-            // These records have other keys, and a store in TiKV has no identity that says so.
+            // These tags belong to an earlier format, whose records have other keys.
             ..PACKED => return Some(Err(crate::Error::OldFormat)),
             _ => return None,
         };
