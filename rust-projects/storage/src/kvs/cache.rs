@@ -103,6 +103,7 @@ impl Allowance {
         Self(Cell::new(SCAN_ALLOWANCE_BYTES))
     }
 
+    #[cfg(test)]
     pub(super) fn none() -> Self {
         Self(Cell::new(0))
     }
@@ -317,7 +318,7 @@ enum Access {
 }
 
 /// Returns the offsets of a value and its checksum in their segment.
-fn stored_bytes(version: &Version) -> Range<usize> {
+pub(super) fn stored_bytes(version: &Version) -> Range<usize> {
     let start = version.offset as usize;
     start..start + version.value_len().unwrap_or(0) + CHECK_LEN
 }

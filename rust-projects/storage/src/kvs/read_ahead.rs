@@ -1,24 +1,32 @@
 //! Reads the values of a scan over the whole store, as for a Raft snapshot or a backup.
 //!
 //! Neighbouring keys have their values anywhere in the log, so each value that is not cached takes
-//! a random read. Once a scan has missed the cache often, it reads ahead on several threads, which
-//! uses more cores and keeps the disk's queue filled.
+//! a random read. Once a scan has missed the cache often, it reads ahead a window of values in the
+//! order of their locations, and coalesces the reads of nearby ones. Several threads share a
+//! window, which uses more cores and keeps the disk's queue filled.
 
 use std::collections::VecDeque;
 use std::{panic, thread};
 
 use bytes::Bytes;
 
-use super::cache::Allowance;
+use super::cache::{Allowance, stored_bytes};
+use super::format::CHECK_LEN;
 use super::index::{Scan, ScanItem};
 use super::read::Pin;
+use super::segment::{Segment, value_matches};
 use crate::Result;
 
 /// Number of threads that read a window, including the caller's.
 const THREADS: usize = 4;
 /// A window ends when it has this many pairs, or this many bytes of keys and values.
-const WINDOW_PAIRS: usize = 8192;
+const WINDOW_PAIRS: usize = 16_384;
 const WINDOW_BYTES: usize = 2 << 20;
+/// Maximum number of bytes between two values that are read together. Copying them costs about as
+/// much as another system call.
+const MAX_GAP_BYTES: usize = 4 << 10;
+/// Values are read together only if they begin in the same aligned extent of this size.
+const EXTENT_BYTES: usize = 128 << 10;
 
 type Pair = (Bytes, Bytes);
 
@@ -27,8 +35,8 @@ pub(super) struct FullScan<'a> {
     keys: Scan<'a>,
     pin: Pin,
     allowance: Allowance,
-    /// The pairs that were read ahead, in the order of the scan.
-    window: VecDeque<Result<Pair>>,
+    /// The next keys of the scan, each with its value if that could be read ahead.
+    window: VecDeque<(ScanItem, Option<Bytes>)>,
 }
 
 impl<'a> FullScan<'a> {
@@ -61,13 +69,13 @@ impl<'a> FullScan<'a> {
 
     fn read_ahead(&mut self) {
         let items = self.next_window();
-        let read = |part: &[ScanItem]| -> Vec<Result<Bytes>> {
-            let value = |item| self.pin.value_of(item, &Allowance::none());
-            part.iter().map(value).collect()
-        };
+        let mut order = Vec::from_iter(0..items.len());
+        order.sort_by_cached_key(|&at| (items[at].version.segment, items[at].version.offset));
+        let sorted = Vec::from_iter(order.iter().map(|&at| &items[at]));
+        let read = |part| read_sorted(&self.pin, part);
 
-        let values = thread::scope(|scope| {
-            let mut parts = items.chunks(items.len().div_ceil(THREADS).max(1));
+        let sorted_values = thread::scope(|scope| {
+            let mut parts = sorted.chunks(sorted.len().div_ceil(THREADS).max(1));
             let own_part = parts.next().unwrap_or_default();
             let spawn = |part| thread::Builder::new().spawn_scoped(scope, move || read(part));
             let readers: Vec<_> = parts.map(|part| (part, spawn(part))).collect();
@@ -85,25 +93,69 @@ impl<'a> FullScan<'a> {
             values
         });
 
-        let pairs = items.into_iter().zip(values);
-        self.window
-            .extend(pairs.map(|(item, value)| Ok((item.key, value?))));
+        let mut values = vec![None; items.len()];
+        for (at, value) in order.into_iter().zip(sorted_values) {
+            values[at] = value;
+        }
+        self.window.extend(items.into_iter().zip(values));
     }
+}
+
+/// Reads the values of `items`, which are sorted by location. A value is `None` if it needs an
+/// ordinary read: it is corrupt, not in its file yet, or was moved by compaction.
+fn read_sorted(pin: &Pin, items: &[&ScanItem]) -> Vec<Option<Bytes>> {
+    let written = pin.shared.visible();
+    let mut values = Vec::with_capacity(items.len());
+    let mut buffer = Vec::new();
+
+    for run in items.chunk_by(|item, next| can_coalesce(item, next)) {
+        let first = &run[0].version;
+        let last = &run[run.len() - 1].version;
+        let start = first.offset as usize;
+        let len = stored_bytes(last).end - start;
+
+        // A huge value is not worth a second copy in memory.
+        let is_read = len <= WINDOW_BYTES && {
+            buffer.resize(len, 0);
+            let read = |segment: &Segment| segment.read_at(&mut buffer, start as u64).is_ok();
+            pin.shared.segments.with(first.segment, read) == Some(true)
+        };
+
+        values.extend(run.iter().map(|item| {
+            if !is_read || item.version.seq > written {
+                return None;
+            }
+            let range = stored_bytes(&item.version);
+            let stored = &buffer[range.start - start..range.end - start];
+            let value = &stored[..stored.len() - CHECK_LEN];
+            value_matches(&item.key, stored).then(|| Bytes::copy_from_slice(value))
+        }));
+    }
+    values
+}
+
+fn can_coalesce(item: &ScanItem, next: &ScanItem) -> bool {
+    let bytes = stored_bytes(&item.version);
+    let next_start = next.version.offset as usize;
+
+    item.version.segment == next.version.segment
+        && bytes.start / EXTENT_BYTES == next_start / EXTENT_BYTES
+        && (bytes.end..=bytes.end + MAX_GAP_BYTES).contains(&next_start)
 }
 
 impl Iterator for FullScan<'_> {
     type Item = Result<Pair>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if let Some(pair) = self.window.pop_front() {
-            return Some(pair);
-        }
-        if self.should_read_ahead() {
+        if self.window.is_empty() && self.should_read_ahead() {
             self.read_ahead();
-            return self.window.pop_front();
         }
 
-        let item = self.keys.next()?;
+        let item = match self.window.pop_front() {
+            Some((item, Some(value))) => return Some(Ok((item.key, value))),
+            Some((item, None)) => item,
+            None => self.keys.next()?,
+        };
         let value = self.pin.value_of(&item, &self.allowance);
         Some(value.map(|value| (item.key, value)))
     }
@@ -116,8 +168,46 @@ mod tests {
 
     use super::super::{LogEngine, Options};
     use super::*;
-    use crate::file::fault::FaultFs;
-    use crate::{Batch, Direction, Engine, KeyRange};
+    use crate::file::fault::{Fault, FaultFs, Operation};
+    use crate::{Batch, Direction, Engine, Error, KeyRange};
+
+    fn pairs(count: usize, value_len: usize) -> Vec<Pair> {
+        let pair = |number: usize| -> Pair {
+            let key = number.to_be_bytes();
+            let value = key.repeat(value_len / key.len());
+            (key.to_vec().into(), value.into())
+        };
+        (0..count).map(pair).collect()
+    }
+
+    /// Returns an engine without a cache, whose log has `pairs` in reverse order.
+    fn engine_with(fs: &FaultFs, pairs: &[Pair]) -> LogEngine {
+        let options = Options {
+            reserve_bytes: 0,
+            cache_bytes: 0,
+            files: Arc::new(fs.clone()),
+            ..Options::default()
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+
+        let mut batch = Batch::new();
+        for (key, value) in pairs.iter().rev().cloned() {
+            batch.put(key, value);
+        }
+        engine.write(&batch).unwrap();
+        engine
+    }
+
+    fn scan(engine: &LogEngine) -> FullScan<'_> {
+        let shared = &engine.shared;
+        let pin = Pin::new(shared, || shared.visible());
+        let keys = shared.scan(&KeyRange::all(), Direction::Forward, pin.seq);
+
+        let mut scan = FullScan::new(keys, pin);
+        scan.allowance = Allowance::none();
+        assert!(scan.should_read_ahead());
+        scan
+    }
 
     #[test]
     fn reading_ahead_yields_the_pinned_pairs_in_order() {
@@ -127,37 +217,45 @@ mod tests {
             (THREADS + 1, 8),
             (WINDOW_PAIRS, 8),
             (WINDOW_PAIRS + 1, 8),
+            (4 * THREADS, EXTENT_BYTES / 2),
             (3, WINDOW_BYTES / 2),
+            (2, WINDOW_BYTES),
         ] {
-            let options = Options {
-                reserve_bytes: 0,
-                files: Arc::new(FaultFs::new()),
-                ..Options::default()
-            };
-            let engine = LogEngine::open(Path::new("/data"), options).unwrap();
-            let pair = |number: usize| -> Pair {
-                let key = number.to_be_bytes();
-                (
-                    key.to_vec().into(),
-                    key.repeat(value_len / key.len()).into(),
-                )
-            };
-            let mut batch = Batch::new();
-            for (key, value) in (0..count).map(pair) {
-                batch.put(key, value);
-            }
-            engine.write(&batch).unwrap();
-
-            let shared = &engine.shared;
-            let pin = Pin::new(shared, || shared.visible());
-            let keys = shared.scan(&KeyRange::all(), Direction::Reverse, pin.seq);
-            let mut scan = FullScan::new(keys, pin);
-            scan.allowance = Allowance::none();
+            let pairs = pairs(count, value_len);
+            let engine = engine_with(&FaultFs::new(), &pairs);
+            let scan = scan(&engine);
             engine.put(&0_usize.to_be_bytes(), b"newer").unwrap();
 
-            assert!(scan.should_read_ahead());
-            let expected = (0..count).rev().map(pair);
-            assert!(scan.map(Result::unwrap).eq(expected), "{count} pairs");
+            assert!(scan.map(Result::unwrap).eq(pairs), "{count} pairs");
         }
+    }
+
+    #[test]
+    fn adjacent_values_share_a_read() {
+        let fs = FaultFs::new();
+        let pairs = pairs(1000, 8);
+        let engine = engine_with(&fs, &pairs);
+
+        fs.fail_from(100, Fault::Io, |operation| {
+            matches!(operation, Operation::Read { .. })
+        });
+        assert!(scan(&engine).map(Result::unwrap).eq(pairs));
+    }
+
+    #[test]
+    fn a_corrupt_value_is_an_error_for_its_key_only() {
+        let mut pairs = pairs(100, 8);
+        let engine = engine_with(&FaultFs::new(), &pairs);
+        let shared = &engine.shared;
+
+        let (key, _) = pairs.remove(10);
+        let version = shared.version(&key, || shared.visible()).unwrap();
+        let path = &shared.segments.all()[0].path;
+        let file = shared.options.files.open(path).unwrap();
+        file.write_all_at(b"x", version.offset.into()).unwrap();
+
+        let mut results = Vec::from_iter(scan(&engine));
+        assert!(matches!(results.remove(10), Err(Error::Corrupt { .. })));
+        assert!(results.into_iter().map(Result::unwrap).eq(pairs));
     }
 }
