@@ -150,6 +150,7 @@ impl Batch {
     }
 
     /// Removes all changes from the batch, and keeps the allocated memory for up to 4096 new ones.
+    #[inline]
     pub fn clear(&mut self) {
         self.ops.clear();
         self.frees_space = false;

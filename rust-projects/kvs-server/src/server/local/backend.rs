@@ -30,6 +30,7 @@ pub(crate) struct LocalBackend {
     store: Arc<Store>,
     client: Arc<Client>,
     durations: Vec<Duration>,
+    replied_at_once: bool,
     /// True if the client's last script was long. The next one then gets its own thread at once,
     /// because job queues repeat such scripts in a loop.
     expects_long_script: bool,
@@ -56,6 +57,7 @@ impl LocalBackend {
             store,
             client,
             durations: Vec::new(),
+            replied_at_once: false,
             expects_long_script: false,
             long_read: None,
             uncommitted: Uncommitted::default(),
@@ -244,11 +246,7 @@ impl Backend for LocalBackend {
         self.durations.clear();
         let position = self.execute(requests, replies).await;
 
-        let committer = &self.store.host.committer;
-        // With this pause, a client with many pipelined connections is woken once for many replies.
-        if replies.len() > 1 && committer.has_acknowledged(position) {
-            tokio::task::yield_now().await;
-        }
+        self.replied_at_once = self.store.host.committer.has_acknowledged(position);
         if let Err(error) = self.wait_for_commit(position, replies.len()).await {
             // Each of these replies may be based on data that was lost.
             replies.fill(error);
@@ -287,6 +285,10 @@ impl Backend for LocalBackend {
 
     fn durations(&self) -> &[Duration] {
         &self.durations
+    }
+
+    fn replied_at_once(&self) -> bool {
+        self.replied_at_once
     }
 
     async fn kill_script(&mut self) -> Result<bool, Reply> {

@@ -60,6 +60,11 @@ pub trait Backend: Clone + Send + 'static {
         &[]
     }
 
+    /// Returns true if the last [`Backend::submit`] did not wait for a commit or another server.
+    fn replied_at_once(&self) -> bool {
+        false
+    }
+
     /// Kills the running script, without waiting for the requests of other clients. Returns false
     /// if no script runs. The error is the reply for the client.
     fn kill_script(&mut self) -> impl Future<Output = Result<bool, Reply>> + Send {

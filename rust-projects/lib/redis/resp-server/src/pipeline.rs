@@ -286,6 +286,12 @@ impl<B: Backend> Pipeline<B> {
         self.requests = requests;
         self.replies = replies;
         self.report_memory();
+
+        // With this pause, a client with many pipelined connections is woken once for many replies.
+        // It comes last, so that the next connection reuses the freed memory while that is cached.
+        if answered > 1 && self.backend.replied_at_once() {
+            tokio::task::yield_now().await;
+        }
     }
 
     async fn commit(&mut self) {
