@@ -229,7 +229,7 @@ impl RequestParser {
     pub fn parse(&mut self, buf: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {
         loop {
             match self.parse_any(buf)? {
-                Some(request) if request.args.is_empty() => self.recycle(request),
+                Some(request) if request.args.is_empty() => {}
                 parsed => return Ok(parsed),
             }
         }
@@ -249,15 +249,6 @@ impl RequestParser {
             self.args = Vec::new();
         }
         parsed
-    }
-
-    /// Takes back an executed request, so that the next request can use its memory.
-    pub fn recycle(&mut self, request: Request) {
-        let mut args = request.args;
-        args.clear();
-        if self.args.capacity() == 0 && args.capacity() <= ARGS_RESERVED {
-            self.args = args;
-        }
     }
 
     /// Reserves memory in `buf` for the next read: 16 KiB, or more while a large argument arrives.
@@ -288,7 +279,7 @@ impl RequestParser {
                     Some(_) => self.inline(buf, scanned)?,
                 },
                 State::Header { missing } => self.bulk_header(buf, missing)?,
-                State::Body { missing, len } => self.bulk_body(buf, missing, len)?,
+                State::Body { missing, len } => self.bulk_body(buf, missing, 0, len)?,
                 State::Failed(error) => return Err(error),
             };
 
@@ -326,7 +317,7 @@ impl RequestParser {
         }
 
         self.count_bytes(line_len)?;
-        self.args.reserve_exact(count.min(ARGS_RESERVED));
+        self.args = Vec::with_capacity(count.min(ARGS_RESERVED));
         self.state = State::Header { missing: count };
         Ok(Progress::Step)
     }
@@ -355,28 +346,40 @@ impl RequestParser {
             .ok_or(ProtocolError::InvalidBulkLength)?;
         self.count_bytes(line_len.saturating_add(len).saturating_add(CRLF_BYTES))?;
 
-        buf.advance(line_len);
-        self.state = State::Body { missing, len };
-        Ok(Progress::Step)
+        // Usually the content has arrived too, and a single split of the buffer takes both.
+        let progress = self.bulk_body(buf, missing, line_len, len)?;
+        if matches!(progress, Progress::Incomplete) {
+            buf.advance(line_len);
+            self.state = State::Body { missing, len };
+        }
+        Ok(progress)
     }
 
-    /// Takes the content of an argument and its CRLF.
-    #[inline]
+    /// Takes the content of an argument, which begins at `start`, and its CRLF.
+    #[inline(always)]
     fn bulk_body(
         &mut self,
         buf: &mut BytesMut,
         missing: usize,
+        start: usize,
         len: usize,
     ) -> Result<Progress, ProtocolError> {
-        let Some(end) = buf.get(len..).and_then(|rest| rest.get(..CRLF_BYTES)) else {
+        let Some(end) = buf[start..]
+            .get(len..)
+            .and_then(|rest| rest.get(..CRLF_BYTES))
+        else {
             return Ok(Progress::Incomplete);
         };
         if end != b"\r\n" {
             return Err(ProtocolError::ExpectedCrlf);
         }
 
-        self.args.push(buf.split_to(len).freeze());
-        buf.advance(CRLF_BYTES);
+        let mut arg = buf.split_to(start + len + CRLF_BYTES);
+        arg.truncate(start + len);
+        let mut arg = arg.freeze();
+        arg.advance(start);
+        self.args.push(arg);
+
         if missing == 1 {
             return Ok(Progress::Complete);
         }

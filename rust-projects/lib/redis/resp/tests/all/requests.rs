@@ -311,39 +311,6 @@ fn arguments_are_slices_of_the_read_buffer() {
 }
 
 #[test]
-fn next_request_reuses_the_memory_of_a_recycled_request() {
-    let mut parser = RequestParser::default();
-    let mut buf = BytesMut::from(&b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"[..]);
-    let first = parser.parse(&mut buf).unwrap().unwrap();
-    let memory = first.args.as_ptr();
-    parser.recycle(first);
-    buf.extend_from_slice(b"*1\r\n$4\r\nPING\r\n");
-    let second = parser.parse(&mut buf).unwrap().unwrap();
-    assert_eq!(second.args, request(&[b"PING"]));
-    assert_eq!(second.args.as_ptr(), memory);
-
-    // Recycling a request leaves an incomplete request in the buffer unchanged.
-    buf.extend_from_slice(b"*2\r\n$3\r\nGET\r\n$1\r\n");
-    assert_eq!(parser.parse(&mut buf), Ok(None));
-    parser.recycle(second);
-    buf.extend_from_slice(b"x\r\n");
-    let third = parser.parse(&mut buf).unwrap().unwrap();
-    assert_eq!(third.args, request(&[b"GET", b"x"]));
-}
-
-#[test]
-fn memory_of_a_request_with_many_arguments_is_released() {
-    let mut parser = RequestParser::default();
-    let mut stream = Vec::new();
-    encode_request(&vec![b"arg"; 1000], &mut stream);
-    let many = parser.parse(&mut BytesMut::from(&stream[..]));
-    parser.recycle(many.unwrap().unwrap());
-    let mut buf = BytesMut::from(&b"PING\r\n"[..]);
-    let next = parser.parse(&mut buf).unwrap().unwrap();
-    assert!(next.args.capacity() < 1000);
-}
-
-#[test]
 fn an_http_request_is_refused_before_commands_in_its_body() {
     let body = "\r\nSET k stolen\r\n";
     for (head, before) in [
