@@ -10,7 +10,7 @@ use tracing_subscriber::prelude::*;
 
 /// Each write allocates and frees several small buffers. The allocator of glibc is slower at this.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: resp_server::Allocator = resp_server::Allocator;
 
 /// Exit code for invalid arguments.
 const MISUSE: u8 = 2;

@@ -9,7 +9,7 @@ mod fixed_clock;
 use std::process::ExitCode;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: resp_server::Allocator = resp_server::Allocator;
 
 fn main() -> ExitCode {
     // When the standard input is closed, the test that started this node has ended. Then exit at

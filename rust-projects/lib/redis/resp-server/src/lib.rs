@@ -46,6 +46,7 @@
 //! 5. `pipeline`, `handler`, `loading`, `connection` and `server` drive the requests, as shown
 //!    above.
 
+mod allocator;
 mod backend;
 mod blocking;
 mod clients;
@@ -81,6 +82,7 @@ pub mod tls;
 use std::str::FromStr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub use allocator::{Allocator, return_free_memory};
 pub use backend::{Backend, Refusal};
 pub use clients::{CensusReport, Client, Clients, Memory, Waiters};
 pub use config::{ClientOptions, DEFAULT_ADDR};
@@ -90,7 +92,7 @@ pub use listener::{Address, bind};
 pub use log::LogThread;
 pub use memory_budget::{Deployment, MemoryBudget};
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
-pub use process::{ignore_hangup, return_free_memory, stop_signal};
+pub use process::{ignore_hangup, stop_signal};
 pub use reloading::Reloading;
 pub use server::{Server, StartError};
 pub use session::{Endpoint, ServerInfo, Topology};

@@ -26,7 +26,7 @@ use crate::{Backend, Client, Memory, Session};
 /// Maximum number of commands without a reply.
 const MAX_STEPS: usize = 1024;
 /// Number of commands for which an idle connection keeps memory.
-const IDLE_STEPS: usize = 16;
+const IDLE_STEPS: usize = 64;
 /// Maximum memory for the watched keys of a connection, in bytes.
 const MAX_WATCHED_BYTES: usize = 8 << 20;
 /// Maximum time for the commands about the connection or the server in one transaction.

@@ -1,16 +1,13 @@
 //! The server's process: its use of memory and processor time, and the signals that stop it.
 
 use std::path::Path;
-use std::time::Duration;
-use std::{fs, io, thread};
+use std::{fs, io};
 
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Unit of the processor times in `/proc`, which Linux calls `USER_HZ`.
 const TICKS_PER_SECOND: f64 = 100.0;
-/// Interval at which [`return_free_memory`] asks the allocator.
-const COLLECT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The resources that this process uses.
 #[derive(Debug)]
@@ -81,24 +78,6 @@ fn size_field(text: &str, name: &str) -> Option<u64> {
     let (_, rest) = text.split_once(name)?;
     let kib: u64 = rest.split_whitespace().next()?.parse().ok()?;
     Some(kib << 10)
-}
-
-/// Starts a thread that returns memory to the operating system once it has been free for a second.
-///
-/// The allocator mimalloc does this only while it allocates or frees. So an idle server would keep
-/// all memory that its last compaction has used.
-#[allow(unsafe_code, reason = "mimalloc has no safe interface for this")]
-pub fn return_free_memory() {
-    let collect = || loop {
-        thread::sleep(COLLECT_INTERVAL);
-        // SAFETY: Any thread may call this function at any time. It touches only free memory.
-        unsafe { libmimalloc_sys::mi_collect(false) };
-    };
-
-    // Without the thread, the server only needs more memory.
-    let _ = thread::Builder::new()
-        .name("kvs-memory".into())
-        .spawn(collect);
 }
 
 /// Ignores SIGHUP from now on, as Redis does, so that the server keeps running when its terminal is
