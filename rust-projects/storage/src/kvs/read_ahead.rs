@@ -8,11 +8,11 @@
 use std::collections::VecDeque;
 use std::{panic, thread};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::cache::{Allowance, stored_bytes};
 use super::format::CHECK_LEN;
-use super::index::{Scan, ScanItem};
+use super::index::{Scan, ScanItem, Version};
 use super::read::Pin;
 use super::segment::{Segment, value_matches};
 use crate::Result;
@@ -27,6 +27,8 @@ const WINDOW_BYTES: usize = 2 << 20;
 const MAX_GAP_BYTES: usize = 4 << 10;
 /// Values are read together only if they begin in the same aligned extent of this size.
 const EXTENT_BYTES: usize = 128 << 10;
+/// Size of the allocations that short values share.
+const ARENA_BYTES: usize = 32 << 10;
 
 type Pair = (Bytes, Bytes);
 
@@ -35,7 +37,7 @@ pub(super) struct FullScan<'a> {
     keys: Scan<'a>,
     pin: Pin,
     allowance: Allowance,
-    /// The next keys of the scan, each with its value if that could be read ahead.
+    /// The next keys of the scan, each with its value and checksum if they could be read ahead.
     window: VecDeque<(ScanItem, Option<Bytes>)>,
 }
 
@@ -70,8 +72,13 @@ impl<'a> FullScan<'a> {
     fn read_ahead(&mut self) {
         let items = self.next_window();
         let mut order = Vec::from_iter(0..items.len());
-        order.sort_by_cached_key(|&at| (items[at].version.segment, items[at].version.offset));
-        let sorted = Vec::from_iter(order.iter().map(|&at| &items[at]));
+        order.sort_by_cached_key(|&at| {
+            let Version {
+                segment, offset, ..
+            } = items[at].version;
+            u64::from(segment) << u32::BITS | u64::from(offset)
+        });
+        let sorted = Vec::from_iter(order.iter().map(|&at| items[at].version));
         let read = |part| read_sorted(&self.pin, part);
 
         let sorted_values = thread::scope(|scope| {
@@ -101,44 +108,44 @@ impl<'a> FullScan<'a> {
     }
 }
 
-/// Reads the values of `items`, which are sorted by location. A value is `None` if it needs an
-/// ordinary read: it is corrupt, not in its file yet, or was moved by compaction.
-fn read_sorted(pin: &Pin, items: &[&ScanItem]) -> Vec<Option<Bytes>> {
+/// Reads the value and the checksum of each of `versions`, which are sorted by location. Yields
+/// `None` for one that needs an ordinary read, for example because compaction has moved it.
+///
+/// It leaves the keys alone: between two system calls, each CPU cache miss would cost its full
+/// latency.
+fn read_sorted(pin: &Pin, versions: &[Version]) -> Vec<Option<Bytes>> {
     let written = pin.shared.visible();
-    let mut values = Vec::with_capacity(items.len());
+    let mut values = Vec::with_capacity(versions.len());
     let mut buffer = Vec::new();
+    let mut arena = BytesMut::with_capacity(ARENA_BYTES);
 
-    for run in items.chunk_by(|item, next| can_coalesce(item, next)) {
-        let first = &run[0].version;
-        let last = &run[run.len() - 1].version;
-        let start = first.offset as usize;
-        let len = stored_bytes(last).end - start;
+    for run in versions.chunk_by(can_coalesce) {
+        let start = stored_bytes(&run[0]).start;
+        let len = stored_bytes(&run[run.len() - 1]).end - start;
 
         // A huge value is not worth a second copy in memory.
         let is_read = len <= WINDOW_BYTES && {
             buffer.resize(len, 0);
             let read = |segment: &Segment| segment.read_at(&mut buffer, start as u64).is_ok();
-            pin.shared.segments.with(first.segment, read) == Some(true)
+            pin.shared.segments.with(run[0].segment, read) == Some(true)
         };
 
-        values.extend(run.iter().map(|item| {
-            if !is_read || item.version.seq > written {
-                return None;
-            }
-            let range = stored_bytes(&item.version);
-            let stored = &buffer[range.start - start..range.end - start];
-            let value = &stored[..stored.len() - CHECK_LEN];
-            value_matches(&item.key, stored).then(|| Bytes::copy_from_slice(value))
+        values.extend(run.iter().map(|version| {
+            (is_read && version.seq <= written).then(|| {
+                let range = stored_bytes(version);
+                arena.extend_from_slice(&buffer[range.start - start..range.end - start]);
+                arena.split().freeze()
+            })
         }));
     }
     values
 }
 
-fn can_coalesce(item: &ScanItem, next: &ScanItem) -> bool {
-    let bytes = stored_bytes(&item.version);
-    let next_start = next.version.offset as usize;
+fn can_coalesce(version: &Version, next: &Version) -> bool {
+    let bytes = stored_bytes(version);
+    let next_start = next.offset as usize;
 
-    item.version.segment == next.version.segment
+    version.segment == next.segment
         && bytes.start / EXTENT_BYTES == next_start / EXTENT_BYTES
         && (bytes.end..=bytes.end + MAX_GAP_BYTES).contains(&next_start)
 }
@@ -152,8 +159,12 @@ impl Iterator for FullScan<'_> {
         }
 
         let item = match self.window.pop_front() {
-            Some((item, Some(value))) => return Some(Ok((item.key, value))),
-            Some((item, None)) => item,
+            Some((item, Some(mut stored))) if value_matches(&item.key, &stored) => {
+                stored.truncate(stored.len() - CHECK_LEN);
+                return Some(Ok((item.key, stored)));
+            }
+            // An ordinary read finds a moved value, and reports a corrupt one.
+            Some((item, _)) => item,
             None => self.keys.next()?,
         };
         let value = self.pin.value_of(&item, &self.allowance);
