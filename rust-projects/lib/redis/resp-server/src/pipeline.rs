@@ -277,20 +277,24 @@ impl<B: Backend> Pipeline<B> {
 
         requests.drain(..answered);
         replies.clear();
-        if self.steps.is_empty() {
-            self.copied_bytes = 0;
-            self.steps.shrink_to(IDLE_STEPS);
-            requests.shrink_to(IDLE_STEPS);
-            replies.shrink_to(IDLE_STEPS);
-        }
         self.requests = requests;
         self.replies = replies;
+        self.shrink_if_idle();
         self.report_memory();
 
         // With this pause, a client with many pipelined connections is woken once for many replies.
         // It comes last, so that the next connection reuses the freed memory while that is cached.
         if answered > 1 && self.backend.replied_at_once() {
             tokio::task::yield_now().await;
+        }
+    }
+
+    fn shrink_if_idle(&mut self) {
+        if self.steps.is_empty() {
+            self.copied_bytes = 0;
+            self.steps.shrink_to(IDLE_STEPS);
+            self.requests.shrink_to(IDLE_STEPS);
+            self.replies.shrink_to(IDLE_STEPS);
         }
     }
 
