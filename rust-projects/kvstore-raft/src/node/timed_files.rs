@@ -33,8 +33,9 @@ impl<T> Timed<T> {
 
 impl File for Timed<Arc<dyn File>> {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
-        // Moving the other tasks to another thread takes much longer than a cached read.
-        if tokio::task::try_id().is_some() && self.inner.read_cached_at(buffer, offset) {
+        // A cached read says nothing about the disk, and is much faster than moving the other tasks
+        // to another thread.
+        if self.inner.read_cached_at(buffer, offset) {
             return Ok(());
         }
         self.time(buffer.len() as u64, |file| {
