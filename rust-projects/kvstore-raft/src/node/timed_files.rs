@@ -1,9 +1,11 @@
 //! Measures the file operations of the state machine, on all threads, and keeps a disk that hangs
 //! from blocking async tasks.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use storage::Result;
 use storage::file::{DirLock, DiskSpace, File, FileSystem, RealFs};
 
@@ -41,6 +43,10 @@ impl File for Timed<Arc<dyn File>> {
         self.time(buffer.len() as u64, |file| {
             file.read_exact_at(buffer, offset)
         })
+    }
+
+    fn read_many_cached(&self, ranges: &[Range<usize>]) -> Vec<Option<Bytes>> {
+        self.inner.read_many_cached(ranges)
     }
 
     fn write_all_at(&self, data: &[u8], offset: u64) -> Result<()> {

@@ -9,18 +9,25 @@ pub mod fault;
 mod no_wait;
 mod partial_dir;
 mod real;
+#[cfg(target_os = "linux")]
+mod ring;
 mod scratch;
 
 use std::fmt;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 pub use no_wait::without_waiting;
 pub use partial_dir::{PartialDir, partial_path, refuse_partial_copy};
 pub use real::RealFs;
 pub use scratch::ScratchFs;
 
 use crate::Result;
+
+/// Maximum number of ranges that one call of [`File::read_many_cached`] reads.
+pub const MAX_BATCHED_READS: usize = 256;
 
 /// An open file. Reads and writes take an offset, so that readers and the writer can share one
 /// handle without a lock.
@@ -35,6 +42,12 @@ pub trait File: Send + Sync + fmt::Debug {
     /// operating system has cached all the bytes.
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
+    }
+
+    /// Reads short byte ranges with one system call, without waiting for the disk. Returns `None`
+    /// for each range that needs [`Self::read_exact_at`], for example because it is not cached.
+    fn read_many_cached(&self, ranges: &[Range<usize>]) -> Vec<Option<Bytes>> {
+        vec![None; ranges.len()]
     }
 
     /// Writes all of `data` at `offset`, extending the file as needed. After an error, any part of

@@ -159,6 +159,11 @@ impl File for RealFile {
         self.read_without_waiting(buffer, offset) == Ok(buffer.len())
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_many_cached(&self, ranges: &[std::ops::Range<usize>]) -> Vec<Option<bytes::Bytes>> {
+        super::ring::read_many_cached(&self.file, ranges)
+    }
+
     fn write_all_at(&self, data: &[u8], offset: u64) -> Result<()> {
         self.file
             .write_all_at(data, offset)

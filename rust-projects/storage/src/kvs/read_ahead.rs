@@ -2,10 +2,11 @@
 //!
 //! Neighbouring keys have their values anywhere in the log, so each value that is not cached takes
 //! a random read. Once a scan has missed the cache often, it reads ahead a window of values in the
-//! order of their locations, and coalesces the reads of nearby ones. Several threads share a
-//! window, which uses more cores and keeps the disk's queue filled.
+//! order of their locations, coalesces the reads of nearby ones, and batches the others. Several
+//! threads share a window, which uses more cores and keeps the disk's queue filled.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::{panic, thread};
 
 use bytes::{Bytes, BytesMut};
@@ -15,7 +16,8 @@ use super::format::CHECK_LEN;
 use super::index::{Scan, ScanItem, Version};
 use super::read::Pin;
 use super::segment::{Segment, value_matches};
-use crate::Result;
+use crate::file::{File, MAX_BATCHED_READS};
+use crate::{Result, Seq};
 
 /// Number of threads that read a window, including the caller's.
 const THREADS: usize = 4;
@@ -27,8 +29,6 @@ const WINDOW_BYTES: usize = 2 << 20;
 const MAX_GAP_BYTES: usize = 4 << 10;
 /// Values are read together only if they begin in the same aligned extent of this size.
 const EXTENT_BYTES: usize = 128 << 10;
-/// Size of the allocations that short values share.
-const ARENA_BYTES: usize = 32 << 10;
 
 type Pair = (Bytes, Bytes);
 
@@ -116,37 +116,66 @@ impl<'a> FullScan<'a> {
 fn read_sorted(pin: &Pin, versions: &[Version]) -> Vec<Option<Bytes>> {
     let written = pin.shared.visible();
     let mut values = Vec::with_capacity(versions.len());
-    let mut buffer = Vec::new();
-    let mut arena = BytesMut::with_capacity(ARENA_BYTES);
 
-    for run in versions.chunk_by(can_coalesce) {
-        let start = stored_bytes(&run[0]).start;
-        let len = stored_bytes(&run[run.len() - 1]).end - start;
-
-        // A huge value is not worth a second copy in memory.
-        let is_read = len <= WINDOW_BYTES && {
-            buffer.resize(len, 0);
-            let read = |segment: &Segment| segment.read_at(&mut buffer, start as u64).is_ok();
-            pin.shared.segments.with(run[0].segment, read) == Some(true)
-        };
-
-        values.extend(run.iter().map(|version| {
-            (is_read && version.seq <= written).then(|| {
-                let range = stored_bytes(version);
-                arena.extend_from_slice(&buffer[range.start - start..range.end - start]);
-                arena.split().freeze()
-            })
-        }));
+    for batch in versions
+        .chunk_by(|a, b| a.segment == b.segment)
+        .flat_map(|same_segment| same_segment.chunks(MAX_BATCHED_READS))
+    {
+        let read = |segment: &Segment| segment.with_file(|file| read_batch(file, batch, written));
+        match pin.shared.segments.with(batch[0].segment, read) {
+            Some(Ok(read)) => values.extend(read),
+            Some(Err(_)) | None => values.extend(batch.iter().map(|_| None)),
+        }
     }
     values
+}
+
+/// Works like [`read_sorted`] within one file, which has the versions up to position `written`.
+fn read_batch(file: &dyn File, versions: &[Version], written: Seq) -> Result<Vec<Option<Bytes>>> {
+    let runs = || versions.chunk_by(can_coalesce);
+    let cached = file.read_many_cached(&Vec::from_iter(runs().map(span)));
+
+    let mut values = Vec::with_capacity(versions.len());
+    let mut buffer = Vec::new();
+    let stored_len: usize = versions
+        .iter()
+        .map(|version| stored_bytes(version).len())
+        .sum();
+    let mut arena = BytesMut::with_capacity(stored_len.min(WINDOW_BYTES));
+
+    for (run, cached) in runs().zip(&cached) {
+        let span = span(run);
+        // A huge value is not worth a second copy in memory.
+        if span.len() > WINDOW_BYTES || run.iter().any(|version| version.seq > written) {
+            values.extend(run.iter().map(|_| None));
+            continue;
+        }
+
+        if cached.is_none() {
+            buffer.resize(span.len(), 0);
+            file.read_exact_at(&mut buffer, span.start as u64)?;
+        }
+        let bytes = cached.as_deref().unwrap_or(&buffer);
+
+        // Copy the values, so that they do not keep the gaps between them in memory.
+        for range in run.iter().map(stored_bytes) {
+            arena.extend_from_slice(&bytes[range.start - span.start..range.end - span.start]);
+            values.push(Some(arena.split().freeze()));
+        }
+    }
+    Ok(values)
+}
+
+/// Returns the part of their file that contains all values of a non-empty `run`.
+fn span(run: &[Version]) -> Range<usize> {
+    stored_bytes(&run[0]).start..stored_bytes(&run[run.len() - 1]).end
 }
 
 fn can_coalesce(version: &Version, next: &Version) -> bool {
     let bytes = stored_bytes(version);
     let next_start = next.offset as usize;
 
-    version.segment == next.segment
-        && bytes.start / EXTENT_BYTES == next_start / EXTENT_BYTES
+    bytes.start / EXTENT_BYTES == next_start / EXTENT_BYTES
         && (bytes.end..=bytes.end + MAX_GAP_BYTES).contains(&next_start)
 }
 
@@ -180,6 +209,7 @@ mod tests {
     use super::super::{LogEngine, Options};
     use super::*;
     use crate::file::fault::{Fault, FaultFs, Operation};
+    use crate::file::{FileSystem, RealFs};
     use crate::{Batch, Direction, Engine, Error, KeyRange};
 
     fn pairs(count: usize, value_len: usize) -> Vec<Pair> {
@@ -192,14 +222,14 @@ mod tests {
     }
 
     /// Returns an engine without a cache, whose log has `pairs` in reverse order.
-    fn engine_with(fs: &FaultFs, pairs: &[Pair]) -> LogEngine {
+    fn engine_with(files: impl FileSystem + 'static, dir: &Path, pairs: &[Pair]) -> LogEngine {
         let options = Options {
             reserve_bytes: 0,
             cache_bytes: 0,
-            files: Arc::new(fs.clone()),
+            files: Arc::new(files),
             ..Options::default()
         };
-        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        let engine = LogEngine::open(dir, options).unwrap();
 
         let mut batch = Batch::new();
         for (key, value) in pairs.iter().rev().cloned() {
@@ -233,7 +263,7 @@ mod tests {
             (2, WINDOW_BYTES),
         ] {
             let pairs = pairs(count, value_len);
-            let engine = engine_with(&FaultFs::new(), &pairs);
+            let engine = engine_with(FaultFs::new(), Path::new("/data"), &pairs);
             let scan = scan(&engine);
             engine.put(&0_usize.to_be_bytes(), b"newer").unwrap();
 
@@ -242,10 +272,25 @@ mod tests {
     }
 
     #[test]
+    fn scattered_values_are_read_from_a_real_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut pairs = pairs(2 * THREADS * (MAX_BATCHED_READS + 1), MAX_GAP_BYTES);
+        let engine = engine_with(RealFs, dir.path(), &pairs);
+
+        let mut batch = Batch::new();
+        for (key, _) in pairs.extract_if(.., |(key, _)| key[key.len() - 1] % 2 == 0) {
+            batch.delete(key);
+        }
+        engine.write(&batch).unwrap();
+
+        assert!(scan(&engine).map(Result::unwrap).eq(pairs));
+    }
+
+    #[test]
     fn adjacent_values_share_a_read() {
         let fs = FaultFs::new();
         let pairs = pairs(1000, 8);
-        let engine = engine_with(&fs, &pairs);
+        let engine = engine_with(fs.clone(), Path::new("/data"), &pairs);
 
         fs.fail_from(100, Fault::Io, |operation| {
             matches!(operation, Operation::Read { .. })
@@ -256,7 +301,7 @@ mod tests {
     #[test]
     fn a_corrupt_value_is_an_error_for_its_key_only() {
         let mut pairs = pairs(100, 8);
-        let engine = engine_with(&FaultFs::new(), &pairs);
+        let engine = engine_with(FaultFs::new(), Path::new("/data"), &pairs);
         let shared = &engine.shared;
 
         let (key, _) = pairs.remove(10);

@@ -128,7 +128,7 @@ impl Segment {
         self.header.id
     }
 
-    fn with_file<T>(&self, work: impl FnOnce(&dyn File) -> Result<T>) -> Result<T> {
+    pub(super) fn with_file<T>(&self, work: impl FnOnce(&dyn File) -> Result<T>) -> Result<T> {
         match &**self.handle.load() {
             Handle::Open(file) => work(&**file),
             Handle::Closed(files) => work(&*files.open(&self.path)?),
