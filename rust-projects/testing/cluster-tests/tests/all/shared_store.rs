@@ -190,6 +190,28 @@ fn script_fetches_its_undeclared_keys_together() {
     assert!(reads < 100, "{reads} reads");
 }
 
+/// A queue trims its set of completed jobs once for each job.
+#[test]
+fn repeated_trims_of_a_sorted_set_share_one_scan() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    let fill = "for n = 1, 2000 do redis.call('ZADD', KEYS[1], n, n) end";
+    call(client, &["EVAL", fill, "1", "z"]);
+    let reads_before = info_number(port, "store_reads");
+
+    let trim = "for n = 1, 200 do redis.call('ZREMRANGEBYRANK', KEYS[1], 0, 0) end
+        return redis.call('ZCARD', KEYS[1])";
+    assert_eq!(
+        call(client, &["EVAL", trim, "1", "z"]),
+        Reply::Integer(1800)
+    );
+
+    // The server's own tasks read too.
+    let reads = info_number(port, "store_reads") - reads_before;
+    assert!(reads < 100, "{reads} reads");
+}
+
 #[test]
 fn wrong_guesses_about_a_scripts_keys_have_no_effect() {
     let cluster = cluster(1);

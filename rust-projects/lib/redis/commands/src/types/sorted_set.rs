@@ -350,9 +350,7 @@ impl<'a> SortedSet<'a> {
             return Ok(count);
         }
 
-        let mut records = self
-            .records()
-            .value_lens(&index_range(self.records(), cuts)?)?;
+        let mut records = self.index_records(&index_range(self.records(), cuts)?)?;
         let mut outside = Vec::new();
         for cut in [&cuts.start, &cuts.end]
             .into_iter()
@@ -383,6 +381,21 @@ impl<'a> SortedSet<'a> {
         let count = records.len() as u64;
         self.remove_records(records, layout)?;
         Ok(count)
+    }
+
+    /// Returns each key of the index in `keys` with the length of its value, in order.
+    fn index_records(&self, keys: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
+        // Only long members have a value. A remote store must fetch values to know their lengths,
+        // whereas it may already have the keys.
+        let mut records = Vec::new();
+        for key in self.records().scan_keys(keys, Direction::Forward) {
+            let key = key?;
+            if group_in(&key).is_some() {
+                return self.records().value_lens(keys);
+            }
+            records.push((key, 0));
+        }
+        Ok(records)
     }
 
     /// Removes the entries with these `records` in the index. Each is a key and the length of its
