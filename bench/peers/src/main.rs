@@ -101,7 +101,7 @@ enum Target {
     Engine,
     /// SETs and GETs per second, compared with Valkey
     Rates,
-    /// Processor time of commands and scripts, compared with Valkey and Kvrocks
+    /// CPU time of commands and scripts, compared with Valkey and Kvrocks
     Commands,
     /// Values of four times the cache, compared with Kvrocks
     LargeData,

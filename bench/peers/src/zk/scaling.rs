@@ -35,7 +35,7 @@ const PLOTS: [Plot; 3] = [
     },
     Plot {
         quantity: "process_cpu_s",
-        title: "Processor time of the whole command, in seconds",
+        title: "CPU time of the whole command, in seconds",
         unit: 1.0,
         file: "zk-scaling-cpu.svg",
     },
@@ -53,7 +53,7 @@ pub(crate) struct ScalingOptions {
     /// Largest circuit of `zk-scaling`, as the binary logarithm of its constraints
     #[arg(long, value_name = "N", default_value_t = 21, value_parser = clap::value_parser!(u32).range(14..=27))]
     largest_log2: u32,
-    /// Processor seconds of one proof after which `zk-scaling` gives another project's prover no
+    /// CPU seconds of one proof after which `zk-scaling` gives another project's prover no
     /// larger circuit
     #[arg(long, value_name = "SECONDS", default_value_t = 300.0)]
     prover_limit_s: f64,
