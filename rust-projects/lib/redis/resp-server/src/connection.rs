@@ -41,6 +41,8 @@ const BUSY_BUFFER_BYTES: usize = 2 << 20;
 const UNAUTHENTICATED_BYTES: usize = 32 << 10;
 /// Silence after which a stopping server closes a connection.
 const STOP_SILENCE: Duration = Duration::from_millis(500);
+/// Time for which a stopping server holds back its last reply, in case the pipeline goes on.
+const STOP_PIPELINE_GAP: Duration = Duration::from_millis(50);
 /// Time after which a stopping server no longer waits for the end of an exchange.
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
@@ -114,9 +116,13 @@ impl<'a, B: Backend> Connection<'a, B> {
                 next = self.finish_requests();
             }
             if clients.stopping.initialized() && (is_last_pass || self.ends_exchange(next)) {
-                // The client must see the end of the stream before it can send another request.
-                self.stream.cork();
-                next = Next::Close;
+                if !is_last_pass && Box::pin(self.pipeline_continues()).await? {
+                    next = Next::Again;
+                } else {
+                    // The client must see the end of the stream before it can send another request.
+                    self.stream.cork();
+                    next = Next::Close;
+                }
             }
             if self.requests.is_restricted {
                 self.restricted_bytes += self.output.len();
@@ -161,6 +167,22 @@ impl<'a, B: Backend> Connection<'a, B> {
             && !self.output.is_empty()
             && parser.is_between_requests(input)
             && !self.handler.pipeline().is_some_and(is_busy)
+    }
+
+    /// Returns true if the client sends more without waiting for its replies. Libraries such as
+    /// redis-rb write a pipeline one command at a time, and do not resend it after its first reply.
+    async fn pipeline_continues(&mut self) -> io::Result<bool> {
+        // A multiplexed connection may never pause. It still needs time to end an exchange.
+        let stopping = self.client.clients.stopping.get();
+        if stopping.is_some_and(|began| began.elapsed() > STOP_GRACE / 2) {
+            return Ok(false);
+        }
+
+        let receive = poll_fn(|context| self.poll_receive(context));
+        match time::timeout(STOP_PIPELINE_GAP, receive).await {
+            Ok(received) => Ok(received? > 0),
+            Err(_) => Ok(false),
+        }
     }
 
     fn is_blocked(&self) -> bool {
@@ -267,7 +289,7 @@ impl<'a, B: Backend> Connection<'a, B> {
                     }
                     self.requests.peak_bytes = 0;
                 }
-                if self.output.capacity() > IDLE_BUFFER_BYTES {
+                if self.output.is_empty() && self.output.capacity() > IDLE_BUFFER_BYTES {
                     self.output = Vec::new();
                 }
                 self.report_memory();

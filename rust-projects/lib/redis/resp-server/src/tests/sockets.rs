@@ -3,8 +3,8 @@
 use std::future::{pending, ready};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 
 use command_line::secrets;
 use resp::{Limits, Protocol, Reply, encode_request};
@@ -20,6 +20,14 @@ fn start(max_connections: u32) -> (SocketAddr, Arc<Clients>) {
 }
 
 fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc<Clients>) {
+    start_on(Store::new(), max_connections, requires_password)
+}
+
+fn start_on(
+    store: Arc<Mutex<Store>>,
+    max_connections: u32,
+    requires_password: bool,
+) -> (SocketAddr, Arc<Clients>) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("password");
     secrets::write_new(&path, b"secret").unwrap();
@@ -33,7 +41,6 @@ fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc
     let clients = Arc::clone(server.clients());
     let addr = server.tcp_addr().unwrap();
 
-    let store = Store::new();
     store.lock().unwrap().clients = Arc::clone(server.clients());
     let make_backend = move |_| TestBackend::new(&store);
 
@@ -76,13 +83,17 @@ fn client_can_send_large_requests_before_it_reads_any_reply() {
     }
 }
 
+fn begin_draining(clients: &Clients) {
+    // A time in the future keeps the timeouts of the stop out of reach.
+    let began = std::time::Instant::now() + 10 * test_support::DEADLINE;
+    clients.stopping.set(began).unwrap();
+}
+
 #[test]
 fn draining_server_closes_only_after_a_whole_exchange() {
     let (addr, clients) = start(10);
     let mut client = test_support::connect(addr.port());
-    // A time in the future keeps the timeouts of the stop out of reach.
-    let began = std::time::Instant::now() + 10 * test_support::DEADLINE;
-    clients.stopping.set(began).unwrap();
+    begin_draining(&clients);
 
     for request in [
         "SELECT 1",
@@ -96,6 +107,31 @@ fn draining_server_closes_only_after_a_whole_exchange() {
         test_support::call(&mut client, &Vec::from_iter(request.split(' ')));
     }
     assert!(matches!(client.receive(), Err(resp::ClientError::Closed)));
+}
+
+#[test]
+fn draining_server_answers_a_pipeline_that_arrives_in_parts() {
+    let store = Store::new();
+    let commit = Arc::clone(&store.lock().unwrap().commit);
+    let (addr, clients) = start_on(store, 10, false);
+    let mut client = connect(addr);
+    client.set_nodelay(true).unwrap();
+    begin_draining(&clients);
+
+    // The second command arrives while the first one commits. The first reply is too large for the
+    // buffer that an idle connection keeps.
+    let slow_commit = commit.blocking_lock();
+    let first = "EVAL \"return string.rep('x', 5000)\" 0\r\n";
+    client.write_all(first.as_bytes()).unwrap();
+    test_support::wait_until("the server has read the first command", || {
+        clients.stats.bytes_in.load(Ordering::Relaxed) == first.len() as u64
+    });
+    client.write_all(b"LPUSH queue job\r\n").unwrap();
+    drop(slow_commit);
+
+    let mut replies = String::new();
+    client.read_to_string(&mut replies).unwrap();
+    assert_eq!(replies, format!("$5000\r\n{}\r\n:1\r\n", "x".repeat(5000)));
 }
 
 #[test]
