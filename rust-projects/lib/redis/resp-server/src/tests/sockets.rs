@@ -5,6 +5,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use command_line::secrets;
 use resp::{Limits, Protocol, Reply, encode_request};
@@ -85,7 +86,7 @@ fn client_can_send_large_requests_before_it_reads_any_reply() {
 
 fn begin_draining(clients: &Clients) {
     // A time in the future keeps the timeouts of the stop out of reach.
-    let began = std::time::Instant::now() + 10 * test_support::DEADLINE;
+    let began = Instant::now() + 10 * test_support::DEADLINE;
     clients.stopping.set(began).unwrap();
 }
 
@@ -109,29 +110,47 @@ fn draining_server_closes_only_after_a_whole_exchange() {
     assert!(matches!(client.receive(), Err(resp::ClientError::Closed)));
 }
 
-#[test]
-fn draining_server_answers_a_pipeline_that_arrives_in_parts() {
+/// Sends `first`, and a second command while `first` commits. Then lets the server begin to drain
+/// with `stop`, and returns all replies.
+fn replies_to_split_pipeline(first: &str, stop: impl FnOnce(&Clients)) -> String {
     let store = Store::new();
     let commit = Arc::clone(&store.lock().unwrap().commit);
     let (addr, clients) = start_on(store, 10, false);
     let mut client = connect(addr);
     client.set_nodelay(true).unwrap();
-    begin_draining(&clients);
 
-    // The second command arrives while the first one commits. The first reply is too large for the
-    // buffer that an idle connection keeps.
     let slow_commit = commit.blocking_lock();
-    let first = "EVAL \"return string.rep('x', 5000)\" 0\r\n";
     client.write_all(first.as_bytes()).unwrap();
     test_support::wait_until("the server has read the first command", || {
         clients.stats.bytes_in.load(Ordering::Relaxed) == first.len() as u64
     });
     client.write_all(b"LPUSH queue job\r\n").unwrap();
+    stop(&clients);
     drop(slow_commit);
 
     let mut replies = String::new();
     client.read_to_string(&mut replies).unwrap();
+    replies
+}
+
+#[test]
+fn draining_server_answers_a_pipeline_that_arrives_in_parts() {
+    // The first reply is too large for the buffer that an idle connection keeps.
+    let first = "EVAL \"return string.rep('x', 5000)\" 0\r\n";
+    let replies = replies_to_split_pipeline(first, begin_draining);
     assert_eq!(replies, format!("$5000\r\n{}\r\n:1\r\n", "x".repeat(5000)));
+}
+
+#[test]
+fn overdue_stop_does_not_reset_a_connection_with_unread_input() {
+    let stop_long_ago = |clients: &Clients| {
+        let began = Instant::now().checked_sub(Duration::from_secs(5));
+        clients.stopping.set(began.unwrap()).unwrap();
+    };
+
+    // A reset would discard the replies that are still on their way.
+    let replies = replies_to_split_pipeline("SET a 1\r\n", stop_long_ago);
+    assert_eq!(replies, "+OK\r\n");
 }
 
 #[test]
