@@ -263,20 +263,23 @@ fn idle_connections_take_little_memory() {
         setrlimit(Resource::Nofile, raised).unwrap();
     }
     let (server, _dir) = in_memory(&["--max-connections", "10100"]);
-    let before = resident_bytes(&server);
-    let mut idle: Vec<TcpStream> = (0..connections).map(|_| server.raw().stream).collect();
+
     // Each connection sends one command first, so that it has used buffers, which it must release.
     // They send one after another: requests that wait together need memory too, which the allocator
     // keeps.
     let request = format!("*2\r\n$4\r\nECHO\r\n$10000\r\n{}\r\n", "x".repeat(10_000));
-    let mut reply = [0; 10_010];
-    for stream in &mut idle {
+    let open_idle = |_| {
+        let mut stream = server.raw().stream;
         stream.write_all(request.as_bytes()).unwrap();
-        stream.read_exact(&mut reply).unwrap();
-    }
-    wait_until("all connections", || {
-        server.info("connected_clients") as usize > connections
-    });
+        stream.read_exact(&mut [0; 10_010]).unwrap();
+        stream
+    };
+
+    // The first connections also pay for the server's code and the allocator's first pages.
+    let _first: Vec<TcpStream> = (0..50).map(open_idle).collect();
+    let before = resident_bytes(&server);
+    let _idle: Vec<TcpStream> = (0..connections).map(open_idle).collect();
+
     let grown = resident_bytes(&server).saturating_sub(before);
     let bytes_each = grown / connections as u64;
     assert!(bytes_each < BYTES_EACH, "{bytes_each} bytes each");
