@@ -46,7 +46,7 @@ pub(crate) fn run(profile: &mut Profile, directory: &Path) -> Result<DemoReport>
         hidden: "The cluster keeps all other keys. A proof replaces the signatures.",
         chain_sees: format!(
             "{KEY} = \"paid\" at log index {first}
-            {handovers} handovers, each with the hash of the next committee
+            handovers, each with the hash of the next committee: {handovers}
             {KEY} = \"shipped\" at log index {second}"
         ),
         cost: paid.cost,
