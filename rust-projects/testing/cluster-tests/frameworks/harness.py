@@ -134,8 +134,16 @@ def start_server(program, machine, name, *options):
     return address
 
 
+def require_binary(path):
+    """Exits with the command that builds one of our binaries, if it is missing."""
+    if not Path(path).is_file():
+        sys.exit(f"{path} does not exist: run `cargo build --release --bin {Path(path).name}`")
+
+
 def start_nodes(program, machines, *common_options):
     """Starts kvs-node on each machine. Returns the addresses for Redis clients and for TiKV clients."""
+    require_binary(program)
+
     addresses, peers = ([machine.free_address() for machine in machines] for _ in range(2))
     members = ",".join(f"{id}={peer}" for id, peer in enumerate(peers, 1))
     token = machines[0].run.dir / "token"
