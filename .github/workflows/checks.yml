@@ -5,18 +5,22 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  # A release calls this workflow.
+  workflow_call:
 
 permissions:
   contents: read
 
 concurrency:
-  group: checks-${{ github.ref }}
+  group: checks-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       image: rust:1.95.0-bookworm
       # Tests mount small disks, attach strace, and need a parent for orphaned processes.
@@ -29,7 +33,8 @@ jobs:
         with:
           node-version: 20
       - run: git config --global --add safe.directory "$PWD"
-      - run: .ci/run
+      # The nightly run and a release's tag include the slowest tests.
+      - run: .ci/run ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '--full' || '' }}
 
   # Not a part of `.ci/run`, because a new advisory can fail a commit that passed before.
   dependencies:

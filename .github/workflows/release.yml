@@ -10,6 +10,9 @@ permissions:
   contents: read
 
 jobs:
+  checks:
+    uses: ./.github/workflows/checks.yml
+
   build:
     strategy:
       matrix:
@@ -28,7 +31,7 @@ jobs:
           path: target/packages/*.tar.gz*
 
   draft:
-    needs: build
+    needs: [checks, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
